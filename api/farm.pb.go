@@ -41,6 +41,7 @@ const (
 	Code_UNAVAILABLE Code = 5
 	Code_TIMEOUT     Code = 6 // the time that the request allows is over
 	Code_NOT_LEADER  Code = 7 // used only between nodes
+	Code_DENIED      Code = 8 // the token is missing or invalid, or lacks a right
 )
 
 // Enum value maps for Code.
@@ -54,6 +55,7 @@ var (
 		5: "UNAVAILABLE",
 		6: "TIMEOUT",
 		7: "NOT_LEADER",
+		8: "DENIED",
 	}
 	Code_value = map[string]int32{
 		"CODE_UNSPECIFIED": 0,
@@ -64,6 +66,7 @@ var (
 		"UNAVAILABLE":      5,
 		"TIMEOUT":          6,
 		"NOT_LEADER":       7,
+		"DENIED":           8,
 	}
 )
 
@@ -247,7 +250,8 @@ type Call struct {
 	Stale     bool                   `protobuf:"varint,3,opt,name=stale,proto3" json:"stale,omitempty"`         // this node may answer a read from its own state, which can be out of date
 	// The client understands Task.large_result. Otherwise the reply contains the result itself if it
 	// fits.
-	LargeResults bool `protobuf:"varint,5,opt,name=large_results,json=largeResults,proto3" json:"large_results,omitempty"`
+	LargeResults bool   `protobuf:"varint,5,opt,name=large_results,json=largeResults,proto3" json:"large_results,omitempty"`
+	By           string `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"` // with forwarded: ID of the client's token; ignored unless a node sends it
 	// Types that are valid to be assigned to Op:
 	//
 	//	*Call_Submit
@@ -283,6 +287,14 @@ type Call struct {
 	//	*Call_ChangeSchedule
 	//	*Call_DrainWorker
 	//	*Call_ChangeTasks
+	//	*Call_CreateToken
+	//	*Call_ListTokens
+	//	*Call_RemoveToken
+	//	*Call_ReadAudit
+	//	*Call_Secure
+	//	*Call_RequireTokens
+	//	*Call_RotateAuthority
+	//	*Call_Enroll
 	Op            isCall_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -344,6 +356,13 @@ func (x *Call) GetLargeResults() bool {
 		return x.LargeResults
 	}
 	return false
+}
+
+func (x *Call) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
 }
 
 func (x *Call) GetOp() isCall_Op {
@@ -650,6 +669,78 @@ func (x *Call) GetChangeTasks() *ChangeTasks {
 	return nil
 }
 
+func (x *Call) GetCreateToken() *CreateToken {
+	if x != nil {
+		if x, ok := x.Op.(*Call_CreateToken); ok {
+			return x.CreateToken
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListTokens() *ListTokens {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListTokens); ok {
+			return x.ListTokens
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetRemoveToken() *RemoveToken {
+	if x != nil {
+		if x, ok := x.Op.(*Call_RemoveToken); ok {
+			return x.RemoveToken
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetReadAudit() *ReadAudit {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ReadAudit); ok {
+			return x.ReadAudit
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetSecure() *SecureFarm {
+	if x != nil {
+		if x, ok := x.Op.(*Call_Secure); ok {
+			return x.Secure
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetRequireTokens() *RequireTokens {
+	if x != nil {
+		if x, ok := x.Op.(*Call_RequireTokens); ok {
+			return x.RequireTokens
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetRotateAuthority() *RotateAuthority {
+	if x != nil {
+		if x, ok := x.Op.(*Call_RotateAuthority); ok {
+			return x.RotateAuthority
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetEnroll() *Enroll {
+	if x != nil {
+		if x, ok := x.Op.(*Call_Enroll); ok {
+			return x.Enroll
+		}
+	}
+	return nil
+}
+
 type isCall_Op interface {
 	isCall_Op()
 }
@@ -786,6 +877,38 @@ type Call_ChangeTasks struct {
 	ChangeTasks *ChangeTasks `protobuf:"bytes,170,opt,name=change_tasks,json=changeTasks,proto3,oneof"`
 }
 
+type Call_CreateToken struct {
+	CreateToken *CreateToken `protobuf:"bytes,180,opt,name=create_token,json=createToken,proto3,oneof"`
+}
+
+type Call_ListTokens struct {
+	ListTokens *ListTokens `protobuf:"bytes,181,opt,name=list_tokens,json=listTokens,proto3,oneof"`
+}
+
+type Call_RemoveToken struct {
+	RemoveToken *RemoveToken `protobuf:"bytes,182,opt,name=remove_token,json=removeToken,proto3,oneof"`
+}
+
+type Call_ReadAudit struct {
+	ReadAudit *ReadAudit `protobuf:"bytes,183,opt,name=read_audit,json=readAudit,proto3,oneof"`
+}
+
+type Call_Secure struct {
+	Secure *SecureFarm `protobuf:"bytes,184,opt,name=secure,proto3,oneof"`
+}
+
+type Call_RequireTokens struct {
+	RequireTokens *RequireTokens `protobuf:"bytes,185,opt,name=require_tokens,json=requireTokens,proto3,oneof"`
+}
+
+type Call_RotateAuthority struct {
+	RotateAuthority *RotateAuthority `protobuf:"bytes,186,opt,name=rotate_authority,json=rotateAuthority,proto3,oneof"`
+}
+
+type Call_Enroll struct {
+	Enroll *Enroll `protobuf:"bytes,187,opt,name=enroll,proto3,oneof"`
+}
+
 func (*Call_Submit) isCall_Op() {}
 
 func (*Call_Wait) isCall_Op() {}
@@ -852,6 +975,22 @@ func (*Call_DrainWorker) isCall_Op() {}
 
 func (*Call_ChangeTasks) isCall_Op() {}
 
+func (*Call_CreateToken) isCall_Op() {}
+
+func (*Call_ListTokens) isCall_Op() {}
+
+func (*Call_RemoveToken) isCall_Op() {}
+
+func (*Call_ReadAudit) isCall_Op() {}
+
+func (*Call_Secure) isCall_Op() {}
+
+func (*Call_RequireTokens) isCall_Op() {}
+
+func (*Call_RotateAuthority) isCall_Op() {}
+
+func (*Call_Enroll) isCall_Op() {}
+
 type Reply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
@@ -874,6 +1013,9 @@ type Reply struct {
 	//	*Reply_Schedules
 	//	*Reply_Worker
 	//	*Reply_Refusals
+	//	*Reply_Security
+	//	*Reply_Tokens
+	//	*Reply_Audit
 	Result        isReply_Result `protobuf_oneof:"result"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1072,6 +1214,33 @@ func (x *Reply) GetRefusals() *Refusals {
 	return nil
 }
 
+func (x *Reply) GetSecurity() *Security {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Security); ok {
+			return x.Security
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetTokens() *TokenList {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Tokens); ok {
+			return x.Tokens
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetAudit() *AuditList {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Audit); ok {
+			return x.Audit
+		}
+	}
+	return nil
+}
+
 type isReply_Result interface {
 	isReply_Result()
 }
@@ -1138,6 +1307,18 @@ type Reply_Refusals struct {
 	Refusals *Refusals `protobuf:"bytes,170,opt,name=refusals,proto3,oneof"` // for ChangeTasks
 }
 
+type Reply_Security struct {
+	Security *Security `protobuf:"bytes,180,opt,name=security,proto3,oneof"` // for CreateToken, SecureFarm, RequireTokens, RotateAuthority
+}
+
+type Reply_Tokens struct {
+	Tokens *TokenList `protobuf:"bytes,181,opt,name=tokens,proto3,oneof"`
+}
+
+type Reply_Audit struct {
+	Audit *AuditList `protobuf:"bytes,183,opt,name=audit,proto3,oneof"`
+}
+
 func (*Reply_Task) isReply_Result() {}
 
 func (*Reply_Tasks) isReply_Result() {}
@@ -1167,6 +1348,12 @@ func (*Reply_Schedules) isReply_Result() {}
 func (*Reply_Worker) isReply_Result() {}
 
 func (*Reply_Refusals) isReply_Result() {}
+
+func (*Reply_Security) isReply_Result() {}
+
+func (*Reply_Tokens) isReply_Result() {}
+
+func (*Reply_Audit) isReply_Result() {}
 
 type Error struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1837,6 +2024,7 @@ type Schedule struct {
 	LastTask      string                 `protobuf:"bytes,10,opt,name=last_task,json=lastTask,proto3" json:"last_task,omitempty"` // ID of that task
 	Fired         uint64                 `protobuf:"varint,11,opt,name=fired,proto3" json:"fired,omitempty"`                      // number of submitted tasks
 	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`                   // reason why the last task could not be submitted; empty if it was
+	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                            // token that put the schedule, and whose rights its tasks have
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1951,6 +2139,13 @@ func (x *Schedule) GetFired() uint64 {
 func (x *Schedule) GetProblem() string {
 	if x != nil {
 		return x.Problem
+	}
+	return ""
+}
+
+func (x *Schedule) GetBy() string {
+	if x != nil {
+		return x.By
 	}
 	return ""
 }
@@ -2507,6 +2702,7 @@ type Queue struct {
 	Keys           uint64                 `protobuf:"varint,11,opt,name=keys,proto3" json:"keys,omitempty"`       // number of known keys
 	Busiest        []*QueueKey            `protobuf:"bytes,12,rep,name=busiest,proto3" json:"busiest,omitempty"`
 	Parked         *uint64                `protobuf:"varint,70,opt,name=parked,proto3,oneof" json:"parked,omitempty"` // failed tasks that the farm keeps; not set by older nodes
+	By             string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`               // token that last changed the settings
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2630,6 +2826,13 @@ func (x *Queue) GetParked() uint64 {
 		return *x.Parked
 	}
 	return 0
+}
+
+func (x *Queue) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
 }
 
 type QueueKey struct {
@@ -2852,6 +3055,7 @@ type ListTasks struct {
 	Key           string                 `protobuf:"bytes,71,opt,name=key,proto3" json:"key,omitempty"`
 	Needs         []string               `protobuf:"bytes,72,rep,name=needs,proto3" json:"needs,omitempty"`   // only tasks that have all these needs, which have the same form as in Submit
 	Parent        string                 `protobuf:"bytes,80,opt,name=parent,proto3" json:"parent,omitempty"` // only tasks that this task submitted; older nodes ignore it
+	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`        // only tasks of the token with this ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2952,6 +3156,13 @@ func (x *ListTasks) GetNeeds() []string {
 func (x *ListTasks) GetParent() string {
 	if x != nil {
 		return x.Parent
+	}
+	return ""
+}
+
+func (x *ListTasks) GetBy() string {
+	if x != nil {
+		return x.By
 	}
 	return ""
 }
@@ -4178,6 +4389,7 @@ type Task struct {
 	Deadline      int64         `protobuf:"varint,24,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	Keep          int64         `protobuf:"varint,25,opt,name=keep,proto3" json:"keep,omitempty"`
 	Earlier       []*AttemptLog `protobuf:"bytes,80,rep,name=earlier,proto3" json:"earlier,omitempty"` // output of earlier attempts; only in the reply to GetTask
+	By            string        `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`          // token whose rights the task has; empty in an open farm
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4513,6 +4725,13 @@ func (x *Task) GetEarlier() []*AttemptLog {
 	return nil
 }
 
+func (x *Task) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 // AttemptLog is the output of one attempt.
 type AttemptLog struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4585,8 +4804,8 @@ func (x *AttemptLog) GetError() *TaskError {
 // TaskError describes why a task failed.
 //
 // The kinds are compile, not-allowed, panic, exit, crash, timeout, memory, cancelled,
-// unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency
-// and internal. Handlers also have error (the handler returned an error) and stuck (the handler
+// unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency,
+// denied and internal. Handlers also have error (the handler returned an error) and stuck (the handler
 // gave no sign of life for the time that it had promised).
 type TaskError struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -5639,6 +5858,7 @@ type Job struct {
 	Done          uint64                 `protobuf:"varint,51,opt,name=done,proto3" json:"done,omitempty"`       // inputs with a result
 	Retries       uint64                 `protobuf:"varint,52,opt,name=retries,proto3" json:"retries,omitempty"` // number of retries of the job
 	Spawned       uint64                 `protobuf:"varint,40,opt,name=spawned,proto3" json:"spawned,omitempty"` // those of the total tasks that other tasks submitted
+	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`           // token that opened the job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5785,6 +6005,13 @@ func (x *Job) GetSpawned() uint64 {
 	return 0
 }
 
+func (x *Job) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 type JobList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the newest first
@@ -5840,11 +6067,12 @@ type Status struct {
 	Succeeded     uint64                 `protobuf:"varint,7,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	Failed        uint64                 `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`
 	Cancelled     uint64                 `protobuf:"varint,9,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	Cluster       string                 `protobuf:"bytes,10,opt,name=cluster,proto3" json:"cluster,omitempty"` // ID of the cluster
-	Queues        []*Queue               `protobuf:"bytes,70,rep,name=queues,proto3" json:"queues,omitempty"`   // as in the reply to ListQueues
-	Level         uint64                 `protobuf:"varint,71,opt,name=level,proto3" json:"level,omitempty"`    // feature level of the farm; 0 means level 1 and comes from older nodes
-	Full          string                 `protobuf:"bytes,72,opt,name=full,proto3" json:"full,omitempty"`       // reason why the farm refuses new work; empty if it accepts work
-	Asked         string                 `protobuf:"bytes,73,opt,name=asked,proto3" json:"asked,omitempty"`     // if GetStatus.own is set: ID of the node that answered
+	Cluster       string                 `protobuf:"bytes,10,opt,name=cluster,proto3" json:"cluster,omitempty"`    // ID of the cluster
+	Queues        []*Queue               `protobuf:"bytes,70,rep,name=queues,proto3" json:"queues,omitempty"`      // as in the reply to ListQueues
+	Level         uint64                 `protobuf:"varint,71,opt,name=level,proto3" json:"level,omitempty"`       // feature level of the farm; 0 means level 1 and comes from older nodes
+	Full          string                 `protobuf:"bytes,72,opt,name=full,proto3" json:"full,omitempty"`          // reason why the farm refuses new work; empty if it accepts work
+	Asked         string                 `protobuf:"bytes,73,opt,name=asked,proto3" json:"asked,omitempty"`        // if GetStatus.own is set: ID of the node that answered
+	Security      *Security              `protobuf:"bytes,180,opt,name=security,proto3" json:"security,omitempty"` // not set by older nodes, whose farms are open
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5977,6 +6205,13 @@ func (x *Status) GetAsked() string {
 	return ""
 }
 
+func (x *Status) GetSecurity() *Security {
+	if x != nil {
+		return x.Security
+	}
+	return nil
+}
+
 type NodeInfo struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -6008,7 +6243,9 @@ type NodeInfo struct {
 	Newest    *NodeStart `protobuf:"bytes,63,opt,name=newest,proto3" json:"newest,omitempty"`                         // newest recorded start of the node that the request names
 	// Only in Status: how far the node's wall clock is ahead of calendar time; 0 if less than a
 	// second.
-	ClockAhead    int64 `protobuf:"varint,35,opt,name=clock_ahead,json=clockAhead,proto3" json:"clock_ahead,omitempty"`
+	ClockAhead    int64  `protobuf:"varint,35,opt,name=clock_ahead,json=clockAhead,proto3" json:"clock_ahead,omitempty"`
+	Key           []byte `protobuf:"bytes,180,opt,name=key,proto3" json:"key,omitempty"`                                        // fingerprint of the node's key
+	TrustVersion  uint64 `protobuf:"varint,181,opt,name=trust_version,json=trustVersion,proto3" json:"trust_version,omitempty"` // version of the farm's keys that the node uses and has stored
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6225,6 +6462,20 @@ func (x *NodeInfo) GetClockAhead() int64 {
 	return 0
 }
 
+func (x *NodeInfo) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *NodeInfo) GetTrustVersion() uint64 {
+	if x != nil {
+		return x.TrustVersion
+	}
+	return 0
+}
+
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
 // on all nodes that have applied the entry.
 type Mark struct {
@@ -6385,6 +6636,7 @@ type WatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	LargeResults  bool                   `protobuf:"varint,2,opt,name=large_results,json=largeResults,proto3" json:"large_results,omitempty"` // as in Call
+	By            string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`                                          // as in Call
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6431,6 +6683,13 @@ func (x *WatchRequest) GetLargeResults() bool {
 		return x.LargeResults
 	}
 	return false
+}
+
+func (x *WatchRequest) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
 }
 
 type Event struct {
@@ -8246,6 +8505,7 @@ type InfoRequest struct {
 	// With log_time: how far the node's clock was ahead of calendar time at the last comparison; not
 	// set if there was none.
 	ClockAhead    *int64 `protobuf:"varint,3,opt,name=clock_ahead,json=clockAhead,proto3,oneof" json:"clock_ahead,omitempty"`
+	Barrier       bool   `protobuf:"varint,180,opt,name=barrier,proto3" json:"barrier,omitempty"` // fail unless the node leads and has applied all acknowledged changes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8313,6 +8573,13 @@ func (x *InfoRequest) GetClockAhead() int64 {
 		return *x.ClockAhead
 	}
 	return 0
+}
+
+func (x *InfoRequest) GetBarrier() bool {
+	if x != nil {
+		return x.Barrier
+	}
+	return false
 }
 
 type JoinRequest struct {
@@ -8540,6 +8807,844 @@ func (x *JoinReply) GetStarted() bool {
 	return false
 }
 
+type TrustRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrustRequest) Reset() {
+	*x = TrustRequest{}
+	mi := &file_farm_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrustRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrustRequest) ProtoMessage() {}
+
+func (x *TrustRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
+func (*TrustRequest) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{99}
+}
+
+type TrustReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Record        []byte                 `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"` // the record "S", see docs/develop/format.md
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrustReply) Reset() {
+	*x = TrustReply{}
+	mi := &file_farm_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrustReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrustReply) ProtoMessage() {}
+
+func (x *TrustReply) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
+func (*TrustReply) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *TrustReply) GetRecord() []byte {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+// Security describes how a farm is protected: see docs/security.md. A fingerprint is the SHA-256
+// hash of an Ed25519 public key.
+type Security struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mode          string                 `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"`              // open, secured, or mixed: tokens work, but clients need none yet
+	Authority     []byte                 `protobuf:"bytes,2,opt,name=authority,proto3" json:"authority,omitempty"`    // fingerprint of the certificate authority
+	Generation    uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"` // number of authorities that the farm has had
+	Token         *Token                 `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`            // token of the caller; for CreateToken the new token
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Security) Reset() {
+	*x = Security{}
+	mi := &file_farm_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Security) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Security) ProtoMessage() {}
+
+func (x *Security) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Security.ProtoReflect.Descriptor instead.
+func (*Security) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *Security) GetMode() string {
+	if x != nil {
+		return x.Mode
+	}
+	return ""
+}
+
+func (x *Security) GetAuthority() []byte {
+	if x != nil {
+		return x.Authority
+	}
+	return nil
+}
+
+func (x *Security) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Security) GetToken() *Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+// Token describes a token without its secret.
+type Token struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`             // read, run, work, admin or node
+	Namespaces    []string               `protobuf:"bytes,4,rep,name=namespaces,proto3" json:"namespaces,omitempty"` // patterns in which '*' stands for any text; empty: none
+	Queues        []string               `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
+	Handlers      []string               `protobuf:"bytes,6,rep,name=handlers,proto3" json:"handlers,omitempty"`
+	Once          bool                   `protobuf:"varint,7,opt,name=once,proto3" json:"once,omitempty"` // only one node can join with it
+	Used          bool                   `protobuf:"varint,8,opt,name=used,proto3" json:"used,omitempty"` // a node has joined with it
+	Created       int64                  `protobuf:"varint,9,opt,name=created,proto3" json:"created,omitempty"`
+	Expires       int64                  `protobuf:"varint,10,opt,name=expires,proto3" json:"expires,omitempty"` // 0: never
+	Expired       bool                   `protobuf:"varint,11,opt,name=expired,proto3" json:"expired,omitempty"`
+	By            string                 `protobuf:"bytes,12,opt,name=by,proto3" json:"by,omitempty"` // token that created it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Token) Reset() {
+	*x = Token{}
+	mi := &file_farm_proto_msgTypes[102]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Token) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Token) ProtoMessage() {}
+
+func (x *Token) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[102]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Token.ProtoReflect.Descriptor instead.
+func (*Token) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{102}
+}
+
+func (x *Token) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Token) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Token) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *Token) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+func (x *Token) GetQueues() []string {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *Token) GetHandlers() []string {
+	if x != nil {
+		return x.Handlers
+	}
+	return nil
+}
+
+func (x *Token) GetOnce() bool {
+	if x != nil {
+		return x.Once
+	}
+	return false
+}
+
+func (x *Token) GetUsed() bool {
+	if x != nil {
+		return x.Used
+	}
+	return false
+}
+
+func (x *Token) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+func (x *Token) GetExpires() int64 {
+	if x != nil {
+		return x.Expires
+	}
+	return 0
+}
+
+func (x *Token) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
+}
+
+func (x *Token) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+// CreateToken gives rights to a key that the client has generated.
+type CreateToken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`        // name, role, patterns and once
+	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`            // fingerprint
+	Lifetime      int64                  `protobuf:"varint,3,opt,name=lifetime,proto3" json:"lifetime,omitempty"` // 0: the token never expires
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateToken) Reset() {
+	*x = CreateToken{}
+	mi := &file_farm_proto_msgTypes[103]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateToken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateToken) ProtoMessage() {}
+
+func (x *CreateToken) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[103]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
+func (*CreateToken) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{103}
+}
+
+func (x *CreateToken) GetToken() *Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+func (x *CreateToken) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *CreateToken) GetLifetime() int64 {
+	if x != nil {
+		return x.Lifetime
+	}
+	return 0
+}
+
+// ListTokens returns the next tokens, sorted by ID. An empty list is the end.
+type ListTokens struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	After         string                 `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"` // last ID of the previous reply
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTokens) Reset() {
+	*x = ListTokens{}
+	mi := &file_farm_proto_msgTypes[104]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTokens) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTokens) ProtoMessage() {}
+
+func (x *ListTokens) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[104]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
+func (*ListTokens) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{104}
+}
+
+func (x *ListTokens) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+type TokenList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tokens        []*Token               `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TokenList) Reset() {
+	*x = TokenList{}
+	mi := &file_farm_proto_msgTypes[105]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TokenList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TokenList) ProtoMessage() {}
+
+func (x *TokenList) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[105]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
+func (*TokenList) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{105}
+}
+
+func (x *TokenList) GetTokens() []*Token {
+	if x != nil {
+		return x.Tokens
+	}
+	return nil
+}
+
+type RemoveToken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveToken) Reset() {
+	*x = RemoveToken{}
+	mi := &file_farm_proto_msgTypes[106]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveToken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveToken) ProtoMessage() {}
+
+func (x *RemoveToken) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[106]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
+func (*RemoveToken) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{106}
+}
+
+func (x *RemoveToken) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// ReadAudit returns the next events of the audit log. An empty list is the end.
+type ReadAudit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	After         uint64                 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"` // last number of the previous reply
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadAudit) Reset() {
+	*x = ReadAudit{}
+	mi := &file_farm_proto_msgTypes[107]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadAudit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadAudit) ProtoMessage() {}
+
+func (x *ReadAudit) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[107]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
+func (*ReadAudit) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{107}
+}
+
+func (x *ReadAudit) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+type AuditList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Events        []*AuditEvent          `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuditList) Reset() {
+	*x = AuditList{}
+	mi := &file_farm_proto_msgTypes[108]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuditList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuditList) ProtoMessage() {}
+
+func (x *AuditList) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[108]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
+func (*AuditList) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{108}
+}
+
+func (x *AuditList) GetEvents() []*AuditEvent {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+type AuditEvent struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	By            string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"` // token of the request; empty for the farm itself and for clients without a token
+	Action        string                 `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
+	Object        string                 `protobuf:"bytes,5,opt,name=object,proto3" json:"object,omitempty"`
+	Detail        string                 `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuditEvent) Reset() {
+	*x = AuditEvent{}
+	mi := &file_farm_proto_msgTypes[109]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuditEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuditEvent) ProtoMessage() {}
+
+func (x *AuditEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[109]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
+func (*AuditEvent) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{109}
+}
+
+func (x *AuditEvent) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *AuditEvent) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *AuditEvent) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetObject() string {
+	if x != nil {
+		return x.Object
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+// SecureFarm takes an open farm to the mode mixed, and creates its first token.
+type SecureFarm struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"` // fingerprint of the token's key
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SecureFarm) Reset() {
+	*x = SecureFarm{}
+	mi := &file_farm_proto_msgTypes[110]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SecureFarm) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SecureFarm) ProtoMessage() {}
+
+func (x *SecureFarm) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[110]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
+func (*SecureFarm) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{110}
+}
+
+func (x *SecureFarm) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+// RequireTokens takes a farm from the mode mixed to the mode secured.
+type RequireTokens struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequireTokens) Reset() {
+	*x = RequireTokens{}
+	mi := &file_farm_proto_msgTypes[111]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequireTokens) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequireTokens) ProtoMessage() {}
+
+func (x *RequireTokens) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[111]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
+func (*RequireTokens) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{111}
+}
+
+// RotateAuthority replaces the certificate authority.
+type RotateAuthority struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"` // of the authority to replace; for another one the call has no effect
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RotateAuthority) Reset() {
+	*x = RotateAuthority{}
+	mi := &file_farm_proto_msgTypes[112]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateAuthority) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateAuthority) ProtoMessage() {}
+
+func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[112]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
+func (*RotateAuthority) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{112}
+}
+
+func (x *RotateAuthority) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+// Enroll makes a farm accept the key of a node that wants to join.
+type Enroll struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Instance      string                 `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
+	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"` // fingerprint
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Enroll) Reset() {
+	*x = Enroll{}
+	mi := &file_farm_proto_msgTypes[113]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Enroll) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Enroll) ProtoMessage() {}
+
+func (x *Enroll) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[113]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
+func (*Enroll) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{113}
+}
+
+func (x *Enroll) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Enroll) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+func (x *Enroll) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
 var File_farm_proto protoreflect.FileDescriptor
 
 const file_farm_proto_rawDesc = "" +
@@ -8549,12 +9654,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xa3\x0e\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x80\x12\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12#\n" +
-	"\rlarge_results\x18\x05 \x01(\bR\flargeResults\x12)\n" +
+	"\rlarge_results\x18\x05 \x01(\bR\flargeResults\x12\x0e\n" +
+	"\x02by\x18\x06 \x01(\tR\x02by\x12)\n" +
 	"\x06submit\x18\n" +
 	" \x01(\v2\x0f.farm.v1.SubmitH\x00R\x06submit\x12#\n" +
 	"\x04wait\x18\v \x01(\v2\r.farm.v1.WaitH\x00R\x04wait\x12)\n" +
@@ -8593,8 +9699,18 @@ const file_farm_proto_rawDesc = "" +
 	"\x0elist_schedules\x18r \x01(\v2\x16.farm.v1.ListSchedulesH\x00R\rlistSchedules\x12B\n" +
 	"\x0fchange_schedule\x18s \x01(\v2\x17.farm.v1.ChangeScheduleH\x00R\x0echangeSchedule\x129\n" +
 	"\fdrain_worker\x18x \x01(\v2\x14.farm.v1.DrainWorkerH\x00R\vdrainWorker\x12:\n" +
-	"\fchange_tasks\x18\xaa\x01 \x01(\v2\x14.farm.v1.ChangeTasksH\x00R\vchangeTasksB\x04\n" +
-	"\x02op\"\x99\x06\n" +
+	"\fchange_tasks\x18\xaa\x01 \x01(\v2\x14.farm.v1.ChangeTasksH\x00R\vchangeTasks\x12:\n" +
+	"\fcreate_token\x18\xb4\x01 \x01(\v2\x14.farm.v1.CreateTokenH\x00R\vcreateToken\x127\n" +
+	"\vlist_tokens\x18\xb5\x01 \x01(\v2\x13.farm.v1.ListTokensH\x00R\n" +
+	"listTokens\x12:\n" +
+	"\fremove_token\x18\xb6\x01 \x01(\v2\x14.farm.v1.RemoveTokenH\x00R\vremoveToken\x124\n" +
+	"\n" +
+	"read_audit\x18\xb7\x01 \x01(\v2\x12.farm.v1.ReadAuditH\x00R\treadAudit\x12.\n" +
+	"\x06secure\x18\xb8\x01 \x01(\v2\x13.farm.v1.SecureFarmH\x00R\x06secure\x12@\n" +
+	"\x0erequire_tokens\x18\xb9\x01 \x01(\v2\x16.farm.v1.RequireTokensH\x00R\rrequireTokens\x12F\n" +
+	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
+	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enrollB\x04\n" +
+	"\x02op\"\xa7\a\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x10\n" +
@@ -8616,7 +9732,10 @@ const file_farm_proto_rawDesc = "" +
 	"\bschedule\x18p \x01(\v2\x11.farm.v1.ScheduleH\x00R\bschedule\x125\n" +
 	"\tschedules\x18r \x01(\v2\x15.farm.v1.ScheduleListH\x00R\tschedules\x12-\n" +
 	"\x06worker\x18x \x01(\v2\x13.farm.v1.WorkerInfoH\x00R\x06worker\x120\n" +
-	"\brefusals\x18\xaa\x01 \x01(\v2\x11.farm.v1.RefusalsH\x00R\brefusalsB\b\n" +
+	"\brefusals\x18\xaa\x01 \x01(\v2\x11.farm.v1.RefusalsH\x00R\brefusals\x120\n" +
+	"\bsecurity\x18\xb4\x01 \x01(\v2\x11.farm.v1.SecurityH\x00R\bsecurity\x12-\n" +
+	"\x06tokens\x18\xb5\x01 \x01(\v2\x12.farm.v1.TokenListH\x00R\x06tokens\x12+\n" +
+	"\x05audit\x18\xb7\x01 \x01(\v2\x12.farm.v1.AuditListH\x00R\x05auditB\b\n" +
 	"\x06result\"D\n" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
@@ -8680,7 +9799,7 @@ const file_farm_proto_rawDesc = "" +
 	"\brefusals\x18\x01 \x03(\v2\x10.farm.v1.RefusalR\brefusals\"E\n" +
 	"\aRefusal\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12$\n" +
-	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"\xad\x02\n" +
+	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"\xbe\x02\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
@@ -8694,7 +9813,8 @@ const file_farm_proto_rawDesc = "" +
 	"\tlast_task\x18\n" +
 	" \x01(\tR\blastTask\x12\x14\n" +
 	"\x05fired\x18\v \x01(\x04R\x05fired\x12\x18\n" +
-	"\aproblem\x18\f \x01(\tR\aproblem\"?\n" +
+	"\aproblem\x18\f \x01(\tR\aproblem\x12\x0f\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"?\n" +
 	"\fScheduleList\x12/\n" +
 	"\tschedules\x18\x01 \x03(\v2\x11.farm.v1.ScheduleR\tschedules\"V\n" +
 	"\vPutSchedule\x12-\n" +
@@ -8729,7 +9849,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06period\x18\x02 \x01(\x03R\x06period\x12\x14\n" +
 	"\x05burst\x18\x03 \x01(\rR\x05burst\"3\n" +
 	"\tQueueList\x12&\n" +
-	"\x06queues\x18\x01 \x03(\v2\x0e.farm.v1.QueueR\x06queues\"\x9c\x03\n" +
+	"\x06queues\x18\x01 \x03(\v2\x0e.farm.v1.QueueR\x06queues\"\xad\x03\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06paused\x18\x02 \x01(\bR\x06paused\x12 \n" +
@@ -8744,7 +9864,8 @@ const file_farm_proto_rawDesc = "" +
 	" \x01(\x04R\alimited\x12\x12\n" +
 	"\x04keys\x18\v \x01(\x04R\x04keys\x12+\n" +
 	"\abusiest\x18\f \x03(\v2\x11.farm.v1.QueueKeyR\abusiest\x12\x1b\n" +
-	"\x06parked\x18F \x01(\x04H\x00R\x06parked\x88\x01\x01B\t\n" +
+	"\x06parked\x18F \x01(\x04H\x00R\x06parked\x88\x01\x01\x12\x0f\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02byB\t\n" +
 	"\a_parked\"P\n" +
 	"\bQueueKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
@@ -8757,7 +9878,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"1\n" +
 	"\aGetTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06inputs\x182 \x01(\bR\x06inputs\"\xe7\x01\n" +
+	"\x06inputs\x182 \x01(\bR\x06inputs\"\xf8\x01\n" +
 	"\tListTasks\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x14\n" +
@@ -8768,7 +9889,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05queue\x18F \x01(\tR\x05queue\x12\x10\n" +
 	"\x03key\x18G \x01(\tR\x03key\x12\x14\n" +
 	"\x05needs\x18H \x03(\tR\x05needs\x12\x16\n" +
-	"\x06parent\x18P \x01(\tR\x06parent\"S\n" +
+	"\x06parent\x18P \x01(\tR\x06parent\x12\x0f\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"S\n" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
@@ -8847,7 +9969,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x03own\x18< \x01(\bR\x03own\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xea\t\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xfb\t\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -8897,7 +10019,8 @@ const file_farm_proto_rawDesc = "" +
 	"not_before\x18\x17 \x01(\x03R\tnotBefore\x12\x1a\n" +
 	"\bdeadline\x18\x18 \x01(\x03R\bdeadline\x12\x12\n" +
 	"\x04keep\x18\x19 \x01(\x03R\x04keep\x12-\n" +
-	"\aearlier\x18P \x03(\v2\x13.farm.v1.AttemptLogR\aearlier\"\x80\x01\n" +
+	"\aearlier\x18P \x03(\v2\x13.farm.v1.AttemptLogR\aearlier\x12\x0f\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"\x80\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -8995,7 +10118,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\x9a\x03\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xab\x03\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -9015,9 +10138,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x06inputs\x182 \x01(\x04R\x06inputs\x12\x12\n" +
 	"\x04done\x183 \x01(\x04R\x04done\x12\x18\n" +
 	"\aretries\x184 \x01(\x04R\aretries\x12\x18\n" +
-	"\aspawned\x18( \x01(\x04R\aspawned\"+\n" +
+	"\aspawned\x18( \x01(\x04R\aspawned\x12\x0f\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"+\n" +
 	"\aJobList\x12 \n" +
-	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\x94\x03\n" +
+	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xc4\x03\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12'\n" +
@@ -9033,7 +10157,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06queues\x18F \x03(\v2\x0e.farm.v1.QueueR\x06queues\x12\x14\n" +
 	"\x05level\x18G \x01(\x04R\x05level\x12\x12\n" +
 	"\x04full\x18H \x01(\tR\x04full\x12\x14\n" +
-	"\x05asked\x18I \x01(\tR\x05asked\"\x9c\x05\n" +
+	"\x05asked\x18I \x01(\tR\x05asked\x12.\n" +
+	"\bsecurity\x18\xb4\x01 \x01(\v2\x11.farm.v1.SecurityR\bsecurity\"\xd5\x05\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04raft\x18\x02 \x01(\tR\x04raft\x12\x10\n" +
@@ -9065,7 +10190,9 @@ const file_farm_proto_rawDesc = "" +
 	"least_room\x18> \x01(\x04R\tleastRoom\x12*\n" +
 	"\x06newest\x18? \x01(\v2\x12.farm.v1.NodeStartR\x06newest\x12\x1f\n" +
 	"\vclock_ahead\x18# \x01(\x03R\n" +
-	"clockAhead\".\n" +
+	"clockAhead\x12\x11\n" +
+	"\x03key\x18\xb4\x01 \x01(\fR\x03key\x12$\n" +
+	"\rtrust_version\x18\xb5\x01 \x01(\x04R\ftrustVersion\".\n" +
 	"\x04Mark\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
 	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xbc\x01\n" +
@@ -9079,10 +10206,11 @@ const file_farm_proto_rawDesc = "" +
 	"\bassigned\x18\x06 \x01(\rR\bassigned\x12\x1c\n" +
 	"\tisolation\x18\a \x01(\tR\tisolation\x12\x10\n" +
 	"\x03has\x18\n" +
-	" \x03(\tR\x03has\"C\n" +
+	" \x03(\tR\x03has\"S\n" +
 	"\fWatchRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
-	"\rlarge_results\x18\x02 \x01(\bR\flargeResults\"\xa9\x01\n" +
+	"\rlarge_results\x18\x02 \x01(\bR\flargeResults\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"\xa9\x01\n" +
 	"\x05Event\x12\x16\n" +
 	"\x05state\x18\x01 \x01(\tH\x00R\x05state\x12)\n" +
 	"\x06output\x18\x02 \x01(\v2\x0f.farm.v1.OutputH\x00R\x06output\x12/\n" +
@@ -9221,14 +10349,15 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"7\n" +
 	"\tNodeStart\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
-	"\x04mark\x18\x02 \x01(\tR\x04mark\"\xa2\x01\n" +
+	"\x04mark\x18\x02 \x01(\tR\x04mark\"\xbd\x01\n" +
 	"\vInfoRequest\x12\x12\n" +
 	"\x04node\x18< \x01(\tR\x04node\x12\x1a\n" +
 	"\binstance\x18= \x01(\tR\binstance\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\bR\x04hash\x12\x19\n" +
 	"\blog_time\x18\x02 \x01(\x03R\alogTime\x12$\n" +
 	"\vclock_ahead\x18\x03 \x01(\x03H\x00R\n" +
-	"clockAhead\x88\x01\x01B\x0e\n" +
+	"clockAhead\x88\x01\x01\x12\x19\n" +
+	"\abarrier\x18\xb4\x01 \x01(\bR\abarrierB\x0e\n" +
 	"\f_clock_ahead\"\xb9\x01\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -9243,7 +10372,69 @@ const file_farm_proto_rawDesc = "" +
 	"\tJoinReply\x12$\n" +
 	"\x05error\x18\x01 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x18\n" +
-	"\astarted\x18< \x01(\bR\astarted*\x7f\n" +
+	"\astarted\x18< \x01(\bR\astarted\"\x0e\n" +
+	"\fTrustRequest\"$\n" +
+	"\n" +
+	"TrustReply\x12\x16\n" +
+	"\x06record\x18\x01 \x01(\fR\x06record\"\x82\x01\n" +
+	"\bSecurity\x12\x12\n" +
+	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x1c\n" +
+	"\tauthority\x18\x02 \x01(\fR\tauthority\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\x04R\n" +
+	"generation\x12$\n" +
+	"\x05token\x18\x04 \x01(\v2\x0e.farm.v1.TokenR\x05token\"\x99\x02\n" +
+	"\x05Token\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04role\x18\x03 \x01(\tR\x04role\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x04 \x03(\tR\n" +
+	"namespaces\x12\x16\n" +
+	"\x06queues\x18\x05 \x03(\tR\x06queues\x12\x1a\n" +
+	"\bhandlers\x18\x06 \x03(\tR\bhandlers\x12\x12\n" +
+	"\x04once\x18\a \x01(\bR\x04once\x12\x12\n" +
+	"\x04used\x18\b \x01(\bR\x04used\x12\x18\n" +
+	"\acreated\x18\t \x01(\x03R\acreated\x12\x18\n" +
+	"\aexpires\x18\n" +
+	" \x01(\x03R\aexpires\x12\x18\n" +
+	"\aexpired\x18\v \x01(\bR\aexpired\x12\x0e\n" +
+	"\x02by\x18\f \x01(\tR\x02by\"a\n" +
+	"\vCreateToken\x12$\n" +
+	"\x05token\x18\x01 \x01(\v2\x0e.farm.v1.TokenR\x05token\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\x12\x1a\n" +
+	"\blifetime\x18\x03 \x01(\x03R\blifetime\"\"\n" +
+	"\n" +
+	"ListTokens\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\tR\x05after\"3\n" +
+	"\tTokenList\x12&\n" +
+	"\x06tokens\x18\x01 \x03(\v2\x0e.farm.v1.TokenR\x06tokens\"\x1d\n" +
+	"\vRemoveToken\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"!\n" +
+	"\tReadAudit\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\"8\n" +
+	"\tAuditList\x12+\n" +
+	"\x06events\x18\x01 \x03(\v2\x13.farm.v1.AuditEventR\x06events\"\x90\x01\n" +
+	"\n" +
+	"AuditEvent\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\x12\x16\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action\x12\x16\n" +
+	"\x06object\x18\x05 \x01(\tR\x06object\x12\x16\n" +
+	"\x06detail\x18\x06 \x01(\tR\x06detail\"\x1e\n" +
+	"\n" +
+	"SecureFarm\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\"\x0f\n" +
+	"\rRequireTokens\"1\n" +
+	"\x0fRotateAuthority\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\"J\n" +
+	"\x06Enroll\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
+	"\binstance\x18\x02 \x01(\tR\binstance\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key*\x8b\x01\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINVALID\x10\x01\x12\r\n" +
@@ -9253,7 +10444,9 @@ const file_farm_proto_rawDesc = "" +
 	"\vUNAVAILABLE\x10\x05\x12\v\n" +
 	"\aTIMEOUT\x10\x06\x12\x0e\n" +
 	"\n" +
-	"NOT_LEADER\x10\a*c\n" +
+	"NOT_LEADER\x10\a\x12\n" +
+	"\n" +
+	"\x06DENIED\x10\b*c\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
@@ -9270,12 +10463,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Parts\x122\n" +
 	"\x05Offer\x12\x13.farm.v1.OfferParts\x1a\x14.farm.v1.PartsNeeded\x12,\n" +
 	"\x03Put\x12\x11.farm.v1.PutParts\x1a\x12.farm.v1.PartsKept\x12-\n" +
-	"\x03Get\x12\x11.farm.v1.GetParts\x1a\x13.farm.v1.PartsFound2\xda\x01\n" +
+	"\x03Get\x12\x11.farm.v1.GetParts\x1a\x13.farm.v1.PartsFound2\x92\x02\n" +
 	"\x05Peers\x12/\n" +
 	"\x04Info\x12\x14.farm.v1.InfoRequest\x1a\x11.farm.v1.NodeInfo\x120\n" +
 	"\x04Join\x12\x14.farm.v1.JoinRequest\x1a\x12.farm.v1.JoinReply\x124\n" +
 	"\x06Remove\x12\x16.farm.v1.RemoveRequest\x1a\x12.farm.v1.JoinReply\x128\n" +
-	"\bHandOver\x12\x18.farm.v1.HandOverRequest\x1a\x12.farm.v1.JoinReplyB\n" +
+	"\bHandOver\x12\x18.farm.v1.HandOverRequest\x1a\x12.farm.v1.JoinReply\x126\n" +
+	"\bGetTrust\x12\x15.farm.v1.TrustRequest\x1a\x13.farm.v1.TrustReplyB\n" +
 	"Z\bfarm/apib\x06proto3"
 
 var (
@@ -9291,7 +10485,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 117)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                // 0: farm.v1.Code
 	(Ending)(0),              // 1: farm.v1.Ending
@@ -9394,9 +10588,24 @@ var file_farm_proto_goTypes = []any{
 	(*HandOverRequest)(nil),  // 98: farm.v1.HandOverRequest
 	(*RemoveRequest)(nil),    // 99: farm.v1.RemoveRequest
 	(*JoinReply)(nil),        // 100: farm.v1.JoinReply
-	nil,                      // 101: farm.v1.Work.ArgsEntry
-	nil,                      // 102: farm.v1.Work.FilesEntry
-	nil,                      // 103: farm.v1.JobSpec.FilesEntry
+	(*TrustRequest)(nil),     // 101: farm.v1.TrustRequest
+	(*TrustReply)(nil),       // 102: farm.v1.TrustReply
+	(*Security)(nil),         // 103: farm.v1.Security
+	(*Token)(nil),            // 104: farm.v1.Token
+	(*CreateToken)(nil),      // 105: farm.v1.CreateToken
+	(*ListTokens)(nil),       // 106: farm.v1.ListTokens
+	(*TokenList)(nil),        // 107: farm.v1.TokenList
+	(*RemoveToken)(nil),      // 108: farm.v1.RemoveToken
+	(*ReadAudit)(nil),        // 109: farm.v1.ReadAudit
+	(*AuditList)(nil),        // 110: farm.v1.AuditList
+	(*AuditEvent)(nil),       // 111: farm.v1.AuditEvent
+	(*SecureFarm)(nil),       // 112: farm.v1.SecureFarm
+	(*RequireTokens)(nil),    // 113: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),  // 114: farm.v1.RotateAuthority
+	(*Enroll)(nil),           // 115: farm.v1.Enroll
+	nil,                      // 116: farm.v1.Work.ArgsEntry
+	nil,                      // 117: farm.v1.Work.FilesEntry
+	nil,                      // 118: farm.v1.JobSpec.FilesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -9434,135 +10643,153 @@ var file_farm_proto_depIdxs = []int32{
 	19,  // 32: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
 	50,  // 33: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	11,  // 34: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	6,   // 35: farm.v1.Reply.error:type_name -> farm.v1.Error
-	51,  // 36: farm.v1.Reply.task:type_name -> farm.v1.Task
-	58,  // 37: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	59,  // 38: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	60,  // 39: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	61,  // 40: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	62,  // 41: farm.v1.Reply.history:type_name -> farm.v1.History
-	66,  // 42: farm.v1.Reply.job:type_name -> farm.v1.Job
-	67,  // 43: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	56,  // 44: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	68,  // 45: farm.v1.Reply.status:type_name -> farm.v1.Status
-	24,  // 46: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	14,  // 47: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	15,  // 48: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	71,  // 49: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	12,  // 50: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	0,   // 51: farm.v1.Error.code:type_name -> farm.v1.Code
-	101, // 52: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	32,  // 53: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	102, // 54: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	7,   // 55: farm.v1.Submit.work:type_name -> farm.v1.Work
-	20,  // 56: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	13,  // 57: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	6,   // 58: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	8,   // 59: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	14,  // 60: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	14,  // 61: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	23,  // 62: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	23,  // 63: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	25,  // 64: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	23,  // 65: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	23,  // 66: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	26,  // 67: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	82,  // 68: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	81,  // 69: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	42,  // 70: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	103, // 71: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	53,  // 72: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	55,  // 73: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	55,  // 74: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	82,  // 75: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	82,  // 76: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	75,  // 77: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	52,  // 78: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	53,  // 79: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	53,  // 80: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	55,  // 81: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	55,  // 82: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	82,  // 83: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	53,  // 84: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	57,  // 85: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	53,  // 86: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	51,  // 87: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	82,  // 88: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	61,  // 89: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	64,  // 90: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	65,  // 91: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	81,  // 92: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	63,  // 93: farm.v1.History.versions:type_name -> farm.v1.Version
-	66,  // 94: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	69,  // 95: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	71,  // 96: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 97: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	70,  // 98: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	95,  // 99: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	74,  // 100: farm.v1.Event.output:type_name -> farm.v1.Output
-	75,  // 101: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 102: farm.v1.Event.task:type_name -> farm.v1.Task
-	78,  // 103: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	80,  // 104: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	79,  // 105: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	79,  // 106: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	74,  // 107: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	75,  // 108: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	77,  // 109: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	79,  // 110: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	79,  // 111: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	1,   // 112: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	81,  // 113: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 114: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 115: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	82,  // 116: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	82,  // 117: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 118: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 119: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 120: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	90,  // 121: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	91,  // 122: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	92,  // 123: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	79,  // 124: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	79,  // 125: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	79,  // 126: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	79,  // 127: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	42,  // 128: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	94,  // 129: farm.v1.Assign.load:type_name -> farm.v1.Load
-	82,  // 130: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	93,  // 131: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	82,  // 132: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	81,  // 133: farm.v1.Load.items:type_name -> farm.v1.Item
-	95,  // 134: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	95,  // 135: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 136: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	2,   // 137: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 138: farm.v1.Farm.One:input_type -> farm.v1.Call
-	72,  // 139: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	76,  // 140: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	83,  // 141: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	85,  // 142: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	87,  // 143: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	96,  // 144: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	97,  // 145: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	99,  // 146: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	98,  // 147: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	3,   // 148: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 149: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	73,  // 150: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	89,  // 151: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	84,  // 152: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	86,  // 153: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	88,  // 154: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	69,  // 155: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	100, // 156: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	100, // 157: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	100, // 158: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	148, // [148:159] is the sub-list for method output_type
-	137, // [137:148] is the sub-list for method input_type
-	137, // [137:137] is the sub-list for extension type_name
-	137, // [137:137] is the sub-list for extension extendee
-	0,   // [0:137] is the sub-list for field type_name
+	105, // 35: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	106, // 36: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	108, // 37: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	109, // 38: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	112, // 39: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	113, // 40: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	114, // 41: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	115, // 42: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	6,   // 43: farm.v1.Reply.error:type_name -> farm.v1.Error
+	51,  // 44: farm.v1.Reply.task:type_name -> farm.v1.Task
+	58,  // 45: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	59,  // 46: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	60,  // 47: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	61,  // 48: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	62,  // 49: farm.v1.Reply.history:type_name -> farm.v1.History
+	66,  // 50: farm.v1.Reply.job:type_name -> farm.v1.Job
+	67,  // 51: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	56,  // 52: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	68,  // 53: farm.v1.Reply.status:type_name -> farm.v1.Status
+	24,  // 54: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	14,  // 55: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	15,  // 56: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	71,  // 57: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	12,  // 58: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	103, // 59: farm.v1.Reply.security:type_name -> farm.v1.Security
+	107, // 60: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	110, // 61: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 62: farm.v1.Error.code:type_name -> farm.v1.Code
+	116, // 63: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	32,  // 64: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	117, // 65: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	7,   // 66: farm.v1.Submit.work:type_name -> farm.v1.Work
+	20,  // 67: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	13,  // 68: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	6,   // 69: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	8,   // 70: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	14,  // 71: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	14,  // 72: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	23,  // 73: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	23,  // 74: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	25,  // 75: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	23,  // 76: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	23,  // 77: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	26,  // 78: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	82,  // 79: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	81,  // 80: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	42,  // 81: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	118, // 82: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	53,  // 83: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	55,  // 84: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	55,  // 85: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	82,  // 86: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	82,  // 87: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	75,  // 88: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	52,  // 89: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	53,  // 90: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	53,  // 91: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	55,  // 92: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	55,  // 93: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	82,  // 94: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	53,  // 95: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	57,  // 96: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	53,  // 97: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	51,  // 98: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	82,  // 99: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	61,  // 100: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	64,  // 101: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	65,  // 102: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	81,  // 103: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	63,  // 104: farm.v1.History.versions:type_name -> farm.v1.Version
+	66,  // 105: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	69,  // 106: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	71,  // 107: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	25,  // 108: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	103, // 109: farm.v1.Status.security:type_name -> farm.v1.Security
+	70,  // 110: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	95,  // 111: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	74,  // 112: farm.v1.Event.output:type_name -> farm.v1.Output
+	75,  // 113: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	51,  // 114: farm.v1.Event.task:type_name -> farm.v1.Task
+	78,  // 115: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	80,  // 116: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	79,  // 117: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	79,  // 118: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	74,  // 119: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	75,  // 120: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	77,  // 121: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	79,  // 122: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	79,  // 123: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	1,   // 124: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	81,  // 125: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 126: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 127: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	82,  // 128: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	82,  // 129: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 130: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 131: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 132: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	90,  // 133: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	91,  // 134: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	92,  // 135: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	79,  // 136: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	79,  // 137: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	79,  // 138: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	79,  // 139: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	42,  // 140: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	94,  // 141: farm.v1.Assign.load:type_name -> farm.v1.Load
+	82,  // 142: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	93,  // 143: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	82,  // 144: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	81,  // 145: farm.v1.Load.items:type_name -> farm.v1.Item
+	95,  // 146: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	95,  // 147: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 148: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	104, // 149: farm.v1.Security.token:type_name -> farm.v1.Token
+	104, // 150: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	104, // 151: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	111, // 152: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 153: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 154: farm.v1.Farm.One:input_type -> farm.v1.Call
+	72,  // 155: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	76,  // 156: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	83,  // 157: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	85,  // 158: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	87,  // 159: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	96,  // 160: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	97,  // 161: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	99,  // 162: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	98,  // 163: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	101, // 164: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 165: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 166: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	73,  // 167: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	89,  // 168: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	84,  // 169: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	86,  // 170: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	88,  // 171: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	69,  // 172: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	100, // 173: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	100, // 174: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	100, // 175: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	102, // 176: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	165, // [165:177] is the sub-list for method output_type
+	153, // [153:165] is the sub-list for method input_type
+	153, // [153:153] is the sub-list for extension type_name
+	153, // [153:153] is the sub-list for extension extendee
+	0,   // [0:153] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -9604,6 +10831,14 @@ func file_farm_proto_init() {
 		(*Call_ChangeSchedule)(nil),
 		(*Call_DrainWorker)(nil),
 		(*Call_ChangeTasks)(nil),
+		(*Call_CreateToken)(nil),
+		(*Call_ListTokens)(nil),
+		(*Call_RemoveToken)(nil),
+		(*Call_ReadAudit)(nil),
+		(*Call_Secure)(nil),
+		(*Call_RequireTokens)(nil),
+		(*Call_RotateAuthority)(nil),
+		(*Call_Enroll)(nil),
 	}
 	file_farm_proto_msgTypes[3].OneofWrappers = []any{
 		(*Reply_Task)(nil),
@@ -9621,6 +10856,9 @@ func file_farm_proto_init() {
 		(*Reply_Schedules)(nil),
 		(*Reply_Worker)(nil),
 		(*Reply_Refusals)(nil),
+		(*Reply_Security)(nil),
+		(*Reply_Tokens)(nil),
+		(*Reply_Audit)(nil),
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
@@ -9646,7 +10884,7 @@ func file_farm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   102,
+			NumMessages:   117,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

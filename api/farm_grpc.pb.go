@@ -524,6 +524,7 @@ const (
 	Peers_Join_FullMethodName     = "/farm.v1.Peers/Join"
 	Peers_Remove_FullMethodName   = "/farm.v1.Peers/Remove"
 	Peers_HandOver_FullMethodName = "/farm.v1.Peers/HandOver"
+	Peers_GetTrust_FullMethodName = "/farm.v1.Peers/GetTrust"
 )
 
 // PeersClient is the client API for Peers service.
@@ -536,6 +537,8 @@ type PeersClient interface {
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinReply, error)
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*JoinReply, error)
 	HandOver(ctx context.Context, in *HandOverRequest, opts ...grpc.CallOption) (*JoinReply, error)
+	// GetTrust returns the keys of a secured farm. Only members can call it.
+	GetTrust(ctx context.Context, in *TrustRequest, opts ...grpc.CallOption) (*TrustReply, error)
 }
 
 type peersClient struct {
@@ -586,6 +589,16 @@ func (c *peersClient) HandOver(ctx context.Context, in *HandOverRequest, opts ..
 	return out, nil
 }
 
+func (c *peersClient) GetTrust(ctx context.Context, in *TrustRequest, opts ...grpc.CallOption) (*TrustReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TrustReply)
+	err := c.cc.Invoke(ctx, Peers_GetTrust_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeersServer is the server API for Peers service.
 // All implementations must embed UnimplementedPeersServer
 // for forward compatibility.
@@ -596,6 +609,8 @@ type PeersServer interface {
 	Join(context.Context, *JoinRequest) (*JoinReply, error)
 	Remove(context.Context, *RemoveRequest) (*JoinReply, error)
 	HandOver(context.Context, *HandOverRequest) (*JoinReply, error)
+	// GetTrust returns the keys of a secured farm. Only members can call it.
+	GetTrust(context.Context, *TrustRequest) (*TrustReply, error)
 	mustEmbedUnimplementedPeersServer()
 }
 
@@ -617,6 +632,9 @@ func (UnimplementedPeersServer) Remove(context.Context, *RemoveRequest) (*JoinRe
 }
 func (UnimplementedPeersServer) HandOver(context.Context, *HandOverRequest) (*JoinReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method HandOver not implemented")
+}
+func (UnimplementedPeersServer) GetTrust(context.Context, *TrustRequest) (*TrustReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetTrust not implemented")
 }
 func (UnimplementedPeersServer) mustEmbedUnimplementedPeersServer() {}
 func (UnimplementedPeersServer) testEmbeddedByValue()               {}
@@ -711,6 +729,24 @@ func _Peers_HandOver_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peers_GetTrust_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TrustRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeersServer).GetTrust(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peers_GetTrust_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeersServer).GetTrust(ctx, req.(*TrustRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Peers_ServiceDesc is the grpc.ServiceDesc for Peers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -733,6 +769,10 @@ var Peers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "HandOver",
 			Handler:    _Peers_HandOver_Handler,
+		},
+		{
+			MethodName: "GetTrust",
+			Handler:    _Peers_GetTrust_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -21,6 +21,7 @@ type Options struct {
 	Dir      string        // parent of the temporary folder; empty: the system's default
 	Binary   string        // path of the farm command; empty: this program
 	Nodes    int           // 0: 3
+	Open     bool          // measure a farm without security
 	NodeArgs []string      // additional arguments of "farm node"
 	Run      time.Duration // length of one run; 0: one second
 	Runs     int           // number of runs, of which the report contains the median; 0: 3
@@ -120,7 +121,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if r.Fsync, err = measureFsync(ctx, dir, o.Run); err != nil {
 		return r, err
 	}
-	farm, err := localfarm.Start(ctx, localfarm.Options{Dir: dir, Binary: o.Binary, Nodes: o.Nodes, Args: o.NodeArgs})
+	farm, err := localfarm.Start(ctx, localfarm.Options{Dir: dir, Binary: o.Binary, Nodes: o.Nodes, Args: o.NodeArgs, Open: o.Open})
 	if err != nil {
 		return r, err
 	}
@@ -129,7 +130,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 }
 
 func (r *Report) measure(ctx context.Context, o *Options, farm *localfarm.Cluster) error {
-	client, err := tasks.Dial(ctx, farm.Addrs()...)
+	client, err := tasks.Options{Token: farm.Token()}.Dial(ctx, farm.Addrs()...)
 	if err != nil {
 		return err
 	}

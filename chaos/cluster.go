@@ -16,10 +16,10 @@ import (
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"farm/api"
 	"farm/internal/clock"
+	"farm/internal/credential"
 	"farm/internal/failpoint"
 	"farm/tasks"
 )
@@ -41,8 +41,8 @@ type node struct {
 	host      int // number from which its addresses are computed
 	dir       string
 	proc      *process
-	conn      *grpc.ClientConn // connection to the node itself, not to its proxy
-	smallDisk bool             // its folder is a separate small file system, which a test can fill
+	conn      *credential.Channel // connection to the node itself, not to its proxy
+	smallDisk bool                // its folder is a separate small file system, which a test can fill
 }
 
 // clusterOptions are the properties of a cluster that a scenario needs.
@@ -60,6 +60,7 @@ type clusterOptions struct {
 type cluster struct {
 	options clusterOptions
 	net     *network
+	token   credential.Token // secret of the farm
 
 	mu        sync.Mutex
 	nodes     []*node    // members
@@ -70,7 +71,10 @@ type cluster struct {
 }
 
 func startCluster(ctx context.Context, o clusterOptions) (c *cluster, err error) {
-	c = &cluster{options: o, nodeByPID: map[int]string{}}
+	c = &cluster{options: o, nodeByPID: map[int]string{}, token: credential.NewFounder()}
+	if err := errors.Join(os.MkdirAll(o.dir, 0o700), credential.WriteFile(credential.SecretPath(o.dir), c.token)); err != nil {
+		return nil, err
+	}
 	if c.net, err = newNetwork(c.pids, c.owner); err != nil {
 		return nil, err
 	}
@@ -130,7 +134,7 @@ func (c *cluster) newNode() (*node, error) {
 		return nil, err
 	}
 	var err error
-	n.conn, err = grpc.NewClient("passthrough:///"+c.net.nodeAddr(host, apiPort), grpc.WithTransportCredentials(insecure.NewCredentials()),
+	n.conn, err = credential.Dial(c.net.nodeAddr(host, apiPort), c.token.Handshake,
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessage)))
 	return n, err
 }
@@ -142,7 +146,7 @@ func (c *cluster) spawn(n *node, env ...string) error {
 		return err
 	}
 	defer log.Close()
-	args := []string{"node", "--data", n.dir, "--id", n.id, "--slots", strconv.Itoa(nodeSlots),
+	args := []string{"node", "--data", n.dir, "--id", n.id, "--slots", strconv.Itoa(nodeSlots), "--secret", credential.SecretPath(c.options.dir),
 		"--listen", c.net.nodeAddr(n.host, apiPort), "--raft", c.net.nodeAddr(n.host, raftPort),
 		"--advertise", c.net.proxyAddr(n.host, apiPort), "--advertise-raft", c.net.proxyAddr(n.host, raftPort)}
 	if n.host < len(c.founders) {
@@ -217,7 +221,7 @@ func (c *cluster) dial(ctx context.Context, timeout time.Duration, nodes ...*nod
 			addrs = append(addrs, c.net.proxyAddr(n.host, apiPort))
 		}
 	}
-	return tasks.Options{Timeout: timeout}.Dial(ctx, addrs...)
+	return tasks.Options{Timeout: timeout, Token: c.token.Text()}.Dial(ctx, addrs...)
 }
 
 // info asks a node for its own state. It does not use the proxy. With hash, the answer

@@ -13,10 +13,8 @@ import (
 
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	"farm/api"
+	"farm/internal/credential"
 	"farm/internal/failpoint"
 	"farm/tasks"
 )
@@ -514,7 +512,7 @@ func partitionClient(ctx context.Context, x *run, r *rand.Rand) (string, error) 
 	bad.refuse = !bad.cut
 	x.cluster.net.set(bad, link{client, n.id}, link{n.id, client})
 	defer x.cluster.net.heal()
-	if reachable(ctx, x.cluster.net.proxyAddr(n.host, apiPort)) {
+	if x.reachable(ctx, x.cluster.net.proxyAddr(n.host, apiPort)) {
 		return "", fmt.Errorf("%s still answers clients", n.id)
 	}
 	if _, err := x.cluster.info(ctx, n, false); err != nil {
@@ -528,8 +526,8 @@ func partitionClient(ctx context.Context, x *run, r *rand.Rand) (string, error) 
 }
 
 // reachable reports whether a node answers a client at addr.
-func reachable(ctx context.Context, addr string) bool {
-	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+func (x *run) reachable(ctx context.Context, addr string) bool {
+	conn, err := credential.Dial(addr, x.cluster.token.Handshake)
 	if err != nil {
 		return false
 	}
@@ -562,7 +560,7 @@ func slowLinks(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	x.cluster.net.set(bad, x.allLinks()...)
 	defer x.cluster.net.heal()
 	n := x.cluster.running()[0]
-	conn, err := grpc.NewClient("passthrough:///"+x.cluster.net.proxyAddr(n.host, apiPort), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := credential.Dial(x.cluster.net.proxyAddr(n.host, apiPort), x.cluster.token.Handshake)
 	if err != nil {
 		return "", err
 	}

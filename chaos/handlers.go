@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"farm/internal/credential"
 	"farm/tasks"
 )
 
@@ -99,7 +100,8 @@ func (c *cluster) spawnWorker(i int) error {
 	}
 	defer log.Close()
 	cmd := exec.Command(c.options.binary)
-	cmd.Env = append(os.Environ(), workerVariable+"="+strings.Join(c.proxyAddrs(), ","), nameVariable+"="+workerName(i))
+	cmd.Env = append(os.Environ(), workerVariable+"="+strings.Join(c.proxyAddrs(), ","), nameVariable+"="+workerName(i),
+		credential.TokenVariable+"="+c.token.Text())
 	cmd.Stdout, cmd.Stderr = log, log
 	p, err := startProcess(cmd)
 	if err != nil {

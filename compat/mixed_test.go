@@ -93,7 +93,8 @@ func startMixed(t *testing.T, releaseBinary string) *mixed {
 	m := &mixed{t: t, ctx: ctx, fail: fail, clock: filepath.Join(t.TempDir(), "clock"), builds: []string{release, release, currentBuild}, begun: time.Now()}
 	var err error
 	m.nodes, err = localfarm.Start(ctx, localfarm.Options{
-		Dir: t.TempDir(), Binary: releaseBinary, Binaries: []string{"", "", current}, Args: []string{"--slots", "4"},
+		Open: true,
+		Dir:  t.TempDir(), Binary: releaseBinary, Binaries: []string{"", "", current}, Args: []string{"--slots", "4"},
 		Env:    []string{clock.Variable + "=" + m.clock},
 		OnExit: func(i int, err error) { m.fail(m.ending(i, err)) },
 	})

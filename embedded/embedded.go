@@ -14,8 +14,8 @@
 // are on disk. Three replicas, each with its own folder, also survive the loss of one
 // folder. They elect a leader and replicate like a farm on three machines, but all of them
 // end with the program. The farm listens only on addresses of this machine. The farm
-// command can use these addresses too. Anyone who can connect to them can run code as the
-// current user.
+// command can use these addresses too. The farm is secured: programs of the same user find its
+// token by themselves, and others need one from Client.CreateToken.
 //
 // Cells never run in the program's own process. They run in child processes, which execute
 // the same program again. That is the reason for Main. If a disk fails or hangs, the
@@ -38,6 +38,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/credential"
 	"farm/replica"
 	"farm/tasks"
 	"farm/worker"
@@ -84,14 +85,18 @@ type Options struct {
 	Slots int
 	// Logger receives the log of the nodes. Nil discards it.
 	Logger *slog.Logger
+	// Open makes the farm accept clients without a token, so that every user of this machine can
+	// run code in it. A farm that has run without this option cannot be opened again.
+	Open bool
 }
 
 // Farm is a farm in this process. Its methods are safe for concurrent use.
 type Farm struct {
-	client *tasks.Client
-	nodes  []*replica.Node
-	once   sync.Once
-	err    error
+	client   *tasks.Client
+	nodes    []*replica.Node
+	once     sync.Once
+	err      error
+	withdraw func() // ends the announcement of the token; can be nil
 }
 
 // nodeAddrs contains the addresses of a replica. They never change, because the other
@@ -112,15 +117,25 @@ func Open(ctx context.Context, dir string, o Options) (*Farm, error) {
 	if err != nil {
 		return nil, err
 	}
+	token, err := credential.LocalSecret(dir, o.Open)
+	if err != nil {
+		return nil, fmt.Errorf("embedded: %w", err)
+	}
 	f := &Farm{nodes: make([]*replica.Node, len(places))}
 	var starts sync.WaitGroup
 	errs := make([]error, len(places))
 	for i := range places {
-		starts.Go(func() { f.nodes[i], errs[i] = replica.Start(ctx, replicaConfig(dir, places, i, o)) })
+		config := replicaConfig(dir, places, i, o)
+		config.Token = token
+		starts.Go(func() { f.nodes[i], errs[i] = replica.Start(ctx, config) })
 	}
 	starts.Wait()
 	if err = errors.Join(errs...); err == nil {
-		f.client, err = tasks.Dial(ctx, f.Addrs()...)
+		var client tasks.Options
+		if token != nil {
+			client.Token, f.withdraw = token.Text(), credential.Announce(*token, dir, f.Addrs())
+		}
+		f.client, err = client.Dial(ctx, f.Addrs()...)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("embedded: open %s: %w", dir, err), f.Close())
@@ -230,6 +245,9 @@ func (f *Farm) Close() error {
 }
 
 func (f *Farm) stop() error {
+	if f.withdraw != nil {
+		f.withdraw()
+	}
 	if f.client != nil {
 		_ = f.client.Close()
 	}

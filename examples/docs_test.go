@@ -107,7 +107,7 @@ func runPage(t *testing.T, page, bin string) {
 	}
 	cmd := exec.CommandContext(t.Context(), "bash", "-c", script.String())
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOBIN="+bin, "PATH="+bin+":"+os.Getenv("PATH"), "FARM_ADDR=", "FARM_SRC="+checkout(t))
+	cmd.Env = append(os.Environ(), "GOBIN="+bin, "PATH="+bin+":"+os.Getenv("PATH"), "FARM_ADDR=", "FARM_CONFIG_DIR="+t.TempDir(), "FARM_SRC="+checkout(t))
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = time.Minute
 	var told strings.Builder

@@ -15,10 +15,11 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 
+	"farm/internal/credential"
 	"farm/tasks"
 )
 
@@ -46,6 +47,9 @@ type Options struct {
 	Nodes    int      // 1 to 9; 0: the number in the folder, or 3 for a new one
 	Args     []string // additional arguments of "farm node"
 	Env      []string // additional environment variables of the nodes
+	// Open makes the farm accept clients without a token. Otherwise Start secures it, also if it
+	// was open before, and only programs of this user find the token.
+	Open bool
 	// OnExit, if set, is called in a new goroutine when a node ends unexpectedly. The error
 	// contains the exit status and the end of the log.
 	OnExit func(i int, err error)
@@ -59,6 +63,9 @@ type Cluster struct {
 	nodes []NodeAddresses
 	ports portClaim
 	grace time.Duration // StopTimeout, except in tests
+
+	token    *credential.Token // nil in an open farm
+	withdraw func()            // ends the announcement of the token; can be nil
 
 	writing sync.Mutex // guards cluster.json
 
@@ -132,7 +139,13 @@ func (c *Cluster) openFolder() error {
 
 func (c *Cluster) path(name string) string { return filepath.Join(c.opt.Dir, name) }
 
-func (c *Cluster) startAll(ctx context.Context) error {
+func (c *Cluster) startAll(ctx context.Context) (err error) {
+	if c.token, err = credential.LocalSecret(c.opt.Dir, c.opt.Open); err != nil {
+		return err
+	}
+	if c.token != nil {
+		c.withdraw = credential.Announce(*c.token, c.opt.Dir, c.Addrs())
+	}
 	for i := range c.nodes {
 		if err := c.startProcess(i); err != nil {
 			return err
@@ -170,6 +183,9 @@ func (c *Cluster) startProcess(i int) error {
 	args := []string{"node", "--data", c.path(n.ID), "--id", n.ID, "--listen", n.API, "--raft", n.Raft, "--bootstrap-expect", strconv.Itoa(len(c.nodes))}
 	if len(c.nodes) > 1 {
 		args = append(args, "--join", strings.Join(c.Addrs(), ","))
+	}
+	if c.token != nil {
+		args = append(args, "--secret", credential.SecretPath(c.opt.Dir))
 	}
 	cmd := exec.Command(c.binary(i), append(args, c.opt.Args...)...)
 	cmd.Env = append(os.Environ(), c.opt.Env...)
@@ -227,7 +243,7 @@ func (c *Cluster) exitError(i int, p *nodeProcess) error {
 
 // awaitServing waits until node i reports that it is ready.
 func (c *Cluster) awaitServing(ctx context.Context, i int) error {
-	conn, err := grpc.NewClient("passthrough:///"+c.nodes[i].API, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := c.Connect(i)
 	if err != nil {
 		return err
 	}
@@ -242,6 +258,12 @@ func (c *Cluster) awaitServing(ctx context.Context, i int) error {
 		if err == nil && r.Status == healthpb.HealthCheckResponse_SERVING {
 			return nil
 		}
+		if status.Code(err) == codes.Unauthenticated && c.token == nil {
+			return nil // "farm secure" has closed the running farm, and the node knows it
+		}
+		if status.Code(err) == codes.Unauthenticated {
+			return fmt.Errorf("%w: the farm refuses the token in %s: remove that file", tasks.ErrDenied, credential.SecretPath(c.opt.Dir))
+		}
 		if p.hasExited() {
 			return c.exitError(i, p)
 		}
@@ -253,7 +275,7 @@ func (c *Cluster) awaitServing(ctx context.Context, i int) error {
 
 // awaitWorkers waits until a leader exists and all workers have connected with it.
 func (c *Cluster) awaitWorkers(ctx context.Context) error {
-	client, err := tasks.Dial(ctx, c.Addrs()...)
+	client, err := tasks.Options{Token: c.Token()}.Dial(ctx, c.Addrs()...)
 	if err != nil {
 		return fmt.Errorf("%w%s", err, c.logTail(0))
 	}
@@ -288,6 +310,19 @@ func (c *Cluster) Addrs() []string {
 		out[i] = n.API
 	}
 	return out
+}
+
+// Token returns a token with all rights, or "" if the farm is open.
+func (c *Cluster) Token() string {
+	if c.token == nil {
+		return ""
+	}
+	return c.token.Text()
+}
+
+// Connect returns a gRPC connection to node i, with all rights.
+func (c *Cluster) Connect(i int) (*credential.Channel, error) {
+	return credential.Dial(c.nodes[i].API, c.token.Handshake)
 }
 
 // LogPath returns the path of the log of node i.
@@ -429,6 +464,9 @@ func (c *Cluster) Stop() error {
 		})
 	}
 	wg.Wait()
+	if c.withdraw != nil {
+		c.withdraw()
+	}
 	c.ports.release()
 	unlock(c.lock)
 	unlock(c.users)

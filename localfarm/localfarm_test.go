@@ -19,10 +19,12 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"farm/api"
+	"farm/internal/credential"
 )
 
 // The test binary also acts as a node. If this variable is set and the first argument is
@@ -42,7 +44,7 @@ func fakeNode(how string) {
 	f := flag.NewFlagSet("node", flag.ExitOnError)
 	var listen string
 	f.StringVar(&listen, "listen", "", "")
-	for _, name := range []string{"data", "id", "raft", "bootstrap-expect", "join", "slots"} {
+	for _, name := range []string{"data", "id", "raft", "bootstrap-expect", "join", "slots", "secret"} {
 		f.String(name, "", "")
 	}
 	if os.Args[1] != "node" || f.Parse(os.Args[2:]) != nil || f.NArg() > 0 {
@@ -61,7 +63,10 @@ func fakeNode(how string) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(8)
 	}
-	s := grpc.NewServer()
+	secret, _ := credential.ReadFile(f.Lookup("secret").Value.String())
+	authority, _ := credential.NewAuthority(secret.Secret, nil)
+	cert, _ := authority.Issue("fake", credential.NewSecret(), time.Now())
+	s := grpc.NewServer(grpc.Creds(credentials.NewServerTLSFromCert(cert)))
 	h := health.NewServer()
 	if how == "deaf" {
 		h.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)

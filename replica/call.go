@@ -17,7 +17,8 @@ import (
 type call struct {
 	*api.Call
 	node       *service
-	stream     *stream // the client's stream; nil if the call does not depend on one
+	stream     *stream          // the client's stream; nil if the call does not depend on one
+	limited    *scheduler.Token // token of the call if it has patterns; set by authorize
 	reply      func(*api.Reply)
 	waitsUntil time.Time // end of the wait for a leader; zero before that wait
 	roomWait   *roomWait // set when the submission first waits for room in its queue
@@ -26,6 +27,10 @@ type call struct {
 // answer sends a result from this node's state, and converts its times to calendar time. Results
 // from other nodes are converted already, so they go to reply directly.
 func (c *call) answer(r *api.Reply) {
+	if !c.conceal(r) {
+		c.fail(api.Code_DENIED, "token %s does not apply to the requested object", c.By)
+		return
+	}
 	if t := r.GetTask(); t.GetLargeResult() != nil && !c.LargeResults {
 		c.node.goroutines.Go(func() {
 			c.node.inlineResult(t)
@@ -53,11 +58,12 @@ func (c *call) task(t *api.Task) {
 // answer only stale reads and forward the rest to the leader.
 func (n *service) handle(calls []*call) {
 	var reads []*call
-	for _, c := range calls {
+	leads := n.leads()
+	for _, c := range n.authorize(calls, leads) {
 		switch {
 		case c.Stale && isRead(c.Call):
 			n.answerStale(c)
-		case !n.leads():
+		case !leads:
 			n.forward(c)
 		case isRead(c.Call):
 			reads = append(reads, c)
@@ -86,7 +92,7 @@ func (n *service) handleWrite(c *call) {
 	case *api.Call_Submit:
 		n.submit(c, op.Submit)
 	case *api.Call_Cancel:
-		if n.waitingRoom.cancel(op.Cancel.GetId()) {
+		if n.waitingRoom.cancel(op.Cancel.GetId(), c.limited) {
 			c.task(&api.Task{Id: op.Cancel.GetId(), State: scheduler.Cancelled.String()})
 			return
 		}
@@ -112,12 +118,14 @@ func (n *service) handleWrite(c *call) {
 		n.goroutines.Go(func() { n.changeTasks(c, op.ChangeTasks) })
 	case *api.Call_RetryJob:
 		n.goroutines.Go(func() { n.retryJob(c, op.RetryJob) })
-	default:
-		if o := apiconv.OperationOf(c.Call); o != nil {
-			n.operate(c, o)
-			return
-		}
-		c.fail(api.Code_INVALID, "unknown operation: the client may be newer than this farm")
+	case *api.Call_Secure:
+		n.goroutines.Go(func() { n.changeTrust(c, n.offerTokens) })
+	case *api.Call_RequireTokens:
+		n.goroutines.Go(func() { n.changeTrust(c, n.requireTokens) })
+	case *api.Call_RotateAuthority:
+		n.goroutines.Go(func() { n.changeTrust(c, n.rotateAuthority) })
+	default: // authorize has refused unknown calls
+		n.operate(c, apiconv.OperationOf(c.Call))
 	}
 }
 
@@ -135,7 +143,7 @@ func (n *service) operate(c *call, o *apiconv.Operation) {
 		n.forward(c)
 		return
 	}
-	n.propose(cmd, func(r scheduler.Result, err error) {
+	n.propose(c.request(cmd), func(r scheduler.Result, err error) {
 		switch {
 		case err != nil:
 			n.retry(c, err)

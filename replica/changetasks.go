@@ -15,6 +15,9 @@ func (n *service) changeTasks(c *call, q *api.ChangeTasks) {
 		c.fail(api.Code_INVALID, "%v", err)
 		return
 	}
+	for i, cmd := range cmds {
+		cmds[i] = c.request(cmd)
+	}
 	n.proposeAll(cmds, func(results []scheduler.Result, err error) {
 		if err != nil {
 			n.retry(c, err)

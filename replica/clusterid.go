@@ -28,20 +28,6 @@ func (n *replica) checkCluster(ctx context.Context) error {
 	return nil
 }
 
-func (n *replica) checkClusterUnary(ctx context.Context, q any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	if err := n.checkCluster(ctx); err != nil {
-		return nil, err
-	}
-	return handle(ctx, q)
-}
-
-func (n *replica) checkClusterStream(srv any, s grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	if err := n.checkCluster(s.Context()); err != nil {
-		return err
-	}
-	return handle(srv, s)
-}
-
 // nameCluster returns connection options that add the cluster's ID to each call, as soon as the
 // ID is known. They omit it in requests to join. These contain the ID as a field, and their
 // replies explain a refusal.

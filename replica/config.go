@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/fsm"
+	"farm/internal/credential"
 	"farm/internal/label"
 	"farm/scheduler"
 )
@@ -51,6 +52,9 @@ type Config struct {
 	Join            []string // API addresses of nodes of the cluster; can include this node
 	BootstrapExpect int      // number of nodes that found a new cluster together; 0: 1 if Join is empty
 	Slots           int      // attempts that the node's worker runs at once; 0: the number of CPUs
+	// Token is the secret of a new secured farm, or a token with which the node can join a secured
+	// farm. A member of a secured farm no longer needs it. Without it, a new farm is open.
+	Token *credential.Token
 	// Labels are the labels of the node's worker. Tasks that need a label run only on workers
 	// that have it. Package label defines which labels are valid.
 	Labels   map[string]string

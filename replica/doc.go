@@ -14,6 +14,9 @@
 // folder, type members keeps contact with the other nodes, and type service answers clients and
 // workers.
 //
+// Type keyring recognises the other nodes. authenticate.go recognises clients, and authorize.go
+// checks their rights.
+//
 // A node never runs user source. It parses and checks source only when a client deletes a
 // variable or declaration (farm remove), to find out whether something else uses it.
 package replica

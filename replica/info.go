@@ -14,6 +14,11 @@ import (
 
 // Info implements api.PeersServer. It describes this node.
 func (n *members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, error) {
+	if q.Barrier {
+		if err := n.raft.ReadBarrier(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if q.LogTime != 0 {
 		n.farmClock.followLeader(q.LogTime)
 		if q.ClockAhead != nil {
@@ -24,6 +29,7 @@ func (n *members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 	v := &api.NodeInfo{Id: n.id, Instance: n.instance, Raft: n.raftAddr, Api: n.apiAddr, Pid: int64(os.Getpid()), Role: strings.ToLower(n.raft.Stats().State), Applied: n.fsm.Applied(),
 		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: n.cfg.level, Clock: clock.Now(),
 		Refused: n.refused.Load(), Withdrawn: n.withdrawn.Load(), Goroutines: uint64(runtime.NumGoroutine())}
+	v.Key, v.TrustVersion = n.keys.key[:], n.keys.settled.Load()
 	d := n.readDisk()
 	v.Data, v.Room, v.LeastRoom = d.folder, d.free, d.needed
 	n.fsm.View(func(s *scheduler.State) {

@@ -2,9 +2,9 @@ package replica
 
 import (
 	"math"
+	"slices"
 
 	"farm/api"
-	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -24,12 +24,15 @@ func (n *service) listJobs(c *call, q *api.ListJobs) {
 		return
 	}
 	l := apiconv.NewJobs(q.State, limit)
-	n.fsm.View(func(s *scheduler.State) { l.Add(s.OpenJobs()) })
+	add := func(jobs []*scheduler.Job) {
+		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *scheduler.Job) bool { return c.limited != nil && !c.limited.SeesJob(j.By) }))
+	}
+	n.fsm.View(func(s *scheduler.State) { add(s.OpenJobs()) })
 	from := ""
 	for more := true; more && n.ctx.Err() == nil; {
 		n.fsm.View(func(s *scheduler.State) {
 			jobs := s.Jobs(from, jobsPerRead)
-			l.Add(jobs)
+			add(jobs)
 			if more = len(jobs) == jobsPerRead; more {
 				from = jobs[len(jobs)-1].ID + "\x00"
 			}
@@ -53,7 +56,7 @@ func (n *service) retryJob(c *call, q *api.RetryJob) {
 		// The state removes replaced tasks from its list of failed tasks, so the next round
 		// finds others.
 		for _, t := range list {
-			if err := n.replaceTask(q, t); err != nil {
+			if err := n.replaceTask(c, q, t); err != nil {
 				n.retry(c, err)
 				return
 			}
@@ -67,18 +70,14 @@ func (n *service) retryJob(c *call, q *api.RetryJob) {
 
 // replaceTask replaces a failed task by tasks that try its inputs again. It proposes as many
 // commands as it needs for them.
-func (n *service) replaceTask(q *api.RetryJob, t *scheduler.Task) error {
+func (n *service) replaceTask(c *call, q *api.RetryJob, t *scheduler.Task) error {
 	commands, err := apiconv.ReplaceCommands(q, t)
 	if err != nil {
 		return err
 	}
 	for _, cmd := range commands {
-		r, err := n.proposeWhileOverloaded(n.ctx, cmd)
-		if err != nil {
+		if err := n.commit(n.ctx, c.request(cmd)); err != nil {
 			return err
-		}
-		if r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
-			return &transfer.RefusedError{Err: apiError(apiconv.Code(r.Code), "%s", r.Detail)}
 		}
 	}
 	return nil
@@ -105,7 +104,7 @@ func (n *service) cancelJob(c *call, id string) {
 			}
 			before, more = s.LiveBefore(before, cancelBatch, func(t *scheduler.Task) bool {
 				if t.Job == id && t.State == scheduler.Queued {
-					cmds = append(cmds, &scheduler.Cancel{ID: t.ID})
+					cmds = append(cmds, c.request(&scheduler.Cancel{ID: t.ID}))
 				}
 				return len(cmds) < apiconv.MaxChanged
 			})

@@ -50,14 +50,21 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	if n.cfg.BootstrapExpect == 1 && len(n.cfg.Join) == 0 {
 		return n.bootstrap([]consensus.Server{me})
 	}
+	found := n.probe(ctx, n.cfg.Join)
+	if err := n.enroll(ctx, found); err != nil {
+		return false, err
+	}
 	servers := []consensus.Server{me}
 	var silent []string
-	for _, p := range n.probe(ctx, n.cfg.Join) {
+	for _, p := range found {
 		switch {
 		case p.err != nil:
 			silent = append(silent, p.String())
 		case p.info.Id == n.id && p.info.Instance == n.instance:
 		case p.info.Cluster != "" || p.info.Leader != "":
+			if err := n.fetchTrust(ctx, p); err != nil {
+				return false, err
+			}
 			return n.askToJoin(ctx, p.address, me)
 		default:
 			servers = append(servers, consensus.Server{ID: p.info.Id, Address: consensus.JoinAddress(p.info.Raft, p.info.Api, p.info.Instance)})

@@ -56,6 +56,8 @@ func (n *members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 		return refuseMember(api.Code_INVALID, "%q is not a valid node ID", q.Id)
 	case q.Cluster != "" && q.Cluster != cluster:
 		return refuseMember(api.Code_CONFLICT, "node %s belongs to cluster %s, but this is cluster %s", q.Id, q.Cluster, cluster)
+	case n.trust().Stage > scheduler.StageOpen && !n.trust().HasNode(q.Id): // the farm was secured while the request waited
+		return refuseMember(api.Code_UNAVAILABLE, "the farm does not know the key of node %s", q.Id)
 	case supportedLevel(q.Level) < level:
 		return refuseMember(api.Code_CONFLICT, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes", q.Id, supportedLevel(q.Level), level)
 	}
@@ -130,8 +132,8 @@ func (n *members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.Joi
 	return api.NewPeersClient(c).Join(ctx, q)
 }
 
-// promoteMembers makes members voters when they have caught up, while this node leads. It
-// returns when ctx ends.
+// promoteMembers makes members voters when they have caught up, while this node leads. It also
+// keeps their keys up to date. It returns when ctx ends.
 func (n *members) promoteMembers(ctx context.Context) {
 	tick := time.NewTicker(promoteEvery)
 	defer tick.Stop()
@@ -146,6 +148,9 @@ func (n *members) promoteMembers(ctx context.Context) {
 		if !n.leads() {
 			goal = 0
 			continue
+		}
+		if n.trust().Stage > scheduler.StageOpen {
+			n.reconcileKeys(ctx)
 		}
 		applied := n.fsm.Applied()
 		for _, s := range n.raft.Servers() {
@@ -184,9 +189,13 @@ func (n *members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinRe
 	if there, rest := n.votersWithout(ctx, q.Id); 2*there <= rest {
 		return refuseMember(api.Code_CONFLICT, "without %s there would be %d nodes that vote, and %d of them answer, which is no majority: bring back the others first", q.Id, rest, there)
 	}
+	if refusal := n.recordRemoval(ctx, q.Id); refusal != nil {
+		return &api.JoinReply{Error: refusal}, nil
+	}
 	if err := n.raft.Remove(ctx, q.Id); err != nil {
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
 	}
+	n.reconcileKeys(ctx)
 	return &api.JoinReply{Cluster: n.cluster()}, nil
 }
 

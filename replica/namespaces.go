@@ -48,6 +48,9 @@ func (n *service) listNamespaces(c *call, q *api.ListNamespaces) {
 			if ok, _ := path.Match(q.Pattern, found.Name); q.Pattern != "" && !ok {
 				continue
 			}
+			if c.limited != nil && c.limited.CoversNamespace(found.Name).Code != scheduler.OK {
+				continue
+			}
 			if len(list.Namespaces) == limit {
 				list.More = true
 				return

@@ -33,6 +33,7 @@ type Node struct {
 
 	listener net.Listener
 	server   *grpc.Server
+	refusals *grpc.Server // explains why connections are refused
 	health   *health.Server
 	worker   *worker.Worker
 
@@ -107,6 +108,10 @@ func (n *Node) becomeMember(ctx context.Context) error {
 	}
 	n.goroutines.Go(func() { n.members.keepContact(n.ctx) })
 	n.goroutines.Go(func() { n.members.checkAdvertised(n.ctx) })
+	if err := n.members.awaitSecured(ctx); err != nil {
+		return err
+	}
+	n.warnIfOpen()
 	n.members.awaitLevel(ctx)
 	return n.members.recordStart(ctx)
 }
@@ -121,12 +126,6 @@ func (n *Node) listen() error {
 	if n.apiAddr == "" {
 		n.apiAddr = n.listener.Addr().String()
 	}
-	for _, a := range []string{n.cfg.Listen, n.cfg.Raft} {
-		host, _, _ := net.SplitHostPort(a)
-		if ip := net.ParseIP(host); host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-			n.log.Warn("this node listens beyond this machine: everybody who can reach this address can run code here", "address", a)
-		}
-	}
 	return nil
 }
 
@@ -136,8 +135,8 @@ func (n *Node) serve() {
 		grpc.MaxRecvMsgSize(api.MaxMessage),
 		grpc.MaxSendMsgSize(api.MaxWorkerMessage),
 		grpc.MaxConcurrentStreams(MaxStreams),
-		grpc.ChainUnaryInterceptor(n.checkClusterUnary),
-		grpc.ChainStreamInterceptor(n.checkClusterStream),
+		grpc.ChainUnaryInterceptor(n.checkUnary),
+		grpc.ChainStreamInterceptor(n.checkStream),
 		grpc.ConnectionTimeout(5*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: ConnectionIdle, Time: 10 * time.Second, Timeout: 5 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))
@@ -149,11 +148,15 @@ func (n *Node) serve() {
 	n.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
 	healthpb.RegisterHealthServer(n.server, n.health)
 	reflection.Register(n.server)
-	n.goroutines.Go(func() {
-		if err := n.server.Serve(n.listener); err != nil {
-			n.log.Error("the API stopped", "error", err)
-		}
-	})
+	n.refusals = n.newRefusalServer()
+	port := n.guardAPI()
+	for server, l := range map[*grpc.Server]net.Listener{n.server: port, n.refusals: port.Refused()} {
+		n.goroutines.Go(func() {
+			if err := server.Serve(l); err != nil && n.ctx.Err() == nil {
+				n.log.Error("the API stopped", "error", err)
+			}
+		})
+	}
 }
 
 // startWorker starts the node's own worker. It gets its tasks from the leader, like every other
@@ -242,6 +245,7 @@ func (n *Node) stop(ctx context.Context) error {
 	n.cancel()
 	if n.server != nil {
 		n.server.Stop()
+		n.refusals.Stop()
 	} else if n.listener != nil {
 		n.listener.Close()
 	}

@@ -6,38 +6,38 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
 	"farm/api"
+	"farm/internal/credential"
 )
 
 // peers holds one connection for each address of another node.
 type peers struct {
-	cluster func() string // returns the ID of this node's cluster, or "" if it has none yet
+	cluster   func() string // returns the ID of this node's cluster, or "" if it has none yet
+	handshake credential.HandshakeFunc
 
 	mu    sync.Mutex
-	conns map[string]*grpc.ClientConn
+	conns map[string]*credential.Channel
 }
 
 // peerTimeout limits the wait for the answer of another node.
 const peerTimeout = time.Second
 
-func (p *peers) conn(addr string) (*grpc.ClientConn, error) {
+func (p *peers) conn(addr string) (*credential.Channel, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c := p.conns[addr]; c != nil {
 		return c, nil
 	}
 	options := append(nameCluster(p.cluster),
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)),
 		grpc.WithConnectParams(reconnectParams),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}))
-	c, err := grpc.NewClient("passthrough:///"+addr, options...)
+	c, err := credential.Dial(addr, p.handshake, options...)
 	if err == nil {
 		if p.conns == nil {
-			p.conns = map[string]*grpc.ClientConn{}
+			p.conns = map[string]*credential.Channel{}
 		}
 		p.conns[addr] = c
 	}
@@ -64,5 +64,6 @@ func (p *peers) ask(ctx context.Context, addr string, q *api.InfoRequest) (*api.
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	return api.NewPeersClient(c).Info(ctx, q)
+	info, err := api.NewPeersClient(c).Info(ctx, q)
+	return info, c.Explain(err)
 }

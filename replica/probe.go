@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/credential"
 )
 
 // probe is the answer of the node at an address, or the error if there is none.
@@ -40,7 +41,9 @@ func (n *members) probeWith(ctx context.Context, addresses []string, q *api.Info
 }
 
 // foreign reports whether the node belongs to another cluster.
-func (p probe) foreign() bool { return status.Code(p.err) == codes.FailedPrecondition }
+func (p probe) foreign() bool {
+	return status.Code(p.err) == codes.FailedPrecondition || credential.Untrusted(p.err)
+}
 
 func (p probe) String() string {
 	if p.err == nil {

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/chunk/transfer"
+	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/scheduler"
 )
@@ -116,4 +118,13 @@ func (n *replica) proposeWhileOverloaded(ctx context.Context, cmd scheduler.Comm
 			return r, ctx.Err()
 		}
 	}
+}
+
+// commit applies a command. The error is a *transfer.RefusedError if the scheduler refuses it.
+func (n *replica) commit(ctx context.Context, c scheduler.Command) error {
+	r, err := n.proposeWhileOverloaded(ctx, c)
+	if err == nil && r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
+		return &transfer.RefusedError{Err: apiError(apiconv.Code(r.Code), "%s", r.Detail)}
+	}
+	return err
 }

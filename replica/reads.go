@@ -39,7 +39,9 @@ func (n *service) answerRead(c *call) {
 		n.goroutines.Go(func() { n.listJobs(c, op.ListJobs) })
 	case *api.Call_Status:
 		n.goroutines.Go(func() {
-			c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: n.statusFor(n.ctx, c.Stale, op.Status.GetOwn())}})
+			v := n.statusFor(n.ctx, c.Stale, op.Status.GetOwn())
+			n.fsm.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
+			c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
 		})
 	default:
 		n.show(c, apiconv.OperationOf(c.Call).Reply)

@@ -62,12 +62,24 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me identity, dir string, l
 	if err := allLost(others, lost); err != nil {
 		return err
 	}
+	keys, err := openKeyring(dir, me.ID, nil)
+	if err != nil {
+		return err
+	}
 	var cluster string
-	m.View(func(s *scheduler.State) { cluster = s.Cluster() })
+	m.View(func(s *scheduler.State) {
+		cluster = s.Cluster()
+		keys.learn(s.Trust())
+	})
+	ask := &peers{cluster: func() string { return cluster }, handshake: keys.Handshake}
+	defer ask.close()
 	for _, s := range others {
-		if err := isGone(ctx, s, cluster); err != nil {
+		if err := isGone(ctx, s, ask); err != nil {
 			return err
 		}
+	}
+	if err := forgetLostTrust(m, keys); err != nil {
+		return err
 	}
 	address, api, _ := consensus.SplitAddress(members[at].Address)
 	me.Instance = randomHex(instanceSize)
@@ -75,6 +87,17 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me identity, dir string, l
 		return err
 	}
 	return consensus.MakeOnlyMember(consensus.Config{ID: me.ID, Dir: raft, Address: address, API: api, Instance: me.Instance, FSM: m, Snapshots: m.Snapshots()})
+}
+
+// forgetLostTrust replaces the stored keys by those in the state. The node may have fetched newer
+// ones whose log entries are lost, and they would hide the next changes.
+func forgetLostTrust(m *fsm.Machine, keys *keyring) (err error) {
+	m.View(func(s *scheduler.State) {
+		if t := s.Trust(); t.Stage > scheduler.StageOpen {
+			err = writeChecked(keys.dir, trustFile, t.Encode())
+		}
+	})
+	return err
 }
 
 // allLost returns an error unless lost names exactly the other members.
@@ -97,10 +120,8 @@ func allLost(others []consensus.Server, lost []string) error {
 }
 
 // isGone returns an error if a member answers, or if an unknown program listens at its address.
-func isGone(ctx context.Context, s consensus.Server, cluster string) error {
+func isGone(ctx context.Context, s consensus.Server, ask *peers) error {
 	_, address, _ := consensus.SplitAddress(s.Address)
-	ask := peers{cluster: func() string { return cluster }}
-	defer ask.close()
 	info, err := ask.info(ctx, address, false)
 	p := probe{address, info, err}
 	switch {

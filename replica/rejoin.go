@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/credential"
 	"farm/replica/consensus"
 )
 
@@ -18,6 +19,9 @@ import (
 func (n *members) rejoin(ctx context.Context) error {
 	if err := n.checkJoin(ctx); err != nil {
 		return err
+	}
+	if n.keys.newcomer() && slices.ContainsFunc(n.probe(ctx, n.memberAddresses()), func(p probe) bool { return errors.Is(p.err, credential.ErrOpenFarm) }) {
+		return fmt.Errorf(`%w: node %s is a member of a running open farm: start it without --secret and --token, and run "farm secure"`, ErrJoin, n.id)
 	}
 	patience := time.After(remindAfter)
 	for {
@@ -132,6 +136,12 @@ func (n *members) findLeader(ctx context.Context, me consensus.Server) error {
 	found := n.probe(ctx, n.otherAddresses())
 	var silent []string
 	for _, p := range found {
+		if p.unknownKey() && !n.keys.open() {
+			return fmt.Errorf("%w: the node at %s no longer accepts the key of node %s. To add this machine again, start it with an empty data folder, --join and --token", ErrRemoved, p.address, n.id)
+		}
+		if p.err == nil {
+			p.err = n.fetchTrust(ctx, p) // the leader may have joined while this node was away
+		}
 		if p.err != nil {
 			silent = append(silent, p.String())
 			continue

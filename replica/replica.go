@@ -31,6 +31,7 @@ type replica struct {
 	lock      *os.File // locks the data folder
 	fsm       *fsm.Machine
 	raft      *consensus.Raft
+	keys      *keyring
 	peers     peers
 	farmClock farmClock
 	leading   atomic.Bool // true while this node leads
@@ -71,10 +72,19 @@ func (n *replica) openData(applied func(fsm.Applied)) error {
 		n.starts = *me.Starts
 	}
 	n.log = n.cfg.Logger.With("node", n.id)
+	if n.keys, err = openKeyring(n.cfg.Data, n.id, n.cfg.Token); err != nil {
+		return err
+	}
+	n.peers.handshake = n.keys.Handshake
 	if n.fsm, err = fsm.Open(fsm.Options{Dir: n.cfg.Data, OnApply: applied, Logger: n.log}); err != nil {
 		return err
 	}
 	n.fsm.View(n.farmClock.followState)
+	n.keys.learn(n.trust())
+	if n.keys.newcomer() && n.keys.founder == nil && len(n.cfg.Join) == 0 {
+		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, ErrConfig)
+	}
+	n.goroutines.Go(n.followTrust)
 	return nil
 }
 
@@ -92,6 +102,7 @@ func (n *replica) openRaft() error {
 		Address:   n.cfg.AdvertiseRaft,
 		API:       n.apiAddr,
 		Instance:  n.instance,
+		Guard:     n.keys,
 		FSM:       n.fsm,
 		Snapshots: n.fsm.Snapshots(),
 		LogStore:  n.cfg.LogStore,

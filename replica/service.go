@@ -75,7 +75,12 @@ func (n *service) applied(a fsm.Applied) {
 	n.dispatch.nextDeadline.Store(a.State.NextDeadline())
 	n.dispatch.nextSchedule.Store(a.State.NextSchedule())
 	n.dispatch.full.Store(a.State.Full() != "")
+	n.keys.learn(a.State.Trust())
 	for i, c := range a.Commands {
+		c = scheduler.WithoutToken(c)
+		if _, revoked := c.(*scheduler.RemoveToken); revoked {
+			signal(n.keys.changed)
+		}
 		if _, report := c.(*scheduler.Complete); report && a.Results[i].Code == scheduler.Stale {
 			n.refused.Add(1)
 		}

@@ -145,9 +145,14 @@ func (n *service) receive(g api.Farm_DoServer, s *stream) {
 		if err != nil {
 			return
 		}
+		who, err := n.callerOf(g.Context()) // the farm can be secured while the stream is open
+		if err != nil {
+			return // the client learns the reason on its next connection
+		}
 		calls := make([]*call, 0, len(m.Calls))
 		ok := s.countCalls(len(m.Calls))
 		for i, x := range m.Calls {
+			x.By = who.onBehalf(x.Forwarded, x.By)
 			c := &call{Call: x, node: n, stream: s, reply: reply}
 			if i >= ok {
 				c.fail(api.Code_LIMIT, "%d calls of this stream are not answered yet, which is the limit", MaxCallsPerStream)
@@ -161,6 +166,11 @@ func (n *service) receive(g api.Farm_DoServer, s *stream) {
 
 // One implements api.FarmServer. It answers a single call.
 func (n *service) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
+	who, err := n.callerOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	x.By = who.onBehalf(x.Forwarded, x.By)
 	s := newStream()
 	defer n.waiters.removeStream(s)
 	defer s.close()

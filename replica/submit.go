@@ -23,7 +23,7 @@ func (n *service) submit(c *call, s *api.Submit) {
 		n.submitAndWait(c, cmd, func(t *scheduler.Task) { c.task(apiconv.Task(t)) })
 		return
 	}
-	n.propose(cmd, func(r scheduler.Result, err error) {
+	n.propose(c.request(cmd), func(r scheduler.Result, err error) {
 		switch {
 		case err != nil:
 			n.retry(c, err)
@@ -46,7 +46,7 @@ func (n *service) submit(c *call, s *api.Submit) {
 // submitAndWait submits a task and passes it to then when it has finished.
 func (n *service) submitAndWait(c *call, cmd *scheduler.Submit, then func(*scheduler.Task)) {
 	w := n.waiters.add(cmd.ID, c.stream, func(e ending) { then(e.task) })
-	n.propose(cmd, func(r scheduler.Result, err error) {
+	n.propose(c.request(cmd), func(r scheduler.Result, err error) {
 		switch {
 		case r.Code == scheduler.OK && err == nil:
 			return // the waiter will call then

@@ -50,6 +50,9 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 		return nil, err
 	}
 	defer lock.Close()
+	if _, _, err := readKeys(dir); err != nil {
+		return nil, err
+	}
 	quiet := slog.New(slog.DiscardHandler)
 	m, err := fsm.Open(fsm.Options{Dir: dir, Logger: quiet, Fatal: func(error) {}})
 	if err != nil {

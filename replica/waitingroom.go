@@ -106,14 +106,15 @@ func (r *waitingRoom) takeFinished(free func(place) int, now time.Time) (ready, 
 }
 
 // cancel removes the submission of a task, and reports whether it was waiting here.
-func (r *waitingRoom) cancel(id string) bool {
+// A limited token can cancel only its own submissions.
+func (r *waitingRoom) cancel(id string, limited *scheduler.Token) bool {
 	if r.waiting.Load() == 0 {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for p, line := range r.queues {
-		if i := slices.IndexFunc(line, func(c *call) bool { return c.GetSubmit().GetId() == id }); i >= 0 {
+		if i := slices.IndexFunc(line, func(c *call) bool { return c.GetSubmit().GetId() == id && (limited == nil || limited.ID == c.By) }); i >= 0 {
 			line[i].fail(api.Code_CONFLICT, "task %s was cancelled while it waited for room", id)
 			r.queues[p] = slices.Delete(line, i, i+1)
 			r.waiting.Add(-1)

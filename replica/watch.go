@@ -173,7 +173,7 @@ func (h *hub) sendStates(a fsm.Applied) {
 }
 
 func returnsTasks(c scheduler.Command) bool {
-	switch c.(type) {
+	switch scheduler.WithoutToken(c).(type) {
 	case *scheduler.WorkerLost, *scheduler.WorkerUp, *scheduler.Return:
 		return true
 	}
@@ -243,12 +243,19 @@ const forwardedKey = "farm-passed-on"
 
 // Watch implements api.FarmServer.
 func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
+	who, err := n.callerOf(g.Context())
+	if err != nil {
+		return err
+	}
+	q.By = who.onBehalf(q.By != "", q.By)
 	if !n.leads() {
 		return n.watchLeader(q, g)
 	}
 	var w *watcher
-	var err error
 	n.fsm.View(func(s *scheduler.State) {
+		if err = checkWatch(s, q.By, q.Id); err != nil {
+			return
+		}
 		var state scheduler.TaskState
 		if t := s.Task(q.Id); t != nil {
 			state = t.State
@@ -262,7 +269,7 @@ func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	final := make(chan *api.Task, 1)
 	s := newStream()
 	defer n.waiters.removeStream(s)
-	wait := &call{Call: &api.Call{LargeResults: q.LargeResults, Op: &api.Call_Wait{Wait: &api.Wait{Id: q.Id}}}, node: n, stream: s}
+	wait := &call{Call: &api.Call{By: q.By, LargeResults: q.LargeResults, Op: &api.Call_Wait{Wait: &api.Wait{Id: q.Id}}}, node: n, stream: s}
 	failed := make(chan *api.Error, 1)
 	wait.reply = func(r *api.Reply) {
 		if r.Error != nil {

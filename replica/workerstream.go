@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -33,13 +34,22 @@ func (n *service) Attach(g api.Workers_AttachServer) error {
 	if err != nil {
 		return err
 	}
-	if err := n.admitWorker(ctx, hello); err != nil {
+	who, err := n.callerOf(ctx)
+	if err != nil {
+		return err
+	}
+	token := who.by
+	if who.node { // a node may run everything
+		token = ""
+	}
+	if err := n.admitWorker(ctx, hello, token); err != nil {
 		return err
 	}
 	x, err := n.dispatch.openSession(hello, cancel)
 	if err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
+	x.token = token
 	received := make(chan error, 1)
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
@@ -79,16 +89,24 @@ func receiveHello(ctx context.Context, g api.Workers_AttachServer) (*api.Hello, 
 
 // admitWorker adds the worker to the state. If the leader still has a session with an older
 // incarnation of the worker, admitWorker first reports that incarnation as lost.
-func (n *service) admitWorker(ctx context.Context, h *api.Hello) error {
+func (n *service) admitWorker(ctx context.Context, h *api.Hello, token string) error {
+	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}
+	var denied error
+	n.fsm.View(func(s *scheduler.State) { denied = deniedError(s.Permits(token, up)) })
+	if denied != nil { // it must not end the session of another worker
+		return denied
+	}
 	if c := n.dispatch.endPreviousSession(h); c != nil {
 		if _, err := n.proposeWait(ctx, c); err != nil {
 			return status.Error(codes.Unavailable, err.Error())
 		}
 	}
-	r, err := n.proposeWait(ctx, &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has})
+	r, err := n.proposeWait(ctx, scheduler.WithToken(token, up))
 	switch {
 	case err != nil:
 		return status.Error(codes.Unavailable, err.Error())
+	case r.Code == scheduler.Denied:
+		return deniedError(r)
 	case r.Code == scheduler.Stale:
 		return status.Error(codes.Aborted, r.Detail)
 	case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
@@ -102,6 +120,7 @@ func (n *service) admitWorker(ctx context.Context, h *api.Hello) error {
 type session struct {
 	*leases.Session
 	d      *dispatcher
+	token  string // token of a handler worker, or empty
 	cancel context.CancelCauseFunc
 
 	outMu           sync.Mutex
@@ -126,6 +145,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 	d.mu.Lock()
 	x.RecordMessage(m, time.Now())
 	d.mu.Unlock()
+	x.dropForeignOutput(m)
 	for _, o := range m.Outputs {
 		d.n.hub.addOutput(o)
 	}
@@ -143,6 +163,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 			if len(c.Submits) > 0 {
 				d.n.fsm.View(func(s *scheduler.State) { apiconv.ReuseBodies(s, c.Submits) })
 			}
+			cmd = scheduler.WithToken(x.token, c)
 			failpoint.Here("complete.before-propose")
 		}
 		// While the log is overloaded, the node reads no further messages of this worker. Other
@@ -152,6 +173,21 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		}
 	}
 	return nil
+}
+
+// dropForeignOutput removes output and progress of tasks that a worker with a token does not have.
+func (x *session) dropForeignOutput(m *api.FromWorker) {
+	if x.token == "" || len(m.Outputs)+len(m.Progress) == 0 {
+		return
+	}
+	x.d.n.fsm.View(func(s *scheduler.State) {
+		foreign := func(id string) bool {
+			t := s.Task(id)
+			return t == nil || t.Worker != x.Worker()
+		}
+		m.Outputs = slices.DeleteFunc(m.Outputs, func(o *api.Output) bool { return foreign(o.Task) })
+		m.Progress = slices.DeleteFunc(m.Progress, func(p *api.Progress) bool { return foreign(p.Task) })
+	})
 }
 
 // handleRefusal tells the worker if its report was refused.

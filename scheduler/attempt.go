@@ -38,7 +38,7 @@ func (s *State) complete(c *Complete) Result {
 	switch c.Status {
 	case Success:
 		for _, child := range children { // before the task, and perhaps its job, becomes final
-			s.createTask(child, t)
+			s.createTask(child, t, t.By)
 		}
 		t.LargeResult = c.LargeResult
 		s.finish(t, Succeeded, c.Outcome)

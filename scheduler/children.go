@@ -95,6 +95,9 @@ func nameSubmission(i int, c *Submit) string {
 // task exists, the code is Duplicate. If another task holds the unique key, Detail is the ID of
 // that task.
 func (s *State) childAllowed(t *Task, c *Submit, b *batch) Result {
+	if r := s.Permits(t.By, c); r.Code != OK {
+		return r
+	}
 	switch there := s.Task(c.ID) != nil; {
 	case c.Kind != Run:
 		return refuse(Invalid, "a task can submit cells and calls only")

@@ -48,7 +48,14 @@ const (
 	cmdLargeResult     = 43 // manifest, then the Complete to which it belongs
 	cmdSetFull         = 46
 	cmdNodeStarted     = 47
-	cmdNewest          = cmdNodeStarted
+	cmdAs              = 48 // ID of a token, then the command that it has requested
+	cmdCreateToken     = 49
+	cmdRemoveToken     = 50
+	cmdSecure          = 51
+	cmdRotate          = 52
+	cmdEnroll          = 53
+	cmdChangeMember    = 54
+	cmdNewest          = cmdChangeMember
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -431,6 +438,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeCounted(r)
 	case cmdLargeResult:
 		return decodeLargeResult(r)
+	case cmdAs:
+		return readAs(r)
 	case cmdRaiseLevel:
 		return readRaiseLevel(r)
 	default:
@@ -481,5 +490,5 @@ func readPlain(t byte, r *wire.Reader) Command {
 	case cmdNodeStarted:
 		return readNodeStarted(r)
 	}
-	return nil
+	return readSecurity(t, r)
 }

@@ -52,6 +52,8 @@
 //	keptTasks       finished tasks with their own retention period
 //	parkedTasks     the number of failed tasks of each queue
 //	chunkStore      the chunks of large values, with their references and leases
+//	tokenList       the tokens; role.go and rights.go define their rights
+//	auditLog        the newest changes of the farm, with their tokens
 //
 // # Namespaces
 //
@@ -100,6 +102,10 @@
 //	s/<schedule>              a schedule
 //	N/<node>                  the newest start of a node
 //	D                         the reason why the farm takes no new work, if disks are full
+//	S                         the stage of security, the keys of the nodes, and the authority
+//	T/<token>                 a token
+//	A                         the counters of the audit log
+//	A/<class><position>       an event of the audit log
 //
 // Task, job and other names are text. Hashes have 32 bytes. Numbers and times have 8 bytes in
 // big endian order, so that keys sort by number.

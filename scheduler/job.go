@@ -11,6 +11,7 @@ type Job struct {
 	ID         string
 	Body       []byte
 	Fold       string
+	By         string // token that opened it, or empty
 	Sealed     bool
 	Cancelled  bool
 	Total      uint64 // submitted tasks
@@ -51,11 +52,11 @@ func (s *State) loadJob(b []byte) error {
 
 func decodeJob(b []byte) (*Job, error) {
 	r := wire.NewReader(b)
-	v := r.Byte()
+	by, v := readOwner(r)
 	if v != recordVersion && (v < countedVersion || v > orderedVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, orderedVersion}
 	}
-	j := &Job{ID: r.String(), Body: r.Bytes(), Fold: r.String(), Sealed: r.Bool(), Cancelled: r.Bool(), Total: r.Uint(), Succeeded: r.Uint(),
+	j := &Job{By: by, ID: r.String(), Body: r.Bytes(), Fold: r.String(), Sealed: r.Bool(), Cancelled: r.Bool(), Total: r.Uint(), Succeeded: r.Uint(),
 		Failed: r.Uint(), Folds: r.Uint(), Folded: r.Uint(), FoldFailed: r.Uint(), LastFold: r.String(), FirstError: r.String(), Created: r.Int(), Finished: r.Int()}
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -100,7 +101,7 @@ func (j *Job) format() byte {
 
 func (j *Job) append(b []byte) []byte {
 	format := j.format()
-	b = append(b, format)
+	b = append(appendOwner(b, j.By), format)
 	b = wire.AppendString(b, j.ID)
 	b = wire.AppendBytes(b, j.Body)
 	b = wire.AppendString(b, j.Fold)
@@ -146,7 +147,7 @@ func (s *State) openJob(c *OpenJob) Result {
 	case len(s.jobs) >= MaxJobs:
 		return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
 	}
-	j := &Job{ID: c.ID, Body: bytes.Clone(c.Body), Fold: c.Fold, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
+	j := &Job{ID: c.ID, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	s.jobs[c.ID] = j
 	s.touchJob(j)
 	return Result{Code: OK}
@@ -241,7 +242,7 @@ func (s *State) foldResults(j *Job, t *Task) bool {
 // createFoldTask creates the fold task for the results of t.
 func (s *State) createFoldTask(j *Job, t *Task) {
 	s.addTask(&Task{ID: foldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
-		Depth: t.Depth, heapIndex: -1})
+		Depth: t.Depth, By: j.By, heapIndex: -1})
 }
 
 // foldID returns the ID of the fold task for a task. Clients cannot use such an ID, because

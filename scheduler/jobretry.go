@@ -287,7 +287,7 @@ func (s *State) createReplacement(j *Job, t *Task, it *Replacement) {
 	default:
 		j.Total++
 	}
-	n := &Task{ID: it.ID, Namespace: t.Namespace, Job: j.ID, FoldOf: t.FoldOf, Kind: t.Kind, Body: slices.Clone(it.Body),
+	n := &Task{ID: it.ID, By: t.By, Namespace: t.Namespace, Job: j.ID, FoldOf: t.FoldOf, Kind: t.Kind, Body: slices.Clone(it.Body),
 		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth, heapIndex: -1}
 	if t.Options != nil {
 		n.Options = t.Options.clone()

@@ -58,6 +58,9 @@ const (
 	FullDisks = 2
 	// NodeStarts is the level from which the state records the starts of nodes, see starts.go.
 	NodeStarts = 2
+	// Security is the level from which a farm can be secured. Tokens, owners and the audit log
+	// exist only after that, see trust.go.
+	Security = 2
 )
 
 // RaiseLevel raises the feature level.

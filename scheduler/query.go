@@ -201,7 +201,7 @@ func (s *State) Queue(name string) QueueInfo {
 }
 
 func (s *State) queueInfo(q *queue) QueueInfo {
-	i := QueueInfo{Name: q.name, Parked: int(s.parked.byQueue[q.name]), Paused: q.paused, Limits: q.limits, KeyLimits: q.keyLimits, Waiting: q.tasks - q.limiter.running - q.delayed - q.awaiting,
+	i := QueueInfo{Name: q.name, Parked: int(s.parked.byQueue[q.name]), By: q.by, Paused: q.paused, Limits: q.limits, KeyLimits: q.keyLimits, Waiting: q.tasks - q.limiter.running - q.delayed - q.awaiting,
 		Running: q.limiter.running, Delayed: q.delayed + q.awaiting, Keys: len(q.keys)}
 	if q.limiter.blocked {
 		i.Limited = q.limiter.waiting

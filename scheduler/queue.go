@@ -22,6 +22,7 @@ const (
 // queue is a named group of tasks with common limits.
 type queue struct {
 	name      string
+	by        string // token that last changed the settings; empty without settings
 	paused    bool
 	limits    Limits
 	keyLimits Limits // limits of each key
@@ -51,6 +52,7 @@ func (p *placement) roomInQueue(o *Options) Result {
 // QueueInfo describes a queue for people. It only counts tasks that need a worker.
 type QueueInfo struct {
 	Name      string
+	By        string // token that last changed the settings
 	Paused    bool
 	Limits    Limits
 	KeyLimits Limits
@@ -159,7 +161,7 @@ func readLimits(r *wire.Reader) Limits {
 
 // ---- commands ----
 
-func (p *placement) setQueue(c *SetQueue) Result {
+func (p *placement) setQueue(c *SetQueue, by string) Result {
 	if !ValidName(c.Name) {
 		return refuse(Invalid, "%q is not a valid name of a queue: use 1 to %d letters, digits, '.', '_' and '-'", c.Name, MaxIDBytes)
 	}
@@ -180,6 +182,7 @@ func (p *placement) setQueue(c *SetQueue) Result {
 		return r
 	}
 	q := p.openQueue(c.Name)
+	q.by = by
 	if c.Paused != nil {
 		q.paused = *c.Paused
 	}
@@ -245,6 +248,7 @@ func (p *placement) removeIdleQueue(q *queue) {
 	if !q.plain() {
 		return
 	}
+	q.by = ""
 	if q.stored {
 		q.stored = false
 		p.rec.Delete("Q/" + q.name)
@@ -295,7 +299,7 @@ func (p *placement) settleQueues() {
 }
 
 func (q *queue) append(b []byte) []byte {
-	b = wire.AppendString(append(b, recordVersion), q.name)
+	b = wire.AppendString(append(appendOwner(b, q.by), recordVersion), q.name)
 	b = wire.AppendBool(b, q.paused)
 	b = q.limits.append(b)
 	b = q.keyLimits.append(b)
@@ -304,11 +308,12 @@ func (q *queue) append(b []byte) []byte {
 
 func (p *placement) loadQueue(b []byte) error {
 	r := wire.NewReader(b)
-	if v := r.Byte(); v != recordVersion {
+	by, v := readOwner(r)
+	if v != recordVersion {
 		return &VersionError{"queue record", v, recordVersion}
 	}
 	q := p.openQueue(r.String())
-	q.stored = true
+	q.stored, q.by = true, by
 	q.paused, q.limits, q.keyLimits, q.limiter.next = r.Bool(), readLimits(r), readLimits(r), r.Int()
 	return r.Done()
 }

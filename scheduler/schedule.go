@@ -40,6 +40,7 @@ type Schedule struct {
 	Zone     string
 	CatchUp  CatchUp
 	Task     *Submit // task to submit, without an ID
+	By       string  // token that put the schedule, and whose rights its tasks have; or empty
 	Paused   bool
 	Revision uint64 // changes with each PutSchedule
 	Created  int64  // unix nanoseconds of log time
@@ -178,7 +179,7 @@ func readTemplate(r *wire.Reader) (*Submit, error) {
 // ---- records ----
 
 func (x *Schedule) record() []byte {
-	b := wire.AppendString([]byte{recordVersion}, x.Name)
+	b := wire.AppendString(append(appendOwner(nil, x.By), recordVersion), x.Name)
 	b = wire.AppendString(b, x.Spec)
 	b = wire.AppendString(b, x.Zone)
 	b = append(b, byte(x.CatchUp))
@@ -202,10 +203,11 @@ type scheduleList struct {
 
 func (l *scheduleList) load(b []byte) error {
 	r := wire.NewReader(b)
-	if v := r.Byte(); v != recordVersion {
+	by, v := readOwner(r)
+	if v != recordVersion {
 		return &VersionError{"schedule record", v, recordVersion}
 	}
-	x := &Schedule{Name: r.String(), Spec: r.String(), Zone: r.String(), CatchUp: CatchUp(r.Byte()), heapIndex: -1}
+	x := &Schedule{By: by, Name: r.String(), Spec: r.String(), Zone: r.String(), CatchUp: CatchUp(r.Byte()), heapIndex: -1}
 	var err error
 	if x.Task, err = readTemplate(r); err != nil {
 		return err
@@ -260,7 +262,7 @@ func (s *State) putSchedule(c *PutSchedule) Result {
 	if t.Options != nil {
 		t.Options = t.Options.clone()
 	}
-	x.Task = &t
+	x.Task, x.By = &t, s.actor
 	s.schedules.put(x)
 	return Result{Code: OK}
 }
@@ -276,7 +278,7 @@ func (s *State) scheduleAllowed(c *PutSchedule, old *Schedule) Result {
 		return refuse(Invalid, "the task of a schedule must run code, and cannot have an ID or a job")
 	case t.Options != nil && (t.Options.At != 0 || t.Options.Deadline != 0 || len(t.Options.After) > 0):
 		return refuse(Invalid, "the task of a schedule cannot have a start time, a date as its deadline, or dependencies")
-	case old != nil && old.same(c):
+	case old != nil && old.same(c) && (old.By == s.actor || !c.Replace): // with Replace, another token takes it over
 		return Result{Code: Duplicate}
 	case old != nil && !c.Replace:
 		return refuse(Conflict, "schedule %s exists with other times or another task: replace it, or use another name", c.Name)
@@ -326,13 +328,21 @@ func (s *State) runNow(x *Schedule, id string) Result {
 	if r := s.roomForCommand(&t); r.Code != OK {
 		return r
 	}
-	r := s.submit(&t)
+	r := s.submitScheduled(x, &t)
 	if r.Code == OK {
 		x.Fired++
 		x.LastTask, x.Problem = t.ID, ""
 		s.schedules.put(x)
 	}
 	return r
+}
+
+// submitScheduled submits a task with the rights of a schedule's token.
+func (s *State) submitScheduled(x *Schedule, t *Submit) Result {
+	if r := s.Permits(x.By, t); r.Code != OK {
+		return r
+	}
+	return s.submit(t, x.By)
 }
 
 func (s *State) fireSchedule(c *FireSchedule) Result {
@@ -367,7 +377,7 @@ func (s *State) fireAt(x *Schedule, at int64) {
 	t := *x.Task
 	t.ID = TickID(x.Name, at)
 	x.Last = at
-	switch r := s.submit(&t); {
+	switch r := s.submitScheduled(x, &t); {
 	case r.Code == Duplicate && r.Detail != "":
 		x.Problem = fmt.Sprintf("%s: task %s has the unique key", t.ID, r.Detail)
 	case r.Code == OK, r.Code == Duplicate: // Duplicate: a removed schedule of this name submitted the task

@@ -74,6 +74,8 @@ type State struct {
 	counters
 	cluster string
 	full    string // see Full
+	trust   *Trust
+	actor   string // token of the command that Step is applying, or empty
 
 	uniqueKeys   uniqueKeys
 	chunks       chunkStore
@@ -83,6 +85,8 @@ type State struct {
 	kept         keptTasks
 	parked       parkedTasks
 	placement    placement
+	tokens       tokenList
+	auditLog     auditLog
 
 	tasks      map[string]*Task
 	live       liveList // the same tasks by Task.Order
@@ -116,6 +120,8 @@ func Load(rec Records) (*State, error) {
 		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
 		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
 		placement:    newPlacement(rec),
+		tokens:       tokenList{rec: rec, byID: map[string]*Token{}, byKey: map[Fingerprint]*Token{}},
+		auditLog:     auditLog{rec: rec},
 		tasks:        map[string]*Task{},
 		namespaces:   map[string]*Namespace{},
 		jobs:         map[string]*Job{},
@@ -147,7 +153,12 @@ func Load(rec Records) (*State, error) {
 	if s.cluster != "" && rec.Get(pagesMark) == nil {
 		return nil, errors.New("an unreleased build of farm founded this farm, and no release can read its data")
 	}
+	if err = s.loadSecurity(); err != nil {
+		return nil, err
+	}
 	s.finished.load()
+	each("T/", s.tokens.load)
+	s.tokens.findNextExpiry(s.Clock)
 	each("Q/", s.placement.loadQueue)
 	each("K/", s.placement.loadKey)
 	each("w/", s.placement.loadWorker)

@@ -15,9 +15,10 @@ const (
 	Limit          // a limit of the state is reached
 	Invalid        // the command breaks a rule that the client must keep
 	Missing        // a chunk to which the command refers is missing; send it and repeat the command
+	Denied         // the token of the request is invalid or lacks a right
 )
 
-var codeNames = [...]string{"", "ok", "duplicate", "not found", "stale", "conflict", "limit", "invalid", "missing"}
+var codeNames = [...]string{"", "ok", "duplicate", "not found", "stale", "conflict", "limit", "invalid", "missing", "denied"}
 
 // String returns the code in words.
 func (c Code) String() string {
@@ -71,6 +72,9 @@ func (s *State) Advance(now int64) {
 	s.placement.openLimiters()
 	s.placement.expireKeys()
 	s.uniqueKeys.expire(s.Clock)
+	if at := s.tokens.nextExpiry; at != 0 && at <= s.Clock {
+		s.tokens.findNextExpiry(s.Clock)
+	}
 	s.failOverdue()
 	s.expireKept()
 	s.chunks.expire(s.Clock)
@@ -125,6 +129,9 @@ func (s *State) NextDeadline() (at int64) {
 	if s.placement.timers.len() > 0 {
 		next(s.placement.timers.min().until)
 	}
+	if s.tokens.nextExpiry != 0 {
+		next(s.tokens.nextExpiry)
+	}
 	if len(s.folding) > 0 {
 		next(s.Clock)
 	}
@@ -139,8 +146,10 @@ func (s *State) Step(c Command) Result {
 	}
 	var r Result
 	switch c := c.(type) {
+	case *As:
+		return s.stepAs(c)
 	case *Submit:
-		r = s.submit(c)
+		r = s.submit(c, s.actor)
 	case *Complete:
 		r = s.complete(c)
 	case *Cancel:
@@ -170,7 +179,7 @@ func (s *State) Step(c Command) Result {
 	case *Upload:
 		r = s.chunks.upload(c, s.Clock)
 	case *SetQueue:
-		r = s.placement.setQueue(c)
+		r = s.placement.setQueue(c, s.actor)
 	case *Retry:
 		r = s.retry(c)
 	case *RemoveTask:
@@ -190,7 +199,10 @@ func (s *State) Step(c Command) Result {
 	case *NodeStarted:
 		r = s.nodeStarted(c)
 	default:
-		panic(fmt.Sprintf("scheduler: Step of %T", c))
+		r = s.stepSecurity(c)
+	}
+	if r.Code == OK {
+		s.auditCommand(c)
 	}
 	s.assignReady()
 	s.chunks.removeOrphans()

@@ -2,7 +2,8 @@ package scheduler
 
 import "bytes"
 
-func (s *State) submit(c *Submit) Result {
+// submit creates a task for the token by.
+func (s *State) submit(c *Submit, by string) Result {
 	if t := s.Task(c.ID); t != nil {
 		return Result{Code: Duplicate, Order: t.Order}
 	}
@@ -14,14 +15,14 @@ func (s *State) submit(c *Submit) Result {
 			return r
 		}
 	}
-	return Result{Code: OK, Order: s.createTask(c, nil).Order}
+	return Result{Code: OK, Order: s.createTask(c, nil, by).Order}
 }
 
 // createTask creates the task of a submission that is allowed. parent is the task that submitted
 // it, or nil for a client's submission.
-func (s *State) createTask(c *Submit, parent *Task) *Task {
+func (s *State) createTask(c *Submit, parent *Task, by string) *Task {
 	t := &Task{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: bytes.Clone(c.Body), Timeout: c.Timeout,
-		Retries: c.Retries, Priority: c.Priority, heapIndex: -1}
+		Retries: c.Retries, Priority: c.Priority, By: by, heapIndex: -1}
 	if !c.Options.None() {
 		t.Options = c.Options.clone()
 	}

@@ -62,6 +62,7 @@ type Task struct {
 	Priority  int32    // among tasks that can start, the highest priority starts first
 	NotBefore int64    // unix nanoseconds before which it does not start
 	Parent    string   // task that submitted it, or empty
+	By        string   // token whose rights it has, or empty
 	Depth     uint32   // number of parents above it
 	Order     uint64   // position in the order of submission
 	Submitted int64    // unix nanoseconds of log time
@@ -142,6 +143,7 @@ const (
 )
 
 func (t *Task) append(b []byte) []byte {
+	b = appendOwner(b, t.By)
 	large := t.LargeResult != nil
 	earlier := len(t.Earlier) > 0 || large
 	child, with := t.Parent != "" || t.Depth > 0 || earlier, !t.Options.None()
@@ -204,11 +206,11 @@ func (t *Task) append(b []byte) []byte {
 
 func decodeTask(b []byte) (*Task, error) {
 	r := wire.NewReader(b)
-	v := r.Byte()
+	by, v := readOwner(r)
 	if v < recordVersion || v > largeVersion {
 		return nil, &VersionError{What: "task record", Got: v, Want: largeVersion}
 	}
-	t := &Task{heapIndex: -1}
+	t := &Task{By: by, heapIndex: -1}
 	t.ID, t.Namespace, t.Job, t.FoldOf = r.String(), r.String(), r.String(), r.String()
 	t.Kind, t.State = Kind(r.Byte()), TaskState(r.Byte())
 	t.Body = r.Bytes()

@@ -23,6 +23,11 @@ type Options struct {
 	// Timeout is how long a call keeps trying while no node answers. 0 means DefaultTimeout.
 	// Waiting for a task can take longer, as long as a node answers.
 	Timeout time.Duration
+	// Token is the token for a secured farm. TokenFile is a file that contains it, which the client
+	// reads for each new connection. Without them, the client looks in the environment variables
+	// FARM_TOKEN and FARM_TOKEN_FILE, at this user's running local farms, and at the tokens of
+	// "farm login". A client with a token never connects to an open farm.
+	Token, TokenFile string
 }
 
 // Client makes calls to a farm. It is safe for concurrent use. Close it after use.
@@ -33,7 +38,7 @@ type Client struct{ conn *conn }
 // has accepted the connection.
 //
 // Errors: ErrInvalid if no address is a valid host:port, ErrUnavailable if no node answered,
-// ErrTimeout if the deadline of ctx passed.
+// ErrTimeout if the deadline of ctx passed, ErrDenied if the token is missing or wrong.
 func Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	return Options{}.Dial(ctx, addrs...)
 }
@@ -53,7 +58,11 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	if o.Timeout == 0 {
 		o.Timeout = DefaultTimeout
 	}
-	c := &Client{conn: newConn(o.Timeout, addrs)}
+	d, err := o.newDialer(addrs)
+	if err != nil {
+		return nil, err
+	}
+	c := &Client{conn: newConn(o.Timeout, addrs, d)}
 	if _, err := c.conn.current(ctx); err != nil {
 		c.conn.close()
 		return nil, err
@@ -266,6 +275,7 @@ type Filter struct {
 	Handler        string            // name of the handler that they call
 	Labels         map[string]string // labels that they require; they may require others too
 	Limit          int               // most tasks to return; 0 means 100
+	By             string            // ID of their token
 }
 
 // wire returns the request for the filter, without its limit.
@@ -274,7 +284,7 @@ func (f *Filter) wire() (*api.ListTasks, error) {
 	if err := o.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	q := &api.ListTasks{Namespace: f.Namespace, Job: f.Job, Parent: f.Parent, State: string(f.State), Queue: f.Queue, Key: f.Key, Needs: label.Capabilities(f.Labels)}
+	q := &api.ListTasks{Namespace: f.Namespace, Job: f.Job, Parent: f.Parent, By: f.By, State: string(f.State), Queue: f.Queue, Key: f.Key, Needs: label.Capabilities(f.Labels)}
 	if f.Handler != "" {
 		q.Needs = append(q.Needs, label.HandlerPrefix+f.Handler)
 	}

@@ -93,6 +93,7 @@ type pendingCall struct {
 // current stream, and checkTimeouts enforces the timeouts of all calls.
 type conn struct {
 	timeout     time.Duration
+	dialer      *dialer
 	ctx         context.Context // cancelled by close
 	cancel      context.CancelFunc
 	stopped     sync.WaitGroup
@@ -109,6 +110,7 @@ type conn struct {
 	changed       chan struct{} // closed and replaced when session changes
 	downSince     time.Time     // when the client last lost its connection; zero when a node answers
 	lastErr       error
+	denied        error        // reason why the farm has refused the last attempt to connect, or nil
 	givenAddrs    []string     // addresses from the caller of Dial
 	addrs         []string     // givenAddrs, and the members' addresses from the newest answer
 	nextAddr      int          // index in addrs of the next address to try
@@ -118,10 +120,10 @@ type conn struct {
 	cluster       string       // ID of the cluster, from the first node that answered; the client accepts no other cluster
 }
 
-func newConn(timeout time.Duration, addrs []string) *conn {
+func newConn(timeout time.Duration, addrs []string, d *dialer) *conn {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &conn{
-		timeout: timeout, ctx: ctx, cancel: cancel, pendingRoom: semaphore.NewWeighted(maxPending),
+		timeout: timeout, dialer: d, ctx: ctx, cancel: cancel, pendingRoom: semaphore.NewWeighted(maxPending),
 		wake: make(chan struct{}, 1), pending: map[uint64]*pendingCall{}, changed: make(chan struct{}),
 		downSince: time.Now(), givenAddrs: slices.Clone(addrs), addrs: slices.Clone(addrs),
 	}

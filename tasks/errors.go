@@ -29,15 +29,19 @@ var (
 	ErrTimeout = errors.New("timed out")
 	// ErrCancelled matches the error of a cancelled task.
 	ErrCancelled = errors.New("cancelled")
+	// ErrDenied is returned if the token is missing, expired, revoked or for another farm, or if it
+	// lacks a right. If a token becomes invalid during a request, the farm may have executed that one.
+	ErrDenied = errors.New("permission denied")
 	// ErrClosed is returned if the client was closed.
 	ErrClosed = errors.New("client is closed")
 )
 
 // TaskError is the reason why a task failed or was cancelled. errors.Is matches it with
-// ErrCancelled, ErrConflict, ErrLimit, ErrNotFound or ErrInvalid if Kind is the corresponding word.
+// ErrCancelled, ErrConflict, ErrLimit, ErrNotFound, ErrInvalid or ErrDenied if Kind is the
+// corresponding word.
 type TaskError struct {
 	Task    string   // ID of the task
-	Kind    string   // the cause as one word: compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency or internal; for handlers also error (the handler returned one) and stuck
+	Kind    string   // the cause as one word: compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency, denied or internal; for handlers also error (the handler returned one) and stuck
 	Message string   // text for people; positions in a cell are LINE:COLUMN
 	Stack   []string // stack of a panic, innermost frame first
 }
@@ -71,7 +75,7 @@ func (e *InputError) Error() string {
 func (e *InputError) Unwrap() error { return e.Err }
 
 // kindErrors maps a TaskError.Kind to the corresponding error of this package.
-var kindErrors = map[string]error{"cancelled": ErrCancelled, "conflict": ErrConflict, "limit": ErrLimit, "not-found": ErrNotFound, "invalid": ErrInvalid}
+var kindErrors = map[string]error{"cancelled": ErrCancelled, "conflict": ErrConflict, "limit": ErrLimit, "not-found": ErrNotFound, "invalid": ErrInvalid, "denied": ErrDenied}
 
 // Is reports whether target is the error that corresponds to the kind.
 func (e *TaskError) Is(target error) bool { return target == kindErrors[e.Kind] }
@@ -84,6 +88,8 @@ func replyError(e *api.Error) error {
 		sentinel = ErrNotFound
 	case api.Code_CONFLICT:
 		sentinel = ErrConflict
+	case api.Code_DENIED:
+		sentinel = ErrDenied
 	case api.Code_LIMIT:
 		sentinel = ErrLimit
 	case api.Code_TIMEOUT:

@@ -237,6 +237,8 @@ type Info struct {
 	Awaits    []string // tasks of After that have not ended, while the task waits for them
 
 	notJSON []*InputError // for each nil in Results that is not a failed input: why the result is not JSON
+
+	By string // ID of the token whose rights the task has; empty in an open farm
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -275,7 +277,7 @@ func (i *Info) Decode(v any) error {
 
 func newInfo(t *api.Task) *Info {
 	i := &Info{
-		ID: t.GetId(), Namespace: t.GetNamespace(), Job: t.GetJob(), Parent: t.GetParent(), State: State(t.GetState()), Attempt: int(t.GetAttempt()), Worker: t.GetWorker(),
+		ID: t.GetId(), Namespace: t.GetNamespace(), Job: t.GetJob(), Parent: t.GetParent(), By: t.GetBy(), State: State(t.GetState()), Attempt: int(t.GetAttempt()), Worker: t.GetWorker(),
 		Value: t.GetValue(), Type: t.GetType(), Stdout: string(t.GetStdout()), Stderr: string(t.GetStderr()),
 		StdoutCut: t.GetStdoutCut(), StderrCut: t.GetStderrCut(), Causes: t.GetCauses(),
 		Submitted: unixTime(t.GetSubmitted()), Started: unixTime(t.GetStarted()), Finished: unixTime(t.GetFinished()),
@@ -352,10 +354,11 @@ type Job struct {
 	Retries    uint64 // number of times that RetryJob has retried the job
 	Created    time.Time
 	Finished   time.Time
+	By         string // ID of the token that opened the job; empty in an open farm
 }
 
 func newJob(j *api.Job) *Job {
-	return &Job{ID: j.GetId(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
+	return &Job{ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
 		Folds: j.GetFolds(), Folded: j.GetFolded(), FoldFailed: j.GetFoldFailed(), LastFold: j.GetLastFold(), FirstError: j.GetFirstError(),
 		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(),
 		Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
@@ -379,6 +382,8 @@ type Status struct {
 	// Full is the reason why the farm accepts no new work, usually nodes with full disks. It is
 	// empty while the farm accepts work.
 	Full string
+
+	Security Security
 }
 
 // NodeStatus describes one node.
@@ -423,7 +428,7 @@ type WorkerStatus struct {
 type TaskCounts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 
 func newStatus(s *api.Status) *Status {
-	out := &Status{Leader: s.GetLeader(), Term: s.GetTerm(), Level: max(1, int(s.GetLevel())), Full: s.GetFull(),
+	out := &Status{Leader: s.GetLeader(), Term: s.GetTerm(), Level: max(1, int(s.GetLevel())), Full: s.GetFull(), Security: newSecurity(s.GetSecurity()),
 		Tasks: TaskCounts{s.GetQueued(), s.GetRunning(), s.GetSucceeded(), s.GetFailed(), s.GetCancelled()}}
 	for _, n := range s.GetNodes() {
 		out.Nodes = append(out.Nodes, NodeStatus{ID: n.Id, Raft: n.Raft, API: n.Api, PID: int(n.Pid), Role: n.Role, Voter: n.Voter,

@@ -41,6 +41,8 @@ func (c *conn) withChunkClient(ctx context.Context, do func(ctx context.Context,
 			return nil
 		case ctx.Err() != nil:
 			return contextError(ctx)
+		case denial(err) != nil:
+			return denial(err)
 		case errors.Is(err, chunk.ErrMismatch):
 			return err
 		case errors.As(err, &r) && r.Err.Code != api.Code_UNAVAILABLE && r.Err.Code != api.Code_NOT_LEADER:

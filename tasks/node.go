@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/grpc"
-
 	"farm/api"
 )
 
@@ -28,7 +26,7 @@ func (c *Client) RemoveNode(ctx context.Context, id string) error {
 	if leader < 0 {
 		return fmt.Errorf("remove node %s: %w: there is no leader", id, ErrUnavailable)
 	}
-	client, err := grpc.NewClient("passthrough:///"+st.Nodes[leader].API, dialOptions...)
+	client, err := c.conn.dialer.dial(st.Nodes[leader].API)
 	if err != nil {
 		return fmt.Errorf("remove node %s: %w", id, err)
 	}
@@ -36,14 +34,14 @@ func (c *Client) RemoveNode(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, c.conn.timeout)
 	defer cancel()
 	r, err := api.NewPeersClient(client).Remove(c.conn.withCluster(ctx), &api.RemoveRequest{Id: id})
+	if denied := denial(err); denied != nil {
+		return fmt.Errorf("remove node %s: %w", id, denied)
+	}
 	if err != nil {
 		return fmt.Errorf("remove node %s: %w: %w", id, ErrUnavailable, err)
 	}
 	if e := r.GetError(); e != nil {
-		if e.Code == api.Code_CONFLICT {
-			return fmt.Errorf("remove node %s: %w: %s", id, ErrConflict, e.Message)
-		}
-		return fmt.Errorf("remove node %s: %w: %s", id, ErrUnavailable, e.Message)
+		return fmt.Errorf("remove node %s: %w", id, replyError(e))
 	}
 	return nil
 }

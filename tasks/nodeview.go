@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
 	"farm/api"
@@ -26,7 +25,14 @@ type NodeView struct {
 // Views asks each node at addrs, and each member that they name, for its view of the cluster. It
 // returns one view for each address when all have answered or ctx has ended. Nodes of older
 // versions do not report which members they reach.
-func Views(ctx context.Context, addrs ...string) []NodeView {
+func Views(ctx context.Context, addrs ...string) []NodeView { return Options{}.Views(ctx, addrs...) }
+
+// Views is like the function Views, with the token of these options.
+func (o Options) Views(ctx context.Context, addrs ...string) []NodeView {
+	d, err := o.newDialer(addrs)
+	if err != nil {
+		return []NodeView{{Address: strings.Join(addrs, ","), Err: err}}
+	}
 	var mu sync.Mutex
 	var out []NodeView
 	var left sync.WaitGroup
@@ -38,7 +44,7 @@ func Views(ctx context.Context, addrs ...string) []NodeView {
 		}
 		asked[addr] = true
 		left.Go(func() {
-			v := askNode(ctx, addr)
+			v := askNode(ctx, d, addr)
 			mu.Lock()
 			defer mu.Unlock()
 			out = append(out, v)
@@ -60,9 +66,9 @@ func Views(ctx context.Context, addrs ...string) []NodeView {
 	return out
 }
 
-func askNode(ctx context.Context, addr string) NodeView {
+func askNode(ctx context.Context, d *dialer, addr string) NodeView {
 	v := NodeView{Address: addr}
-	client, err := grpc.NewClient("passthrough:///"+addr, dialOptions...)
+	client, err := d.dial(addr)
 	if err != nil {
 		v.Err = err
 		return v
@@ -73,7 +79,7 @@ func askNode(ctx context.Context, addr string) NodeView {
 	case ctx.Err() != nil:
 		v.Err = errStalled
 	case err != nil:
-		v.Err = errors.New(status.Convert(err).Message())
+		v.Err = errors.New(status.Convert(client.Explain(err)).Message())
 	case r.GetStatus() == nil:
 		v.Err = fmt.Errorf("%w: the node did not answer with its status", ErrInvalid)
 	default:

@@ -220,7 +220,7 @@ func (c *Client) list(ctx context.Context, f Filter, brief bool, fn func(*api.Ta
 			return fmt.Errorf("list tasks: %w", err)
 		}
 		for _, t := range r.GetTasks().GetTasks() {
-			if f.Parent != "" && t.GetParent() != f.Parent {
+			if f.Parent != "" && t.GetParent() != f.Parent || f.By != "" && t.GetBy() != f.By {
 				continue // older nodes ignore this condition
 			}
 			if !fn(t) {

@@ -107,6 +107,7 @@ type Queue struct {
 	Parked  int // failed tasks that farm keeps, for Client.Retry or Drop; -1 if an old version of farm founded the cluster and does not count them
 	Keys    int // number of keys with unfinished tasks or a rate in effect
 	Busiest []QueueKey
+	By      string // ID of the token that last changed the settings
 }
 
 // QueueKey describes one of the busiest keys of a queue. Client.Queue returns up to 20 of them.
@@ -197,7 +198,7 @@ func (c *Client) queue(ctx context.Context, what string, msg *api.Call) (*Queue,
 func newQueue(q *api.Queue) *Queue {
 	out := &Queue{Name: q.GetName(), Paused: q.GetPaused(), Concurrency: int(q.GetConcurrency()), Rate: newRate(q.GetRate()),
 		KeyConcurrency: int(q.GetKeyConcurrency()), KeyRate: newRate(q.GetKeyRate()),
-		Waiting: int(q.GetWaiting()), Running: int(q.GetRunning()), Delayed: int(q.GetDelayed()), Limited: int(q.GetLimited()), Keys: int(q.GetKeys()), Parked: -1}
+		Waiting: int(q.GetWaiting()), Running: int(q.GetRunning()), Delayed: int(q.GetDelayed()), Limited: int(q.GetLimited()), Keys: int(q.GetKeys()), Parked: -1, By: q.GetBy()}
 	if q.Parked != nil {
 		out.Parked = int(q.GetParked())
 	}

@@ -57,6 +57,7 @@ type ScheduleInfo struct {
 	LastTask         string    // ID of the newest submitted task
 	Submitted        int       // number of submitted tasks
 	Problem          string    // reason why farm skipped the newest time, such as a limit; empty if it did not
+	By               string    // ID of the token whose rights its tasks have; empty in an open farm
 }
 
 // Schedule creates a schedule, or changes it if Replace is set. Creating the same schedule again
@@ -140,7 +141,7 @@ func (c *Client) schedule(ctx context.Context, name string, msg *api.Call) (*Sch
 
 func newSchedule(s *api.Schedule) *ScheduleInfo {
 	i := &ScheduleInfo{Name: s.GetName(), Spec: s.GetSpec(), Zone: s.GetZone(), CatchUp: CatchUp(s.GetCatchUp()), Paused: s.GetPaused(),
-		Created: unixTime(s.GetCreated()), Last: unixTime(s.GetLast()), LastTask: s.GetLastTask(), Submitted: int(s.GetFired()), Problem: s.GetProblem()}
+		Created: unixTime(s.GetCreated()), Last: unixTime(s.GetLast()), LastTask: s.GetLastTask(), Submitted: int(s.GetFired()), Problem: s.GetProblem(), By: s.GetBy()}
 	if !i.Paused {
 		i.Next = unixTime(s.GetNext())
 	}

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -135,7 +134,8 @@ func workerName() string {
 //
 // Errors: ErrInvalid or ErrLimit for invalid options; ErrConflict if another worker has taken the
 // name; ErrStuck if handlers have not returned; ErrClosed if the client was closed, which ends the
-// contexts of handlers at once and gives their tasks to other workers.
+// contexts of handlers at once and gives their tasks to other workers; ErrDenied if the token does
+// not permit the handlers, or becomes invalid.
 func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 	if err := o.defaults(); err != nil {
 		return fmt.Errorf("serve: %w", err)
@@ -192,7 +192,7 @@ func fatalError(err error) error {
 	case status.Code(err) == codes.InvalidArgument:
 		return fmt.Errorf("%w: %s", ErrInvalid, status.Convert(err).Message())
 	}
-	return nil
+	return denial(err)
 }
 
 // leaderDialer opens streams to the leader. Only one goroutine uses it.
@@ -210,7 +210,7 @@ func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
 		}
 		addr = s.addr
 	}
-	client, err := grpc.NewClient("passthrough:///"+addr, workerDialOptions...)
+	client, err := d.conn.dialer.dial(addr, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage)))
 	if err != nil {
 		return nil, err
 	}
@@ -221,8 +221,6 @@ func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
 	}
 	return &leaderStream{g, d}, nil
 }
-
-var workerDialOptions = append(slices.Clone(dialOptions), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage)))
 
 // leaderStream stores the leader's address if the stream ends with one.
 type leaderStream struct {

@@ -12,19 +12,19 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/credential"
 	"farm/internal/text"
 )
 
 // session is one stream to a node.
 type session struct {
 	addr   string
-	client *grpc.ClientConn
+	client *credential.Channel
 	stream grpc.BidiStreamingClient[api.Calls, api.Replies]
 	ctx    context.Context
 	fail   context.CancelCauseFunc
@@ -39,6 +39,7 @@ func (c *conn) run() {
 	failures := 0 // failures in a row
 	for c.ctx.Err() == nil {
 		s, round, err := c.openAny()
+		c.setDenied(err)
 		if err != nil {
 			failures += round - 1 // openAny has tried each address
 		} else {
@@ -96,7 +97,6 @@ func (c *conn) pause(ctx context.Context, d time.Duration) {
 }
 
 var dialOptions = []grpc.DialOption{
-	grpc.WithTransportCredentials(insecure.NewCredentials()),
 	grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)),
 	grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: connectTimeout}),
 	grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
@@ -144,7 +144,11 @@ func (c *conn) openAny() (s *session, round int, err error) {
 				return a.s, round, nil
 			}
 			a.s.fail(a.err)
-			err = fmt.Errorf("%s: %w", a.s.addr, a.err)
+			if errors.Is(a.err, ErrDenied) {
+				err = a.err
+			} else if !errors.Is(err, ErrDenied) {
+				err = fmt.Errorf("%s: %w", a.s.addr, a.err)
+			}
 		case <-patience.C:
 		}
 		if len(tried) < round {
@@ -157,8 +161,12 @@ func (c *conn) openAny() (s *session, round int, err error) {
 
 // open opens the stream of a session.
 func (c *conn) open(s *session) error {
-	client, err := grpc.NewClient("passthrough:///"+s.addr, dialOptions...)
+	client, err := c.dialer.dial(s.addr)
 	if err != nil {
+		return err
+	}
+	if err := c.checkAdmitted(s.ctx, client); err != nil {
+		client.Close()
 		return err
 	}
 	stream, err := api.NewFarmClient(client).Do(c.withCluster(s.ctx), grpc.ForceCodecV2(text.NewCodec(c.refuseInvalid)))

@@ -78,13 +78,13 @@ func (c *conn) current(ctx context.Context) (*session, error) {
 	defer timeout.Stop()
 	for {
 		c.mu.Lock()
-		s, changed, closed := c.session, c.changed, c.closed
+		s, changed, closed, denied := c.session, c.changed, c.closed, c.denied
 		c.mu.Unlock()
 		if closed {
 			return nil, ErrClosed
 		}
-		if s != nil {
-			return s, nil
+		if s != nil || denied != nil {
+			return s, denied
 		}
 		select {
 		case <-changed:

@@ -223,6 +223,8 @@ func (w *watch) finalError(ctx context.Context, err error) error {
 		return contextError(ctx)
 	case errors.Is(err, ErrClosed), errors.Is(err, ErrUnavailable):
 		return err
+	case denial(err) != nil:
+		return denial(err)
 	case status.Code(err) == codes.NotFound:
 		return fmt.Errorf("%w: %s", ErrNotFound, status.Convert(err).Message())
 	case status.Code(err) == codes.ResourceExhausted:

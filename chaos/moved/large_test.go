@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -33,13 +32,13 @@ type connections struct {
 
 func connect(t *testing.T, c *localfarm.Cluster) *connections {
 	w := &connections{t: t}
-	for _, addr := range c.Addrs() {
-		conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	for i := range c.Addrs() {
+		conn, err := c.Connect(i)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { conn.Close() })
-		w.list = append(w.list, conn)
+		w.list = append(w.list, conn.ClientConn)
 	}
 	return w
 }

@@ -73,6 +73,7 @@ var errSilent = errors.New("failed")
 
 // run executes a command line and returns its exit code.
 func (a *app) run(ctx context.Context, args []string) int {
+	args = loginFlagsFirst(args)
 	err := a.cli(args).RunContext(ctx, args)
 	if lost := context.Cause(ctx); errors.Is(lost, errOutput) {
 		err = lost // the failed write is the reason for every other error
@@ -111,13 +112,13 @@ func exitCode(ctx context.Context, err error) int {
 	case errors.As(err, &wrong), errors.As(err, &unknownTopic), is(tasks.ErrInvalid, errTemplate, replica.ErrConfig, replica.ErrNodeID):
 		return exitUsage
 	case errors.As(err, &task):
-		if task.Kind == "not-allowed" || task.Kind == "limit" || task.Kind == "conflict" {
+		if task.Kind == "not-allowed" || task.Kind == "limit" || task.Kind == "conflict" || task.Kind == "denied" {
 			return exitRefused
 		}
 		return exitFailed
 	case is(tasks.ErrUnavailable, tasks.ErrTimeout, replica.ErrJoin, localfarm.ErrNotRunning):
 		return exitUnreachable
-	case is(tasks.ErrLimit, tasks.ErrConflict, replica.ErrDataInUse, replica.ErrLimits, replica.ErrRecover, replica.ErrRemoved, replica.ErrOutdated, replica.ErrNewerFormat, localfarm.ErrInUse, localfarm.ErrNodes, localfarm.ErrPort,
+	case is(tasks.ErrDenied, tasks.ErrLimit, tasks.ErrConflict, replica.ErrDataInUse, replica.ErrLimits, replica.ErrRecover, replica.ErrRemoved, replica.ErrOutdated, replica.ErrNewerFormat, localfarm.ErrInUse, localfarm.ErrNodes, localfarm.ErrPort,
 		namespace.ErrNotExport, namespace.ErrNewerExport, namespace.ErrCorrupt), isRefusal(err):
 		return exitRefused
 	}
@@ -164,6 +165,7 @@ func (a *app) cli(args []string) *cli.App {
 			a.submitCommand(), a.execCommand(), a.replCommand(), a.mapCommand(),
 			a.setCommand(), a.getCommand(), a.delCommand(), a.scatterCommand(), a.gatherCommand(), a.nsCommand(),
 			a.taskCommand(), a.logsCommand(), a.jobCommand(), a.queueCommand(), a.cronCommand(), a.statusCommand(),
+			a.loginCommand(), a.logoutCommand(), a.tokenCommand(), a.auditCommand(), a.secretCommand(), a.secureCommand(), a.rotateCommand(),
 			a.benchCommand(), a.chaosCommand(), a.verifyCommand(), a.completionCommand(), a.completeCommand(), a.versionCommand(),
 		},
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "version", Usage: "print the version"}, commandTimeoutFlag()},
@@ -187,7 +189,8 @@ func (a *app) cli(args []string) *cli.App {
 const description = `Without --addr or FARM_ADDR a command uses the farm that "farm dev" runs in this folder,
 or in the nearest one above it. If none runs, the command starts a local farm of three
 nodes and stops it at the end. The data is in the folder .farm. Commands that only read
-never create a farm.
+never create a farm. After "farm login", commands outside a folder with a local farm use
+the farm of the login. FARM_TOKEN or FARM_TOKEN_FILE selects another token.
 
 Exit codes: 0 done; 1 failed, or not found; 2 wrong usage; 3 no node reached, or no answer
 in time; 4 refused because of a limit, a conflict or a missing permission; 130 interrupted;
@@ -241,7 +244,7 @@ func (a *app) prepare(parent string, cmd *cli.Command, args []string) {
 	// Otherwise the library would treat a namespace called "help" as a command.
 	cmd.HideHelpCommand = true
 	if !cmd.SkipFlagParsing {
-		own := takesTimeout(cmd)
+		own := takesTimeout(cmd) || path == "login"
 		if own {
 			cmd.Flags = append(cmd.Flags, timeoutFlag())
 		}

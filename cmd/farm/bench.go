@@ -37,6 +37,7 @@ func (a *app) benchCommand() *cli.Command {
 			listFlag("in-flight", "make `N` calls at the same time; may be repeated (default: 1, 16, 256, 4096)", o.setInFlight),
 			&cli.StringFlag{Name: "dir", Usage: "make the temporary folder in `FOLDER`, to measure its disk", Destination: &o.Dir},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb", Destination: &o.logStore},
+			&cli.BoolFlag{Name: "open", Usage: "measure an open farm, without TLS and tokens", Destination: &o.Open},
 		}, jsonFlags()...),
 		Action: func(c *cli.Context) error {
 			if _, err := wantArgs(c, 0, 0); err != nil {

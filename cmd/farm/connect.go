@@ -16,7 +16,7 @@ const dialTimeout = 5 * time.Second
 
 // connectFarm connects to the nodes of addr. Without an address it connects to the local
 // farm of this folder or of the nearest one above, and starts that farm if it is not
-// running.
+// running. If there is no such folder, it prefers the farm of a login to a new one.
 func (a *app) connectFarm(ctx context.Context, addr string) (*connection, error) {
 	for {
 		conn, err := connectRunning(ctx, addr)
@@ -37,7 +37,7 @@ func (a *app) connectFarm(ctx context.Context, addr string) (*connection, error)
 // connectRunning is connectFarm without the start: if no farm is running, it returns
 // localfarm.ErrNotRunning.
 func connectRunning(ctx context.Context, addr string) (*connection, error) {
-	if addr == "" {
+	if addr = orLogin(addr); addr == "" {
 		dir, _ := findFolder()
 		attached, err := localfarm.Attach(ctx, dir)
 		if err != nil {
@@ -49,7 +49,7 @@ func connectRunning(ctx context.Context, addr string) (*connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	client, err := dial(ctx, addrs)
+	client, err := dialWith(ctx, tasks.Options{}, addrs)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
@@ -81,7 +81,7 @@ func (a *app) startLocal(ctx context.Context, dir string) (*connection, error) {
 // dialOr connects to addrs. After an error it calls release; otherwise closing the
 // connection does.
 func dialOr(ctx context.Context, addrs []string, release func()) (*connection, error) {
-	client, err := dial(ctx, addrs)
+	client, err := dialWith(ctx, tasks.Options{}, addrs)
 	if err != nil {
 		release()
 		return nil, err
@@ -89,10 +89,10 @@ func dialOr(ctx context.Context, addrs []string, release func()) (*connection, e
 	return &connection{Client: client, release: release}, nil
 }
 
-func dial(ctx context.Context, addrs []string) (*tasks.Client, error) {
+func dialWith(ctx context.Context, o tasks.Options, addrs []string) (*tasks.Client, error) {
 	first, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	client, err := tasks.Dial(first, addrs...)
+	client, err := o.Dial(first, addrs...)
 	if err != nil && ctx.Err() != nil && !errors.Is(err, tasks.ErrTimeout) {
 		return nil, context.Cause(ctx)
 	}

@@ -205,6 +205,7 @@ func (a *app) showSchedule(i *tasks.ScheduleInfo) {
 	line("last", jsonTime(i.Last))
 	line("last task", i.LastTask)
 	line("submitted", fmt.Sprint(i.Submitted))
+	line("by", i.By)
 	line("problem", i.Problem)
 	a.showTemplate(&i.Task, line)
 }

@@ -16,6 +16,7 @@ import (
 type devOptions struct {
 	nodes, slots  int
 	dir, logStore string
+	open          bool
 }
 
 func (a *app) devCommand() *cli.Command {
@@ -25,12 +26,14 @@ func (a *app) devCommand() *cli.Command {
 		Usage:     "run a local farm of several nodes in the foreground",
 		UsageText: "farm dev [-n 3] [--dir .farm]",
 		Description: "Run until Ctrl-C. Commands in the same folder, or in one below it, use this farm. The data stays in --dir for " +
-			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it.",
+			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it.\n\n" +
+			"The farm is secured. Your commands and Go programs find its token by themselves, and other users are refused.",
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "n", Usage: "start `N` nodes (default: as many as the folder has, or 3)", Destination: &o.nodes},
 			&cli.StringFlag{Name: "dir", Usage: "store data and logs in `FOLDER`", Value: localDir, Destination: &o.dir},
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time on each node (default: the number of CPUs)", Destination: &o.slots},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal)", Destination: &o.logStore},
+			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token, such as programs built with an earlier version of farm", Destination: &o.open},
 		},
 		Action: func(c *cli.Context) error {
 			if _, err := wantArgs(c, 0, 0); err != nil {
@@ -54,7 +57,7 @@ func (a *app) runDev(ctx context.Context, o *devOptions) error {
 		err  error
 	}
 	exits := make(chan exit, 64)
-	opt := localfarm.Options{Dir: o.dir, Nodes: o.nodes, OnExit: func(i int, err error) {
+	opt := localfarm.Options{Dir: o.dir, Nodes: o.nodes, Open: o.open, OnExit: func(i int, err error) {
 		select {
 		case exits <- exit{i, err}:
 		case <-ctx.Done():

@@ -5,7 +5,7 @@ import "strings"
 // examples are the command lines in the help of each verb. TestExamplesOfVerbs runs them.
 var examples = map[string][]string{
 	"dev": {"farm dev", "farm dev -n 1 --dir /tmp/scratch"},
-	"node": {"farm node --data /var/lib/farm --listen 10.0.0.1:7401 --raft 10.0.0.1:7400 --join 10.0.0.1:7401,10.0.0.2:7401,10.0.0.3:7401 --bootstrap-expect 3",
+	"node": {"farm node --data /var/lib/farm --listen 10.0.0.1:7401 --raft 10.0.0.1:7400 --join 10.0.0.1:7401,10.0.0.2:7401,10.0.0.3:7401 --bootstrap-expect 3 --secret farm.secret",
 		"farm node --data /var/lib/farm --label gpu=1 --label zone=west"},
 	"submit": {"farm submit -c '6*7'", "farm submit --ns sums --retries 2 hello.go", "farm submit --engine yaegi hello.go", "farm submit --file data.csv --arg column=3 hello.go",
 		"farm submit --detach --delay 1h -c '1'", `farm submit --handler resize --json-input '{"file": "a.png"}'`, "farm submit --label gpu=1 hello.go",
@@ -64,7 +64,18 @@ var examples = map[string][]string{
 	"chaos":        {"farm chaos", "farm chaos --scenario nodes,pauses --minutes 5", "farm chaos --list"},
 	"verify":       {"farm verify /var/lib/farm"},
 	"completion":   {"source <(farm completion bash)", "farm completion fish | source", "farm completion zsh >\"${fpath[1]}/_farm\""},
-	"version":      {"farm version"},
+
+	"login":          {"farm login 10.0.0.1:7401 --token farm1-run-…", "farm login 10.0.0.1:7401 --token-file farm.secret"},
+	"logout":         {"farm logout", "farm logout 10.0.0.1:7401"},
+	"token create":   {"farm token create --role run alice", "farm token create --role run --ns 'sales-*' --expires 30d bob", "farm token create --role work --handler resize thumbnails", "farm token create --node --once"},
+	"token list":     {"farm token list"},
+	"token remove":   {"farm token remove alice", "farm token remove alice.3f9a12c4"},
+	"audit":          {"farm audit --follow", "farm audit --json --after 120"},
+	"secret create":  {"farm secret create farm.secret"},
+	"secret recover": {"farm secret recover --data /var/lib/farm rescue.token"},
+	"secure":         {"farm secure --addr 10.0.0.1:7401", "farm secure --mixed --addr 10.0.0.1:7401"},
+	"rotate":         {"farm rotate"},
+	"version":        {"farm version"},
 }
 
 // withExamples returns the description of a verb with its examples.

@@ -56,7 +56,8 @@ func TestExamplesOfVerbs(t *testing.T) {
 		}
 	}
 	const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV"
-	readOnly := []string{"dev", "node", "bench", "chaos", "verify", "node remove", "node recover"} // verbs whose examples are only parsed
+	readOnly := []string{"dev", "node", "bench", "chaos", "verify", "node remove", "node recover", // verbs whose examples are only parsed
+		"login", "logout", "token create", "token list", "token remove", "audit", "secret recover", "secure", "rotate"}
 	for path := range verbs {
 		lines := examples[path]
 		if len(lines) == 0 {
@@ -94,7 +95,7 @@ func TestExamplesOfVerbs(t *testing.T) {
 // readExample parses a command line without running the verb.
 func readExample(t *testing.T, path, line string, args []string) {
 	a := &app{io: streams{out: &bytes.Buffer{}, err: &bytes.Buffer{}}}
-	all := append([]string{"farm"}, args...)
+	all := loginFlagsFirst(append([]string{"farm"}, args...))
 	c := a.cli(all)
 	ran := false
 	verbsByPath(c.Commands, "")[path].Action = func(*cli.Context) error { ran = true; return nil }

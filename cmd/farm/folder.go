@@ -51,12 +51,13 @@ func trusted(path string) bool {
 	return filepath.Base(path) != localDir || int(st.Uid) == os.Geteuid()
 }
 
-// readingVerbs are the verbs that only read. They can start an existing farm, but never
-// create one.
+// readingVerbs are the verbs that only read, or that manage the security of a farm. They can
+// start an existing farm, but never create one.
 var readingVerbs = []string{
 	"status", "get", "gather", "logs", "ns list", "ns show", "ns history", "ns export", "node list",
 	"task list", "task show", "task wait", "job list", "job show", "job wait", "job results", "job failures",
 	"queue list", "queue show", "cron list", "cron show",
+	"token create", "token list", "token remove", "audit", "secure", "rotate",
 }
 
 // markReading returns next, and for readingVerbs an action that first sets onlyReads.

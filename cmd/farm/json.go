@@ -28,6 +28,7 @@ type taskJSON struct {
 	Namespace string            `json:"namespace,omitempty" about:"its namespace; none for a private task"`
 	Job       string            `json:"job,omitempty" about:"its job"`
 	Parent    string            `json:"parent,omitempty" about:"task that submitted it; none if a client did"`
+	By        string            `json:"by,omitempty" about:"token whose rights it has; none in an open farm"`
 	Handler   string            `json:"handler,omitempty" about:"handler that it calls; none for a cell"`
 	State     tasks.State       `json:"state" about:"queued, running, succeeded, failed, cancelled"`
 	Attempt   int               `json:"attempt,omitempty" about:"number of the current or last attempt, from 1"`
@@ -74,7 +75,7 @@ type errorJSON struct {
 }
 
 func jsonTask(i *tasks.Info) taskJSON {
-	t := taskJSON{ID: i.ID, Namespace: i.Namespace, Job: i.Job, Parent: i.Parent, Handler: i.Handler, State: i.State, Attempt: i.Attempt, Worker: i.Worker, Value: i.Value, Type: i.Type,
+	t := taskJSON{ID: i.ID, Namespace: i.Namespace, Job: i.Job, Parent: i.Parent, By: i.By, Handler: i.Handler, State: i.State, Attempt: i.Attempt, Worker: i.Worker, Value: i.Value, Type: i.Type,
 		Results: i.Results, Causes: i.Causes, Submitted: jsonTime(i.Submitted), Started: jsonTime(i.Started), Finished: jsonTime(i.Finished),
 		Labels: nilIfEmpty(i.Labels), Waiting: i.Waiting, Queue: i.Queue, Key: i.Key, Unique: i.UniqueKey}
 	t.NotBefore, t.Deadline, t.After, t.AfterWhen, t.Awaits = jsonTime(i.NotBefore), jsonTime(i.Deadline), i.After, i.AfterWhen, i.Awaits
@@ -191,6 +192,7 @@ type statusJSON struct {
 	HeldBackBy []string `json:"held_back_by,omitempty" about:"nodes that prevent a higher level: older versions of farm, or not reachable"`
 	Confirmed  bool     `json:"confirmed" about:"whether a majority of the nodes confirms this status; if not, nodes has the view of each node, and the other fields are empty"`
 	Full       string   `json:"full,omitempty" about:"reason why the farm accepts no new tasks: nodes, their folders and their free space"`
+	Security   string   `json:"security,omitempty" about:"open, secured, or mixed if clients with and without a token are accepted"`
 }
 
 type nodeJSON struct {
@@ -240,7 +242,7 @@ type countsJSON struct {
 }
 
 func jsonStatus(s *tasks.Status) statusJSON {
-	out := statusJSON{Leader: s.Leader, Term: s.Term, Nodes: []nodeJSON{}, Workers: []workerJSON{}, Tasks: countsJSON(s.Tasks), Queues: []queueJSON{}, Level: s.Level, HeldBackBy: s.HeldBackBy, Confirmed: true, Full: s.Full}
+	out := statusJSON{Leader: s.Leader, Term: s.Term, Nodes: []nodeJSON{}, Workers: []workerJSON{}, Tasks: countsJSON(s.Tasks), Queues: []queueJSON{}, Level: s.Level, HeldBackBy: s.HeldBackBy, Confirmed: true, Full: s.Full, Security: string(s.Security.Mode)}
 	labels := labelsOfNodes(s)
 	for _, n := range s.Nodes {
 		out.Nodes = append(out.Nodes, jsonNode(n, labels[n.ID]))
@@ -268,6 +270,7 @@ type jobJSON struct {
 	State      string `json:"state" about:"open (its client still submits tasks), running, succeeded, failed, cancelled"`
 	Total      uint64 `json:"total" about:"number of its tasks; a task has many inputs"`
 	Spawned    uint64 `json:"spawned,omitempty" about:"number of these tasks that other tasks submitted"`
+	By         string `json:"by,omitempty" about:"token that opened the job"`
 	Succeeded  uint64 `json:"succeeded" about:"number of successful tasks"`
 	Failed     uint64 `json:"failed" about:"number of failed and cancelled tasks"`
 	Folds      uint64 `json:"folds,omitempty" about:"number of tasks that fold results"`
@@ -299,7 +302,7 @@ func jsonFailure(f *tasks.InputError) failureJSON {
 }
 
 func jsonJob(j *tasks.Job) jobJSON {
-	return jobJSON{j.ID, j.State, j.Total, j.Spawned, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
+	return jobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
 		j.Inputs, j.Done, j.Retries, jsonTime(j.Created), jsonTime(j.Finished)}
 }
 
@@ -315,6 +318,7 @@ type queueJSON struct {
 	Running        int            `json:"running" about:"number of attempts on workers"`
 	Delayed        int            `json:"delayed" about:"number of tasks that wait for a time or for other tasks"`
 	Parked         *int           `json:"parked,omitempty" about:"number of failed tasks that farm keeps; none in farms that an early version founded"`
+	By             string         `json:"by,omitempty" about:"token that last changed the settings"`
 	Limited        int            `json:"limited" about:"number of waiting tasks that only a limit or a pause delays"`
 	Concurrency    int            `json:"concurrency" about:"largest number of attempts at the same time; 0: no limit"`
 	Rate           string         `json:"rate" about:"largest rate of starts, such as 10/s; none: no limit"`
@@ -333,7 +337,7 @@ type queueKeyJSON struct {
 }
 
 func jsonQueue(q *tasks.Queue) queueJSON {
-	out := queueJSON{q.Name, q.Paused, q.Waiting, q.Running, q.Delayed, nil, q.Limited, q.Concurrency, q.Rate.String(), q.Rate.Burst,
+	out := queueJSON{q.Name, q.Paused, q.Waiting, q.Running, q.Delayed, nil, q.By, q.Limited, q.Concurrency, q.Rate.String(), q.Rate.Burst,
 		q.KeyConcurrency, q.KeyRate.String(), q.KeyRate.Burst, q.Keys, nil}
 	if q.Parked >= 0 {
 		out.Parked = new(q.Parked)
@@ -377,6 +381,7 @@ type scheduleJSON struct {
 	LastTask  string        `json:"last_task,omitempty" about:"newest task"`
 	Submitted int           `json:"submitted" about:"number of submitted tasks"`
 	Problem   string        `json:"problem,omitempty" about:"reason why it could not submit the newest task"`
+	By        string        `json:"by,omitempty" about:"token whose rights its tasks have"`
 	templateJSON
 }
 
@@ -416,7 +421,7 @@ func jsonSchedule(i *tasks.ScheduleInfo) any {
 	if i == nil {
 		return nil
 	}
-	return scheduleJSON{i.Name, i.Spec, i.Zone, i.CatchUp, i.Paused, jsonTime(i.Created), jsonTime(i.Next), jsonTime(i.Last), i.LastTask, i.Submitted, i.Problem,
+	return scheduleJSON{i.Name, i.Spec, i.Zone, i.CatchUp, i.Paused, jsonTime(i.Created), jsonTime(i.Next), jsonTime(i.Last), i.LastTask, i.Submitted, i.Problem, i.By,
 		jsonTemplate(&i.Task)}
 }
 
@@ -454,8 +459,10 @@ var schemas = []schema{
 	{[]string{"status"}, "One object.", statusJSON{}},
 	{[]string{"node list"}, "One line for each node, as in `nodes` of the [status](#farm-status).", nodeJSON{}},
 	{[]string{"node drain"}, "One line for each worker, as in `workers` of the [status](#farm-status).", workerJSON{}},
+	{[]string{"token create", "token list"}, "One line for each token.", tokenJSON{}},
+	{[]string{"audit"}, "One line for each event.", auditJSON{}},
 	{[]string{"bench"}, "One object; `go doc farm/bench Report` describes the fields.", bench.Report{}},
 	{[]string{"chaos"}, "One line for each scenario; `go doc farm/chaos Report` describes the fields. Times are nanoseconds.", chaos.Report{}},
 	{[]string{"verify"}, "One object if the folder is sound.", verifyJSON{}},
-	{[]string{"set", "remove", "ns remove", "ns restore", "ns fork", "ns import", "node remove", "cron remove"}, "Nothing. The exit code 0 reports success.", nil},
+	{[]string{"set", "remove", "ns remove", "ns restore", "ns fork", "ns import", "node remove", "cron remove", "token remove"}, "Nothing. The exit code 0 reports success.", nil},
 }

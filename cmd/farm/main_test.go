@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"farm/internal/credential"
 	"farm/worker"
 )
 
@@ -19,5 +20,12 @@ func TestMain(m *testing.M) {
 	if os.Getenv(farmEnv) != "" {
 		main()
 	}
-	os.Exit(m.Run())
+	// Commands must not find the farm at which the user is logged in.
+	config, err := os.MkdirTemp("", "farm-config-")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(config)
+	os.Setenv(credential.ConfigVariable, config)
+	m.Run()
 }

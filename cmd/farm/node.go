@@ -29,12 +29,13 @@ func (a *app) nodeCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "node",
 		Usage:       "run a node, or list, drain, remove and recover nodes",
-		UsageText:   "farm node --data DIR --listen HOST:PORT --raft HOST:PORT [--join A,B] [--bootstrap-expect 3]\nfarm node VERB [flags] [args]",
+		UsageText:   "farm node --data DIR --listen HOST:PORT --raft HOST:PORT [--join A,B] [--bootstrap-expect 3] [--secret FILE]\nfarm node VERB [flags] [args]",
 		Subcommands: []*cli.Command{a.nodeLsCommand(), a.nodeDrainCommand(), a.nodeRemoveCommand(), a.nodeRecoverCommand()},
 		Description: "Use the same command line for the first start and for each later one. To start a new cluster, give all of its " +
 			"nodes the same --join, with the --listen addresses of all, and --bootstrap-expect. Nodes whose addresses have " +
 			"changed find each other through --join.\n\n" +
-			"Everybody who reaches these addresses can run code on the machine. Keep them in a network that you trust.",
+			"Give all nodes of a new farm the same --secret. Without it the farm is open: everybody who reaches its addresses can " +
+			"run code. Later nodes join with that secret, or with --token. A member no longer needs either flag.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "data", Usage: "store the data of the node in `FOLDER`", Destination: &o.Data},
 			&cli.StringFlag{Name: "listen", Usage: "serve clients and other nodes at `ADDRESS`", Value: "127.0.0.1:7401", Destination: &o.Listen},
@@ -43,6 +44,8 @@ func (a *app) nodeCommand() *cli.Command {
 			&cli.StringFlag{Name: "advertise-raft", Usage: "make other nodes use `ADDRESS` instead of --raft", Destination: &o.AdvertiseRaft},
 			&cli.StringFlag{Name: "join", Usage: "find the cluster through `ADDRESSES` of its nodes, separated by commas; this node may be among them"},
 			&cli.IntFlag{Name: "bootstrap-expect", Usage: "start a new cluster as soon as `N` nodes have found each other", Destination: &o.BootstrapExpect},
+			&cli.StringFlag{Name: "secret", Aliases: []string{"token-file"}, Usage: "start or join a secured farm with the secret or token in `FILE` (\"farm secret create\")"},
+			&cli.StringFlag{Name: "token", Usage: "join a secured farm with `TOKEN` (\"farm token create --node\")"},
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &o.Slots},
 			labelFlag("give the node the label `KEY=VALUE`, which tasks can require; may be repeated", &o.Labels),
 			&cli.StringFlag{Name: "id", Usage: "call the node `NAME` (default: the name in its data, or a new one)", Destination: &o.ID},
@@ -58,8 +61,11 @@ func (a *app) nodeCommand() *cli.Command {
 			if _, err := wantArgs(c, 0, 0); err != nil {
 				return err
 			}
+			var err error
+			if o.Token, err = tokenFromFlags(c, "secret"); err != nil {
+				return err
+			}
 			if c.String("join") != "" {
-				var err error
 				if o.Join, err = splitAddrs(c.String("join")); err != nil {
 					return err
 				}

@@ -47,6 +47,7 @@ func (a *app) showStatus(s *tasks.Status) {
 	fmt.Fprintf(a.io.out, "leader %s, term %d, level %d\n", leader, s.Term, s.Level)
 	t := s.Tasks
 	fmt.Fprintf(a.io.out, "tasks  %d queued, %d running, %d succeeded, %d failed, %d cancelled\n", t.Queued, t.Running, t.Succeeded, t.Failed, t.Cancelled)
+	fmt.Fprintln(a.io.out, securityText(s.Security))
 	if len(s.HeldBackBy) > 0 {
 		fmt.Fprintf(a.io.out, "a higher level waits until %s\n", levelWaits(s))
 	}

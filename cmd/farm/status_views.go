@@ -39,7 +39,7 @@ func (a *app) showHealth(c *cli.Context, confirmed func(*tasks.Status) error, un
 		got <- answer{s, err}
 	}
 	var addrs []string
-	if addr := c.String("addr"); addr != "" {
+	if addr := orLogin(c.String("addr")); addr != "" {
 		var err error
 		if addrs, err = splitAddrs(addr); err != nil {
 			return err

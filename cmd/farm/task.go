@@ -115,6 +115,7 @@ func (a *app) showTask(i *tasks.Info) {
 	line("namespace", i.Namespace)
 	line("job", i.Job)
 	line("parent", i.Parent)
+	line("by", i.By)
 	line("attempt", i.Attempt)
 	line("worker", i.Worker)
 	line("handler", i.Handler)

@@ -16,6 +16,7 @@ func filterFlags(f *tasks.Filter) []cli.Flag {
 		&cli.StringFlag{Name: "ns", Usage: "select only tasks in `NAMESPACE`", Destination: &f.Namespace},
 		&cli.StringFlag{Name: "job", Usage: "select only tasks of `JOB`", Destination: &f.Job},
 		&cli.StringFlag{Name: "parent", Usage: "select only tasks that the task `ID` submitted", Destination: &f.Parent},
+		&cli.StringFlag{Name: "by", Usage: "select only tasks of the token `ID`", Destination: &f.By},
 		&cli.StringFlag{Name: "queue", Usage: "select only tasks in `QUEUE`", Destination: &f.Queue},
 		&cli.StringFlag{Name: "key", Usage: "select only tasks with `KEY` in their queue", Destination: &f.Key},
 		&cli.StringFlag{Name: "handler", Usage: "select only tasks that call the handler `NAME`", Destination: &f.Handler},
@@ -40,13 +41,13 @@ func stateFlag(usage string, to *tasks.State, states ...tasks.State) cli.Flag {
 
 // isSelective reports whether f selects tasks by more than their state.
 func isSelective(f *tasks.Filter) bool {
-	return f.Namespace != "" || f.Job != "" || f.Parent != "" || f.Queue != "" || f.Key != "" || f.Handler != "" || len(f.Labels) > 0
+	return f.Namespace != "" || f.Job != "" || f.Parent != "" || f.By != "" || f.Queue != "" || f.Key != "" || f.Handler != "" || len(f.Labels) > 0
 }
 
 // filterText describes a filter in words that follow "tasks".
 func filterText(f *tasks.Filter) string {
 	var b strings.Builder
-	for _, x := range [][2]string{{" in namespace ", f.Namespace}, {" of job ", f.Job}, {" submitted by ", f.Parent}, {" in queue ", f.Queue}, {" with key ", f.Key}, {" of handler ", f.Handler}} {
+	for _, x := range [][2]string{{" in namespace ", f.Namespace}, {" of job ", f.Job}, {" submitted by ", f.Parent}, {" of token ", f.By}, {" in queue ", f.Queue}, {" with key ", f.Key}, {" of handler ", f.Handler}} {
 		if x[1] != "" {
 			b.WriteString(x[0] + x[1])
 		}

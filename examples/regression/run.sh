@@ -7,7 +7,8 @@
 #   FARM   the command to run, farm unless set
 set -eu
 farm=${FARM:-farm}
-unset FARM_ADDR
+unset FARM_ADDR FARM_TOKEN FARM_TOKEN_FILE
+mkdir -p .farm # a local farm takes precedence over the farm of a login
 
 say() { printf '\n# %s\n' "$*"; }
 

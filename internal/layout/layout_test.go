@@ -53,7 +53,7 @@ var places = []place{
 	{pkg: "chaos/sim/...", uses: []string{"chaos/sim/...", "replica/leases", "replica/logtime", "fsm", "scheduler", "api", "leaf"}},
 	{pkg: "chaos/...", uses: []string{"chaos/...", "tasks", "localfarm", "api", "leaf"}, tests: []string{"namespace", "namespace/live"}},
 	{pkg: "compat", tests: []string{"localfarm", "tasks", "tasks/taskstest/conform", "leaf"}},
-	{pkg: "embedded", uses: []string{"replica", "worker", "tasks"}},
+	{pkg: "embedded", uses: []string{"replica", "worker", "tasks", "leaf"}},
 	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded"}, tests: []string{"localfarm", "tasks/taskstest"}},
 	{pkg: "cmd/...", uses: []string{"cmd/...", "chaos", "bench", "localfarm", "leaf", "replica", "worker", "namespace", "tasks", "api"}, tests: []string{"tasks/taskstest/conform"}},
 }

@@ -18,6 +18,8 @@ func Code(c scheduler.Code) api.Code {
 		return api.Code_NOT_FOUND
 	case scheduler.Conflict, scheduler.Stale:
 		return api.Code_CONFLICT
+	case scheduler.Denied:
+		return api.Code_DENIED
 	case scheduler.Limit:
 		return api.Code_LIMIT
 	}

@@ -102,7 +102,7 @@ func (l *lister) matches(t *scheduler.Task) bool {
 	q := l.q
 	switch {
 	case q.State != "" && q.State != t.State.String(), q.Namespace != "" && q.Namespace != t.Namespace, q.Job != "" && q.Job != t.Job,
-		q.Queue != "" && q.Queue != queueOf(t), q.Parent != "" && q.Parent != t.Parent:
+		q.Queue != "" && q.Queue != queueOf(t), q.Parent != "" && q.Parent != t.Parent, q.By != "" && q.By != t.By:
 		return false
 	case t.Outdated(): // another task replaced it, because its change no longer fit
 		return false

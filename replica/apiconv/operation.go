@@ -84,7 +84,7 @@ func OperationOf(c *api.Call) *Operation {
 			return &api.Reply{Result: &api.Reply_Schedules{Schedules: &api.ScheduleList{Schedules: schedules(s)}}}
 		}}
 	}
-	return nil
+	return securityOperation(c)
 }
 
 // Failure returns an answer with an error.

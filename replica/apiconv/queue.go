@@ -36,7 +36,7 @@ func Queues(s *scheduler.State, name string) []*api.Queue {
 }
 
 func queueView(i scheduler.QueueInfo) *api.Queue {
-	v := &api.Queue{Name: i.Name, Paused: i.Paused, Concurrency: i.Limits.Concurrency, Rate: rateView(i.Limits.Rate),
+	v := &api.Queue{Name: i.Name, By: i.By, Paused: i.Paused, Concurrency: i.Limits.Concurrency, Rate: rateView(i.Limits.Rate),
 		KeyConcurrency: i.KeyLimits.Concurrency, KeyRate: rateView(i.KeyLimits.Rate),
 		Waiting: uint64(i.Waiting), Running: uint64(i.Running), Delayed: uint64(i.Delayed), Limited: uint64(i.Limited), Parked: new(uint64(i.Parked)), Keys: uint64(i.Keys)}
 	for _, k := range i.Busiest {

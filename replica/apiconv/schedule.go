@@ -184,7 +184,7 @@ func schedule(x *scheduler.Schedule) *api.Schedule {
 		v.Queue, v.Key, v.Unique = o.Queue, o.Key, uniqueKey(o.Unique)
 	}
 	return &api.Schedule{Name: x.Name, Spec: x.Spec, Zone: x.Zone, CatchUp: catchUpNames[x.CatchUp], Task: v, Paused: x.Paused, Created: x.Created,
-		Next: x.Next, Last: x.Last, LastTask: x.LastTask, Fired: x.Fired, Problem: x.Problem}
+		Next: x.Next, Last: x.Last, LastTask: x.LastTask, Fired: x.Fired, Problem: x.Problem, By: x.By}
 }
 
 // schedules describes all schedules for clients. It omits the work of their tasks, which can be

@@ -14,7 +14,7 @@ import (
 // Task describes a task for clients.
 func Task(t *scheduler.Task) *api.Task {
 	v := &api.Task{Id: t.ID, Namespace: t.Namespace, Job: t.Job, State: t.State.String(), Attempt: t.Attempt, Worker: t.Worker,
-		Submitted: t.Submitted, Started: t.Started, Finished: t.Finished, Causes: causes(t), Order: t.Order, Parent: t.Parent}
+		Submitted: t.Submitted, Started: t.Started, Finished: t.Finished, Causes: causes(t), Order: t.Order, Parent: t.Parent, By: t.By}
 	showOptions(v, t)
 	var o api.Outcome
 	if err := proto.Unmarshal(t.Outcome, &o); err != nil {
@@ -65,6 +65,8 @@ func impliedError(t *scheduler.Task) *api.TaskError {
 	switch code {
 	case scheduler.Conflict:
 		return &api.TaskError{Kind: "conflict", Message: detail}
+	case scheduler.Denied:
+		return &api.TaskError{Kind: "denied", Message: detail}
 	case scheduler.Limit:
 		return &api.TaskError{Kind: "limit", Message: detail}
 	case scheduler.NotFound:
@@ -137,7 +139,7 @@ func showOptions(v *api.Task, t *scheduler.Task) {
 func Job(j *scheduler.Job) *api.Job {
 	v := &api.Job{Id: j.ID, Total: j.Total, Succeeded: j.Succeeded, Failed: j.Failed, Folds: j.Folds, Folded: j.Folded,
 		FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError, Created: j.Created, Finished: j.Finished,
-		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned}
+		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By}
 	switch {
 	case j.Finished != 0 && j.Cancelled:
 		v.State = "cancelled"

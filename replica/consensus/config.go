@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -66,6 +67,9 @@ type Config struct {
 	// instance. If Instance is empty, as in tests, the node accepts all connections.
 	Instance string
 
+	// Guard secures the connections. If it is nil, they are plain.
+	Guard Guard
+
 	// FSM is the state machine. As usual for a batching state machine of raft, its ApplyBatch also
 	// receives LogConfiguration entries. It must skip entries that its state already contains.
 	// Snapshots are not restored at start, so its state must never be behind its newest snapshot;
@@ -114,6 +118,14 @@ type Config struct {
 	LogLevel slog.Leveler
 
 	hooks hooks
+}
+
+// Guard authenticates and encrypts the connections between members.
+type Guard interface {
+	// Protect returns a listener that accepts only the connections of members.
+	Protect(net.Listener) net.Listener
+	// Handshake secures a new connection to a member.
+	Handshake(context.Context, net.Conn) (net.Conn, error)
 }
 
 // hooks let the tests of this package replace the transport, the store and StallLimit.

@@ -74,7 +74,7 @@ func Start(c Config) (*Raft, error) {
 
 func start(c Config, f *folder, log hclog.Logger) (*Raft, error) {
 	r := &Raft{config: c, folder: f, changes: make(chan LeadershipChange, 1), leaderMoved: make(chan struct{}, 1), stopping: make(chan struct{})}
-	net, err := newTransport(c.Bind, c.Instance, &r.moved, log)
+	net, err := newTransport(c.Bind, c.Instance, c.Guard, &r.moved, log)
 	if err != nil {
 		return nil, fmt.Errorf("consensus: listening on %s: %w", c.Bind, err)
 	}

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -120,13 +121,17 @@ func (a *acks) majority(servers []raft.Server, self raft.ServerID, term, round u
 }
 
 // newTransport listens on bind for raft's TCP connections to this instance.
-func newTransport(bind, instance string, moved *moved, log hclog.Logger) (*raft.NetworkTransport, error) {
+func newTransport(bind, instance string, guard Guard, moved *moved, log hclog.Logger) (*raft.NetworkTransport, error) {
 	l, err := net.Listen("tcp", bind)
 	if err != nil {
 		return nil, err
 	}
+	stream := newStream(l, instance, moved, log)
+	if guard != nil {
+		stream.Listener, stream.guard = guard.Protect(l), guard
+	}
 	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:                  newStream(l, instance, moved, log),
+		Stream:                  stream,
 		MaxPool:                 maxPooled,
 		Timeout:                 rpcTimeout,
 		Logger:                  log,
@@ -139,6 +144,7 @@ func newTransport(bind, instance string, moved *moved, log hclog.Logger) (*raft.
 type peerStream struct {
 	net.Listener
 	instance string
+	guard    Guard // can be nil
 	moved    *moved
 	log      hclog.Logger
 
@@ -191,7 +197,7 @@ func (s *peerStream) refuse(err error) {
 // Dial connects to a member and sends a hello with the member's instance.
 func (s *peerStream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	to, instance := s.moved.resolve(address)
-	c, err := net.DialTimeout("tcp", to, min(timeout, dialTimeout))
+	c, err := s.connect(to, min(timeout, dialTimeout))
 	if err != nil {
 		return nil, err
 	}
@@ -200,6 +206,20 @@ func (s *peerStream) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 		return nil, err
 	}
 	return s.add(c, false)
+}
+
+func (s *peerStream) connect(to string, timeout time.Duration) (net.Conn, error) {
+	raw, err := net.DialTimeout("tcp", to, timeout)
+	if err != nil || s.guard == nil {
+		return raw, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	c, err := s.guard.Handshake(ctx, raw)
+	if err != nil {
+		raw.Close()
+	}
+	return c, err
 }
 
 // Accept closes new connections at once while maxInbound connections are open.

@@ -16,7 +16,7 @@ import (
 
 func newTestTransport(t *testing.T) *acks {
 	t.Helper()
-	n, err := newTransport("127.0.0.1:0", "", &moved{}, hclog.NewNullLogger())
+	n, err := newTransport("127.0.0.1:0", "", nil, &moved{}, hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}

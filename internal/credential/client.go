@@ -1,0 +1,117 @@
+package credential
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"farm/internal/clock"
+)
+
+// TLSConfig returns the settings that both sides of each connection use.
+func TLSConfig() *tls.Config {
+	return &tls.Config{
+		MinVersion:                  tls.VersionTLS13,
+		NextProtos:                  []string{"h2"},
+		SessionTicketsDisabled:      true, // each connection proves its key again
+		DynamicRecordSizingDisabled: true,
+	}
+}
+
+// Connect carries out the client's side of a TLS handshake. It sends its own certificate only if
+// verify accepts the certificates of the node.
+func Connect(ctx context.Context, raw net.Conn, own *tls.Certificate, verify func([]*x509.Certificate) error) (net.Conn, error) {
+	config := TLSConfig()
+	config.Certificates = []tls.Certificate{*own}
+	config.InsecureSkipVerify = true // verify replaces the check of host names, because nodes can move
+	config.VerifyConnection = func(s tls.ConnectionState) error { return verify(s.PeerCertificates) }
+	c := tls.Client(raw, config)
+	if err := c.HandshakeContext(ctx); err != nil {
+		raw.Close()
+		if _, notTLS := errors.AsType[tls.RecordHeaderError](err); notTLS {
+			return nil, ErrOpenFarm // a node of a version without TLS
+		}
+		return nil, err
+	}
+	return abruptConn{c}, nil
+}
+
+// abruptConn closes without the last message of TLS, which can wait for seconds if the other side
+// hangs. gRPC and raft notice incomplete messages themselves.
+type abruptConn struct{ *tls.Conn }
+
+func (c abruptConn) Close() error { return c.NetConn().Close() }
+
+// Handshake secures a new connection to a node. If t is nil, the connection stays plain.
+func (t *Token) Handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
+	if t == nil {
+		return raw, nil
+	}
+	now := time.Unix(0, clock.Now())
+	own, err := (*Authority)(nil).Issue("farm client", t.Secret, now)
+	if err != nil {
+		return nil, err
+	}
+	return Connect(ctx, raw, own, func(chain []*x509.Certificate) error {
+		if err := VerifyFarm(chain, t.Authority); err != nil {
+			return err
+		}
+		return verifyDates(chain[0], now)
+	})
+}
+
+// HandshakeFunc secures a new connection.
+type HandshakeFunc func(ctx context.Context, raw net.Conn) (net.Conn, error)
+
+// Channel is a gRPC connection to a node.
+type Channel struct {
+	*grpc.ClientConn
+	handshakeErr atomic.Pointer[error] // result of the newest handshake
+}
+
+// Dial returns a channel that connects when it is first used. It ignores the proxy settings in the
+// environment, which are meant for the internet.
+func Dial(addr string, handshake HandshakeFunc, options ...grpc.DialOption) (*Channel, error) {
+	c := &Channel{}
+	secure := transportCredentials{insecure.NewCredentials(), func(ctx context.Context, raw net.Conn) (net.Conn, error) {
+		conn, err := handshake(ctx, raw)
+		c.handshakeErr.Store(&err)
+		return conn, err
+	}}
+	var err error
+	c.ClientConn, err = grpc.NewClient("passthrough:///"+addr, append([]grpc.DialOption{grpc.WithNoProxy(), grpc.WithTransportCredentials(secure)}, options...)...)
+	return c, err
+}
+
+// Explain replaces the error of a call by the reason why the node is not trusted, if there is one.
+// gRPC itself keeps only the text of that reason.
+func (c *Channel) Explain(err error) error {
+	if why := c.handshakeErr.Load(); err != nil && why != nil && Untrusted(*why) {
+		return *why
+	}
+	return err
+}
+
+// transportCredentials lets gRPC call a HandshakeFunc.
+type transportCredentials struct {
+	credentials.TransportCredentials
+	handshake HandshakeFunc
+}
+
+func (t transportCredentials) ClientHandshake(ctx context.Context, addr string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	c, err := t.handshake(ctx, raw)
+	if err != nil {
+		return nil, nil, err
+	}
+	return t.TransportCredentials.ClientHandshake(ctx, addr, c)
+}
+
+func (t transportCredentials) Clone() credentials.TransportCredentials { return t }

@@ -1,0 +1,227 @@
+package credential
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"farm/internal/durable"
+)
+
+// A user's tokens are in files that are named after the address of a node:
+//
+//	~/.config/farm/logins/ADDRESS    written by "farm login"
+//	~/.config/farm/running/ADDRESS   written by a local farm
+//	.farm/running/ADDRESS            the same, for users without a home folder
+//
+// A file of a local farm counts only while the farm holds a lock on it, because another farm may
+// use the port later.
+const (
+	loginsFolder  = "logins"
+	runningFolder = "running"
+	localFolder   = ".farm"
+	defaultFile   = "default" // addresses of the newest login
+)
+
+// Environment variables that contain a token, and the path of a file with a token.
+const (
+	TokenVariable = "FARM_TOKEN"
+	FileVariable  = "FARM_TOKEN_FILE"
+)
+
+// ConfigVariable is the environment variable that replaces ~/.config/farm.
+const ConfigVariable = "FARM_CONFIG_DIR"
+
+func configFolder() (string, error) {
+	if dir := os.Getenv(ConfigVariable); dir != "" {
+		return dir, nil
+	}
+	dir, err := os.UserConfigDir()
+	return filepath.Join(dir, "farm"), err
+}
+
+// fileName returns the same name for different spellings of an address.
+func fileName(addr string) string {
+	host, port, _ := net.SplitHostPort(strings.ToLower(strings.TrimSpace(addr)))
+	if host == "" || host == "localhost" || host == "0.0.0.0" {
+		host = "127.0.0.1"
+	}
+	return url.PathEscape(host + "_" + port)
+}
+
+// Find returns the user's token for the farm at addrs, or nil if there is none. It looks in the
+// environment, at the running local farms, and at the logins, in this order.
+func Find(addrs []string) (*Token, error) {
+	if t, err := FromEnvironment(); t != nil || err != nil {
+		return t, err
+	}
+	for _, dir := range runningFolders() {
+		for _, addr := range addrs {
+			if t := readRunning(filepath.Join(dir, runningFolder, fileName(addr))); t != nil {
+				return t, nil
+			}
+		}
+	}
+	return findLogin(addrs)
+}
+
+// FromEnvironment returns the token that the environment names, or nil.
+func FromEnvironment() (*Token, error) {
+	for _, source := range []struct {
+		variable string
+		read     func(string) (Token, error)
+	}{{TokenVariable, Parse}, {FileVariable, ReadFile}} {
+		if value := os.Getenv(source.variable); value != "" {
+			t, err := source.read(value)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", source.variable, err)
+			}
+			return &t, nil
+		}
+	}
+	return nil, nil
+}
+
+// runningFolders returns the folders in which local farms may have announced themselves.
+func runningFolders() (out []string) {
+	if dir, err := configFolder(); err == nil {
+		out = append(out, dir)
+	}
+	dir, _ := os.Getwd()
+	for last := ""; dir != last; last, dir = dir, filepath.Dir(dir) {
+		out = append(out, filepath.Join(dir, localFolder))
+	}
+	return out
+}
+
+// readRunning returns the token in a file of this user that a running farm has locked, or nil.
+func readRunning(path string) *Token {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // another user can put a pipe into a parent folder
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	var stat syscall.Stat_t
+	fd := int(f.Fd())
+	if syscall.Fstat(fd, &stat) != nil || int(stat.Uid) != os.Geteuid() || syscall.Flock(fd, syscall.LOCK_SH|syscall.LOCK_NB) == nil {
+		return nil
+	}
+	t, err := readToken(f, path)
+	if err != nil {
+		return nil
+	}
+	return &t
+}
+
+// Announce lets this user's programs find the token of the local farm in dir, until the caller
+// calls withdraw or ends. It skips folders in which it cannot write.
+func Announce(t Token, dir string, addrs []string) (withdraw func()) {
+	folders := []string{dir}
+	if config, err := configFolder(); err == nil {
+		folders = append(folders, config)
+	}
+	files := map[string]*os.File{}
+	for _, folder := range folders {
+		for _, addr := range addrs {
+			path := filepath.Join(folder, runningFolder, fileName(addr))
+			if f, err := writeLocked(path, t); err == nil {
+				files[path] = f
+			}
+		}
+	}
+	return func() {
+		for path, f := range files {
+			os.Remove(path)
+			_ = f.Close() // releases the lock
+		}
+	}
+}
+
+// writeLocked replaces a file by one that is complete and locked from the beginning.
+func writeLocked(path string, t Token) (*os.File, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), ".tmp-*")
+	if err != nil {
+		return nil, err
+	}
+	_, err = f.WriteString(t.Text() + "\n")
+	if err := errors.Join(err, syscall.Flock(int(f.Fd()), syscall.LOCK_EX), os.Rename(f.Name(), path)); err != nil {
+		os.Remove(f.Name())
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+func findLogin(addrs []string) (*Token, error) {
+	dir, err := configFolder()
+	for i := 0; err == nil && i < len(addrs); i++ {
+		path := filepath.Join(dir, loginsFolder, fileName(addrs[i]))
+		if _, missing := os.Stat(path); missing == nil {
+			t, err := ReadFile(path)
+			return &t, err
+		}
+	}
+	return nil, nil
+}
+
+// WriteFile creates or replaces a file with a token that only this user can read.
+func WriteFile(path string, t Token) error { return durable.WriteFile(path, []byte(t.Text()+"\n")) }
+
+// SaveLogin stores the token of the farm at addrs, and makes that farm the default. It returns the
+// folder that has the token.
+func SaveLogin(t Token, addrs []string) (string, error) {
+	dir, err := configFolder()
+	if err != nil {
+		return "", err
+	}
+	logins := filepath.Join(dir, loginsFolder)
+	if err := durable.MkdirAll(logins); err != nil {
+		return "", err
+	}
+	for _, addr := range addrs {
+		if err := WriteFile(filepath.Join(logins, fileName(addr)), t); err != nil {
+			return "", err
+		}
+	}
+	return logins, durable.WriteFile(filepath.Join(dir, defaultFile), []byte(strings.Join(addrs, "\n")+"\n"))
+}
+
+// DefaultFarm returns the addresses of the newest login, or nil if the user has logged out.
+func DefaultFarm() []string {
+	dir, err := configFolder()
+	if err != nil {
+		return nil
+	}
+	b, _ := os.ReadFile(filepath.Join(dir, defaultFile)) // without the file there are no addresses
+	addrs := strings.Fields(string(b))
+	if t, _ := findLogin(addrs); t == nil {
+		return nil
+	}
+	return addrs
+}
+
+// RemoveLogin removes the token of the farm at addrs, also for its other addresses. It returns
+// fs.ErrNotExist if there is none.
+func RemoveLogin(addrs []string) error {
+	token, _ := findLogin(addrs) // a damaged file gives the zero token, so damaged files are removed too
+	dir, err := configFolder()
+	if token == nil || err != nil {
+		return fs.ErrNotExist
+	}
+	files, err := os.ReadDir(filepath.Join(dir, loginsFolder))
+	for _, f := range files {
+		path := filepath.Join(dir, loginsFolder, f.Name())
+		if t, _ := ReadFile(path); t.Secret == token.Secret {
+			err = errors.Join(err, os.Remove(path))
+		}
+	}
+	return err
+}

@@ -1,0 +1,264 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
+	reflectionalphapb "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/scheduler"
+)
+
+// A request passes up to four checks. Methods and calls without a rule are refused.
+//
+//   - checkMethod checks the role for the gRPC method.
+//   - authorize checks the role and the names of a call, before the node reads or plans anything.
+//   - The scheduler checks each command when it applies it, see scheduler.As.
+//   - call.conceal removes objects from the answer to which the token does not apply.
+
+// rule describes who may make a request.
+type rule struct {
+	right     scheduler.Right // a token needs one of these rights; 0: the request is only for nodes
+	needsKey  bool            // callers without a token are refused, even if the farm still accepts them
+	namespace string          // objects to which the token must apply; can be empty
+	task      string
+	job       string
+	schedule  string
+}
+
+const anyRight = ^scheduler.Right(0)
+
+var methodRules = map[string]rule{
+	api.Farm_Do_FullMethodName:        {right: anyRight}, // ruleOf has the rules of calls
+	api.Farm_One_FullMethodName:       {right: anyRight},
+	api.Farm_Watch_FullMethodName:     {right: scheduler.MayRead},
+	api.Workers_Attach_FullMethodName: {right: scheduler.MayWork},
+	api.Parts_Offer_FullMethodName:    {right: scheduler.MayRun | scheduler.MayWork},
+	api.Parts_Put_FullMethodName:      {right: scheduler.MayRun | scheduler.MayWork},
+	api.Parts_Get_FullMethodName:      {right: scheduler.MayRead}, // only readers of a value know the hashes of its chunks
+	api.Peers_Info_FullMethodName:     {right: scheduler.MayManage},
+	api.Peers_Remove_FullMethodName:   {right: scheduler.MayManage},
+	api.Peers_HandOver_FullMethodName: {right: scheduler.MayManage},
+	api.Peers_Join_FullMethodName:     {needsKey: true},
+	api.Peers_GetTrust_FullMethodName: {needsKey: true},
+
+	healthpb.Health_Check_FullMethodName: {right: anyRight},
+	healthpb.Health_List_FullMethodName:  {right: anyRight},
+	healthpb.Health_Watch_FullMethodName: {right: anyRight},
+
+	reflectionpb.ServerReflection_ServerReflectionInfo_FullMethodName:      {right: scheduler.MayRead},
+	reflectionalphapb.ServerReflection_ServerReflectionInfo_FullMethodName: {right: scheduler.MayRead},
+}
+
+// ruleOf returns the rule of a call.
+func ruleOf(c *api.Call) rule {
+	const read, run = scheduler.MayRead, scheduler.MayRun
+	switch op := c.Op.(type) {
+	case *api.Call_Status, *api.Call_ListTasks, *api.Call_ListJobs, *api.Call_ListNamespaces, *api.Call_ListQueues, *api.Call_ListSchedules:
+		return rule{right: read}
+	case *api.Call_Wait, *api.Call_GetTask:
+		return rule{right: read, task: cmp.Or(c.GetWait().GetId(), c.GetGetTask().GetId())}
+	case *api.Call_GetJob, *api.Call_ListFailures:
+		return rule{right: read, job: cmp.Or(c.GetGetJob().GetId(), c.GetListFailures().GetJob())}
+	case *api.Call_Get, *api.Call_GetNamespace, *api.Call_GetHistory:
+		return rule{right: read, namespace: cmp.Or(c.GetGet().GetNamespace(), c.GetGetNamespace().GetName(), c.GetGetHistory().GetNamespace())}
+	case *api.Call_GetSchedule:
+		return rule{right: read, schedule: op.GetSchedule.GetName()}
+
+	case *api.Call_Set, *api.Call_Delete, *api.Call_Import: // the node reads the namespace to plan the command
+		return rule{right: run, namespace: cmp.Or(c.GetSet().GetNamespace(), c.GetDelete().GetNamespace(), c.GetImport().GetNamespace())}
+	case *api.Call_CancelJob, *api.Call_RetryJob:
+		return rule{right: run, job: cmp.Or(c.GetCancelJob().GetId(), c.GetRetryJob().GetId())}
+	case *api.Call_PutSchedule, *api.Call_ChangeSchedule:
+		return rule{right: run, schedule: cmp.Or(c.GetPutSchedule().GetSchedule().GetName(), c.GetChangeSchedule().GetName())}
+	case *api.Call_Submit, *api.Call_Cancel, *api.Call_RetryTask, *api.Call_DropTask, *api.Call_ChangeTasks,
+		*api.Call_Drop, *api.Call_Restore, *api.Call_Fork, *api.Call_OpenJob, *api.Call_SealJob:
+		return rule{right: run}
+
+	case *api.Call_SetQueue:
+		return rule{right: scheduler.MayConfigure}
+	case *api.Call_Enroll:
+		return rule{right: scheduler.MayJoin, needsKey: true}
+	case *api.Call_DrainWorker, *api.Call_Secure:
+		return rule{right: scheduler.MayManage}
+	case *api.Call_CreateToken, *api.Call_ListTokens, *api.Call_RemoveToken, *api.Call_ReadAudit, *api.Call_RequireTokens, *api.Call_RotateAuthority:
+		return rule{right: scheduler.MayManage, needsKey: true}
+	}
+	return rule{}
+}
+
+func (n *replica) checkUnary(ctx context.Context, q any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if err := cmp.Or(n.checkMethod(ctx, info.FullMethod), n.checkCluster(ctx)); err != nil {
+		return nil, err
+	}
+	return handle(ctx, q)
+}
+
+func (n *replica) checkStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if err := cmp.Or(n.checkMethod(s.Context(), info.FullMethod), n.checkCluster(s.Context())); err != nil {
+		return err
+	}
+	return handle(srv, s)
+}
+
+// checkMethod returns an error unless the caller may use a gRPC method.
+func (n *replica) checkMethod(ctx context.Context, method string) error {
+	who, err := n.callerOf(ctx)
+	r, known := methodRules[method]
+	switch {
+	case err != nil:
+		return err
+	case !known, r.right == 0 && !who.node && who.by != "":
+		return status.Error(codes.PermissionDenied, "only the nodes of the farm can use this method")
+	case who == caller{} && r.needsKey && !n.keys.open():
+		return errNoToken
+	case who.node || who.by == "":
+		return nil
+	}
+	err = errUndecided // stays if the node is stopping
+	n.fsm.View(func(s *scheduler.State) {
+		_, result := r.check(s, who.by)
+		err = deniedError(result)
+	})
+	return err
+}
+
+// deniedError returns the gRPC error for the result of a check, or nil if the check has passed.
+func deniedError(r scheduler.Result) error {
+	if r.Code == scheduler.OK {
+		return nil
+	}
+	return status.Error(codes.PermissionDenied, r.Detail)
+}
+
+// check applies the rule to the token by. It returns the token if the answer may contain objects
+// to which it does not apply.
+func (r rule) check(s *scheduler.State, by string) (limited *scheduler.Token, result scheduler.Result) {
+	t, result := s.ValidToken(by)
+	if result.Code == scheduler.OK {
+		result = t.May(r.right)
+	}
+	switch {
+	case result.Code != scheduler.OK || t.Unrestricted():
+		return nil, result
+	case r.namespace != "":
+		result = t.CoversNamespace(r.namespace)
+	case r.job != "":
+		result = t.CoversJob(s.Job(r.job))
+	case r.schedule != "":
+		result = t.CoversSchedule(s.Schedule(r.schedule))
+	case r.task != "":
+		if result = t.CoversTask(s.Task(r.task)); result.Code != scheduler.OK && s.FeedsHandlerOf(t, r.task) {
+			return nil, scheduler.Result{Code: scheduler.OK}
+		}
+	}
+	return t, result
+}
+
+// authorize answers the calls that their tokens do not permit, and returns the others. It skips
+// calls that another node answers, because that node checks them.
+func (n *service) authorize(calls []*call, leads bool) []*call {
+	refusals := make([]*api.Error, len(calls))
+	checked := false
+	n.fsm.View(func(s *scheduler.State) {
+		for i, c := range calls {
+			if leads || c.Stale {
+				refusals[i] = c.checkRule(s)
+			}
+		}
+		checked = true
+	})
+	permitted := calls[:0]
+	for i, c := range calls {
+		switch {
+		case !checked:
+			c.fail(api.Code_UNAVAILABLE, "the node is stopping")
+		case refusals[i] != nil:
+			c.reply(&api.Reply{Seq: c.Seq, Error: refusals[i]})
+		default:
+			permitted = append(permitted, c)
+		}
+	}
+	return permitted
+}
+
+func (c *call) checkRule(s *scheduler.State) *api.Error {
+	r, stage := ruleOf(c.Call), s.Trust().Stage
+	switch {
+	case r.right == 0:
+		return apiError(api.Code_INVALID, "unknown operation: the client may be newer than this farm")
+	case r.needsKey && stage < scheduler.StageTokens:
+		return apiError(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
+	case c.By == "" && r.needsKey:
+		return apiError(api.Code_DENIED, "%s", reason(errNoToken))
+	case c.By == "" && stage == scheduler.StageSecured: // the call arrived earlier; its client may have a token by now
+		return apiError(api.Code_UNAVAILABLE, "%s", reason(errNoToken))
+	case c.By == "":
+		return nil
+	}
+	var result scheduler.Result
+	if c.limited, result = r.check(s, c.By); result.Code != scheduler.OK {
+		return apiError(api.Code_DENIED, "%s", result.Detail)
+	}
+	return nil
+}
+
+// request returns a command as the request of the call's token.
+func (c *call) request(cmd scheduler.Command) scheduler.Command {
+	return scheduler.WithToken(c.By, cmd)
+}
+
+// conceal removes the tasks, schedules and queues from an answer to which the token does not apply.
+// It returns false if that is true for the whole answer. Lists of namespaces and jobs are filtered
+// while they are read.
+func (c *call) conceal(r *api.Reply) bool {
+	t := c.limited
+	if t == nil {
+		return true
+	}
+	hiddenTask := func(x *api.Task) bool {
+		// Acknowledgements have no time, and contain nothing that the caller has not sent.
+		return x.Submitted != 0 && !t.Sees(scheduler.Scope{By: x.By, Namespace: x.Namespace, Queue: x.Queue, Needs: x.Needs})
+	}
+	hiddenSchedule := func(x *api.Schedule) bool {
+		return x.Task != nil && !t.Sees(scheduler.Scope{By: x.By, Namespace: x.Task.Namespace, Queue: cmp.Or(x.Task.Queue, scheduler.DefaultQueue), Needs: x.Task.Needs})
+	}
+	hiddenQueue := func(x *api.Queue) bool { return t.CoversQueue(x.Name).Code != scheduler.OK }
+	switch x := r.Result.(type) {
+	case *api.Reply_Task:
+		return !hiddenTask(x.Task)
+	case *api.Reply_Job:
+		return t.SeesJob(x.Job.By)
+	case *api.Reply_Schedule:
+		return !hiddenSchedule(x.Schedule)
+	case *api.Reply_Tasks:
+		x.Tasks.Tasks = slices.DeleteFunc(x.Tasks.Tasks, hiddenTask)
+	case *api.Reply_Schedules:
+		x.Schedules.Schedules = slices.DeleteFunc(x.Schedules.Schedules, hiddenSchedule)
+	case *api.Reply_Queues:
+		x.Queues.Queues = slices.DeleteFunc(x.Queues.Queues, hiddenQueue)
+		return len(x.Queues.Queues) > 0 || c.GetListQueues().GetName() == ""
+	case *api.Reply_Status:
+		x.Status.Queues = slices.DeleteFunc(x.Status.Queues, hiddenQueue)
+	}
+	return true
+}
+
+// checkWatch returns an error unless the token by may watch a task.
+func checkWatch(s *scheduler.State, by, id string) error {
+	if by == "" {
+		return nil
+	}
+	limited, result := rule{right: scheduler.MayRead, task: id}.check(s, by)
+	if limited != nil && s.Task(id) == nil { // another token could create the task
+		return status.Errorf(codes.NotFound, "there is no task %s", id)
+	}
+	return deniedError(result)
+}

@@ -1,0 +1,227 @@
+package replica
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/internal/clock"
+	"farm/internal/credential"
+	"farm/internal/gate"
+	"farm/scheduler"
+)
+
+// keyring has the key and the certificate of this node, and recognises the other nodes.
+//
+// Nodes recognise each other by the keys in scheduler.Trust, and not by certificates. So a removed
+// node gains nothing from its copy of the authority, and dates never lock a member out. Only a node
+// that has no Trust yet relies on the authority in its token.
+//
+// The keyring can have a newer Trust than the state, because a new or returning node must recognise
+// the leader before it receives the log.
+type keyring struct {
+	dir, node string
+	secret    credential.Secret
+	key       credential.Fingerprint
+	token     *credential.Token     // Config.Token, or nil
+	founder   *credential.Authority // authority of a token that can found a farm, or nil
+
+	trust   atomic.Pointer[scheduler.Trust]
+	changed chan struct{} // holds a token when connections may have become invalid
+	// settled is the version of the newest Trust that is on disk, and that all connections satisfy.
+	settled atomic.Uint64
+	conns   gate.Set // connections in both directions
+
+	mu         sync.Mutex
+	cert       *tls.Certificate
+	issued     time.Time
+	generation uint64 // of the authority that signed cert
+}
+
+// openKeyring reads the keys in a data folder, and creates the node's own key if it has none.
+func openKeyring(dir, node string, token *credential.Token) (*keyring, error) {
+	secret, trust, err := readKeys(dir)
+	if err == nil && secret == nil {
+		secret = new(credential.NewSecret())
+		err = writeChecked(dir, keyFile, secret[:])
+	}
+	if err != nil {
+		return nil, err
+	}
+	k := &keyring{dir: dir, node: node, secret: *secret, key: secret.Fingerprint(), token: token, changed: make(chan struct{}, 1)}
+	k.trust.Store(trust)
+	k.settled.Store(trust.Version)
+	if token != nil && token.Founds() {
+		k.founder, err = credential.NewAuthority(token.Secret, nil)
+	}
+	return k, err
+}
+
+// authorityOf returns the authority of a farm, or nil if it has none.
+func authorityOf(t *scheduler.Trust) *credential.Authority {
+	if t.Generation == 0 {
+		return nil
+	}
+	return &credential.Authority{Chain: t.Chain, PrivateKey: t.PrivateKey}
+}
+
+func (k *keyring) stage() scheduler.Stage { return k.trust.Load().Stage }
+
+// open reports whether the node has nothing by which it could recognise others.
+func (k *keyring) open() bool { return k.token == nil && k.stage() == scheduler.StageOpen }
+
+// newcomer reports whether the node has a token, but does not know the keys of the farm yet.
+func (k *keyring) newcomer() bool { return k.token != nil && k.stage() == scheduler.StageOpen }
+
+// learn adopts a Trust if it is newer than the known one. It does not block.
+func (k *keyring) learn(t *scheduler.Trust) {
+	for old := k.trust.Load(); t.Version > old.Version; old = k.trust.Load() {
+		if k.trust.CompareAndSwap(old, t) {
+			signal(k.changed)
+		}
+	}
+}
+
+// settle closes invalid connections and writes a new Trust to disk. Only one goroutine may call it.
+func (k *keyring) settle() error {
+	t := k.trust.Load()
+	k.conns.Recheck()
+	if t.Version == k.settled.Load() {
+		return nil
+	}
+	if err := writeChecked(k.dir, trustFile, t.Encode()); err != nil {
+		return err
+	}
+	k.settled.Store(t.Version)
+	return nil
+}
+
+// certificate returns the certificate of this node. It issues a new one if the authority has
+// changed, or if the clock has moved by credential.RenewAfter in either direction.
+func (k *keyring) certificate(now time.Time) (*tls.Certificate, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	t := k.trust.Load()
+	if k.cert != nil && k.generation == t.Generation && now.Sub(k.issued).Abs() < credential.RenewAfter {
+		return k.cert, nil
+	}
+	authority := authorityOf(t)
+	if authority == nil {
+		authority = k.founder
+	}
+	cert, err := authority.Issue(k.node, k.secret, now)
+	if err == nil {
+		k.cert, k.issued, k.generation = cert, now, t.Generation
+	}
+	return cert, err
+}
+
+var (
+	errNotMember = errors.New("the other node is not a member of this farm, as far as this node knows")
+	errNotJoined = errors.New("this node has not joined its farm yet")
+)
+
+// verifyNode checks that certificates belong to a node of this farm.
+func (k *keyring) verifyNode(chain []*x509.Certificate) error {
+	t := k.trust.Load()
+	switch {
+	case len(chain) == 0:
+		return credential.ErrOpenFarm
+	case t.Member(credential.KeyOf(chain[0])) != nil:
+		return nil
+	case t.Stage == scheduler.StageOpen && k.token != nil:
+		return credential.VerifyFarm(chain, k.token.Authority)
+	case t.Generation > 0:
+		authorities := authorityOf(t).Fingerprints()
+		if err := credential.VerifyFarm(chain, authorities[len(authorities)-1]); err != nil {
+			return err // a more helpful reason
+		}
+	}
+	return errNotMember
+}
+
+// Handshake secures a new connection to another node. It implements consensus.Guard.
+func (k *keyring) Handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
+	if k.open() {
+		return k.conns.Add(raw, k.open), nil
+	}
+	own, err := k.certificate(time.Unix(0, clock.Now()))
+	if err != nil {
+		return nil, err
+	}
+	var peer []*x509.Certificate
+	c, err := credential.Connect(ctx, raw, own, func(chain []*x509.Certificate) error {
+		peer = chain
+		return k.verifyNode(chain)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return k.conns.Add(c, func() bool { return k.verifyNode(peer) == nil }), nil
+}
+
+// serverTLS returns the settings for both ports of the node.
+func (k *keyring) serverTLS() *tls.Config {
+	c := credential.TLSConfig()
+	c.ClientAuth = tls.RequireAnyClientCert // the gate asks the node about the key
+	c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if k.newcomer() && k.founder == nil {
+			return nil, errNotJoined // its certificate would look like one of an open farm
+		}
+		return k.certificate(time.Unix(0, clock.Now()))
+	}
+	return c
+}
+
+// checkReplicator checks that a peer may use the raft port.
+func (k *keyring) checkReplicator(p *gate.Peer) error {
+	if k.open() || p.Chain == nil && k.stage() == scheduler.StageNodes { // the peer may not know of that stage yet
+		return nil
+	}
+	return k.verifyNode(p.Chain)
+}
+
+// Protect puts a gate before the raft port. It implements consensus.Guard.
+func (k *keyring) Protect(l net.Listener) net.Listener {
+	return gate.New(l, gate.Config{
+		TLS:      k.serverTLS(),
+		Admit:    func(_ context.Context, p *gate.Peer) error { return k.checkReplicator(p) },
+		Valid:    func(p *gate.Peer) bool { return k.checkReplicator(p) == nil },
+		Admitted: &k.conns,
+	})
+}
+
+// recheckEvery is the time between two checks of all connections. They find expired tokens, and
+// changes that arrived in a snapshot. Other changes cause a check at once.
+const recheckEvery = time.Second
+
+// followTrust keeps the keyring and the connections in line with the state until the node stops.
+func (n *replica) followTrust() {
+	failing := newReminder(n.log, "cannot store the keys of the farm")
+	tick := time.NewTicker(recheckEvery)
+	defer tick.Stop()
+	for {
+		n.keys.learn(n.trust())
+		if err := n.keys.settle(); err != nil {
+			failing.say(err)
+		}
+		select {
+		case <-n.ctx.Done():
+			return
+		case <-n.keys.changed:
+		case <-tick.C:
+		}
+	}
+}
+
+// trust returns the Trust in the state.
+func (n *replica) trust() *scheduler.Trust {
+	t := &scheduler.Trust{}
+	n.fsm.View(func(s *scheduler.State) { t = s.Trust() })
+	return t
+}

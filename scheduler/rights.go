@@ -1,0 +1,191 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/wire"
+)
+
+// Step checks the rights of a token when it applies the token's command. So no command takes
+// effect after the log entry that revokes its token. Commands without a token come from the nodes
+// themselves, or from the clients of an open farm, and have all rights.
+
+// As is a command that the holder of a token has requested.
+type As struct {
+	Token   string // ID of the token
+	Command Command
+}
+
+// WithToken returns a command as the request of a token. If token is empty, it returns c.
+func WithToken(token string, c Command) Command {
+	if token == "" {
+		return c
+	}
+	return &As{token, c}
+}
+
+// WithoutToken returns the command inside an As, or c itself.
+func WithoutToken(c Command) Command {
+	if as, ok := c.(*As); ok {
+		return as.Command
+	}
+	return c
+}
+
+// AppendTo implements Command.
+func (c *As) AppendTo(b []byte) []byte {
+	return c.Command.AppendTo(wire.AppendString(append(b, cmdAs), c.Token))
+}
+
+func readAs(r *wire.Reader) (Command, error) {
+	token, kind := r.String(), r.Byte()
+	if token == "" || kind == cmdAs {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := decodeCommand(r, kind)
+	if err != nil {
+		return nil, err
+	}
+	return &As{token, c}, nil
+}
+
+func (s *State) stepAs(c *As) Result {
+	if r := s.Permits(c.Token, c.Command); r.Code != OK {
+		return r
+	}
+	s.actor = c.Token
+	r := s.Step(c.Command)
+	s.actor = ""
+	return r
+}
+
+// Permits checks that a token may request a command. An empty token may request all commands.
+func (s *State) Permits(token string, c Command) Result {
+	if token == "" {
+		return Result{Code: OK}
+	}
+	t, r := s.ValidToken(token)
+	if r.Code != OK {
+		return r
+	}
+	right := rightFor(c)
+	if right == 0 {
+		return refuse(Denied, "only nodes can request this command")
+	}
+	if r := t.May(right); r.Code != OK {
+		return r
+	}
+	if up, ok := c.(*WorkerUp); ok {
+		return s.coversWorker(t, up)
+	}
+	if t.Unrestricted() {
+		return Result{Code: OK}
+	}
+	return s.coversCommand(t, c)
+}
+
+// rightFor returns the right that a command needs, or 0 if no token may request it.
+func rightFor(c Command) Right {
+	switch c.(type) {
+	case *Submit, *Cancel, *Retry, *RemoveTask, *OpenJob, *SealJob, *CancelJob, *Replace, *PutSchedule, *ChangeSchedule:
+		return MayRun
+	case *WorkerUp, *Complete:
+		return MayWork
+	case *SetQueue:
+		return MayConfigure
+	case *Enroll:
+		return MayJoin
+	case *DrainWorker, *CreateToken, *RemoveToken, *Secure, *Rotate, *ChangeMember:
+		return MayManage
+	}
+	return 0
+}
+
+// coversCommand checks that the patterns of a token match everything that a command uses.
+func (s *State) coversCommand(t *Token, c Command) Result {
+	switch c := c.(type) {
+	case *Submit:
+		return s.coversSubmit(t, c)
+	case *Cancel:
+		return t.CoversTask(s.Task(c.ID))
+	case *Retry:
+		return t.CoversTask(s.Task(c.ID))
+	case *RemoveTask:
+		return t.CoversTask(s.Task(c.ID))
+	case *OpenJob:
+		if c.Fold != "" {
+			return firstRefusal(t.CoversNamespace(c.Fold), t.CoversJob(s.Job(c.ID)))
+		}
+		return t.CoversJob(s.Job(c.ID))
+	case *SealJob:
+		return t.CoversJob(s.Job(c.ID))
+	case *CancelJob:
+		return t.CoversJob(s.Job(c.ID))
+	case *Replace:
+		return t.CoversJob(s.Job(c.Job))
+	case *PutSchedule:
+		return firstRefusal(t.CoversSchedule(s.Schedule(c.Name)), s.coversSubmit(t, c.Task))
+	case *ChangeSchedule:
+		return t.CoversSchedule(s.Schedule(c.Name))
+	case *SetQueue:
+		return t.CoversQueue(c.Name)
+	case *Complete, *Enroll: // a worker can report only its own attempts, and a node has no patterns
+		return Result{Code: OK}
+	}
+	return refuse(Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
+}
+
+// coversSubmit checks a new task, and all existing objects from which it could receive data.
+func (s *State) coversSubmit(t *Token, c *Submit) Result {
+	r := firstRefusal(t.coversNames(scopeOf(t.ID, c.Kind, c.Namespace, c.Options)), t.CoversTask(s.Task(c.ID)))
+	if c.Job != "" {
+		r = firstRefusal(r, t.CoversJob(s.Job(c.Job)))
+	}
+	if c.Kind == Fork {
+		r = firstRefusal(r, t.CoversNamespace(wire.NewReader(c.Body).String()))
+	}
+	if u := c.Options.unique(); u != nil {
+		r = firstRefusal(r, t.CoversTask(s.Task(s.UniqueHolder(u.Key))))
+	}
+	if c.Options != nil {
+		for _, id := range c.Options.After[:min(len(c.Options.After), MaxAfter)] { // submit refuses more
+			r = firstRefusal(r, t.CoversTask(s.Task(id)))
+		}
+	}
+	return r
+}
+
+// coversWorker checks that a worker serves only handlers of the token, and that it does not take
+// the name of another kind of worker.
+func (s *State) coversWorker(t *Token, c *WorkerUp) Result {
+	if c.Node != "" || !namesHandler(c.Has) {
+		return refuse(Denied, "only nodes can run cells: a worker with a token needs handlers")
+	}
+	old := s.Worker(c.Worker)
+	if s.trust.HasNode(c.Worker) || old != nil && t.coversHandlers(old.Has).Code != OK {
+		return t.outside("worker", c.Worker)
+	}
+	return t.coversHandlers(c.Has)
+}
+
+func firstRefusal(a, b Result) Result {
+	if a.Code != OK {
+		return a
+	}
+	return b
+}
+
+// FeedsHandlerOf reports whether a running task of the token's handlers depends on a task. The
+// handler may then read that task to get its result.
+func (s *State) FeedsHandlerOf(t *Token, id string) bool {
+	if t.May(MayWork).Code != OK {
+		return false
+	}
+	for _, w := range s.placement.workers {
+		if namesHandler(w.Has) && t.coversHandlers(w.Has).Code == OK &&
+			slices.ContainsFunc(w.tasks, func(x *Task) bool { return x != nil && slices.Contains(x.timing().After, id) }) {
+			return true
+		}
+	}
+	return false
+}

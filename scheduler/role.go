@@ -1,0 +1,190 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+)
+
+// Role is a set of rights.
+type Role string
+
+// The roles of tokens.
+const (
+	RoleRead  Role = "read"
+	RoleRun   Role = "run"
+	RoleWork  Role = "work"
+	RoleAdmin Role = "admin"
+	RoleNode  Role = "node"
+)
+
+// Right is the permission for one kind of request. Rights can be combined with '|'.
+type Right uint8
+
+// The rights.
+const (
+	MayRead      Right = 1 << iota
+	MayRun             // submit and change tasks, jobs, schedules and namespaces
+	MayWork            // serve handlers
+	MayConfigure       // change the settings of queues
+	MayJoin            // add a node
+	MayManage          // manage tokens and nodes, and read the audit log
+)
+
+func (r Role) rights() Right {
+	switch r {
+	case RoleRead:
+		return MayRead
+	case RoleRun:
+		return MayRead | MayRun
+	case RoleWork:
+		return MayRead | MayWork
+	case RoleAdmin:
+		return MayRead | MayRun | MayWork | MayConfigure | MayJoin | MayManage
+	case RoleNode:
+		return MayJoin
+	}
+	return 0
+}
+
+// May checks that the token has at least one of the rights.
+func (t *Token) May(rights Right) Result {
+	switch has := t.Role.rights() & rights; {
+	case has == 0:
+		var enough []string
+		for _, r := range []Role{RoleRead, RoleRun, RoleWork, RoleNode, RoleAdmin} {
+			if r.rights()&rights != 0 {
+				enough = append(enough, string(r))
+			}
+		}
+		return refuse(Denied, "token %s has the role %s, but this needs the role %s", t.ID, t.Role, strings.Join(enough, " or "))
+	case t.Role == RoleAdmin && has&^(MayJoin|MayManage) == 0 && !t.Unrestricted(): // it could give itself more rights
+		return refuse(Denied, "token %s is limited by patterns, but this needs the role admin for the whole farm", t.ID)
+	}
+	return Result{Code: OK}
+}
+
+// Unrestricted reports whether the patterns match all names.
+func (g *Grant) Unrestricted() bool {
+	return matchesAll(g.Namespaces) && matchesAll(g.Queues) && matchesAll(g.Handlers)
+}
+
+func matchesAll(patterns []string) bool { return slices.Contains(patterns, "*") }
+
+// matches reports whether a name matches a pattern in which '*' stands for any text.
+func matches(pattern, name string) bool {
+	text, pattern, more := strings.Cut(pattern, "*")
+	name, ok := strings.CutPrefix(name, text)
+	if !more {
+		return ok && name == ""
+	}
+	for ok {
+		if text, pattern, more = strings.Cut(pattern, "*"); !more {
+			return strings.HasSuffix(name, text)
+		}
+		_, name, ok = strings.Cut(name, text)
+	}
+	return false
+}
+
+func (t *Token) covers(kind string, patterns []string, name string) Result {
+	if slices.ContainsFunc(patterns, func(p string) bool { return matches(p, name) }) {
+		return Result{Code: OK}
+	}
+	return t.outside(kind, name)
+}
+
+func (t *Token) outside(kind, name string) Result {
+	return refuse(Denied, "token %s does not apply to %s %s", t.ID, kind, name)
+}
+
+// CoversNamespace checks that the token applies to a namespace.
+func (t *Token) CoversNamespace(name string) Result { return t.covers("namespace", t.Namespaces, name) }
+
+// CoversQueue checks that the token applies to a queue.
+func (t *Token) CoversQueue(name string) Result { return t.covers("queue", t.Queues, name) }
+
+// coversHandlers checks the handlers in a list of labels and handlers.
+func (t *Token) coversHandlers(properties []string) Result {
+	for _, p := range properties {
+		if name, ok := strings.CutPrefix(p, NeedHandler); ok {
+			if r := t.covers("handler", t.Handlers, name); r.Code != OK {
+				return r
+			}
+		}
+	}
+	return Result{Code: OK}
+}
+
+func namesHandler(properties []string) bool {
+	return slices.ContainsFunc(properties, func(p string) bool { return strings.HasPrefix(p, NeedHandler) })
+}
+
+// Scope contains the properties of a task or schedule that decide which tokens apply to it.
+type Scope struct {
+	By        string
+	Namespace string
+	Queue     string // empty if the task needs no worker
+	Needs     []string
+}
+
+func scopeOf(by string, kind Kind, namespace string, o *Options) Scope {
+	x := Scope{By: by, Namespace: namespace}
+	if o != nil {
+		x.Queue, x.Needs = o.Queue, o.Needs
+	}
+	if kind == Run && x.Queue == "" {
+		x.Queue = DefaultQueue
+	}
+	return x
+}
+
+// privateCell reports whether the task has neither a namespace nor a handler.
+func (x Scope) privateCell() bool { return x.Namespace == "" && !namesHandler(x.Needs) }
+
+// coversNames checks the namespace, queue and handler of a task.
+func (t *Token) coversNames(x Scope) Result {
+	r := t.coversHandlers(x.Needs)
+	if r.Code == OK && x.Namespace != "" {
+		r = t.CoversNamespace(x.Namespace)
+	}
+	if r.Code == OK && x.Queue != "" {
+		r = t.CoversQueue(x.Queue)
+	}
+	if r.Code == OK && len(t.Namespaces) == 0 && x.privateCell() {
+		r = refuse(Denied, "token %s applies only to handlers, so it cannot run cells", t.ID)
+	}
+	return r
+}
+
+// Sees reports whether the token applies to an existing task or schedule. A private cell has no
+// name that a pattern could match, so other tokens see it only if they apply to all namespaces.
+func (t *Token) Sees(x Scope) bool {
+	return x.By == t.ID || t.coversNames(x).Code == OK && (!x.privateCell() || matchesAll(t.Namespaces))
+}
+
+// SeesJob reports whether the token applies to a job that the token by has opened.
+func (t *Token) SeesJob(by string) bool { return by == t.ID || t.Unrestricted() }
+
+// CoversTask checks that the token applies to a task. The task can be nil.
+func (t *Token) CoversTask(x *Task) Result {
+	if x != nil && !t.Sees(scopeOf(x.By, x.Kind, x.Namespace, x.Options)) {
+		return t.outside("task", x.ID)
+	}
+	return Result{Code: OK}
+}
+
+// CoversJob checks that the token applies to a job. The job can be nil.
+func (t *Token) CoversJob(j *Job) Result {
+	if j != nil && !t.SeesJob(j.By) {
+		return t.outside("job", j.ID)
+	}
+	return Result{Code: OK}
+}
+
+// CoversSchedule checks that the token applies to a schedule. The schedule can be nil.
+func (t *Token) CoversSchedule(x *Schedule) Result {
+	if x != nil && !t.Sees(scopeOf(x.By, Run, x.Task.Namespace, x.Task.Options)) {
+		return t.outside("schedule", x.Name)
+	}
+	return Result{Code: OK}
+}

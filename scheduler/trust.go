@@ -1,0 +1,347 @@
+package scheduler
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"farm/internal/wire"
+)
+
+// Stage is the progress of a farm from open to secured. It never decreases.
+type Stage uint8
+
+// The stages of security.
+const (
+	StageOpen    Stage = iota // everybody has all rights
+	StageNodes                // nodes know each other's keys, and call each other with TLS
+	StageTokens               // the authority and tokens exist, but clients need no token yet
+	StageSecured              // each connection needs the key of a member or token
+)
+
+// Limits of Trust.
+const (
+	MaxMembers     = 256 // keys of nodes
+	MaxAuthorities = 32  // generations of the authority whose tokens stay usable
+)
+
+// Trust contains everything that a node needs to recognise the other nodes, and to prove to
+// clients that it belongs to the farm. It is the record "S". The state never changes a Trust, so
+// callers may keep it.
+type Trust struct {
+	Version uint64 // increases with each change
+	Stage   Stage
+	Members []Member
+	// Generation counts the authorities that the farm has had. Chain contains the certificates of
+	// the newest ones, each signed by the one behind it. Step does not read certificates and keys.
+	Generation uint64
+	Chain      [][]byte
+	PrivateKey []byte // of the newest authority
+}
+
+// Member is the key of a node.
+type Member struct {
+	Node, Instance string
+	Key            Fingerprint
+	Enrolled       int64 // log time
+	Joined         bool  // the configuration of raft has contained the node
+}
+
+// Authority is a certificate authority.
+type Authority struct{ Certificate, PrivateKey []byte }
+
+// Secure raises the stage of security. It can pass several stages at once.
+type Secure struct {
+	Stage     Stage
+	Members   []Member    // for StageNodes
+	Authority Authority   // for StageTokens
+	Admin     Fingerprint // for StageTokens: key of the first token
+}
+
+// FirstToken is the name of the token that Secure creates.
+const FirstToken = "admin"
+
+// Rotate replaces the authority by one that it has signed.
+type Rotate struct {
+	Generation uint64 // of the new authority
+	Authority  Authority
+}
+
+// Enroll adds the key of a node that wants to join.
+type Enroll struct {
+	Node, Instance string
+	Key            Fingerprint
+}
+
+// MemberChange is a step in the life of a member.
+type MemberChange uint8
+
+// The changes of a member.
+const (
+	MemberJoined  MemberChange = iota + 1 // raft has added the node; its earlier keys become invalid
+	MemberLeaving                         // a client has asked for the removal; only the audit log changes
+	MemberLeft                            // raft has removed the node, or it has never joined
+)
+
+// ChangeMember records a change in the configuration of raft.
+type ChangeMember struct {
+	Key    Fingerprint
+	Change MemberChange
+}
+
+// Trust returns the farm's keys and its stage of security.
+func (s *State) Trust() *Trust { return s.trust }
+
+// Member returns the member that has a key, or nil.
+func (t *Trust) Member(key Fingerprint) *Member {
+	if i := slices.IndexFunc(t.Members, func(m Member) bool { return m.Key == key }); i >= 0 {
+		return &t.Members[i]
+	}
+	return nil
+}
+
+// HasNode reports whether a node has a key.
+func (t *Trust) HasNode(node string) bool {
+	return slices.ContainsFunc(t.Members, func(m Member) bool { return m.Node == node })
+}
+
+// changeTrust replaces the trust by a changed copy.
+func (s *State) changeTrust(change func(*Trust)) {
+	t := *s.trust
+	t.Version++
+	t.Members = slices.Clone(t.Members)
+	change(&t)
+	s.trust = &t
+	s.rec.Put(trustKey, t.Encode())
+}
+
+func (t *Trust) addAuthority(a Authority) {
+	t.Generation++
+	t.Chain = append([][]byte{bytes.Clone(a.Certificate)}, t.Chain[:min(len(t.Chain), MaxAuthorities-1)]...)
+	t.PrivateKey = bytes.Clone(a.PrivateKey)
+}
+
+func refuseOpen() Result {
+	return refuse(Conflict, "the farm is open: secure it first, with \"farm secure\"")
+}
+
+func (s *State) secure(c *Secure) Result {
+	from := s.trust.Stage
+	passes := func(stage Stage) bool { return from < stage && stage <= c.Stage }
+	switch {
+	case s.Level < Security:
+		return refuse(Conflict, "some nodes run a version of farm without security: upgrade all nodes first")
+	case c.Stage <= from:
+		return Result{Code: Duplicate}
+	case c.Stage > StageSecured, passes(StageNodes) && (len(c.Members) == 0 || len(c.Members) > MaxMembers),
+		passes(StageTokens) && (len(c.Authority.PrivateKey) == 0 || c.Admin == Fingerprint{}):
+		return refuse(Invalid, "a field of the command to secure the farm is out of range")
+	}
+	s.changeTrust(func(t *Trust) {
+		t.Stage = c.Stage
+		if passes(StageNodes) {
+			for _, m := range c.Members {
+				t.Members = append(t.Members, Member{m.Node, m.Instance, m.Key, s.Clock, true})
+				s.audit(adminEvents, "node.enroll", m.Node, describeKey(m.Key))
+			}
+		}
+		if passes(StageTokens) {
+			t.addAuthority(c.Authority)
+		}
+	})
+	if passes(StageTokens) {
+		s.createToken(&CreateToken{Grant: adminGrant(FirstToken, c.Admin)})
+	}
+	if passes(StageSecured) {
+		s.audit(adminEvents, "farm.secure", s.cluster, "")
+	}
+	return Result{Code: OK}
+}
+
+func describeKey(key Fingerprint) string { return fmt.Sprintf("key %x", key[:8]) }
+
+func (s *State) rotate(c *Rotate) Result {
+	stranded := s.tokens.where(func(t *Token) bool { return t.Generation+MaxAuthorities <= c.Generation && !t.Expired(s.Clock) })
+	switch {
+	case s.trust.Stage < StageTokens:
+		return refuseOpen()
+	case c.Generation <= s.trust.Generation:
+		return Result{Code: Duplicate}
+	case c.Generation != s.trust.Generation+1 || len(c.Authority.PrivateKey) == 0:
+		return refuse(Invalid, "authority %d cannot follow authority %d", c.Generation, s.trust.Generation)
+	case len(stranded) > 0:
+		return refuse(Limit, "token %s has lasted for %d authorities, which is the limit: replace it first", stranded[0].ID, MaxAuthorities)
+	}
+	s.changeTrust(func(t *Trust) { t.addAuthority(c.Authority) })
+	s.audit(adminEvents, "authority.rotate", s.cluster, fmt.Sprintf("generation %d", c.Generation))
+	return Result{Code: OK}
+}
+
+func (s *State) enroll(c *Enroll) Result {
+	token := s.tokens.byID[s.actor]
+	switch {
+	case s.trust.Stage < StageTokens:
+		return refuseOpen()
+	case !ValidName(c.Node) || len(c.Instance) > MaxIDBytes || s.tokens.byKey[c.Key] != nil:
+		return refuse(Invalid, "the ID, instance or key of the node is invalid")
+	case s.trust.Member(c.Key) != nil:
+		return Result{Code: Duplicate}
+	case token != nil && token.Once && token.Used:
+		return refuse(Denied, "token %s is for one node, and another node has used it", token.ID)
+	case len(s.trust.Members) >= MaxMembers:
+		return refuse(Limit, "the farm knows the keys of %d nodes, which is the limit", MaxMembers)
+	}
+	if token != nil {
+		used := *token
+		used.Used = true
+		s.tokens.put(&used)
+	}
+	s.changeTrust(func(t *Trust) { t.Members = append(t.Members, Member{c.Node, c.Instance, c.Key, s.Clock, false}) })
+	s.audit(adminEvents, "node.enroll", c.Node, describeKey(c.Key))
+	return Result{Code: OK}
+}
+
+func (s *State) changeMember(c *ChangeMember) Result {
+	m := s.trust.Member(c.Key)
+	if m == nil || c.Change == MemberJoined && m.Joined {
+		return Result{Code: Duplicate}
+	}
+	switch c.Change {
+	case MemberJoined:
+		s.changeTrust(func(t *Trust) {
+			t.Members = slices.DeleteFunc(t.Members, func(old Member) bool { return old.Node == m.Node && old.Joined })
+			t.Member(c.Key).Joined = true
+		})
+		s.audit(adminEvents, "node.join", m.Node, describeKey(m.Key))
+	case MemberLeaving:
+		s.audit(adminEvents, "node.remove", m.Node, "")
+	case MemberLeft:
+		s.changeTrust(func(t *Trust) { t.Members = slices.DeleteFunc(t.Members, func(x Member) bool { return x == *m }) })
+		s.audit(adminEvents, "node.revoke", m.Node, describeKey(m.Key))
+	default:
+		return refuse(Invalid, "unknown change of a member")
+	}
+	return Result{Code: OK}
+}
+
+// stepSecurity applies a command about tokens or trust.
+func (s *State) stepSecurity(c Command) Result {
+	switch c := c.(type) {
+	case *CreateToken:
+		return s.createToken(c)
+	case *RemoveToken:
+		return s.removeToken(c)
+	case *Secure:
+		return s.secure(c)
+	case *Rotate:
+		return s.rotate(c)
+	case *Enroll:
+		return s.enroll(c)
+	case *ChangeMember:
+		return s.changeMember(c)
+	}
+	panic(fmt.Sprintf("scheduler: Step of %T", c))
+}
+
+// ---- encoding ----
+
+const trustKey = "S"
+
+// AppendTo implements Command.
+func (c *Secure) AppendTo(b []byte) []byte {
+	b = appendMembers(append(b, cmdSecure, byte(c.Stage)), c.Members)
+	return append(c.Authority.append(b), c.Admin[:]...)
+}
+
+// AppendTo implements Command.
+func (c *Rotate) AppendTo(b []byte) []byte {
+	return c.Authority.append(wire.AppendUint(append(b, cmdRotate), c.Generation))
+}
+
+// AppendTo implements Command.
+func (c *Enroll) AppendTo(b []byte) []byte {
+	return append(wire.AppendString(wire.AppendString(append(b, cmdEnroll), c.Node), c.Instance), c.Key[:]...)
+}
+
+// AppendTo implements Command.
+func (c *ChangeMember) AppendTo(b []byte) []byte {
+	return append(append(append(b, cmdChangeMember), c.Key[:]...), byte(c.Change))
+}
+
+// readSecurity reads a command about tokens or trust. It returns nil for other types.
+func readSecurity(kind byte, r *wire.Reader) Command {
+	switch kind {
+	case cmdCreateToken:
+		return &CreateToken{readGrant(r), r.Int()}
+	case cmdRemoveToken:
+		return &RemoveToken{r.String()}
+	case cmdSecure:
+		return &Secure{Stage(r.Byte()), readMembers(r), Authority{r.Bytes(), r.Bytes()}, readFingerprint(r)}
+	case cmdRotate:
+		return &Rotate{r.Uint(), Authority{r.Bytes(), r.Bytes()}}
+	case cmdEnroll:
+		return &Enroll{r.String(), r.String(), readFingerprint(r)}
+	case cmdChangeMember:
+		return &ChangeMember{readFingerprint(r), MemberChange(r.Byte())}
+	}
+	return nil
+}
+
+func (a Authority) append(b []byte) []byte {
+	return wire.AppendBytes(wire.AppendBytes(b, a.Certificate), a.PrivateKey)
+}
+
+func appendMembers(b []byte, list []Member) []byte {
+	b = wire.AppendUint(b, uint64(len(list)))
+	for _, m := range list {
+		b = append(wire.AppendString(wire.AppendString(b, m.Node), m.Instance), m.Key[:]...)
+		b = wire.AppendBool(wire.AppendInt(b, m.Enrolled), m.Joined)
+	}
+	return b
+}
+
+func readMembers(r *wire.Reader) (list []Member) {
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		list = append(list, Member{r.String(), r.String(), readFingerprint(r), r.Int(), r.Bool()})
+	}
+	return list
+}
+
+// Encode returns the record of the trust.
+func (t *Trust) Encode() []byte {
+	b := append(wire.AppendUint([]byte{recordVersion}, t.Version), byte(t.Stage))
+	b = wire.AppendUint(appendMembers(b, t.Members), t.Generation)
+	b = wire.AppendUint(b, uint64(len(t.Chain)))
+	for _, c := range t.Chain {
+		b = wire.AppendBytes(b, c)
+	}
+	return wire.AppendBytes(b, t.PrivateKey)
+}
+
+// DecodeTrust reads the result of Encode. For nil it returns the trust of an open farm.
+func DecodeTrust(b []byte) (*Trust, error) {
+	if b == nil {
+		return &Trust{}, nil
+	}
+	r := wire.NewReader(bytes.Clone(b))
+	if v := r.Byte(); v != recordVersion {
+		return nil, &VersionError{"trust record", v, recordVersion}
+	}
+	t := &Trust{Version: r.Uint(), Stage: Stage(r.Byte()), Members: readMembers(r), Generation: r.Uint()}
+	for range r.Count() {
+		t.Chain = append(t.Chain, r.Bytes())
+	}
+	t.PrivateKey = r.Bytes()
+	return t, r.Done()
+}
+
+// loadSecurity loads the trust and the counters of the audit log.
+func (s *State) loadSecurity() (err error) {
+	if s.trust, err = DecodeTrust(s.rec.Get(trustKey)); err != nil {
+		return fmt.Errorf("record %q: %w", trustKey, err)
+	}
+	if err := s.auditLog.load(); err != nil {
+		return fmt.Errorf("record %q: %w", auditKey, err)
+	}
+	return nil
+}

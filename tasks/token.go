@@ -1,0 +1,154 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/api"
+	"farm/internal/credential"
+)
+
+// Role is the set of rights of a token.
+type Role string
+
+// The roles of tokens.
+const (
+	RoleRead  Role = "read"  // read variables, tasks, jobs, schedules and the status
+	RoleRun   Role = "run"   // also submit tasks, and change these objects
+	RoleWork  Role = "work"  // serve handlers, and read their tasks
+	RoleAdmin Role = "admin" // everything; with patterns, everything except tokens, nodes and the audit log
+	RoleNode  Role = "node"  // add a node, which then has all data and all rights
+)
+
+// Lifetimes of tokens.
+const (
+	DefaultTokenLifetime               = 90 * 24 * time.Hour
+	DefaultJoinLifetime                = 24 * time.Hour // for RoleNode
+	NeverExpires         time.Duration = -1
+)
+
+// TokenOptions describe a new token. The zero value is a token that can only read.
+type TokenOptions struct {
+	Name     string        // beginning of the token's ID, up to 32 bytes. Empty: the role
+	Role     Role          // empty: RoleRead
+	Lifetime time.Duration // 0: the default; negative: NeverExpires
+	// Namespaces and Handlers are patterns in which '*' stands for any text. If both are empty, the
+	// token applies to all namespaces and handlers, and otherwise only to the listed ones. A token
+	// without namespaces cannot run cells.
+	Namespaces, Handlers []string
+	Queues               []string // patterns of queues. Empty: all
+	Once                 bool     // for RoleNode: only one node can join
+}
+
+// TokenInfo describes a token without its secret.
+type TokenInfo struct {
+	ID                           string // public ID, such as "alice.3f9a12c4"
+	Name                         string
+	Role                         Role
+	Namespaces, Queues, Handlers []string // patterns; empty: none
+	Once                         bool     // only one node can join with it
+	Used                         bool     // a node has joined with it
+	Created                      time.Time
+	Expires                      time.Time // zero: never
+	Expired                      bool
+	By                           string // ID of the token that created it
+}
+
+func newTokenInfo(t *api.Token) *TokenInfo {
+	if t == nil {
+		return nil
+	}
+	return &TokenInfo{t.Id, t.Name, Role(t.Role), t.Namespaces, t.Queues, t.Handlers, t.Once, t.Used, unixTime(t.Created), unixTime(t.Expires), t.Expired, t.By}
+}
+
+// request returns the request for a token, with the defaults.
+func (o TokenOptions) request(key credential.Fingerprint) *api.CreateToken {
+	role, all, lifetime := cmp.Or(o.Role, RoleRead), []string{"*"}, DefaultTokenLifetime
+	if role == RoleNode {
+		all, lifetime = nil, DefaultJoinLifetime
+	}
+	if len(o.Queues) == 0 {
+		o.Queues = all
+	}
+	if len(o.Namespaces)+len(o.Handlers) == 0 {
+		if o.Handlers = all; role != RoleWork {
+			o.Namespaces = all
+		}
+	}
+	return &api.CreateToken{Key: key[:], Lifetime: int64(max(cmp.Or(o.Lifetime, lifetime), 0)),
+		Token: &api.Token{Name: cmp.Or(o.Name, string(role)), Role: string(role), Namespaces: o.Namespaces, Queues: o.Queues, Handlers: o.Handlers, Once: o.Once}}
+}
+
+// CreateToken creates a token and returns its text, for Options.Token. The farm never receives the
+// secret in that text, so it cannot show it again. Errors include ErrDenied, and ErrConflict if the
+// farm is open.
+func (c *Client) CreateToken(ctx context.Context, o TokenOptions) (token string, info *TokenInfo, err error) {
+	secret := credential.NewSecret()
+	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_CreateToken{CreateToken: o.request(secret.Fingerprint())}}, false)
+	if err != nil {
+		return "", nil, fmt.Errorf("create a token: %w", err)
+	}
+	if info = newTokenInfo(r.GetSecurity().GetToken()); info == nil {
+		return "", nil, fmt.Errorf("create a token: %w: the token has already expired or was revoked", ErrConflict)
+	}
+	return tokenText(info.Role, secret, r.GetSecurity()), info, nil
+}
+
+func tokenText(role Role, secret credential.Secret, farm *api.Security) string {
+	t := credential.Token{Role: string(role), Secret: secret}
+	copy(t.Authority[:], farm.GetAuthority())
+	return t.Text()
+}
+
+// Tokens returns all tokens, sorted by ID. Expired tokens stay for at least 30 days.
+func (c *Client) Tokens(ctx context.Context) (list []*TokenInfo, err error) {
+	for after := ""; ; after = list[len(list)-1].ID {
+		r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListTokens{ListTokens: &api.ListTokens{After: after}}}, false)
+		if err != nil {
+			return nil, fmt.Errorf("list tokens: %w", err)
+		}
+		if len(r.GetTokens().GetTokens()) == 0 {
+			return list, nil
+		}
+		for _, t := range r.GetTokens().Tokens {
+			list = append(list, newTokenInfo(t))
+		}
+	}
+}
+
+// RemoveToken revokes the token with an ID, or the only one with that name, and returns its ID. The
+// token's connections end and its schedules submit nothing. Its accepted tasks still run, but
+// cannot submit others. A token cannot remove itself.
+func (c *Client) RemoveToken(ctx context.Context, idOrName string) (id string, err error) {
+	if _, err := credential.Parse(idOrName); err == nil {
+		return "", fmt.Errorf("remove a token: %w: give the ID or the name of the token, and not its secret text", ErrInvalid)
+	}
+	list, err := c.Tokens(ctx)
+	if err != nil {
+		return "", err
+	}
+	var ids []string
+	for _, t := range list {
+		if t.ID == idOrName || t.Name == idOrName {
+			ids = append(ids, t.ID)
+		}
+	}
+	switch {
+	case slices.Contains(ids, idOrName):
+		id = idOrName
+	case len(ids) == 1:
+		id = ids[0]
+	case len(ids) == 0:
+		return "", fmt.Errorf("remove a token: %w: there is no token %s", ErrNotFound, idOrName)
+	default:
+		return "", fmt.Errorf("remove a token: %w: several tokens have the name %s: choose one of %s", ErrConflict, idOrName, strings.Join(ids, ", "))
+	}
+	if _, err := c.conn.do(ctx, &api.Call{Op: &api.Call_RemoveToken{RemoveToken: &api.RemoveToken{Id: id}}}, false); err != nil {
+		return "", fmt.Errorf("remove a token: %w", err)
+	}
+	return id, nil
+}
