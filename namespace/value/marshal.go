@@ -23,6 +23,9 @@ import (
 //
 // The error is a *CycleError, a *LimitError, a *MethodError or a *CorruptError.
 func Marshal(data []byte, index int, opt MarshalOptions) (json.RawMessage, error) {
+	if j, ok := marshalPlain(data); ok && index == 0 && len(j) <= opt.withDefaults().MaxBytes {
+		return j, nil
+	}
 	j, _, err := marshal(data, index, opt)
 	return j, err
 }
