@@ -43,7 +43,8 @@ const commandTimeout = time.Minute
 // dev is a running "farm dev".
 type dev struct {
 	dir   string
-	addrs string // for FARM_ADDR
+	addrs string   // for FARM_ADDR
+	env   []string // commands need the clock of the nodes, because they check the dates of certificates
 }
 
 // readyLine matches the line that "farm dev" prints when the farm is ready. Scripts of
@@ -81,7 +82,7 @@ func startDev(t *testing.T, dir string, env []string, args ...string) *dev {
 	if match == nil {
 		t.Fatalf("farm dev printed %q, not the line with the addresses: %v", line, err)
 	}
-	return &dev{dir: dir, addrs: match[1]}
+	return &dev{dir: dir, addrs: match[1], env: env}
 }
 
 // run runs a farm command and returns its output without the last newline. The error
@@ -92,6 +93,7 @@ func (d *dev) run(t *testing.T, args ...string) (string, error) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, current, args...)
 	cmd.Dir, cmd.Env = d.dir, append(os.Environ(), "FARM_ADDR="+d.addrs)
+	cmd.Env = append(cmd.Env, d.env...)
 	out, err := cmd.CombinedOutput()
 	return strings.TrimSuffix(string(out), "\n"), err
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/internal/clock"
+	"farm/internal/credential"
 	"farm/localfarm"
 	"farm/tasks"
 	"farm/tasks/taskstest/conform"
@@ -32,7 +33,7 @@ var (
 )
 
 // Nodes of the release and of this version compute the same state from the same log,
-// whichever node is the leader. A farm can be upgraded node by node while it works.
+// whichever node is the leader. A farm can be upgraded node by node, and then secured, while it works.
 //
 // This test fails if this version schedules differently from the release. Such a change
 // must take effect only when all nodes support it.
@@ -40,7 +41,9 @@ func TestMixedVersions(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real nodes")
 	}
-	m := startMixed(t, releaseBinary(t))
+	t.Setenv(credential.ConfigVariable, t.TempDir())
+	old := releaseBinary(t)
+	m := startMixed(t, old)
 	load := startLoad(m)
 
 	for _, phase := range []struct {
@@ -58,12 +61,15 @@ func TestMixedVersions(t *testing.T) {
 
 	for _, i := range []int{0, 1} {
 		m.checkLevelHeld()
+		m.checkStaysOpen()
 		m.upgrade(i)
 		m.note("%s is upgraded", m.nodes.Nodes()[i].ID)
 		load.nextWave()
 		m.compare(load)
 	}
 	m.awaitHigherLevel()
+	load.nextWave()
+	m.secure(old)
 	load.nextWave()
 	m.compare(load)
 

@@ -88,10 +88,11 @@ func (n *Node) becomeMember(ctx context.Context) error {
 	if err := n.openData(n.service.applied); err != nil {
 		return err
 	}
-	if err := n.listen(); err != nil {
+	// Before the node listens, so that nodes which start together do not wait for each other.
+	if err := n.members.checkOutdated(ctx); err != nil {
 		return err
 	}
-	if err := n.members.checkOutdated(ctx); err != nil {
+	if err := n.listen(); err != nil {
 		return err
 	}
 	if err := n.openRaft(); err != nil {

@@ -161,7 +161,12 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		if c, ok := cmd.(*scheduler.Complete); ok {
 			done = func(r scheduler.Result, err error) { x.handleRefusal(c, r, err) }
 			if len(c.Submits) > 0 {
-				d.n.fsm.View(func(s *scheduler.State) { apiconv.ReuseBodies(s, c.Submits) })
+				d.n.fsm.View(func(s *scheduler.State) {
+					if apiconv.OnlyAccessesVariable(s.Task(c.Task)) {
+						c.Submits = nil
+					}
+					apiconv.ReuseBodies(s, c.Submits)
+				})
 			}
 			cmd = scheduler.WithToken(x.token, c)
 			failpoint.Here("complete.before-propose")

@@ -87,7 +87,8 @@ func matches(pattern, name string) bool {
 }
 
 func (t *Token) covers(kind string, patterns []string, name string) Result {
-	if slices.ContainsFunc(patterns, func(p string) bool { return matches(p, name) }) {
+	// A name with a slash could reach the records of another namespace.
+	if !strings.Contains(name, "/") && slices.ContainsFunc(patterns, func(p string) bool { return matches(p, name) }) {
 		return Result{Code: OK}
 	}
 	return t.outside(kind, name)

@@ -18,6 +18,18 @@ type edit struct{ file, old, new string }
 // mutations contains all mutations.
 var mutations = []mutation{
 	{
+		name: "revoked", what: "the commands of a revoked token take effect", test: "TestWorkOfAnInvalidToken", pkg: "./scheduler",
+		edits: []edit{{"scheduler/rights.go", "s.Permits(c.Token, c.Command)", `s.Permits("", c.Command)`}},
+	},
+	{
+		name: "impersonation", what: "a client can name the token of its call", test: "TestPatternsHideObjects", pkg: "./replica",
+		edits: []edit{{"replica/authenticate.go", "if c.node && forwarded {", "if forwarded {"}},
+	},
+	{
+		name: "removed-key", what: "nodes accept every certificate of the authority", test: "TestRemovedNodeIsRefusedDespiteTheAuthority", pkg: "./replica",
+		edits: []edit{{"replica/keyring.go", "return errNotMember", "return nil"}},
+	},
+	{
 		name: "fence", what: "farm accepts the report of a replaced attempt", promise: "exactly once", scenario: "zombies",
 		edits: []edit{
 			{"scheduler/attempt.go", "t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {", "t.State != Running {"},
@@ -32,8 +44,8 @@ var mutations = []mutation{
 	},
 	{
 		name: "early-ack", what: "farm acknowledges a task before its commit", promise: "durable", scenario: "partitions",
-		edits: []edit{{"replica/submit.go", "	n.propose(cmd, func(r scheduler.Result, err error) {\n		switch {\n		case err != nil:\n			n.retry(c, err)\n		case r.Code == scheduler.OK:\n			c.task(&api.Task{Id: s.Id",
-			"	c.task(&api.Task{Id: s.Id, Namespace: s.Namespace, State: scheduler.Queued.String()})\n	n.propose(cmd, func(r scheduler.Result, err error) {\n		c := &call{Call: c.Call, reply: func(*api.Reply) {}}\n		switch {\n		case err != nil:\n		case r.Code == scheduler.OK:\n			c.task(&api.Task{Id: s.Id"}},
+		edits: []edit{{"replica/submit.go", "	n.propose(c.request(cmd), func(r scheduler.Result, err error) {\n		switch {\n		case err != nil:\n			n.retry(c, err)\n		case r.Code == scheduler.OK:\n			c.task(&api.Task{Id: s.Id",
+			"	c.task(&api.Task{Id: s.Id, Namespace: s.Namespace, State: scheduler.Queued.String()})\n	n.propose(c.request(cmd), func(r scheduler.Result, err error) {\n		c := &call{Call: c.Call, reply: func(*api.Reply) {}}\n		switch {\n		case err != nil:\n		case r.Code == scheduler.OK:\n			c.task(&api.Task{Id: s.Id"}},
 	},
 	{
 		name: "stale-read", what: "the leader reads without a check that it still leads", promise: "linearizable", scenario: "pauses", minutes: 1,

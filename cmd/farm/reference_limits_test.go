@@ -87,6 +87,17 @@ var limitTables = []struct {
 		{"replaced values that one version keeps, without values in chunks", "scheduler.MaxUndoBytes", "bytes"},
 		{"replaced values in chunks that all versions keep", "scheduler.MaxPastBytes", "bytes"},
 	}},
+	{"Security", []limit{
+		{"tokens", "scheduler.MaxTokens", "number"},
+		{"name of a token", "scheduler.MaxTokenName", "bytes"},
+		{"patterns of each kind in a token", "scheduler.MaxPatterns", "number"},
+		{"authorities for which one token can last", "scheduler.MaxAuthorities", "number"},
+		{"keys of nodes", "scheduler.MaxMembers", "number"},
+		{"audit events of each class that farm keeps", "scheduler.MaxAuditEvents", "number"},
+		{"connections without a valid key, at each port", "internal/gate.MaxStrangers", "number"},
+		{"time of such a connection", "internal/gate.StrangerTime", "time"},
+		{"data that such a connection can send", "internal/gate.StrangerBytes", "bytes"},
+	}},
 	{"Workers and nodes", []limit{
 		{"memory of a process that runs cells", "worker.DefaultMemoryBytes", "bytes"},
 		{"stack of a goroutine in a cell", "worker.DefaultStackBytes", "bytes"},

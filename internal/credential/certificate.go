@@ -15,7 +15,7 @@ import (
 // Times of a node's certificate.
 const (
 	Lifetime   = 30 * 24 * time.Hour
-	Backdating = 7 * 24 * time.Hour // a certificate is valid for clients whose clocks are this far behind
+	Backdating = 30 * 24 * time.Hour // a certificate is valid for clients whose clocks are this far behind
 	RenewAfter = 24 * time.Hour
 )
 

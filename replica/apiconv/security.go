@@ -2,6 +2,7 @@ package apiconv
 
 import (
 	"fmt"
+	gotoken "go/token"
 	"strings"
 
 	"farm/api"
@@ -102,4 +103,15 @@ func Security(s *scheduler.State, id string) *api.Security {
 		v.Token = token(s, t)
 	}
 	return v
+}
+
+// OnlyAccessesVariable reports whether a task only reads or sets a variable. Such a task can still
+// run the JSON methods of the variable's type. Their author must not gain the rights of the reader,
+// so the task must submit nothing.
+func OnlyAccessesVariable(t *scheduler.Task) bool {
+	if t == nil || t.By == "" || t.Namespace == "" {
+		return false
+	}
+	w, err := Work(t)
+	return err == nil && (w.Set != nil || gotoken.IsIdentifier(w.Source))
 }

@@ -1,0 +1,100 @@
+package gate
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// The gates of these tests admit the host friend, and refuse the host stranger.
+var friend, stranger = net.IPv4(127, 0, 0, 1), net.IPv4(127, 0, 0, 2)
+
+func startGate(t *testing.T, revoked *atomic.Bool) *Gate {
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := New(l, Config{Admitted: &Set{}, Explain: true,
+		Valid: func(*Peer) bool { return !revoked.Load() },
+		Admit: func(_ context.Context, p *Peer) error {
+			if p.Addr.(*net.TCPAddr).IP.Equal(friend) {
+				return nil
+			}
+			return errors.New("unknown")
+		}})
+	t.Cleanup(func() { g.Close() })
+	return g
+}
+
+func connect(t *testing.T, g *Gate, from net.IP) net.Conn {
+	c, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: from}}).Dial("tcp", g.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.SetDeadline(time.Now().Add(time.Minute))
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+func awaitClose(t *testing.T, c net.Conn) {
+	t.Helper()
+	if _, err := io.ReadAll(c); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatal("the connection stays open")
+	}
+}
+
+func TestStrangersCannotKeepOthersOut(t *testing.T) {
+	g := startGate(t, new(atomic.Bool))
+	slow := connect(t, g, friend)
+	var flood []net.Conn
+	for range 2 * MaxStrangers {
+		flood = append(flood, connect(t, g, stranger))
+	}
+	awaitClose(t, flood[MaxStrangers])
+	g.mu.Lock()
+	n, kept := len(g.strangers), len(g.strangers) > 0 && g.strangers[0].host == friend.String()
+	g.mu.Unlock()
+	if n != MaxStrangers || !kept {
+		t.Fatalf("there are %d strangers; the other host is among them: %v", n, kept)
+	}
+	slow.Write([]byte("a"))
+	admitted, _ := g.Accept()
+	defer admitted.Close()
+
+	awaitClose(t, flood[len(flood)-1]) // after StrangerTime
+	slow.Write([]byte("b"))
+	slow.Close()
+	if got, err := io.ReadAll(admitted); string(got) != "ab" {
+		t.Errorf("the admitted connection has read %q, %v", got, err)
+	}
+}
+
+func TestStrangersCanSendLittle(t *testing.T) {
+	g := startGate(t, new(atomic.Bool))
+	go connect(t, g, stranger).Write(make([]byte, 2*StrangerBytes))
+	refused, _ := g.Refused().Accept()
+	if n, err := io.Copy(io.Discard, refused); n > StrangerBytes+1 || !errors.Is(err, errTooManyBytes) {
+		t.Errorf("read %d bytes, %v", n, err)
+	}
+}
+
+func TestRecheckClosesConnections(t *testing.T) {
+	var revoked atomic.Bool
+	g := startGate(t, &revoked)
+	c := connect(t, g, friend)
+	c.Write([]byte("a"))
+	g.Accept()
+	revoked.Store(true)
+	g.config.Admitted.Recheck()
+	awaitClose(t, c)
+}
