@@ -116,6 +116,11 @@ func (n *replica) openRaft() error {
 		return err
 	}
 	n.raftAddr, _, _ = consensus.SplitAddress(n.raft.Address())
+	folder, err := filepath.Abs(n.cfg.Data)
+	if err != nil {
+		folder = n.cfg.Data
+	}
+	n.log.Info("this node starts", "version", n.cfg.Version, "api", n.apiAddr, "raft", n.raftAddr, "data", folder)
 	return nil
 }
 

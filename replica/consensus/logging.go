@@ -38,10 +38,10 @@ func slogLevel(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Trace, hclog.Debug:
 		return slog.LevelDebug
-	case hclog.Warn:
+	case hclog.Warn, hclog.Error:
+		// raft logs an error for each message to a node that restarts, and nobody needs to act.
+		// Errors of the disk reach Config.Fatal.
 		return slog.LevelWarn
-	case hclog.Error:
-		return slog.LevelError
 	default:
 		return slog.LevelInfo
 	}

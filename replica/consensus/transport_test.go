@@ -141,7 +141,7 @@ func TestLoggerMapsLevels(t *testing.T) {
 		levels = append(levels, x.Level)
 		x.Attrs(func(a slog.Attr) bool { attrs = append(attrs, a.String()); return true })
 	}
-	if !slices.Equal(levels, []slog.Level{slog.LevelInfo, slog.LevelWarn, slog.LevelError}) {
+	if !slices.Equal(levels, []slog.Level{slog.LevelInfo, slog.LevelWarn, slog.LevelWarn}) {
 		t.Errorf("levels %v", levels)
 	}
 	if !slices.Equal(attrs, []string{"servers=3 of five", "k=v"}) {
