@@ -11,13 +11,10 @@ import (
 
 const (
 	// commitLimit is the longest time that a commit may take, plus commitLimitPerRecord for each
-	// record. After that the machine assumes that the disk hangs and ends the process, so that a
-	// healthy replica can take over.
+	// record and an allowance for the bytes. After that the machine assumes that the disk hangs and
+	// ends the process, so that a healthy replica can take over.
 	commitLimit          = 5 * time.Second
 	commitLimitPerRecord = 50 * time.Microsecond
-	// commitLimitPerMiB is added for each MiB. A disk that writes 10 MiB/s is slow, but it does
-	// not hang.
-	commitLimitPerMiB = 100 * time.Millisecond
 )
 
 // flusher writes one generation of changed records after the other until the machine closes or
@@ -84,7 +81,7 @@ func (m *Machine) freeze() (uint64, position) {
 
 // watchCommit ends the process if the caller does not call the returned function in time.
 func (m *Machine) watchCommit(records, bytes int) (stop func()) {
-	limit := m.commitLimit + time.Duration(records)*commitLimitPerRecord + time.Duration(bytes>>20)*commitLimitPerMiB
+	limit := m.commitLimit + time.Duration(records)*commitLimitPerRecord + watchdog.WriteAllowance(bytes)
 	return watchdog.Watch(limit, func() {
 		m.fail(fmt.Errorf("fsm: the disk is stuck: a write of %d records took longer than %v", records, limit))
 	})

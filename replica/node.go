@@ -18,6 +18,7 @@ import (
 	"farm/api"
 	"farm/internal/clock"
 	"farm/internal/label"
+	"farm/internal/slowlink"
 	"farm/internal/text"
 	"farm/replica/consensus"
 	"farm/scheduler"
@@ -150,7 +151,7 @@ func (n *Node) serve() {
 	healthpb.RegisterHealthServer(n.server, n.health)
 	reflection.Register(n.server)
 	n.goroutines.Go(func() {
-		if err := n.server.Serve(n.listener); err != nil {
+		if err := n.server.Serve(slowlink.Listener(n.listener)); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			n.log.Error("the API stopped", "error", err)
 		}
 	})

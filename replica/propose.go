@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/slowlink"
 	"farm/replica/consensus"
 	"farm/scheduler"
 )
@@ -36,11 +37,16 @@ func withSchedulerResult(done func(scheduler.Result, error)) func(consensus.Resu
 // commitTimeout is the longest wait for the result of a command that proposeWait proposes.
 const commitTimeout = 5 * time.Second
 
-// proposeWait proposes a command and waits for its result, but not longer than commitTimeout.
+// proposeWait proposes a command and waits for its result, but not longer than commitTimeout. A chunk
+// gets additional time, because it can wait behind UploadWindow bytes on a slow link.
 func (n *replica) proposeWait(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
 	type answer struct {
 		r   scheduler.Result
 		err error
+	}
+	timeout := commitTimeout
+	if _, ok := cmd.(*scheduler.Upload); ok {
+		timeout += slowlink.Allowance(UploadWindow)
 	}
 	got := make(chan answer, 1)
 	n.propose(cmd, func(r scheduler.Result, err error) { got <- answer{r, err} })
@@ -49,7 +55,7 @@ func (n *replica) proposeWait(ctx context.Context, cmd scheduler.Command) (sched
 		return a.r, a.err
 	case <-ctx.Done():
 		return scheduler.Result{}, ctx.Err()
-	case <-time.After(commitTimeout):
+	case <-time.After(timeout):
 		return scheduler.Result{}, errors.New("the command was not committed in time")
 	}
 }

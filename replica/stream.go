@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -19,9 +20,14 @@ type stream struct {
 	pending    int // number of unanswered calls
 	closed     bool
 	hasReplies chan struct{} // holds a token when out has replies
+
+	acknowledge chan struct{} // holds a token when an empty message is due
+	handling    atomic.Bool   // the node handles calls of the stream, and reads no further ones
 }
 
-func newStream() *stream { return &stream{hasReplies: make(chan struct{}, 1)} }
+func newStream() *stream {
+	return &stream{hasReplies: make(chan struct{}, 1), acknowledge: make(chan struct{}, 1)}
+}
 
 // reply queues a reply and never blocks. A slow client cannot fill the queue without limit,
 // because the number of its unanswered calls is limited.
@@ -68,6 +74,10 @@ func (s *stream) write(ctx context.Context, send func(*api.Replies) error) error
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
+		case <-s.acknowledge:
+			if err := send(&api.Replies{}); err != nil {
+				return err
+			}
 		case <-s.hasReplies:
 		}
 		s.mu.Lock()
@@ -125,6 +135,7 @@ func (n *service) Do(g api.Farm_DoServer) error {
 			cancel()
 		}
 	})
+	wg.Go(func() { whileReceiving(ctx, s.acknowledgeBytes) })
 	received := make(chan struct{})
 	go func() { n.receive(g, s); close(received) }() // ends with the stream, at the latest when Do returns
 	select {
@@ -155,7 +166,9 @@ func (n *service) receive(g api.Farm_DoServer, s *stream) {
 			}
 			calls = append(calls, c)
 		}
+		s.handling.Store(true)
 		n.handle(calls)
+		s.handling.Store(false)
 	}
 }
 

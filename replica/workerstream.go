@@ -40,6 +40,7 @@ func (n *service) Attach(g api.Workers_AttachServer) error {
 	if err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
+	go whileReceiving(ctx, x.extendLease)
 	received := make(chan error, 1)
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
@@ -104,6 +105,8 @@ type session struct {
 	d      *dispatcher
 	cancel context.CancelCauseFunc
 
+	lastWholeMessage time.Time // when the newest message arrived; the dispatcher's mu protects it
+
 	outMu           sync.Mutex
 	out             []*api.Instruction
 	hasInstructions chan struct{} // holds a token when out has instructions
@@ -124,7 +127,8 @@ func (x *session) End(why error) { x.cancel(why) }
 func (x *session) handleMessage(m *api.FromWorker) error {
 	d := x.d
 	d.mu.Lock()
-	x.RecordMessage(m, time.Now())
+	x.lastWholeMessage = time.Now()
+	x.RecordMessage(m, x.lastWholeMessage)
 	d.mu.Unlock()
 	for _, o := range m.Outputs {
 		d.n.hub.addOutput(o)
@@ -182,7 +186,7 @@ func (d *dispatcher) endPreviousSession(h *api.Hello) *scheduler.WorkerLost {
 
 // openSession creates the worker's session, and queues the instructions that the worker has missed.
 func (d *dispatcher) openSession(h *api.Hello, cancel context.CancelCauseFunc) (*session, error) {
-	x := &session{d: d, cancel: cancel, hasInstructions: make(chan struct{}, 1)}
+	x := &session{d: d, cancel: cancel, lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
 	var err error
 	// The state cannot change before the session exists, so the session misses no effect.
 	d.n.fsm.View(func(s *scheduler.State) {

@@ -108,6 +108,7 @@ type conn struct {
 	session       *session      // current session; nil while there is no stream
 	changed       chan struct{} // closed and replaced when session changes
 	downSince     time.Time     // when the client last lost its connection; zero when a node answers
+	lastTransfer  time.Time     // when a transfer that delays answers last made progress
 	lastErr       error
 	givenAddrs    []string     // addresses from the caller of Dial
 	addrs         []string     // givenAddrs, and the members' addresses from the newest answer

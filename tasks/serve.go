@@ -19,6 +19,7 @@ import (
 	"farm/api"
 	"farm/internal/label"
 	"farm/internal/leaderstream"
+	"farm/internal/slowlink"
 	"farm/internal/text"
 )
 
@@ -219,7 +220,7 @@ func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &leaderStream{g, d}, nil
+	return &leaderStream{g, slowlink.NewProbe(g.Context()), d}, nil
 }
 
 var workerDialOptions = append(slices.Clone(dialOptions), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage)))
@@ -227,6 +228,7 @@ var workerDialOptions = append(slices.Clone(dialOptions), grpc.WithDefaultCallOp
 // leaderStream stores the leader's address if the stream ends with one.
 type leaderStream struct {
 	api.Workers_AttachClient
+	*slowlink.Probe
 	d *leaderDialer
 }
 

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/slowlink"
 	"farm/internal/text"
 )
 
@@ -29,9 +30,14 @@ type session struct {
 	ctx    context.Context
 	fail   context.CancelCauseFunc
 
+	probe       *slowlink.Probe
+	acknowledge chan struct{} // holds a token when an empty message is due
+
 	// conn.mu guards the fields below.
 	lastReply  time.Time // when the newest reply arrived, not counting replies to the client's own calls
 	lastServed time.Time // when a node last served a user's call
+
+	nodeReceives bool // the node has acknowledged bytes since the last observeTransfer
 }
 
 // run keeps a stream open until the client is closed.
@@ -103,6 +109,7 @@ var dialOptions = []grpc.DialOption{
 	grpc.WithIdleTimeout(0),
 	grpc.WithInitialWindowSize(4 << 20),
 	grpc.WithInitialConnWindowSize(8 << 20),
+	grpc.WithContextDialer(slowlink.Dial),
 }
 
 // openAny opens a stream to the next node. If that node neither accepts nor refuses for a while,
@@ -175,6 +182,7 @@ func (c *conn) runSession(s *session) error {
 	defer s.client.Close()
 	s.lastReply = time.Now()
 	s.lastServed = s.lastReply
+	s.probe, s.acknowledge = slowlink.NewProbe(s.stream.Context()), make(chan struct{}, 1)
 	c.beginSession(s)
 	var writer sync.WaitGroup
 	writer.Go(func() { c.write(s) })
@@ -237,6 +245,7 @@ func (c *conn) write(s *session) {
 			select {
 			case <-c.wake:
 				continue
+			case <-s.acknowledge: // send the empty batch
 			case <-s.ctx.Done():
 				return
 			}
@@ -311,6 +320,7 @@ func (c *conn) read(s *session) error {
 		c.mu.Lock()
 		now := time.Now()
 		c.downSince = time.Time{}
+		s.nodeReceives = s.nodeReceives || len(replies.Replies) == 0
 		for _, r := range replies.Replies {
 			cl := c.pending[r.Seq]
 			if cl == nil || !cl.internal {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"farm/internal/slowlink"
 )
 
 // checkTimeouts ends calls that have timed out and streams that have gone silent.
@@ -29,9 +31,13 @@ func (c *conn) checkTimeouts() {
 }
 
 // timedOut reports whether a call has timed out. A short call may take c.timeout from its start.
-// For a long call, only the time without a usable node counts. The caller must hold mu.
+// For a long call, only the time without a usable node counts. A call that waits behind a slow
+// transfer has more time. The caller must hold mu.
 func (c *conn) timedOut(cl *pendingCall, now time.Time) bool {
 	since := cl.started
+	if cl.refusedSince.IsZero() && now.Sub(c.lastTransfer) <= c.timeout && now.Sub(since) < slowlink.Allowance(maxPending) {
+		return false
+	}
 	if cl.long {
 		if !cl.sent.IsZero() && now.Sub(cl.sent) > c.timeout/3*2 {
 			cl.refusedSince = time.Time{} // a node has accepted the call after all
@@ -55,16 +61,19 @@ func (c *conn) checkSession(now time.Time) {
 	if s == nil {
 		return
 	}
+	if c.observeTransfer(s, now); now.Sub(c.lastTransfer) <= memberTimeout {
+		return
+	}
 	owed := func(cl *pendingCall, limit time.Duration) bool { return !cl.sent.IsZero() && now.Sub(cl.sent) > limit }
 	if a := c.membersCall; a != nil && c.pending[a.msg.Seq] == a && owed(a, memberTimeout) {
 		s.fail(errStalled)
 		return
 	}
-	if now.Sub(s.lastReply) <= stallTimeout {
+	if now.Sub(s.lastReply) <= stallTimeout || now.Sub(c.lastTransfer) <= stallTimeout {
 		return
 	}
 	for _, cl := range c.pending {
-		if !cl.long && owed(cl, stallTimeout) {
+		if !cl.long && owed(cl, stallTimeout+slowlink.Allowance(cl.size)) { // the links between nodes can be slow too
 			s.fail(errStalled)
 			return
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"farm/api"
@@ -16,6 +17,13 @@ type Stream interface {
 	Send(*api.FromWorker) error
 	Recv() (*api.ToWorker, error)
 	CloseSend() error
+}
+
+// progressReporter is a Stream that notices parts of a message. Its leader does not count as silent
+// while a large message arrives.
+type progressReporter interface {
+	// Progressed reports whether data has arrived since the last call. Any goroutine can call it.
+	Progressed() bool
 }
 
 // Dialer opens a stream to the leader. It is called again after each failure, with
@@ -138,6 +146,12 @@ func (l *Connection) runStream(ctx context.Context) error {
 	}()
 	silence := l.silenceTimer(cancel)
 	defer silence.Stop()
+	var lease atomic.Int64 // nanoseconds that the leader may be silent
+	lease.Store(int64(helloTimeout))
+	heard := func() { silence.Reset(time.Duration(lease.Load())) }
+	if p, ok := s.(progressReporter); ok && l.Echo {
+		sending.Go(func() { watchProgress(ctx, p, heard) })
+	}
 	if err := s.Send(&api.FromWorker{Hello: hello}); err != nil {
 		_, err = s.Recv() // returns the reason
 		return err
@@ -148,7 +162,6 @@ func (l *Connection) runStream(ctx context.Context) error {
 			cancel(nil)
 		}
 	})
-	lease := helloTimeout
 	for {
 		m, err := s.Recv()
 		if errors.Is(context.Cause(ctx), errSilent) {
@@ -162,13 +175,29 @@ func (l *Connection) runStream(ctx context.Context) error {
 			case beat <- time.Duration(wel.Beat):
 			default:
 			}
-			lease = maxMissedBeats * time.Duration(wel.Beat)
+			lease.Store(maxMissedBeats * wel.Beat)
 		}
 		if l.Echo {
-			silence.Reset(lease)
+			heard()
 		}
 		if !l.Worker.Handle(m) {
 			return errRestart
+		}
+	}
+}
+
+// watchProgress calls heard regularly while data arrives, until ctx ends.
+func watchProgress(ctx context.Context, p progressReporter, heard func()) {
+	tick := time.NewTicker(defaultHeartbeat)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if p.Progressed() {
+			heard()
 		}
 	}
 }

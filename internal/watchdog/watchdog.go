@@ -11,6 +11,14 @@ import (
 // checks is the number of checks within the limit.
 const checks = 20
 
+// minDiskRate is the speed of the slowest disk that does not count as hanging, in bytes per second.
+const minDiskRate = 1 << 20
+
+// WriteAllowance returns the time that the slowest disk needs to write a number of bytes.
+func WriteAllowance(bytes int) time.Duration {
+	return time.Duration(float64(bytes) / minDiskRate * float64(time.Second)).Truncate(time.Millisecond)
+}
+
 // Watch calls stalled once, in a new goroutine, if stop is not called within limit. stop
 // does not wait for a running call of stalled. It can be called several times.
 func Watch(limit time.Duration, stalled func()) (stop func()) {

@@ -25,7 +25,8 @@ const (
 	MinTrailingLogs = 10240
 
 	// StallLimit is the longest time that one write to the log or stable store may take. raft
-	// starts no election while the leader's disk hangs, so the process must end.
+	// starts no election while the leader's disk hangs, so the process must end. Large writes and
+	// deletions get additional time.
 	StallLimit = 5 * time.Second
 
 	// ShutdownLimit is the longest time that Shutdown waits for unfinished operations. It then

@@ -22,6 +22,14 @@ const (
 	// sealFormat is the first byte of a seal. Another format would begin with another value.
 	sealFormat = 1
 	sealSize   = 5 // format byte and CRC32C
+
+	// deleteStep is the greatest number of old entries that one write deletes. New entries wait for
+	// that write, and each few large entries are a file.
+	deleteStep = 256
+	// deleteTimePerEntry is the additional time that a deletion may take for each entry, and
+	// maxDeleteTime is the limit of the sum.
+	deleteTimePerEntry = 10 * time.Millisecond
+	maxDeleteTime      = 5 * time.Minute
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -115,13 +123,15 @@ func (g *guard) failure() error {
 	return g.failed
 }
 
-// write calls do, which writes to the store. what and args describe the write in errors.
-func (g *guard) write(do func() error, what string, args ...any) error {
+// write calls do, which writes to the store and may take extra time beyond the limit. what and args
+// describe the write in errors.
+func (g *guard) write(extra time.Duration, do func() error, what string, args ...any) error {
 	if err := g.ended(); err != nil {
 		return err
 	}
-	stop := watchdog.Watch(g.limit, func() {
-		_ = g.fail(fmt.Errorf("%w: %s took longer than %v", ErrStalled, fmt.Sprintf(what, args...), g.limit))
+	limit := g.limit + extra
+	stop := watchdog.Watch(limit, func() {
+		_ = g.fail(fmt.Errorf("%w: %s took longer than %v", ErrStalled, fmt.Sprintf(what, args...), limit))
 	})
 	err := do()
 	stop()
@@ -139,6 +149,7 @@ func (g *guard) StoreLogs(logs []*raft.Log) error {
 	}
 	copies := make([]raft.Log, len(logs))
 	sealed := make([]*raft.Log, len(logs))
+	bytes := 0
 	for i, l := range logs {
 		if len(l.Data) > maxStoredEntry || len(l.Extensions) > 0 {
 			return g.fail(fmt.Errorf("%w: entry %d has %d bytes of data and %d of extensions", ErrWrite, l.Index, len(l.Data), len(l.Extensions)))
@@ -146,8 +157,9 @@ func (g *guard) StoreLogs(logs []*raft.Log) error {
 		copies[i] = *l
 		copies[i].Extensions = sealEntry(l)
 		sealed[i] = &copies[i]
+		bytes += len(l.Data)
 	}
-	return g.write(func() error {
+	return g.write(watchdog.WriteAllowance(bytes), func() error {
 		if err := failpoint.Err("log.before-write"); err != nil {
 			return err
 		}
@@ -157,8 +169,29 @@ func (g *guard) StoreLogs(logs []*raft.Log) error {
 	}, "storing entries %d to %d", logs[0].Index, logs[len(logs)-1].Index)
 }
 
+// DeleteRange deletes the oldest entries in steps, because raft stores new ones at the same time.
+// It deletes the end of the log in one write, so that a crash cannot leave a gap.
 func (g *guard) DeleteRange(from, to uint64) error {
-	return g.write(func() error { return g.store.DeleteRange(from, to) }, "deleting entries %d to %d", from, to)
+	for to >= from+deleteStep {
+		first, err1 := g.FirstIndex()
+		last, err2 := g.LastIndex()
+		if err := errors.Join(err1, err2); err != nil {
+			return err
+		}
+		if from > first || to >= last || to < first+deleteStep {
+			break
+		}
+		from = first + deleteStep
+		if err := g.deleteAtOnce(first, from-1); err != nil {
+			return err
+		}
+	}
+	return g.deleteAtOnce(from, to)
+}
+
+func (g *guard) deleteAtOnce(from, to uint64) error {
+	entries := min(max(to, from)-from, uint64(maxDeleteTime/deleteTimePerEntry))
+	return g.write(time.Duration(entries)*deleteTimePerEntry, func() error { return g.store.DeleteRange(from, to) }, "deleting entries %d to %d", from, to)
 }
 
 // GetLog returns the unwrapped raft.ErrLogNotFound if the entry does not exist, because raft
@@ -207,7 +240,7 @@ func (g *guard) LastIndex() (uint64, error) {
 // Set stores a stable value: the term or a vote.
 func (g *guard) Set(key, value []byte) error {
 	sealed := append(sealValue(key, value), value...)
-	return g.write(func() error {
+	return g.write(0, func() error {
 		failpoint.Here("vote.before-write")
 		return g.store.Set(key, sealed)
 	}, "storing %q", key)

@@ -14,6 +14,7 @@ import (
 
 const (
 	// rpcTimeout limits a message and its answer. For a snapshot it applies to each 256 KiB.
+	// scaledStream adds time for the size of the message.
 	rpcTimeout = 10 * time.Second
 
 	// dialTimeout limits the time to open a connection.
@@ -126,7 +127,7 @@ func newTransport(bind, instance string, moved *moved, log hclog.Logger) (*raft.
 		return nil, err
 	}
 	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:                  newStream(l, instance, moved, log),
+		Stream:                  &scaledStream{StreamLayer: newStream(l, instance, moved, log)},
 		MaxPool:                 maxPooled,
 		Timeout:                 rpcTimeout,
 		Logger:                  log,

@@ -1,0 +1,89 @@
+// Package slowlink distinguishes a slow connection from a silent one. A sender knows the size of
+// its message and adds an Allowance to its timeout. A receiver does not know the size, so it
+// observes with a Probe whether bytes still arrive.
+package slowlink
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/peer"
+)
+
+const (
+	// MinRate is the speed of the slowest link that timeouts allow for, in bytes per second.
+	MinRate = 64 << 10
+
+	// minProgress is the smallest number of bytes that a Probe counts as progress. Pings and
+	// heartbeats are smaller, and one full packet is larger.
+	minProgress = 1 << 10
+)
+
+// Allowance returns the time that a number of bytes needs at MinRate.
+func Allowance(bytes int) time.Duration { return time.Duration(bytes) * (time.Second / MinRate) }
+
+// Dial opens a TCP connection that a Probe can observe. It suits grpc.WithContextDialer.
+func Dial(ctx context.Context, address string) (net.Conn, error) {
+	return count(new(net.Dialer).DialContext(ctx, "tcp", address))
+}
+
+// Listener returns a listener whose connections a Probe can observe.
+func Listener(l net.Listener) net.Listener { return listener{l} }
+
+type listener struct{ net.Listener }
+
+func (l listener) Accept() (net.Conn, error) { return count(l.Listener.Accept()) }
+
+func count(c net.Conn, err error) (net.Conn, error) {
+	if err != nil {
+		return nil, err
+	}
+	return &countingConn{Conn: c}, nil
+}
+
+type countingConn struct {
+	net.Conn
+	received atomic.Int64 // bytes
+}
+
+func (c *countingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.received.Add(int64(n))
+	return n, err
+}
+
+// LocalAddr attaches the counter to the address, because gRPC shows a stream the addresses of its
+// connection, but not the connection itself.
+func (c *countingConn) LocalAddr() net.Addr { return countingAddr{c.Conn.LocalAddr(), &c.received} }
+
+type countingAddr struct {
+	net.Addr
+	received *atomic.Int64
+}
+
+// Probe observes the bytes that a connection receives. It is safe for concurrent use.
+type Probe struct {
+	received *atomic.Int64
+	seen     atomic.Int64 // value of received at the last call of Progressed
+}
+
+// NewProbe returns a probe for the connection of the gRPC stream with the given context. If the
+// connection comes from neither Dial nor Listener, the probe never reports progress.
+func NewProbe(stream context.Context) *Probe {
+	p := &Probe{received: new(atomic.Int64)}
+	if ends, ok := peer.FromContext(stream); ok {
+		if a, ok := ends.LocalAddr.(countingAddr); ok {
+			p.received = a.received
+		}
+	}
+	p.seen.Store(p.received.Load())
+	return p
+}
+
+// Progressed reports whether more than pings and heartbeats has arrived since the last call.
+func (p *Probe) Progressed() bool {
+	n := p.received.Load()
+	return n-p.seen.Swap(n) >= minProgress
+}

@@ -1,0 +1,32 @@
+package tasks
+
+import "time"
+
+// On a slow link, all answers wait behind a large message, and the node seems silent. Therefore
+// the side that receives the message sends empty messages meanwhile, and timeouts count from the
+// last progress in either direction.
+
+// congestedAfter is how long the question for the members must have waited before arriving bytes
+// count as a slow transfer. Otherwise the answers to that question could hide a stalled call.
+const congestedAfter = 2 * checkInterval
+
+// observeTransfer records the progress of a transfer that delays answers. The caller must hold mu.
+func (c *conn) observeTransfer(s *session, now time.Time) {
+	receiving, sending := s.probe.Progressed(), s.nodeReceives
+	s.nodeReceives = false
+	question := c.membersCall
+	if question == nil || c.pending[question.msg.Seq] != question || now.Sub(question.started) < congestedAfter {
+		return
+	}
+	if receiving || sending {
+		c.lastTransfer = now
+	}
+	if receiving {
+		// The node closes a connection that is silent and does not answer a ping, and its ping
+		// waits behind the large message.
+		select {
+		case s.acknowledge <- struct{}{}:
+		default:
+		}
+	}
+}
