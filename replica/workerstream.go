@@ -2,6 +2,8 @@ package replica
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"farm/api"
 	"farm/internal/failpoint"
 	"farm/replica/apiconv"
+	"farm/replica/consensus"
 	"farm/replica/leases"
 	"farm/scheduler"
 )
@@ -151,11 +154,22 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		}
 		// While the log is overloaded, the node reads no further messages of this worker. Other
 		// errors end the stream, and the worker repeats its report on the next one.
-		if err := d.n.proposeInTurn(cmd, done); err != nil {
+		err := d.n.proposeInTurn(cmd, done)
+		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, consensus.ErrTooLarge) {
+			err = d.n.proposeInTurn(oversizedReport(c), done)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// oversizedReport returns the failure that replaces a report that does not fit into the log.
+func oversizedReport(c *scheduler.Complete) *scheduler.Complete {
+	task := c.Task[:min(len(c.Task), maxEntry/2)] // no task has such a long ID, so the report is stale
+	return &scheduler.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
+		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", maxEntry), Duration: c.Duration}
 }
 
 // handleRefusal tells the worker if its report was refused.

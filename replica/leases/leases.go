@@ -275,6 +275,9 @@ func (x *Session) Commands(m *api.FromWorker) ([]scheduler.Command, error) {
 	out := make([]scheduler.Command, 0, len(m.Completes))
 	for _, c := range m.Completes {
 		cmd, err := x.completeCommand(c)
+		if err != nil { // the worker would repeat the report on each new stream
+			cmd, err = x.completeCommand(failedReport(c, err))
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -299,7 +302,7 @@ func (x *Session) Commands(m *api.FromWorker) ([]scheduler.Command, error) {
 func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) {
 	submits, err := submitCommands(c)
 	if err != nil {
-		c = failedReport(c, err)
+		return nil, err
 	}
 	outcome, err := proto.Marshal(c.Outcome)
 	if err != nil {
@@ -335,7 +338,7 @@ func submitCommands(c *api.Complete) (out []*scheduler.Submit, err error) {
 	return out, nil
 }
 
-// failedReport converts a successful report into a failure, because it submits an invalid task.
+// failedReport converts an invalid report into a failure.
 // The worker then learns which version of the namespace is valid.
 func failedReport(c *api.Complete, why error) *api.Complete {
 	o := &api.Outcome{Stdout: c.GetOutcome().GetStdout(), Stderr: c.GetOutcome().GetStderr(), StdoutCut: c.GetOutcome().GetStdoutCut(),
