@@ -228,13 +228,13 @@ func (b *batch) addOptions(c *Submit) Result {
 		}
 	}
 	if o.Key != "" && (q == nil || q.keys[o.Key] == nil) {
-		if b.keys[keyKey(name, o.Key)] = true; p.keys+len(b.keys) > MaxKeys {
-			return refuse(Limit, "more than %d keys would be in use, which is the limit", MaxKeys)
+		if b.keys[keyKey(name, o.Key)] = true; p.keys+len(b.keys) > maxKeys(b.s.Level) {
+			return refuse(Limit, "more than %d keys would be in use, which is the limit", maxKeys(b.s.Level))
 		}
 	}
 	if o.Unique != nil {
-		if b.holders[o.Unique.Key] = c.ID; b.s.uniqueKeys.held+len(b.holders) > MaxUniques {
-			return refuse(Limit, "more than %d unique keys would be held, which is the limit", MaxUniques)
+		if b.holders[o.Unique.Key] = c.ID; b.s.uniqueKeys.held+len(b.holders) > maxUniques(b.s.Level) {
+			return refuse(Limit, "more than %d unique keys would be held, which is the limit", maxUniques(b.s.Level))
 		}
 	}
 	for _, id := range o.After {

@@ -244,7 +244,7 @@ func (s *State) replaceAllowed(c *Replace, t *Task) Result {
 		return refuse(Limit, "%d tasks are waiting or running, the limit is %d", len(s.tasks), s.maxLive())
 	}
 	if t.Options != nil {
-		if r := s.placement.hasRoomFor(t.Options); r.Code != OK {
+		if r := s.placement.hasRoomFor(t.Options, s.Level); r.Code != OK {
 			return r
 		}
 	}

@@ -33,8 +33,8 @@ const (
 	// KeptOutcomes is the level from which a task keeps the outcomes of earlier attempts.
 	KeptOutcomes = 2
 
-	// QueueLimits is the level from which MaxLive applies to each queue instead of the whole
-	// farm, so that a full queue leaves room for the others.
+	// QueueLimits is the level from which MaxLive and MaxKeys apply to each queue instead of the
+	// whole farm, so that a full queue leaves room for the others.
 	QueueLimits = 2
 	// OutdatedUncounted is the level from which Counts.Failed leaves out changes that were
 	// planned again (see Task.Outdated).

@@ -42,13 +42,13 @@ func newPlacement(rec Records) placement {
 }
 
 // hasRoomFor checks that there is room for a task with these needs, queue and key.
-func (p *placement) hasRoomFor(o *Options) Result {
+func (p *placement) hasRoomFor(o *Options, level uint64) Result {
 	name := cmp.Or(o.Queue, DefaultQueue)
 	if r := p.queueAllowed(name); r.Code != OK {
 		return r
 	}
-	if q := p.queue(name); o.Key != "" && p.keys >= MaxKeys && (q == nil || q.keys[o.Key] == nil) {
-		return refuse(Limit, "%d keys are in use, which is the limit", p.keys)
+	if r := p.hasRoomForKey(p.queue(name), o.Key, level); r.Code != OK {
+		return r
 	}
 	if len(p.needsSets) >= MaxNeedsSets && p.needsSets[needsKey(o.Needs)] == nil {
 		return refuse(Limit, "waiting and running tasks have %d different sets of needs, which is the limit", len(p.needsSets))

@@ -14,9 +14,13 @@ const DefaultQueue = "default"
 // Limits of queues.
 const (
 	MaxQueues   = 1_000   // queues that have live tasks or limits, or are paused
-	MaxKeys     = 100_000 // keys of all queues that have live tasks, or whose rate still counts
+	MaxKeys     = 100_000 // keys of one queue that have live tasks, or whose rate still counts
 	MaxKeyBytes = 256     // bytes of a key or a unique key
 	MaxBusiest  = 20      // keys that QueueInfo lists
+
+	// MaxKeysTotal is the number of keys of all queues. Below the level QueueLimits, MaxKeys applies
+	// to all queues together.
+	MaxKeysTotal = 125_000
 )
 
 // queue is a named group of tasks with common limits.

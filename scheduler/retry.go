@@ -71,7 +71,7 @@ func (s *State) retryAllowed(t *Task) Result {
 		return r
 	}
 	if t.Options != nil {
-		if r := s.placement.hasRoomFor(t.Options); r.Code != OK {
+		if r := s.placement.hasRoomFor(t.Options, s.Level); r.Code != OK {
 			return r
 		}
 	}

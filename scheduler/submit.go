@@ -104,7 +104,7 @@ func (s *State) uniqueAllowed(u *Unique) Result {
 		}
 		return r
 	}
-	if s.uniqueKeys.held >= MaxUniques {
+	if s.uniqueKeys.held >= maxUniques(s.Level) {
 		return refuse(Limit, "%d unique keys are held, which is the limit", s.uniqueKeys.held)
 	}
 	return Result{Code: OK}

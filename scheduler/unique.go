@@ -20,7 +20,7 @@ type uniqueKeys struct {
 
 // Limits of unique keys.
 const (
-	MaxUniques   = 1_000_000                // unique keys that tasks hold
+	MaxUniques   = 1_000_000                // unique keys that tasks hold; MaxLiveTotal from the level QueueLimits on
 	MaxUniqueFor = 366 * 24 * 3600 * second // longest period for which a task can hold a key
 	// maxExpiredKeys is the number of expired keys that one log entry removes.
 	maxExpiredKeys = 64

@@ -1,0 +1,28 @@
+package scheduler
+
+import (
+	"fmt"
+	"testing"
+)
+
+// TestKeysOfOneQueueLeaveRoom checks that the keys and unique keys of one queue block other queues
+// only below the level QueueLimits.
+func TestKeysOfOneQueueLeaveRoom(t *testing.T) {
+	s := mustLoad(plainRecords{})
+	for i := range MaxKeys {
+		s.Step(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Options: &Options{Queue: "full", Key: fmt.Sprint(i)}})
+	}
+	s.uniqueKeys.held = MaxLive
+	keyed := Submit{ID: "keyed", Options: &Options{Key: "k"}}
+	unique := Submit{ID: "unique", Options: &Options{Unique: &Unique{Key: "k", While: WhileQueued}}}
+	submitted(t, s, keyed, Limit, "keys are in use, which")
+	submitted(t, s, unique, Limit, "unique keys")
+
+	s.Step(&RaiseLevel{Level: QueueLimits})
+	submitted(t, s, keyed, OK, "")
+	submitted(t, s, unique, OK, "")
+	submitted(t, s, Submit{ID: "a", Options: &Options{Queue: "full", Key: "new"}}, Limit, "queue full")
+	submitted(t, s, Submit{ID: "a", Options: &Options{Queue: "full", Key: "7"}}, OK, "")
+	s.placement.keys = MaxKeysTotal
+	submitted(t, s, Submit{ID: "b", Options: &Options{Key: "new"}}, Limit, fmt.Sprint(MaxKeysTotal))
+}
