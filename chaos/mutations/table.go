@@ -16,7 +16,7 @@ type mutation struct {
 type edit struct{ file, old, new string }
 
 // mutations contains all mutations.
-var mutations = []mutation{
+var mutations = append([]mutation{
 	{
 		name: "fence", what: "farm accepts the report of a replaced attempt", promise: "exactly once", scenario: "zombies",
 		edits: []edit{
@@ -123,4 +123,4 @@ var mutations = []mutation{
 		name: "sealed", what: "farm writes to a full segment of the log after a crash", test: "TestLogSurvivesEveryCrash", pkg: "./replica/consensus",
 		edits: []edit{{"replica/consensus/walstore.go", "	if err := repairTail(dir, meta, segmentSize); err != nil {", "	if err := error(nil); err != nil {"}},
 	},
-}
+}, testedMutations...)

@@ -1,0 +1,133 @@
+package main
+
+// testedMutations contains faults that the test of one package must find.
+var testedMutations = []mutation{
+	{
+		name: "first-start", what: "a crash during the first start leaves an unusable folder", test: "TestFirstStartSurvivesEveryCrash", pkg: "./replica",
+		edits: []edit{{"replica/consensus/startup.go", "if index == 0 && last == 0 {", "if index == 0 && last == 0 && false {"}},
+	},
+	{
+		name: "verify", what: "farm verify accepts a log that does not fit the state", test: "TestVerifyRefusesWhatStartRefuses", pkg: "./replica",
+		edits: []edit{{"replica/consensus/check.go", "compareLog(g, state); err != nil", "compareLog(g, state); false"}},
+	},
+	{
+		name: "moved", what: "nodes do not find each other at new addresses", test: "TestMovedMember", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/transport.go", "s.moved.resolve(address)", "new(moved).resolve(address)"}},
+	},
+	{
+		name: "address-space", what: "the state reserves more address space than the process has", test: "TestReserveLimitedAddressSpace", pkg: "./fsm",
+		edits: []edit{{"fsm/addressspace.go", "; bytes /= 2 {", "; bytes = 0 {"}},
+	},
+	{
+		name: "full-disk", what: "a farm with full disks takes new work", test: "TestFullDisks", pkg: "./scheduler",
+		edits: []edit{{"scheduler/full.go", "if s.full == \"\" || !s.adds(c) {", "if true {"}},
+	},
+	{
+		name: "recover", what: "a recovery ignores members that answer", test: "TestRecover$", pkg: "./replica",
+		edits: []edit{{"replica/recover.go", "isGone(ctx, s, cluster); err != nil", "isGone(ctx, s, cluster); false"}},
+	},
+	{
+		name: "copy", what: "an outdated copy of a data folder votes", test: "TestOutdatedCopyDoesNotVote", pkg: "./replica",
+		edits: []edit{{"replica/starts.go", "\tif old {", "\tif old && false {"}},
+	},
+	{
+		name: "promotion", what: "a promotion brings a removed node back", test: "TestPromotionNoticesRemoval", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/members.go", "configured, timeout)", "0, timeout)"}},
+	},
+	{
+		name: "slow-follower", what: "a large message of raft has no additional time", test: "TestSlowFollower", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/deadline.go", "Allowance(c.current + c.previous)", "Allowance(0)"}},
+	},
+	{
+		name: "slow-disk", what: "a large write to the log has no additional time", test: "TestSlowDisk", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/guard.go", "WriteAllowance(bytes)", "WriteAllowance(0 * bytes)"}},
+	},
+	{
+		name: "slow-deletion", what: "new entries wait for the deletion of all old ones", test: "TestSlowDeletion", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/guard.go", "for to >= from+deleteStep {", "for false {"}},
+	},
+	{
+		name: "slow-client", what: "a client leaves a node during a slow transfer", test: "TestSlowLinkCarriesVariable", pkg: "./replica",
+		edits: []edit{{"tasks/transfer.go", "if receiving || sending {", "if sending && false {"}},
+	},
+	{
+		name: "slow-worker", what: "a worker counts as lost while its large report arrives", test: "TestSlowLinkCarriesTask", pkg: "./replica",
+		edits: []edit{{"replica/workerstream.go", "\tgo whileReceiving(ctx, x.extendLease)\n", ""}},
+	},
+	{
+		name: "large-report", what: "an oversized report breaks the stream of its worker", test: "TestEveryFieldOfReports", pkg: "./replica",
+		edits: []edit{{"replica/workerstream.go", "proposeInTurn(oversizedReport(c), done)", "proposeInTurn(c, done)"}},
+	},
+	{
+		name: "large-reply", what: "an oversized answer breaks the stream of its client", test: "TestLargeReplies", pkg: "./replica",
+		edits: []edit{{"replica/stream.go", "if n <= maxReply {", "if true {"}},
+	},
+	{
+		name: "repeated-hour", what: "an interval pauses in the hour that clocks show twice", test: "TestNext", pkg: "./internal/cron",
+		edits: []edit{{"internal/cron/cron.go", "s.interval = unrestricted(fields[0]) || ", "s.interval = "}},
+	},
+	{
+		name: "full-queue", what: "one full queue blocks the others", test: "TestFullQueueLeavesRoom", pkg: "./scheduler",
+		edits: []edit{{"scheduler/submit.go", "return MaxLiveTotal", "return MaxLive"}},
+	},
+	{
+		name: "all-keys", what: "one queue can use all keys", test: "TestKeysOfOneQueueLeaveRoom", pkg: "./scheduler",
+		edits: []edit{{"scheduler/keylimits.go", "return MaxKeysTotal", "return MaxKeys"}},
+	},
+	{
+		name: "set-conflict", what: "concurrent sets in one namespace conflict", test: "TestConcurrentSetsOfNewVariables", pkg: "./replica",
+		edits: []edit{{"replica/setqueue.go", "if !busy && !creates {", "if !busy {"}},
+	},
+	{
+		name: "watches", what: "a client can open only 1,000 watches", test: "TestWatchesOfOneConnection", pkg: "./replica",
+		edits: []edit{{"replica/config.go", "MaxWatchers + 1_000", "1_000"}},
+	},
+	{
+		name: "foreign-join", what: "a node ignores that --join leads to another farm", test: "TestJoinLeadsToAnotherFarm", pkg: "./replica",
+		edits: []edit{{"replica/rejoin.go", "if foreign != nil {", "if false {"}},
+	},
+	{
+		name: "removed", what: "a removed node continues", test: "TestRemovedNodesStop", pkg: "./replica",
+		edits: []edit{{"replica/rejoin.go", "errors.Is(err, ErrRemoved) || ", ""}},
+	},
+	{
+		name: "advertised", what: "a node does not report that others cannot reach it", test: "TestWrongAdvertisedAddress", pkg: "./replica",
+		edits: []edit{{"replica/node.go", "n.members.checkAdvertised(n.ctx)", ""}},
+	},
+	{
+		name: "diverged", what: "a replica with another state continues", test: "TestOddReplicaExits", pkg: "./replica",
+		edits: []edit{{"replica/divergence.go", "case 2*against > len(servers):", "case false:"}},
+	},
+	{
+		name: "false-alarm", what: "the restart of a node causes errors in the log", test: "TestLogOfAFarm", pkg: "./replica",
+		edits: []edit{{"replica/consensus/logging.go", "return slog.LevelWarn", "return slog.LevelError"}},
+	},
+	{
+		name: "old-worker", what: "an unreadable input fails its task for good", test: "TestConformance/wrong_input", pkg: "./tasks/taskstest",
+		edits: []edit{{"tasks/handler.go", "fmt.Errorf(\"%w: the input does not fit type %v: %w\", ErrInvalid, reflect.TypeFor[In](), err)", "DoNotRetry(fmt.Errorf(\"%w: the input does not fit type %v: %w\", ErrInvalid, reflect.TypeFor[In](), err))"}},
+	},
+	{
+		name: "unique-gone", what: "a submission fails if the holder of its unique key is gone", test: "TestConformance/unique_key_without", pkg: "./tasks/taskstest",
+		edits: []edit{{"replica/apiconv/operation.go", "func ShowKeyHolder(id string) View {", "func ShowKeyHolder(id string) View {\n\tif id != \"\" {\n\t\treturn ShowTask(id)\n\t}"}},
+	},
+	{
+		name: "flat-backoff", what: "a long backoff does not grow", test: "TestBackoffMax", pkg: "./internal/taskopts",
+		edits: []edit{{"internal/taskopts/taskopts.go", "first<<defaultDoublings", "first"}},
+	},
+	{
+		name: "no-deadline", what: "the context of a handler has no deadline", test: "TestConformance/context", pkg: "./tasks/taskstest",
+		edits: []edit{{"tasks/attempt.go", "return c.deadline, true", "return time.Time{}, false"}},
+	},
+	{
+		name: "last-attempt", what: "a handler does not learn that its attempt is the last one", test: "TestConformance/(context|last_failure)", pkg: "./tasks/taskstest",
+		edits: []edit{{"tasks/attempt.go", "Last: a.Assign.Last, ", ""}},
+	},
+	{
+		name: "earlier-logs", what: "farm drops the output of earlier attempts", test: "TestEarlierOutcomes", pkg: "./scheduler",
+		edits: []edit{{"scheduler/earlier.go", "s.Level < KeptOutcomes", "true"}},
+	},
+	{
+		name: "unfair-keys", what: "keys do not take turns", test: "TestKeysTakeTurns", pkg: "./scheduler",
+		edits: []edit{{"scheduler/attempt.go", "s.Level >= FairKeys &&", "false &&"}},
+	},
+}
