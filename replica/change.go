@@ -47,14 +47,15 @@ func (x *change) start() {
 		return
 	}
 	largeRequest := x.q.Parts != nil || len(x.q.Json) >= chunk.LargeBytes
-	var exists, largeNamespace bool
+	var exists, manyItems, largeNamespace bool
 	n.fsm.View(func(s *scheduler.State) {
 		_, _, exists = s.Stored(x.q.Namespace, "v/"+x.q.Key)
 		ns := s.Namespace(x.q.Namespace)
+		manyItems = ns != nil && ns.Items > maxItemsForLoneSet
 		largeNamespace = ns != nil && (ns.ChunkedBytes > 0 || ns.Bytes > chunk.CrowdedBytes/2)
 	})
 	switch {
-	case !x.remove && !largeRequest && n.setQueues.join(x, !exists):
+	case !x.remove && !largeRequest && n.setQueues.join(x, !exists || manyItems):
 	case largeRequest || largeNamespace:
 		n.goroutines.Go(func() { x.submit(x.plan()) })
 	default:

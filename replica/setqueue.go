@@ -12,6 +12,10 @@ import (
 // maxSetsTogether is the largest number of set requests that are planned together.
 const maxSetsTogether = 256
 
+// maxItemsForLoneSet is the number of items in a namespace above which all its set requests use the
+// queue. A plan reads all items, and the requests in a queue share that work.
+const maxItemsForLoneSet = 32
+
 // setQueues plans the set requests of a namespace together. A change that creates a variable
 // fits only one version of the namespace, because any declaration may take the variable's name.
 // If many clients created variables at the same time, all changes but one would have to be
@@ -22,13 +26,13 @@ type setQueues struct {
 	queues map[string][]*change // by namespace; an entry exists while a goroutine works on the queue
 }
 
-// join adds a request to the queue of its namespace and reports whether it did. If the request
-// creates no variable, it joins only a queue that exists already.
-func (qs *setQueues) join(x *change, creates bool) bool {
+// join adds a request to the queue of its namespace and reports whether it did. Unless open is
+// true, it joins only a queue that exists already.
+func (qs *setQueues) join(x *change, open bool) bool {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	waiting, busy := qs.queues[x.q.Namespace]
-	if !busy && !creates {
+	if !busy && !open {
 		return false
 	}
 	if qs.queues == nil {

@@ -76,7 +76,11 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "set-conflict", what: "concurrent sets in one namespace conflict", test: "TestConcurrentSetsOfNewVariables", pkg: "./replica",
-		edits: []edit{{"replica/setqueue.go", "if !busy && !creates {", "if !busy {"}},
+		edits: []edit{{"replica/setqueue.go", "if !busy && !open {", "if !busy {"}},
+	},
+	{
+		name: "slow-sets", what: "each set reads all items of its namespace", test: "TestSetsShareTheirReads", pkg: "./replica",
+		edits: []edit{{"replica/change.go", "ns.Items > maxItemsForLoneSet", "false"}},
 	},
 	{
 		name: "watches", what: "a client can open only 1,000 watches", test: "TestWatchesOfOneConnection", pkg: "./replica",
