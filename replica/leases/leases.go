@@ -546,6 +546,8 @@ func (x *Session) resync(s *scheduler.State, hello *api.Hello) {
 		if t.Namespace != "" && s.Head(t.Namespace) == t {
 			x.versions[t.Namespace] = s.Namespace(t.Namespace).Version
 		}
+	}
+	for _, t := range s.Assigned(x.worker) { // includes the tasks that were only just sent
 		if t.Cancelling {
 			x.stop(t.ID, t.Attempt)
 		}

@@ -239,3 +239,13 @@ func TestWorkerOfSilentNode(t *testing.T) {
 	l.r.AddSuspension(10 * time.Second)
 	l.wantList("the leader stood still", l.silent())
 }
+
+// A worker stops a cancelled task even if it receives the task only after the cancellation.
+func TestCancelledBeforeWorkerConnects(t *testing.T) {
+	l, _, _ := startTwoAttempts(t)
+	l.r.Lead(true, l.now)
+	l.step(&scheduler.Cancel{ID: "a"})
+	l.step(&scheduler.Cancel{ID: "b"})
+	k, _ := l.attach(&api.Hello{Worker: "w", Incarnation: 1, Holds: []*api.AttemptRef{attemptRef("b", 1)}})
+	l.wantList("instructions", k.sent, "assign a/1", "stop a/1", "stop b/1")
+}
