@@ -44,6 +44,14 @@ func TestMixedVersions(t *testing.T) {
 	t.Setenv(credential.ConfigVariable, t.TempDir())
 	old := releaseBinary(t)
 	m := startMixed(t, old)
+	// A leader of the release forgets to stop a task that is cancelled while its worker connects. So the
+	// load begins when that leader has all workers.
+	m.lead(0)
+	m.until("the workers did not connect", func() bool {
+		s, err := m.Status(m.ctx)
+		m.must(err)
+		return !slices.ContainsFunc(s.Workers, func(w tasks.WorkerStatus) bool { return w.State != "ready" })
+	})
 	load := startLoad(m)
 
 	for _, phase := range []struct {
@@ -291,7 +299,7 @@ func (m *mixed) compare(load *load) {
 		m.must(err)
 		for _, n := range s.Nodes {
 			if n.Hash == "" { // the node did not answer
-				continue // it did not answer
+				continue
 			}
 			if hashes[n.Applied] == nil {
 				hashes[n.Applied] = map[string]string{}

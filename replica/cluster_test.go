@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/credential"
 	"farm/scheduler"
 )
 
@@ -276,12 +277,12 @@ func TestCallForAnotherCluster(t *testing.T) {
 	if status.Code(err) != codes.FailedPrecondition {
 		t.Errorf("a stream for another cluster: %v", err)
 	}
-	other := peers{cluster: func() string { return "c-of-others" }}
+	other := peers{handshake: (*credential.Token)(nil).Handshake, cluster: func() string { return "c-of-others" }}
 	defer other.close()
 	if _, err := other.info(testContext(t), n.API(), false); status.Code(err) != codes.FailedPrecondition {
 		t.Errorf("a peer of another cluster: %v", err)
 	}
-	fresh := peers{cluster: func() string { return "" }}
+	fresh := peers{handshake: (*credential.Token)(nil).Handshake, cluster: func() string { return "" }}
 	defer fresh.close()
 	if i, err := fresh.info(testContext(t), n.API(), false); err != nil || i.Cluster != n.cluster() || i.Instance != n.instance {
 		t.Errorf("a node without a cluster asks: %v, %v", i, err)

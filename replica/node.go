@@ -18,6 +18,7 @@ import (
 	"farm/api"
 	"farm/internal/clock"
 	"farm/internal/label"
+	"farm/internal/slowlink"
 	"farm/internal/text"
 	"farm/replica/consensus"
 	"farm/scheduler"
@@ -122,7 +123,7 @@ func (n *Node) listen() error {
 	if n.listener, err = net.Listen("tcp", n.cfg.Listen); err != nil {
 		return err
 	}
-	n.listener = netutil.LimitListener(n.listener, MaxConnections)
+	n.listener = netutil.LimitListener(slowlink.Listener(n.listener), MaxConnections)
 	n.apiAddr = n.cfg.Advertise
 	if n.apiAddr == "" {
 		n.apiAddr = n.listener.Addr().String()

@@ -2,6 +2,8 @@ package replica
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"farm/api"
 	"farm/internal/failpoint"
 	"farm/replica/apiconv"
+	"farm/replica/consensus"
 	"farm/replica/leases"
 	"farm/scheduler"
 )
@@ -50,6 +53,7 @@ func (n *service) Attach(g api.Workers_AttachServer) error {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
 	x.token = token
+	go whileReceiving(ctx, x.extendLease)
 	received := make(chan error, 1)
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
@@ -123,6 +127,8 @@ type session struct {
 	token  string // token of a handler worker, or empty
 	cancel context.CancelCauseFunc
 
+	lastWholeMessage time.Time // when the newest message arrived; the dispatcher's mu protects it
+
 	outMu           sync.Mutex
 	out             []*api.Instruction
 	hasInstructions chan struct{} // holds a token when out has instructions
@@ -143,7 +149,8 @@ func (x *session) End(why error) { x.cancel(why) }
 func (x *session) handleMessage(m *api.FromWorker) error {
 	d := x.d
 	d.mu.Lock()
-	x.RecordMessage(m, time.Now())
+	x.lastWholeMessage = time.Now()
+	x.RecordMessage(m, x.lastWholeMessage)
 	d.mu.Unlock()
 	x.dropForeignOutput(m)
 	for _, o := range m.Outputs {
@@ -173,7 +180,11 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		}
 		// While the log is overloaded, the node reads no further messages of this worker. Other
 		// errors end the stream, and the worker repeats its report on the next one.
-		if err := d.n.proposeInTurn(cmd, done); err != nil {
+		err := d.n.proposeInTurn(cmd, done)
+		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, consensus.ErrTooLarge) {
+			err = d.n.proposeInTurn(oversizedReport(c), done)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -193,6 +204,13 @@ func (x *session) dropForeignOutput(m *api.FromWorker) {
 		m.Outputs = slices.DeleteFunc(m.Outputs, func(o *api.Output) bool { return foreign(o.Task) })
 		m.Progress = slices.DeleteFunc(m.Progress, func(p *api.Progress) bool { return foreign(p.Task) })
 	})
+}
+
+// oversizedReport returns the failure that replaces a report that does not fit into the log.
+func oversizedReport(c *scheduler.Complete) *scheduler.Complete {
+	task := c.Task[:min(len(c.Task), maxEntry/2)] // no task has such a long ID, so the report is stale
+	return &scheduler.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
+		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", maxEntry), Duration: c.Duration}
 }
 
 // handleRefusal tells the worker if its report was refused.
@@ -223,7 +241,7 @@ func (d *dispatcher) endPreviousSession(h *api.Hello) *scheduler.WorkerLost {
 
 // openSession creates the worker's session, and queues the instructions that the worker has missed.
 func (d *dispatcher) openSession(h *api.Hello, cancel context.CancelCauseFunc) (*session, error) {
-	x := &session{d: d, cancel: cancel, hasInstructions: make(chan struct{}, 1)}
+	x := &session{d: d, cancel: cancel, lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
 	var err error
 	// The state cannot change before the session exists, so the session misses no effect.
 	d.n.fsm.View(func(s *scheduler.State) {

@@ -18,6 +18,7 @@ import (
 	"farm/api"
 	"farm/internal/label"
 	"farm/internal/leaderstream"
+	"farm/internal/slowlink"
 	"farm/internal/text"
 )
 
@@ -219,12 +220,13 @@ func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &leaderStream{g, d}, nil
+	return &leaderStream{g, slowlink.NewProbe(g.Context()), d}, nil
 }
 
 // leaderStream stores the leader's address if the stream ends with one.
 type leaderStream struct {
 	api.Workers_AttachClient
+	*slowlink.Probe
 	d *leaderDialer
 }
 

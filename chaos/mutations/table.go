@@ -16,7 +16,7 @@ type mutation struct {
 type edit struct{ file, old, new string }
 
 // mutations contains all mutations.
-var mutations = []mutation{
+var mutations = append([]mutation{
 	{
 		name: "revoked", what: "the commands of a revoked token take effect", test: "TestWorkOfAnInvalidToken", pkg: "./scheduler",
 		edits: []edit{{"scheduler/rights.go", "s.Permits(c.Token, c.Command)", `s.Permits("", c.Command)`}},
@@ -67,7 +67,7 @@ var mutations = []mutation{
 		name: "submits", what: "farm accepts the submissions of a replaced attempt", promise: "exactly once", scenario: "zombies",
 		edits: []edit{
 			{"scheduler/attempt.go", "		return refuse(Stale, \"attempt %d of task %s is not the current one\", c.Attempt, c.Task)\n",
-				"		for _, x := range c.Submits {\n			x.ID += \"/late\"\n			if t := s.Task(c.Task); t != nil && s.Task(x.ID) == nil {\n				s.createTask(x, t)\n			}\n		}\n		return refuse(Stale, \"attempt %d of task %s is not the current one\", c.Attempt, c.Task)\n"},
+				"		for _, x := range c.Submits {\n			x.ID += \"/late\"\n			if t := s.Task(c.Task); t != nil && s.Task(x.ID) == nil {\n				s.createTask(x, t, t.By)\n			}\n		}\n		return refuse(Stale, \"attempt %d of task %s is not the current one\", c.Attempt, c.Task)\n"},
 			{"replica/leases/leases.go", "	for _, id := range slices.Sorted(maps.Keys(held)) {\n", "	clear(held)\n	for _, id := range slices.Sorted(maps.Keys(held)) {\n"},
 		},
 	},
@@ -135,4 +135,4 @@ var mutations = []mutation{
 		name: "sealed", what: "farm writes to a full segment of the log after a crash", test: "TestLogSurvivesEveryCrash", pkg: "./replica/consensus",
 		edits: []edit{{"replica/consensus/walstore.go", "	if err := repairTail(dir, meta, segmentSize); err != nil {", "	if err := error(nil); err != nil {"}},
 	},
-}
+}, testedMutations...)

@@ -171,7 +171,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 	if n != nil && (n.tasks[0] != t`,
 		`	for _, x := range c.Submits {
 		if s.Task(x.ID) == nil {
-			s.createTask(x, t)
+			s.createTask(x, t, t.By)
 		}
 	}
 	n := s.namespaces[t.Namespace]
@@ -183,7 +183,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`	default:
 		for _, x := range c.Submits {
 			if s.Task(x.ID) == nil {
-				s.createTask(x, t)
+				s.createTask(x, t, t.By)
 			}
 		}
 		t.Failures++
@@ -192,7 +192,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`there := s.Task(c.ID) != nil;`,
 		`there := s.tasks[c.ID] != nil;`}}, []string{"once", "durable"}, "1"},
 	{"the submissions of a task are lost", false, []edit{{"scheduler/attempt.go",
-		`			s.createTask(child, t)`,
+		`			s.createTask(child, t, t.By)`,
 		`			_ = child`}}, []string{"once"}, "1"},
 	{"submitted tasks ignore their dependencies", false, []edit{{"scheduler/children.go",
 		`			take = append(take, c)`,

@@ -45,7 +45,7 @@ func TestCommandsOfPages(t *testing.T) {
 		}
 		for _, words := range append(shown, said...) {
 			read++
-			if why := wrongCommand(commands, words); why != "" {
+			if why := wrongCommand(commands, loginFlagsFirst(append([]string{"farm"}, words...))[1:]); why != "" {
 				t.Errorf("%s: farm %s: %s", page, strings.Join(words, " "), why)
 			}
 		}

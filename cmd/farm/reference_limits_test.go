@@ -58,9 +58,10 @@ var limitTables = []struct {
 	}},
 	{"Queues, keys and schedules", []limit{
 		{"queues with tasks or settings", "scheduler.MaxQueues", "number"},
-		{"keys of all queues", "scheduler.MaxKeys", "number"},
+		{"keys of one queue", "scheduler.MaxKeys", "number"},
+		{"keys of all queues", "scheduler.MaxKeysTotal", "number"},
 		{"length of a key or unique key", "scheduler.MaxKeyBytes", "bytes"},
-		{"held unique keys", "scheduler.MaxUniques", "number"},
+		{"held unique keys", "scheduler.MaxLiveTotal", "number"},
 		{"longest time for which a task can hold a unique key", "scheduler.MaxUniqueFor", "time"},
 		{"attempts in the period of a rate", "scheduler.MaxRateCount", "number"},
 		{"period of a rate", "scheduler.MaxRatePeriod", "time"},

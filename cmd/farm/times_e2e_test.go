@@ -73,8 +73,9 @@ func TestTimesOnARealFarm(t *testing.T) {
 	}
 	if i := end(backoff); i.State != tasks.Succeeded || string(i.Value) != fmt.Sprint(i.Attempt) || i.Attempt < 3 {
 		t.Errorf("with backoff: %+v", i)
-	} else if took := i.Started.Sub(i.Submitted); took < 3*time.Second*3/4 {
-		t.Errorf("two failures were waited out in %v", took)
+	} else if took, failures := i.Started.Sub(i.Submitted), strings.Count(fmt.Sprint(i.Causes), "panic"); took < (1<<failures-1)*time.Second*3/4 {
+		// An attempt that is lost with the leader has a number, but no backoff.
+		t.Errorf("the backoff after %q took only %v", i.Causes, took)
 	}
 	if i := end(overdue); i.State != tasks.Failed || i.Error.Kind != "expired" || i.Finished.Sub(i.Submitted) < 4*time.Second {
 		t.Errorf("past its deadline: %+v", i)

@@ -15,6 +15,7 @@ import (
 
 const (
 	// rpcTimeout limits a message and its answer. For a snapshot it applies to each 256 KiB.
+	// scaledStream adds time for the size of the message.
 	rpcTimeout = 10 * time.Second
 
 	// dialTimeout limits the time to open a connection.
@@ -131,7 +132,7 @@ func newTransport(bind, instance string, guard Guard, moved *moved, log hclog.Lo
 		stream.Listener, stream.guard = guard.Protect(l), guard
 	}
 	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:                  stream,
+		Stream:                  &scaledStream{StreamLayer: stream},
 		MaxPool:                 maxPooled,
 		Timeout:                 rpcTimeout,
 		Logger:                  log,
