@@ -69,8 +69,10 @@ func (n *replica) identify(p *gate.Peer) (who caller, err error) {
 
 // peerOf returns the other side of the connection on which a call has arrived.
 func peerOf(ctx context.Context) *gate.Peer {
-	p, _ := peer.FromContext(ctx)
-	return p.Addr.(*gate.Peer)
+	if p, ok := peer.FromContext(ctx); ok {
+		return p.Addr.(*gate.Peer)
+	}
+	return &gate.Peer{} // has no key
 }
 
 // callerOf returns the caller of a gRPC method.
@@ -96,7 +98,7 @@ func (n *Node) guardAPI() *gate.Gate {
 		},
 		Admit: func(ctx context.Context, p *gate.Peer) error {
 			err := n.admit(ctx, p)
-			now, next := int64(clock.Elapsed()), logged.Load()
+			now, next := clock.Elapsed(), logged.Load()
 			if status.Code(err) == codes.Unauthenticated && now >= next && logged.CompareAndSwap(next, now+int64(refusalLogEvery)) {
 				n.log.Info("refused a connection", "from", p.String(), "because", reason(err))
 			}

@@ -131,10 +131,9 @@ func isGone(ctx context.Context, s consensus.Server, ask *peers) error {
 		return fmt.Errorf("%w: node %s answers at %s", ErrRecover, s.ID, address)
 	}
 	dialer := net.Dialer{Timeout: peerTimeout}
-	c, err := dialer.DialContext(ctx, "tcp", address)
-	if err != nil {
-		return nil // nothing listens there
+	if c, err := dialer.DialContext(ctx, "tcp", address); err == nil {
+		c.Close()
+		return fmt.Errorf("%w: an unknown program listens at %s, the address of node %s: stop it first", ErrRecover, address, s.ID)
 	}
-	c.Close()
-	return fmt.Errorf("%w: an unknown program listens at %s, the address of node %s: stop it first", ErrRecover, address, s.ID)
+	return nil
 }

@@ -24,7 +24,7 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "recover", what: "a recovery ignores members that answer", test: "TestRecover$", pkg: "./replica",
-		edits: []edit{{"replica/recover.go", "isGone(ctx, s, cluster); err != nil", "isGone(ctx, s, cluster); false"}},
+		edits: []edit{{"replica/recover.go", "isGone(ctx, s, ask); err != nil", "isGone(ctx, s, ask); false"}},
 	},
 	{
 		name: "copy", what: "an outdated copy of a data folder votes", test: "TestOutdatedCopyDoesNotVote", pkg: "./replica",
