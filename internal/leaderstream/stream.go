@@ -52,7 +52,7 @@ var (
 // Delays between attempts to reach the leader.
 const (
 	dialDelayMin = 50 * time.Millisecond
-	dialDelayMax = time.Second
+	dialDelayMax = 200 * time.Millisecond // a new leader can be without workers for this long
 )
 
 // defaultHeartbeat is the interval of heartbeats until the leader chooses one.
