@@ -1,5 +1,5 @@
-# The linter's rules: few and sharp. Run by "make lint", which builds the
-# version pinned in tools/go.mod. Every exception says why.
+# "make lint" applies these rules with the version of golangci-lint in tools/go.mod.
+# Each exception has a comment with its reason.
 version: "2"
 
 run:
@@ -11,18 +11,18 @@ linters:
     - bodyclose     # responses left open
     - copyloopvar   # x := x, needless since Go 1.22
     - durationcheck # a duration multiplied by a duration
-    - errcheck      # errors dropped
+    - errcheck      # ignored errors
     - errorlint     # errors compared with == or by type instead of errors.Is and As
     - errname       # sentinels are ErrX, types XError
-    - funlen        # a function fits a screen
-    - gocyclo       # and has few ways through it
+    - funlen        # long functions
+    - gocyclo       # functions with many branches
     - govet
     - ineffassign
     - makezero      # append after make with a length
     - misspell
     - nilerr        # return nil where an error was just found
     - nolintlint    # an exception names its linter and its reason
-    - revive        # comments on what is exported
+    - revive        # exported names without comments
     - staticcheck
     - unconvert
     - unused
@@ -38,20 +38,20 @@ linters:
         - fmt.Fprint
         - fmt.Fprintf
         - fmt.Fprintln
-        # A connection that is closed is given up: nothing waits for its bytes.
+        # farm closes a connection only when it no longer needs its data.
         - (net.Conn).Close
         - (net.Listener).Close
         - (*google.golang.org/grpc.ClientConn).Close
-        # Removing what may not be there, or is only in the way.
+        # These calls clean up files that may not exist.
         - os.Remove
         - os.RemoveAll
-        # A transaction given up has changed nothing.
+        # A transaction without a commit changes nothing, even if Rollback fails.
         - (*go.etcd.io/bbolt.Tx).Rollback
     errorlint:
       errorf-multi: true
     funlen:
       lines: 100
-      statements: -1 # lines are what a reader sees
+      statements: -1 # limit only the lines
       ignore-comments: true
     gocyclo:
       min-complexity: 30
@@ -70,9 +70,9 @@ linters:
     staticcheck:
       checks:
         - all
-        - -ST1000 # revive has it
+        - -ST1000 # revive checks this
         - -ST1003 # initialisms: names follow the log and the protocol
-        - -ST1016 # revive has it
+        - -ST1016 # revive checks this
         - -QF*    # matters of taste
   exclusions:
     generated: strict
@@ -80,17 +80,17 @@ linters:
       # A test reads best from top to bottom, tables included.
       - path: _test\.go
         linters: [funlen, gocyclo]
-      # A test looks at what came of a call: an error it drops shows there.
+      # A test checks the effect of a call, so it also notices an ignored error.
       - path: _test\.go
         linters: [errcheck]
       # The codec's tests have fields that only reflection looks at.
       - path: namespace/value/.*_test\.go
         linters: [unused]
-      # They compare how odd tags are read with how encoding/json reads them.
+      # These tests use invalid tags on purpose, to compare farm with encoding/json.
       - path: namespace/value/marshal_test\.go
         text: SA5008
-      # A deferred Close is of what was only read, or is being given up: where
-      # bytes could be lost, Close is called on the good way and checked.
+      # A deferred Close is for readers and for error paths. Code that could lose
+      # data also calls Close on the successful path, and checks the error.
       - linters: [errcheck]
         source: '^\s*defer .*\.Close\(\)'
 

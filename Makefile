@@ -1,32 +1,34 @@
-# farm's chores. "make help" prints the comments that begin with two signs.
-# Needed: Go, git, make; a C compiler for the race detector. Everything else is
-# a Go module pinned in go.mod or tools/go.mod and fetched by the go command.
+# "make help" lists the targets. It prints the comments that begin with two number signs.
+# The targets need Go, git, make, and a C compiler for the race detector. The go command fetches
+# everything else, in the versions that go.mod and tools/go.mod name.
 
 GO     ?= go
-# The race detector makes tests slower: the packages where goroutines meet.
+# Packages for "make test-race". The race detector is slow, so it checks only concurrent code.
 RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... ./internal/...
-# What "make bench", "make chaos" and "make failover" pass on, for example BENCH=--json,
-# CHAOS="--log-store boltdb"; what "make mutation" breaks.
+# Flags for "make bench", such as --json.
 BENCH  ?=
+# Number of measurements in "make bench-engines".
 ROUNDS ?= 5
+# Flags for "make chaos" and "make failover", such as "--log-store boltdb".
 CHAOS  ?=
+# Mutation that "make mutation" applies.
 NAME   ?=
-# What "make gotest" passes on, and which programs: SAMPLE=10 is every tenth.
-GOTEST ?=
-SAMPLE ?= 1
-# How long "make sim" searches, and from which history on; without SEED from any.
+# Duration and first seed of "make sim". 0 means a random seed.
 SECONDS ?= 60
 SEED    ?= 0
-# What "make gotest" measures: cells on ssa or yaegi, or programs, the virtual machine with packages that cells
-# do not have; and how many programs may be wrong.
-ENGINE ?= ssa
+# Flags for "make gotest". With SAMPLE=10 it runs every tenth program.
+GOTEST ?=
+SAMPLE ?= 1
+# Engine for "make gotest": vm, yaegi, or programs, which is the vm with packages that cells cannot import.
+ENGINE ?= vm
+# Number of programs that may give a wrong result in "make gotest".
 WRONG  ?= 40
 LINT   := $(GO) tool -modfile=tools/go.mod golangci-lint
 
 .DEFAULT_GOAL := help
 
 .PHONY: help
-help: ## print what can be made
+help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: build
@@ -34,7 +36,7 @@ build: ## build the farm command into bin/farm
 	$(GO) build -o bin/farm ./cmd/farm
 
 .PHONY: deps
-deps: # the Go modules of go.mod, into the module cache
+deps: # download the modules of go.mod
 	$(GO) mod download
 
 .PHONY: test
@@ -53,19 +55,19 @@ gotest: ## run Go's own test programs: SAMPLE=10 for every tenth, ENGINE=yaegi; 
 	bin/gotest -engine $(ENGINE) -sample $(SAMPLE) -wrong $(WRONG) -out bin/gotest.json $(GOTEST)
 
 .PHONY: test-unsafe
-test-unsafe: ## run the tests of the virtual machine with checked pointers, and with freed memory overwritten
+test-unsafe: ## run the tests of the vm with checked pointers, and with freed memory overwritten
 	$(GO) test -count=1 -gcflags=all=-d=checkptr ./engine/vm/...
 	GOGC=1 GODEBUG=clobberfree=1 $(GO) test -count=1 ./engine/vm/...
 
 .PHONY: lint
-lint: ## golangci-lint, gofmt included, with .golangci.yml; the first time builds it
+lint: ## run golangci-lint and gofmt; the first run builds the linter
 	$(LINT) run
 
 .PHONY: generate
-generate: ## write the generated files anew: protobuf, type data, example texts
+generate: ## update the generated files: protobuf, type data, example texts
 	$(GO) generate ./...
 
-# Compares the checkout before and after, so it works with changes not committed.
+# This target compares the checkout before and after, so it also works with uncommitted changes.
 .PHONY: check-generate
 check-generate: ## fail when "make generate" changes anything
 	@state() { git diff --binary; git ls-files -o --exclude-standard | while IFS= read -r f; do echo "$$f $$(git hash-object "$$f")"; done; }; \
@@ -79,7 +81,7 @@ bench: build ## measure farm on this machine: BENCH="--seconds 5 --json"
 	bin/farm bench $(BENCH)
 
 .PHONY: bench-engines
-bench-engines: ## measure the engines of contexts against compiled Go and CPython, in turn: ROUNDS=9
+bench-engines: ## compare the speed of the engines with compiled Go and CPython: ROUNDS=9
 	$(GO) test -run XXX -bench Engines -benchtime $(ROUNDS)x ./engine/bench
 
 .PHONY: chaos
@@ -87,11 +89,11 @@ chaos: build ## break real nodes for 20 minutes and check the promises: CHAOS="-
 	bin/farm chaos --minutes 20 $(CHAOS)
 
 .PHONY: failover
-failover: build ## kill and stop leaders for 8 minutes: how long nothing is acknowledged
+failover: build ## kill and stop leaders for 8 minutes, and measure the time until writes succeed again
 	bin/farm chaos --scenario failover --minutes 8 $(CHAOS)
 
 .PHONY: mutation
-mutation: ## break farm on purpose and see that chaos notices: NAME=fence, NAME=all; without NAME they are listed
+mutation: ## break farm on purpose and check that chaos notices: NAME=fence, NAME=all; no NAME lists the mutations
 	$(GO) run ./chaos/mutations $(NAME)
 
 .PHONY: sim
@@ -109,6 +111,6 @@ examples: build ## run the examples on a farm of their own, in a temporary folde
 	FARM=$(CURDIR)/bin/farm sh examples/run.sh
 
 .PHONY: clean
-clean: ## remove what was built; .farm, which holds data, stays
+clean: ## remove bin and cached test results, but not the data in .farm
 	rm -rf bin
 	$(GO) clean -testcache

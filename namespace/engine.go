@@ -91,6 +91,14 @@ func EngineText(name string) string {
 	return name
 }
 
+// ParseEngine is the inverse of EngineText. It returns all other names unchanged.
+func ParseEngine(text string) string {
+	if text == EngineText(EngineVM) {
+		return EngineVM
+	}
+	return text
+}
+
 // ChooseEngine returns the engine for a cell in the namespace. The namespace's engine is used if
 // it is final, otherwise the requested one, if any. It returns *EngineError and ErrCorrupt.
 func ChooseEngine(items Items, asked string) (string, error) {

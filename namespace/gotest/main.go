@@ -85,13 +85,13 @@ func main() {
 	only := flag.String("only", "", "run only programs whose path contains this `text`")
 	limit := flag.Int("wrong", -1, "fail if more programs than this are wrong; -1 means no limit")
 	flag.DurationVar(&timeLimit, "time", TimeLimit, "limit of a program's processor time")
-	engine := flag.String("engine", ns.DefaultEngine, "`engine` for cells: "+strings.Join(ns.Engines(), " or ")+"; or "+enginePrograms+" to run on the virtual machine without the restrictions of cells")
+	engine := flag.String("engine", "vm", "`engine` for cells: vm or yaegi; or "+enginePrograms+" to run on the virtual machine without the restrictions of cells")
 	flag.Parse()
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "gotest: unexpected argument %q: use -only to choose programs\n", flag.Arg(0))
 		os.Exit(2)
 	}
-	if err := selectEngine(*engine); err != nil {
+	if err := selectEngine(ns.ParseEngine(*engine)); err != nil {
 		fmt.Fprintln(os.Stderr, "gotest:", err)
 		os.Exit(1)
 	}
