@@ -21,8 +21,22 @@ func (c *converter) isMissing(s string) bool { return s == "" || slices.Contains
 
 // append adds the JSON of a cell to b.
 func (c *converter) append(b []byte, s string, t *Type) ([]byte, error) {
+	if !t.Quoted {
+		return c.appendValue(b, s, t)
+	}
+	j, err := c.appendValue(nil, s, t)
+	if err != nil || string(j) == "null" || t.Kind == Float && j[0] == '"' { // "NaN" is a string already
+		return append(b, j...), err
+	}
+	return appendText(b, string(j)), nil
+}
+
+// appendValue is like append, but ignores t.Quoted.
+func (c *converter) appendValue(b []byte, s string, t *Type) ([]byte, error) {
 	trimmed := strings.TrimSpace(s)
 	switch {
+	case t.Kind == String && s != "" && trimmed == "": // white space is text
+		return appendText(b, s), nil
 	case t.Pointer && c.isMissing(trimmed):
 		return append(b, "null"...), nil
 	case t.Kind == Any && trimmed != "" && c.isMissing(trimmed):
@@ -34,7 +48,7 @@ func (c *converter) append(b []byte, s string, t *Type) ([]byte, error) {
 	case t.Kind == Bytes:
 		return appendText(b, base64.StdEncoding.EncodeToString([]byte(s))), nil
 	case c.isMissing(trimmed):
-		return nil, fmt.Errorf("there is no value, and %s cannot say so: use *%s, which is nil then", t.Name, t.Name)
+		return nil, fmt.Errorf("the cell is empty, but %s needs a value: use *%s, which is nil for empty cells", t.Name, t.Name)
 	}
 	switch t.Kind {
 	case Integer:
@@ -54,7 +68,7 @@ func (c *converter) append(b []byte, s string, t *Type) ([]byte, error) {
 		return fmt.Append(b, v), nil
 	case Time:
 		if _, err := time.Parse(time.RFC3339Nano, trimmed); err != nil {
-			return nil, fmt.Errorf("%s is not a time such as 2024-01-31T18:00:00Z, which time.Time needs: take a string, and read it with time.Parse", quote(s))
+			return nil, fmt.Errorf("%s is not a time such as 2024-01-31T18:00:00Z, which time.Time needs: use a string, and read it with time.Parse", quote(s))
 		}
 		return appendText(b, trimmed), nil
 	}

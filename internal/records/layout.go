@@ -68,7 +68,7 @@ func findSeparator(sample []byte, line int, noQuotes bool) (rune, error) {
 	case 1:
 		return found[0], nil
 	}
-	return 0, at(line, "begins a table whose columns %s and %s can separate alike: --separator settles it", quote(string(found[0])), quote(string(found[1])))
+	return 0, at(line, "begins a table whose separator can be %s or %s: choose one with --separator", quote(string(found[0])), quote(string(found[1])))
 }
 
 // separatorLine returns the separator in a line such as "sep=;", which Excel writes at the
@@ -99,13 +99,42 @@ func findHeader(rows []row, known func(string) bool) (header, error) {
 		if h.first == 0 {
 			h.first = r.line
 		}
-		if cells > 1 && r.filled() == 1 && r.cells[0].text != "" && i+1 < len(rows) { // a title
+		if cells > 1 && r.isTitle(rows[i+1:], known) {
 			continue
 		}
 		h.row = r
 		return h, h.check(rows[i+1:], cells, known)
 	}
 	return h, nil
+}
+
+// isTitle reports whether r is a title: it has only a first cell, and a better header is among
+// the rows below.
+func (r *row) isTitle(below []row, known func(string) bool) bool {
+	if r.filled() != 1 || r.cells[0].text == "" {
+		return false
+	}
+	i := slices.IndexFunc(below, func(r row) bool { return r.filled() > 1 })
+	if i < 0 {
+		return false
+	}
+	return !known(r.cells[0].text) || slices.ContainsFunc(below[i].cells, func(c cell) bool { return known(c.text) })
+}
+
+// isNumberColumn reports whether a sample is a single column of numbers below a name, and whether
+// the options expect such a column. Commas are then parts of the numbers, not separators.
+func isNumberColumn(sample []byte, o *Options) bool {
+	rows, ok := splitter{';', o.NoQuotes}.sampleRows(sample, 1)
+	rows = slices.DeleteFunc(rows, func(r row) bool { return r.empty() })
+	if !ok || len(rows) < 2 || len(rows[0].cells) > 1 || o.Header == NoHeader {
+		return false
+	}
+	name := rows[0].cells[0].text
+	expected := o.Decimal == ',' || o.Type.Kind.scalar() || o.Type.field(name) != nil
+	return expected && !strings.ContainsAny(name, string(separators)) && !slices.ContainsFunc(rows[1:], func(r row) bool {
+		_, isNumber := parseNumber(r.cells[0].text)
+		return len(r.cells) > 1 || !isNumber && !slices.Contains(o.Missing, r.cells[0].text)
+	})
 }
 
 // check returns an error if the row is probably not a header.
@@ -137,7 +166,7 @@ func (h *header) check(data []row, cells int, known func(string) bool) error {
 	}
 	switch {
 	case len(unnamed) > 0:
-		return at(h.line, "has no name for column %s: --header %d takes it as the header all the same, --header %d takes line %d", strings.Join(unnamed, ", "), h.line, next, next)
+		return at(h.line, "has no name for column %s: --header %d uses it as the header anyway, --header %d uses line %d", strings.Join(unnamed, ", "), h.line, next, next)
 	case numbers > 0:
 		return at(h.line, "has numbers where the names of the columns belong (%s): use --header none if there are no names, --header %d if these are the names", quote(h.text()), h.line)
 	}

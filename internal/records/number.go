@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode"
 )
 
 // notation describes the format of the numbers in a file.
@@ -110,13 +111,16 @@ func (d *notation) learn(s string) {
 // json returns a number in JSON notation with all its digits.
 func (d *notation) json(s string, t *Type) (string, error) {
 	n, ok := parseNumber(s)
+	if !ok && !strings.ContainsFunc(s, unicode.IsDigit) {
+		return "", fmt.Errorf("%s is not a number, which %s needs; --missing %s reads it as an empty cell", quote(s), t.Name, quote(s))
+	}
 	if !ok {
 		return "", fmt.Errorf("%s is not a number, which %s needs", quote(s), t.Name)
 	}
 	d.learn(s)
 	if n.ambiguous && d.decimal == 0 {
 		joined := n.whole + n.fraction
-		return "", fmt.Errorf("%s can be %s.%s or %s: --decimal . or --decimal , settles it", quote(s), n.whole, n.fraction, joined)
+		return "", fmt.Errorf("%s can be %s.%s or %s: --decimal . or --decimal , sets the decimal sign", quote(s), n.whole, n.fraction, joined)
 	}
 	if n.ambiguous && n.decimal != d.decimal { // the sign separates thousands
 		n.whole, n.fraction, n.decimal = n.whole+n.fraction, "", 0
@@ -175,7 +179,7 @@ func (n *number) integer(s string, t *Type) (string, error) {
 	var err error
 	if t.Unsigned {
 		_, err = strconv.ParseUint(out, 10, t.Bits)
-	} else {
+	} else if t.Bits > 0 {
 		_, err = strconv.ParseInt(out, 10, t.Bits)
 	}
 	if err != nil {

@@ -15,6 +15,9 @@ type textReader struct {
 
 func newTextReader(t *textBuffer, o *Options) (scanner, error) {
 	p := &textReader{t: t, typ: o.Type, conv: converter{notation{byte(o.Decimal)}, o.Missing}}
+	if p.typ.isText() {
+		p.empty = t.line - 1 // detect has skipped these blank lines
+	}
 	if p.typ.Kind == Integer || p.typ.Kind == Float {
 		for line := range strings.Lines(string(t.sample())) {
 			p.conv.numbers.learn(line)

@@ -47,10 +47,11 @@ func Formats() []string {
 type Options struct {
 	Format    Format
 	Encoding  string   // such as "windows-1252"; empty: Unicode
-	Separator rune     // between the fields of a table
+	Separator rune     // character between the fields of a table
 	Decimal   rune     // decimal sign of the numbers in tables and text: '.' or ','
 	Header    int      // line of the column names; NoHeader: there is none
 	NoQuotes  bool     // quotation marks in tables are ordinary characters
+	Strict    bool     // a named column without a field in Type is an error
 	Missing   []string // cells that mean "no value", besides empty ones
 	Type      *Type    // the type of record that the caller needs; nil: any
 	Arrays    Arrays
@@ -76,7 +77,7 @@ const NoHeader = -1
 // Record is one record of a file.
 type Record struct {
 	JSON json.RawMessage
-	Line int // where it begins, from 1
+	Line int // number of its first line, from 1
 }
 
 // Stdin is the name of standard input.
@@ -161,7 +162,7 @@ func (r *Reader) open(t *textBuffer, o *Options) (scanner, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.about, r.notes = table.describe(), table.notes
+		r.about = table.describe()
 		return table, nil
 	case Text:
 		r.about = "lines of text"
@@ -185,7 +186,12 @@ func (r *Reader) Layout() string { return r.about }
 
 // Notes returns remarks about the detected format for the user. They are complete after the
 // last record.
-func (r *Reader) Notes() []string { return r.notes }
+func (r *Reader) Notes() []string {
+	if table, ok := r.parse.(*tableReader); ok {
+		return table.notes
+	}
+	return r.notes
+}
 
 func (r *Reader) wrap(err error) error {
 	var line *lineError

@@ -143,6 +143,7 @@ func TestPlainText(t *testing.T) {
 		{name: "words.txt", text: "\"12\"\n\"x\"\n", typ: `"s"`, want: "\"12\"\n\"x\"\n"},
 		{name: "words.txt", text: "<b>&\u2028\n", want: "\"<b>&\\u2028\"\n"},
 		{name: "words.txt", text: "null\n\"x\"\n", typ: `"s"`, want: "null\n\"x\"\n"},
+		{name: "words.txt", text: "\na\n \nb\n", typ: `"s"`, want: "\"\"\n\"a\"\n\" \"\n\"b\"\n"},
 		{name: "n.txt", text: "12\n13\n", typ: "int(1)", want: "12\n13\n"},
 		{name: "n.txt", text: "1,5\n1.234\n\n2.000,25\n", typ: "1.5", want: "1.5\n1234\n2000.25\n"},
 		{name: "n.txt", text: "x,1\n", err: "--format csv reads a table"},
@@ -170,6 +171,24 @@ func TestTables(t *testing.T) {
 		{text: "# Exported: today\nprice,NAME , id,extra\n12.5, \"Müller, Anna\",1,x\n1234.50, 007 ,2,\n", typ: person,
 			want: `{"Price":12.5,"Name":"Müller, Anna","ID":1}` + "\n" + `{"Price":1234.50,"Name":"007","ID":2}` + "\n"},
 		{text: "id,name,price\n1.0,a,1.25E+01\n2e3,b,-.5\n", typ: person, want: `{"ID":1,"Name":"a","Price":1.25e1}` + "\n" + `{"ID":2000,"Name":"b","Price":-0.5}` + "\n"},
+
+		// Tables of one column.
+		{text: "name,\nann,\nbob,\n", want: `{"name":"ann"}` + "\n" + `{"name":"bob"}` + "\n"},
+		{text: "name,\nann,\nbob,x\n", typ: "struct{Name string}{}", want: `{"Name":"ann"}` + "\n" + `{"Name":"bob"}` + "\n"},
+		{text: "Name\nid,name\n1,ann\n", typ: "struct{Name string}{}", want: `{"Name":"ann"}` + "\n"},
+		{text: "n\n1,5\n2,5\n3\n", typ: "1.5", want: "1.5\n2.5\n3\n"},
+		{text: "n\n1,5\n", typ: "struct{N float64}{}", want: `{"N":1.5}` + "\n"},
+		{text: "n\n1,5\n", o: Options{Decimal: ','}, want: `{"n":"1,5"}` + "\n"},
+		{text: "s\n\" \"\n", typ: `"s"`, want: "\" \"\n"},
+
+		// Options and tags.
+		{text: "a,b\n1,2\n", typ: "struct{A, b int}{}", err: `column "b", but its field is not exported`},
+		{text: "a,b\n1,2\n", typ: "struct{A int}{}", o: Options{Strict: true}, err: `line 1 has the column "b"`},
+		{text: "a,b,\n1,2,\n", typ: "struct{A, B int}{}", o: Options{Strict: true}, want: `{"A":1,"B":2}` + "\n"},
+		{text: "a,b\n1,NA\n", typ: "map[string]int{}", o: Options{Missing: []string{"NA"}}, want: `{"a":1}` + "\n"},
+		{text: "a,b\n1,NA\n", typ: "map[string]int{}", err: `--missing "NA"`},
+		{text: "a,b\n1,\n", typ: "struct{A, B *int `json:\",string\"`}{}", want: `{"A":"1","B":null}` + "\n"},
+		{text: "Unit Price\n1\n", typ: "struct{UnitPrice int}{}", err: "give UnitPrice the tag `json:\"Unit Price\"`"},
 
 		// With the type any, every cell is text.
 		{text: "id,n\n007,1.50\n2,\n", want: `{"id":"007","n":"1.50"}` + "\n" + `{"id":"2","n":""}` + "\n"},
@@ -205,13 +224,13 @@ func TestTables(t *testing.T) {
 		{text: "n\n1.5\n", typ: "struct{N int}{}", err: `"1.5" is not a whole number`},
 		{text: "n\n300\n", typ: "struct{N uint8}{}", err: "out of the range of uint8"},
 		{text: "n\n$5\n", typ: "struct{N int}{}", err: `"$5" is not a number`},
-		{text: "n,m\n,1\n", typ: "struct{N int}{}", err: "there is no value, and int cannot say so: use *int"},
+		{text: "n,m\n,1\n", typ: "struct{N int}{}", err: "the cell is empty, but int needs a value: use *int"},
 		{text: "d\n2024-01-31\n", typ: "struct{D string}{}", want: "{\"D\":\"2024-01-31\"}\n"},
 		{text: "1,2\n3,4\n", err: "line 1 has numbers where the names"},
-		{text: "Details,,Values,\nid,name,price,day\n1,Anna,2,x\n", err: "line 1 has no name for column 2, 4: --header 1 takes it as the header all the same, --header 2 takes line 2"},
+		{text: "Details,,Values,\nid,name,price,day\n1,Anna,2,x\n", err: "line 1 has no name for column 2, 4: --header 1 uses it as the header anyway, --header 2 uses line 2"},
 		{text: "Details,,Values,\nid,name,price,day\n1,Anna,2,x\n", o: Options{Header: 2}, want: `{"id":"1","name":"Anna","price":"2","day":"x"}` + "\n"},
 		{text: "Doe, J;x\n1;2\n\"Roe, R\";3\n", want: "{\"Doe, J\":\"1\",\"x\":\"2\"}\n{\"Doe, J\":\"Roe, R\",\"x\":\"3\"}\n"},
-		{text: "a;b,c\n1;2,3\n", err: "--separator settles it"},
+		{text: "a;b,c\n1;2,3\n", err: "choose one with --separator"},
 		{text: "a,b\n1,2\n", typ: "struct{C int}{}", err: `no column is called C; the columns are "a, b"`},
 		{text: "a,b\n1,2\n", typ: "func(a, c int)", err: `no column is called c`},
 		{text: "a,b\n1,2\n", typ: "int(1)", err: "2 columns, and the function takes int"},
@@ -431,4 +450,16 @@ func FuzzRecords(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestRowOfSumsIsReported(t *testing.T) {
+	for text, notes := range map[string]int{"a,n\nx,1\nTotal,1\n,\n": 1, "a,n\nTotal,1\nx,1\n": 0} {
+		got, r, err := read("t.csv", text, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Count(got, "\n") != 2 || len(r.Notes()) != notes {
+			t.Errorf("%q: records %s with notes %q, want 2 records and %d notes", text, got, r.Notes(), notes)
+		}
+	}
 }

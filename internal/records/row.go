@@ -142,7 +142,7 @@ func (s splitter) next(t *textBuffer) (row, error) {
 			t.skip(r.size)
 			return r, nil
 		case t.ended():
-			return row{}, at(t.line, "has a quotation mark that is never closed (--no-quotes takes the marks as they are)")
+			return row{}, at(t.line, "has a quotation mark that is never closed (--no-quotes reads the marks as text)")
 		}
 		t.fill(2 * len(b)) // reads much text at once, so that a long row is not parsed many times
 		if len(t.unread()) > len(b) || t.ended() {

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"unicode"
 )
 
 // tableReader reads the rows of a CSV or TSV file as objects.
@@ -16,6 +18,7 @@ type tableReader struct {
 	header  int // line number of the header; 0: none
 	columns []column
 	notes   []string
+	last    row // the latest row that became a record
 }
 
 // column is a column of a table.
@@ -43,6 +46,9 @@ func newTableReader(t *textBuffer, f Format, o *Options) (*tableReader, error) {
 	if f == TSV && b.split.separator == 0 && (o.Format == TSV || bytes.IndexByte(sample, '\t') >= 0) {
 		b.split.separator = '\t'
 	}
+	if b.split.separator == 0 && isNumberColumn(sample, o) {
+		b.split.separator = ';'
+	}
 	if b.split.separator == 0 {
 		sep, err := findSeparator(sample, t.line, o.NoQuotes)
 		if err != nil {
@@ -57,6 +63,11 @@ func newTableReader(t *textBuffer, f Format, o *Options) (*tableReader, error) {
 	}
 	if err := b.match(names); err != nil {
 		return nil, err
+	}
+	for _, c := range b.columns {
+		if o.Strict && c.typ == nil && !c.unnamed {
+			return nil, at(max(b.header, 1), "has the column %s, but %s has no such field (--strict)", quote(c.name), b.typ.Name)
+		}
 	}
 	b.learn(rows)
 	return b, nil
@@ -162,6 +173,11 @@ func (b *tableReader) matchFields() error {
 			col.typ, col.key = f.Type, append(appendText(nil, f.Name), ':')
 		}
 	}
+	for _, c := range b.columns {
+		if c.typ == nil && slices.ContainsFunc(b.typ.Private, func(name string) bool { return strings.EqualFold(name, c.name) }) {
+			return at(max(b.header, 1), "has the column %s, but its field is not exported: begin the name of the field with a capital letter", quote(c.name))
+		}
+	}
 	var missing []string
 	for i := range b.typ.Fields {
 		if f := &b.typ.Fields[i]; !filled[f] {
@@ -176,11 +192,39 @@ func (b *tableReader) matchFields() error {
 		names[i] = c.name
 	}
 	what := fmt.Sprintf("no column is called %s; the columns are %s", strings.Join(missing, ", "), quote(strings.Join(names, ", ")))
+	if !b.typ.Tuple {
+		what += suggestTag(missing, names)
+	}
 	if b.typ.Tuple || len(filled) == 0 {
 		return at(max(b.header, 1), "is the header of a table: %s", what)
 	}
 	b.notes = append(b.notes, what)
 	return nil
+}
+
+// suggestTag returns advice for the first field whose name differs from the name of a column only
+// in spaces, punctuation and case. It returns "" if there is no such field.
+func suggestTag(fields, columns []string) string {
+	for _, column := range columns {
+		words := strings.FieldsFunc(column, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+		for _, field := range fields {
+			if strings.EqualFold(field, strings.Join(words, "")) {
+				return fmt.Sprintf("; give %s the tag `json:%q`", field, column)
+			}
+		}
+	}
+	return ""
+}
+
+// totalLabels are the usual first cells of a spreadsheet's row of sums.
+var totalLabels = []string{"total", "totals", "grand total", "sum"}
+
+// noteTotal warns if the last row seems to hold sums, which a job would count a second time.
+func (b *tableReader) noteTotal() {
+	if r := b.last; len(r.cells) > 1 && slices.Contains(totalLabels, strings.ToLower(strings.TrimSuffix(r.cells[0].text, ":"))) {
+		b.notes = append(b.notes, fmt.Sprintf("line %d begins with %s, and farm reads it as a record: remove the line if it holds sums", r.line, quote(r.cells[0].text)))
+	}
+	b.last = row{}
 }
 
 // learn determines the decimal sign from the numbers in the first rows.
@@ -223,6 +267,7 @@ func (b *tableReader) next() (Record, error) {
 		case err != nil:
 			return Record{}, err
 		case r.cells == nil:
+			b.noteTotal()
 			return Record{}, io.EOF
 		case r.empty() && !(len(b.columns) == 1 && r.cells[0].quoted):
 			continue
@@ -230,6 +275,7 @@ func (b *tableReader) next() (Record, error) {
 		if err := b.checkWidth(&r); err != nil {
 			return Record{}, err
 		}
+		b.last = r
 		out, err := b.record(r)
 		if err == nil && len(out) > b.t.max {
 			err = b.t.tooLong(r.line)
@@ -271,7 +317,7 @@ func (b *tableReader) record(r row) ([]byte, error) {
 	}
 	for i, c := range r.cells {
 		col := &b.columns[i]
-		if col.typ == nil || c.text == "" && !list && (col.unnamed || b.typ.Kind == Map && col.typ.Kind != Any && col.typ.Kind != String && !col.typ.Pointer) {
+		if col.typ == nil || b.conv.isMissing(c.text) && !list && (col.unnamed || b.typ.Kind == Map && col.typ.Kind != Any && col.typ.Kind != String && !col.typ.Pointer) {
 			continue
 		}
 		if len(out) > 1 {

@@ -13,7 +13,7 @@ type textBuffer struct {
 	buf  []byte
 	pos  int // the unread text is buf[pos:]
 	err  error
-	line int // of buf[pos], from 1
+	line int // line number of buf[pos], from 1
 	col  int // bytes of that line before buf[pos]
 	max  int
 }

@@ -3,6 +3,7 @@ package records
 import (
 	"go/types"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -30,18 +31,20 @@ func (k Kind) scalar() bool { return k >= String && k <= Bytes }
 // Type is the type of a record or cell that a Go function expects.
 type Type struct {
 	Kind     Kind
-	Name     string // as in Go, for messages
-	Bits     int    // of an Integer
+	Name     string // name in Go, for messages
+	Bits     int    // size of an Integer; 0 means any size
 	Unsigned bool
 	Pointer  bool // nil stands for a missing value
+	Quoted   bool // the JSON is inside a string, because the field has the tag option "string"
 	Elem     *Type
-	Fields   []Field // of a Struct, or the parameters of a function with several
-	Tuple    bool    // Fields are parameters, and the JSON is an array
+	Fields   []Field  // fields of a Struct, or the parameters of a function that has several
+	Private  []string // names of the unexported fields of a Struct, which JSON cannot set
+	Tuple    bool     // Fields are parameters, and the JSON is an array
 }
 
 // Field is a field of a struct, or a parameter.
 type Field struct {
-	Name string // in JSON
+	Name string // name in JSON
 	Type *Type
 }
 
@@ -84,7 +87,7 @@ func TypeOf(t types.Type) *Type { return describe(t, 0) }
 
 func describe(t types.Type, depth int) *Type {
 	name := types.TypeString(t, func(p *types.Package) string {
-		if p.Name() == "main" { // the user's own
+		if p.Name() == "main" { // the user's package
 			return ""
 		}
 		return p.Name()
@@ -101,6 +104,9 @@ func describe(t types.Type, depth int) *Type {
 	switch {
 	case name == "time.Time":
 		out.Kind = Time
+		return out
+	case name == "big.Int":
+		out.Kind = Integer
 		return out
 	case name == "json.Number":
 		out.Kind = Float
@@ -155,23 +161,43 @@ func (t *Type) list(elem types.Type, depth int) {
 // fields adds the fields of a struct with their JSON names, including the fields of
 // embedded structs.
 func (t *Type) fields(s *types.Struct, depth int) {
+	var promoted []Field
 	for i := range s.NumFields() {
 		f := s.Field(i)
 		tag := reflect.StructTag(s.Tag(i)).Get("json")
-		name, _, _ := strings.Cut(tag, ",")
+		name, options, _ := strings.Cut(tag, ",")
 		if tag == "-" {
 			continue
 		}
 		inner := describe(f.Type(), depth+1)
 		if f.Embedded() && name == "" && inner.Kind == Struct {
-			t.Fields = append(t.Fields, inner.Fields...)
+			promoted = append(promoted, inner.Fields...)
+			continue
+		}
+		if !f.Exported() && (!f.Embedded() || inner.Kind != Struct) {
+			t.Private = append(t.Private, f.Name())
 			continue
 		}
 		if name == "" {
 			name = f.Name()
 		}
+		inner.Quoted = slices.Contains(strings.Split(options, ","), "string") && isBasic(f.Type())
 		t.Fields = append(t.Fields, Field{name, inner})
 	}
+	for _, f := range promoted {
+		if hidden := slices.ContainsFunc(t.Fields, func(outer Field) bool { return outer.Name == f.Name }); !hidden {
+			t.Fields = append(t.Fields, f)
+		}
+	}
+}
+
+// isBasic reports whether t is a basic type or a pointer to one.
+func isBasic(t types.Type) bool {
+	if p, ok := t.(*types.Pointer); ok {
+		t = p.Elem()
+	}
+	_, ok := t.Underlying().(*types.Basic)
+	return ok
 }
 
 func hasMethod(t types.Type, name string) bool {

@@ -3,12 +3,16 @@ package records
 import (
 	"bufio"
 	"bytes"
+	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 // TableWriter writes JSON values as rows of a CSV or TSV file. The columns are the keys of
@@ -20,7 +24,8 @@ type TableWriter struct {
 	rows      *os.File
 	buffered  *bufio.Writer
 	columns   []string
-	index     map[string]int // of the columns
+	index     map[string]int // position in columns, by name
+	hasRows   bool
 }
 
 // valueColumn is the name of the column for values that are not objects.
@@ -55,6 +60,7 @@ func (w *TableWriter) Write(value []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	w.hasRows = true
 	return w.buffered.Write(append(trimBlank(value), '\n'))
 }
 
@@ -64,7 +70,10 @@ func (w *TableWriter) Close() error {
 	if err == nil {
 		_, err = w.rows.Seek(0, io.SeekStart)
 	}
-	if err == nil && len(w.columns) > 0 {
+	if len(w.columns) == 0 { // all values are null or empty
+		w.columns = []string{valueColumn}
+	}
+	if err == nil && w.hasRows {
 		err = w.write()
 	}
 	return errors.Join(err, w.rows.Close())
@@ -160,4 +169,16 @@ func cellText(value json.RawMessage) string {
 		return s
 	}
 	return string(value)
+}
+
+// NewCompressor returns a writer for the compression that the extension of path names, gzip or
+// zstd. It returns nil for other extensions.
+func NewCompressor(to io.Writer, path string) (io.WriteCloser, error) {
+	switch strings.ToLower(filepath.Ext(path)) {
+	case ".gz", ".gzip":
+		return gzip.NewWriter(to), nil
+	case ".zst":
+		return zstd.NewWriter(to, zstd.WithEncoderConcurrency(1))
+	}
+	return nil, nil
 }

@@ -12,6 +12,7 @@ func TestTableWriter(t *testing.T) {
 		{"1\n\"a,b\"\n\"two\\nlines \\\"q\\\"\"\nnull\n\" x\"\ntrue\n", "value\n1\n\"a,b\"\n\"two\nlines \"\"q\"\"\"\n\"\"\n\" x\"\ntrue\n"},
 		{"[1,\"é\"]\n[2]\n", "column1,column2\n1,é\n2,\n"},
 		{"", ""},
+		{"null\n{}\n", "value\n\"\"\n\"\"\n"},
 	} {
 		var out strings.Builder
 		w, err := NewTableWriter(&out, CSV)
