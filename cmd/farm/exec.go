@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"regexp"
 
 	"github.com/urfave/cli/v2"
 
@@ -39,8 +40,14 @@ func (a *app) execCommand() *cli.Command {
 	}
 }
 
+// goFileName matches the path of a Go file. No valid cell matches, because go is a keyword.
+var goFileName = regexp.MustCompile(`^(/?[\w.-]+)+\.go$`)
+
 // runExec runs the cell in each selected namespace. Only the farm can check its options.
 func (a *app) runExec(ctx context.Context, o *execOptions) error {
+	if goFileName.MatchString(o.code) {
+		return usageErrorf("exec: %s is a file name, not code: use \"farm exec %s - < %s\"", o.code, o.selection, o.code)
+	}
 	src := source{name: "cell", text: o.code}
 	if o.code == "-" {
 		var err error

@@ -44,10 +44,10 @@ func dataFlags() []cli.Flag {
 	}
 }
 
-// read reads dataFlags into o.
+// read fills o from the flags of dataFlags, and from --strict if the verb has it.
 func (o *dataOptions) read(verb string, c *cli.Context) error {
 	o.Format, o.Encoding, o.NoQuotes = records.Format(c.String("format")), c.String("encoding"), c.Bool("no-quotes")
-	o.Missing, o.preview = c.StringSlice("missing"), c.Bool("preview")
+	o.Missing, o.preview, o.Strict = c.StringSlice("missing"), c.Bool("preview"), c.Bool("strict")
 	if o.Format != records.Auto && !strings.Contains(" "+strings.Join(records.Formats(), " ")+" ", " "+string(o.Format)+" ") {
 		return usageErrorf("%s: --format %q is not one of %s", verb, o.Format, strings.Join(records.Formats(), ", "))
 	}
@@ -230,6 +230,44 @@ func (a *app) fileRecords(path string, o *dataOptions, tell bool, yield func(jso
 	}
 }
 
+// locate returns the file and line of the record at a position, counted from 0 over all files. It
+// reads the files again, and returns "" if that is not possible.
+func (o *dataOptions) locate(position int64) string {
+	for _, path := range o.paths {
+		line, skipped, err := o.lineOf(path, position)
+		if err == nil {
+			return fmt.Sprintf("line %d of %s", line, path)
+		}
+		if !errors.Is(err, io.EOF) {
+			break
+		}
+		position -= skipped
+	}
+	return ""
+}
+
+// lineOf returns the line of the record at a position in one file. If the file has too few
+// records, it returns their number and io.EOF.
+func (o *dataOptions) lineOf(path string, position int64) (line int, skipped int64, err error) {
+	if st, err := os.Stat(path); path == records.Stdin || err != nil || !st.Mode().IsRegular() {
+		return 0, 0, errors.ErrUnsupported
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer f.Close()
+	r, err := records.NewReader(f, path, o.Options)
+	if err != nil {
+		return 0, 0, err
+	}
+	for ; ; skipped++ {
+		if rec, err := r.Next(); err != nil || skipped == position {
+			return rec.Line, skipped, err
+		}
+	}
+}
+
 // dataError returns an error of a data file as an error with the right exit code.
 func dataError(err error) error {
 	var path *fs.PathError
@@ -292,7 +330,7 @@ func (a *app) runPreview(ctx context.Context, o *dataOptions) (err error) {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(a.io.out, "%s\n", record)
+		fmt.Fprintf(a.io.jsonOut(), "%s\n", record)
 		if n++; n == previewRecords {
 			break
 		}

@@ -15,7 +15,7 @@ func (a *app) printJSON(v any) error {
 	if a.template != nil {
 		return execute(a.io.out, a.template, v)
 	}
-	e := json.NewEncoder(a.io.out)
+	e := json.NewEncoder(a.io.jsonOut())
 	e.SetEscapeHTML(false)
 	return e.Encode(v)
 }
@@ -428,7 +428,7 @@ type verifyJSON struct {
 	Replayed bool   `json:"replayed" about:"whether the log is complete, and its replay gives the same state"`
 }
 
-// schema describes the objects that some verbs print with --json. If of is nil, what
+// schema describes the objects that some verbs print with --json. If object is nil, about
 // describes the output alone.
 type schema struct {
 	verbs  []string

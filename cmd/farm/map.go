@@ -226,6 +226,9 @@ func (a *app) completeMap(ctx context.Context, conn *connection, src source, run
 		var input *tasks.InputError
 		if errors.As(err, &input) && len(input.Input) > 0 {
 			a.io.message("input %d failed, with the value %s; job %s is cancelled", input.Position, shortenText(string(input.Input)), run.ID)
+			if place := o.data.locate(int64(input.Position)); place != "" {
+				a.io.message("input %d is on %s", input.Position, place)
+			}
 		}
 		if results.file != nil && results.file.Replaces() {
 			a.io.message("%s is unchanged", o.out)

@@ -16,7 +16,13 @@ type progress struct {
 	mu   sync.Mutex
 	stop chan struct{}
 	done sync.WaitGroup
+
+	screen sync.Mutex // guards drawn and the last line of the terminal
+	drawn  bool
 }
+
+// eraseLine makes a terminal erase the line of the cursor.
+const eraseLine = "\r\x1b[K"
 
 // progressEvery is the interval between two updates of the progress line.
 const progressEvery = 200 * time.Millisecond
@@ -27,20 +33,43 @@ func (s *streams) progress(line func() string) *progress {
 	if !s.canReplaceLine() {
 		return p
 	}
+	s.bar = p
 	p.done.Go(func() {
 		tick := time.NewTicker(progressEvery)
 		defer tick.Stop()
 		for {
 			select {
 			case <-tick.C:
-				fmt.Fprintf(s.err, "\r\x1b[K%s", visible(line()))
+				p.draw(visible(line()))
 			case <-p.stop:
-				fmt.Fprint(s.err, "\r\x1b[K")
+				p.draw("")
 				return
 			}
 		}
 	})
 	return p
+}
+
+// draw replaces the progress line.
+func (p *progress) draw(text string) {
+	p.screen.Lock()
+	defer p.screen.Unlock()
+	fmt.Fprint(p.s.err, eraseLine+text)
+	p.drawn = text != ""
+}
+
+// hide erases the progress line, so that the caller can print whole lines. The line returns with
+// the first update after release. p may be nil.
+func (p *progress) hide() (release func()) {
+	if p == nil {
+		return func() {}
+	}
+	p.screen.Lock()
+	if p.drawn {
+		fmt.Fprint(p.s.err, eraseLine)
+		p.drawn = false
+	}
+	return p.screen.Unlock
 }
 
 // end removes the progress line. Later calls do nothing.

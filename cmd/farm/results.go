@@ -4,8 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"io"
-	"path/filepath"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -16,9 +14,10 @@ import (
 // resultFile receives the results of a map, one JSON value per Write.
 type resultFile struct {
 	io.Writer
-	file     *atomicfile.File // nil if the results go to standard output or nowhere
-	buffered *bufio.Writer
-	table    *records.TableWriter // nil if the results are JSON Lines
+	file       *atomicfile.File // nil if the results go to standard output or nowhere
+	buffered   *bufio.Writer
+	compressor io.WriteCloser       // nil if the file is not compressed
+	table      *records.TableWriter // nil if the results are JSON Lines
 }
 
 func outFlag(to *string) cli.Flag {
@@ -28,7 +27,7 @@ func outFlag(to *string) cli.Flag {
 // openResults opens the file for the results of a map. An empty path is standard output.
 func (a *app) openResults(path string) (*resultFile, error) {
 	if path == "" || path == "-" {
-		return &resultFile{Writer: a.io.out}, nil
+		return &resultFile{Writer: a.io.jsonOut()}, nil
 	}
 	f, err := atomicfile.Create(path, 0o666)
 	if err != nil {
@@ -36,9 +35,16 @@ func (a *app) openResults(path string) (*resultFile, error) {
 	}
 	b := bufio.NewWriter(f)
 	r := &resultFile{Writer: b, file: f, buffered: b}
-	format := records.Format(strings.TrimPrefix(strings.ToLower(filepath.Ext(path)), "."))
+	if r.compressor, err = records.NewCompressor(b, path); err != nil {
+		f.Discard()
+		return nil, err
+	}
+	if r.compressor != nil {
+		r.Writer = r.compressor
+	}
+	format := records.FormatOf(path)
 	if a.template == nil && (format == records.CSV || format == records.TSV) {
-		if r.table, err = records.NewTableWriter(b, format); err != nil {
+		if r.table, err = records.NewTableWriter(r.Writer, format); err != nil {
 			f.Discard()
 			return nil, err
 		}
@@ -55,6 +61,9 @@ func (r *resultFile) commit() error {
 	var err error
 	if r.table != nil {
 		err, r.table = r.table.Close(), nil
+	}
+	if r.compressor != nil {
+		err = errors.Join(err, r.compressor.Close())
 	}
 	if err = errors.Join(err, r.buffered.Flush()); err != nil {
 		r.file.Discard()

@@ -67,13 +67,12 @@ type setValue struct {
 	dataOptions
 	json   json.RawMessage // nil until the value is read
 	isList bool
-	strict bool // refuse names that the type of the variable does not have
 }
 
 // valueFromArgs returns the value that the command line describes: its last argument, standard
 // input, or the files of --in.
 func (a *app) valueFromArgs(c *cli.Context, args []string) (*setValue, error) {
-	v := &setValue{dataOptions: dataOptions{paths: c.StringSlice("in")}, strict: c.Bool("strict")}
+	v := &setValue{dataOptions: dataOptions{paths: c.StringSlice("in")}}
 	if err := v.read("set", c); err != nil {
 		return nil, err
 	}
@@ -148,7 +147,7 @@ func (a *app) runSet(ctx context.Context, conn *connection, selection, key strin
 		return err
 	}
 	return a.forEachNamespace(ctx, conn, selection, func(ctx context.Context, ns string) error {
-		if v.strict {
+		if v.Strict {
 			return conn.Namespace(ns).SetJSONStrict(ctx, key, v.json)
 		}
 		return conn.Namespace(ns).SetJSON(ctx, key, v.json)

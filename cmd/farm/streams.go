@@ -20,6 +20,7 @@ type streams struct {
 	errTerm  bool // err is a terminal: progress is visible
 	width    int  // columns of the terminal of out, 0 if unknown
 	color    bool
+	bar      *progress // the latest progress line; nil if there was none
 }
 
 func standardIO() streams {
@@ -75,6 +76,7 @@ func (o *reportingWriter) Write(b []byte) (int, error) {
 
 // message writes a message to standard error.
 func (s *streams) message(format string, args ...any) {
+	defer s.bar.hide()()
 	fmt.Fprintf(s.err, "farm: %s\n", visible(fmt.Sprintf(format, args...)))
 }
 
@@ -85,6 +87,25 @@ func (s *streams) jsonText(json []byte) string {
 		return visible(string(json))
 	}
 	return string(json)
+}
+
+// jsonOut returns standard output as a writer for whole lines of JSON.
+func (s *streams) jsonOut() io.Writer {
+	if s.outTerm {
+		return terminalJSON{s}
+	}
+	return s.out
+}
+
+// terminalJSON writes lines of JSON to a terminal, above the progress line.
+type terminalJSON struct{ s *streams }
+
+func (t terminalJSON) Write(b []byte) (int, error) {
+	defer t.s.bar.hide()()
+	if _, err := io.WriteString(t.s.out, t.s.jsonText(b)); err != nil {
+		return 0, err
+	}
+	return len(b), nil
 }
 
 // printField writes one line with a name and its value. The name fills nameWidth columns.

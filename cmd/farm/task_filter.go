@@ -17,7 +17,7 @@ func filterFlags(f *tasks.Filter) []cli.Flag {
 		&cli.StringFlag{Name: "job", Usage: "select only tasks of `JOB`", Destination: &f.Job},
 		&cli.StringFlag{Name: "parent", Usage: "select only tasks that the task `ID` submitted", Destination: &f.Parent},
 		&cli.StringFlag{Name: "queue", Usage: "select only tasks in `QUEUE`", Destination: &f.Queue},
-		&cli.StringFlag{Name: "key", Usage: "select only tasks with `KEY` in their queue", Destination: &f.Key},
+		&cli.StringFlag{Name: "key", Usage: "select only tasks that were submitted with --key `KEY`", Destination: &f.Key},
 		&cli.StringFlag{Name: "handler", Usage: "select only tasks that call the handler `NAME`", Destination: &f.Handler},
 		labelFlag("select only tasks that need the label `KEY=VALUE`; may be repeated", &f.Labels),
 	}

@@ -97,3 +97,40 @@ func writeProgram(t *testing.T, dir, text string) string {
 	}
 	return "program.go"
 }
+
+// TestDataFilesOnARealFarm follows tables from a file through a function into another file.
+func TestDataFilesOnARealFarm(t *testing.T) {
+	dir := t.TempDir()
+	startFarm(t, dir)
+	run := func(args ...string) commandResult { return runProcess(t, dir, "", args...) }
+	for name, text := range map[string]string{
+		"p.go": `import "math/big"
+type Base struct{ ID int }
+type Row struct { Base; ID string; N *big.Int }
+func Same(r Row) Row { return r }`,
+		"a.csv":   "id,n,note\n007,123456789012345678901234567890,x\n",
+		"b.jsonl": "{}\n\n{\"id\":1}\n",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, magic := range map[string]string{"o.csv.gz": "\x1f\x8b", "o.tsv.zst": "\x28\xb5"} {
+		run("map", "--call", "Same", "--in", "a.csv", "--out", name, "p.go").check(t, 0, "", "")
+		if got := readFile(t, filepath.Join(dir, name)); !strings.HasPrefix(got, magic) {
+			t.Errorf("%s is not compressed: %q", name, got)
+		}
+		if r := run("map", "--preview", "--in", name); r.out != `{"ID":"007","N":"123456789012345678901234567890"}`+"\n" {
+			t.Errorf("%s: %+v", name, r)
+		}
+	}
+	for command, want := range map[string]string{
+		"map --call Same --strict --in a.csv p.go":     `line 1 has the column "note"`,
+		"map --call Same --in a.csv --in b.jsonl p.go": "input 2 is on line 3 of b.jsonl",
+		"exec a ./p.go": "./p.go is a file name",
+	} {
+		if r := run(strings.Fields(command)...); r.code == 0 || !strings.Contains(r.err, want) {
+			t.Errorf("%s: %+v, want the error %q", command, r, want)
+		}
+	}
+}
