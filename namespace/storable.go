@@ -17,7 +17,7 @@ func CheckStorable(u *cell.Unit) error {
 		}
 		reason := value.UnstorableReason(l.Type)
 		if strings.HasPrefix(l.From, "context.With") && l.From != "context.WithValue" && l.From != "context.WithoutCancel" {
-			reason = "of a context that can end"
+			reason = "part of a context that can be cancelled"
 		}
 		if reason != "" {
 			return &UnserializableError{Variable: l.Name, Path: l.Path, Reason: reason, Pos: l.Pos}

@@ -83,7 +83,7 @@ type Task struct {
 	Priority int
 	// Files are the task's files, which ReadFile returns.
 	Files map[string][]byte
-	// Engine is "ssa" or "yaegi". If it is empty, the task uses the engine of the namespace, or ssa in a new
+	// Engine is "vm" or "yaegi". If it is empty, the task uses the engine of the namespace, or vm in a new
 	// or private namespace.
 	Engine string
 	// Handler is the name of a handler to call instead of Source. Input is its input as JSON, in the form

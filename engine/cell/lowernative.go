@@ -220,7 +220,7 @@ func (l *lowerer) hidesFormatMethod(t types.Type, top bool, seen map[types.Type]
 }
 
 // lowerFormatCall lowers the operands of a formatting function. formatIndex is the argument index
-// of the format, or -1. first is that of the first operand.
+// of the format, or -1. first is the index of the first operand.
 func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 	if len(n.Args) < first {
 		return

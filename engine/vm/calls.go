@@ -37,7 +37,7 @@ type invokeSite struct {
 type invokeTarget struct {
 	typeWord rtype.Pointer
 	code     *funcCode
-	shape    *shape // of the receiver
+	shape    *shape // shape of the receiver
 	direct   bool   // the data word is the receiver itself, not its address
 	recv     recvKind
 }

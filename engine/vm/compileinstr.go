@@ -53,7 +53,7 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 	case *ssa.FieldAddr:
 		base, off := f.addressOf(x.X)
 		f.emit(instr{op: opFieldAddr, a: f.resultOf(x).ptr * 8, b: base * 8, c: off + f.fieldOffset(x)})
-	case *ssa.Field: // of a struct that is boxed
+	case *ssa.Field: // field of a boxed struct
 		off := fieldOffsets(x.X.Type().Underlying().(*types.Struct))[x.Field]
 		f.emitLoad(f.resultOf(x), f.operand(x.X).ptr, int32(off), f.machine.typeOf(x.Type()))
 	case *ssa.IndexAddr:

@@ -30,8 +30,8 @@ func (t *thread) execute() (how loopExit) {
 	var (
 		c      *funcCode
 		callee *funcCode
-		// Copies of the variables below, for the time of a Go function call. The Go compiler never
-		// keeps arrays in processor registers.
+		// These arrays save the variables below during a call of a Go function. They are arrays
+		// because the Go compiler keeps arrays in memory, never in processor registers.
 		saved        [3]rtype.Pointer
 		savedCode    [2]*funcCode
 		ip           rtype.Pointer // address of the current instruction

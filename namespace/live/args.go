@@ -108,7 +108,17 @@ func (t *tx) setFromJSON(ctx context.Context, v cell.Var, to reflect.Value, j []
 	if _, wrong := errors.AsType[*json.UnmarshalTypeError](err); !wrong {
 		return err
 	}
-	return value.ReadOptions{Strict: t.run.Strict}.DecodeJSON(v.Type, to, j) // accepts more input and returns clearer errors than encoding/json
+	// Package value accepts more input and returns clearer errors than encoding/json.
+	opt := value.ReadOptions{Strict: t.run.Strict}
+	if !value.HasUnmarshaler(to.Type()) {
+		return opt.DecodeJSON(v.Type, to, j)
+	}
+	into.Elem().SetZero()
+	if err := t.inst.eng.CallCompiled(ctx, func() error { return opt.DecodeWithMethods(into.Elem(), j) }); err != nil {
+		return err
+	}
+	to.Set(into.Elem())
+	return nil
 }
 
 // exactDigits is the number of decimal digits that a float64 always represents exactly.

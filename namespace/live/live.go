@@ -69,14 +69,14 @@ type Namespace struct {
 	lim ns.Limits
 
 	items       ns.Items
-	fingerprint fingerprint // of the declarations in items
+	fingerprint fingerprint // identifies the declarations in items
 	env         *cell.Env
 	spent       bool          // see Spent
 	sources     sourceChecker // checks the source of submitted tasks
 
 	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
 
-	*engineCache // of the current engine
+	*engineCache // cache of the current engine
 	caches       map[string]*engineCache
 }
 

@@ -35,7 +35,7 @@ type hostPackages struct {
 	stdout, stderr io.Writer
 	log            *log.Logger
 	task           atomic.Pointer[ns.TaskInfo]
-	submissions    atomic.Pointer[submissions] // of the current run; nil before the first run
+	submissions    atomic.Pointer[submissions] // tasks that the current run submits; nil before the first run
 	exit           func(code int)              // ends the run and does not return
 	goroutines     func() int                  // returns the number of goroutines of the cell
 	files          value.Host                  // os.Stdout and os.Stderr

@@ -1,7 +1,6 @@
 package live
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -75,6 +74,13 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 	if e, ok := errors.AsType[*value.LimitError](err); ok {
 		return result{noJSON: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}, nil
 	}
+	if _, ok := errors.AsType[*value.UnserializableError](err); ok && !t.run.Fold && t.inst.eng.CompiledSeesMethods() {
+		// The JSON may not need the part that cannot be stored, such as a private channel. A fold
+		// needs the whole value.
+		if j, err := t.marshalWithMethods(ctx, at); err == nil {
+			return result{json: j}, nil
+		}
+	}
 	if err != nil {
 		return result{}, err
 	}
@@ -102,19 +108,16 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 // marshalWithMethods encodes a value with encoding/json, which calls the methods of its
 // types.
 func (t *tx) marshalWithMethods(ctx context.Context, v reflect.Value) (json.RawMessage, error) {
-	var b bytes.Buffer
+	var j json.RawMessage
+	var refusal error
 	err := t.inst.eng.CallCompiled(ctx, func() error {
-		e := json.NewEncoder(&b)
-		e.SetEscapeHTML(false)
-		return e.Encode(v.Interface())
+		j, refusal = value.MarshalWithMethods(v.Interface(), t.live.lim.Result)
+		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("the value cannot be written as JSON: %w", err)
 	}
-	if b.Len() > t.live.lim.Result {
-		return nil, &value.LimitError{What: "MaxBytes", Limit: t.live.lim.Result, Got: b.Len()}
-	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
+	return j, refusal
 }
 
 // plainType returns the Go type of v if it consists of predeclared types only. It returns

@@ -33,12 +33,21 @@ _ = math.Pi`)
 		"Day{2024, 2}": `"2024-02"`, "[]any{Day{2024, 2}, Money(1), nil}": `["2024-02",{"eur":1.00},null]`, "map[Day]Money{{2024, 1}: 3}": `{"2024-01":{"eur":3.00}}`,
 		"Entry{At: Day{2024, 3}}": `"0-00"`, "struct{ At Day; M *Money; G Gone `json:\",omitzero\"` }{Day{1, 2}, &m, Gone{7}}": `{"At":"1-02","M":{"eur":2.00}}`,
 		"[]Gone{{7}}": `[{"N":7}]`, "(*Day)(nil)": "null", "5": "5",
+		// Methods beside values that encoding/json refuses.
+		"[]any{Day{1, 2}, math.NaN(), 1i, []byte{1}, []int{}, nil, `&`}":                                                 `["1-02","NaN","(0+1i)","AQ==",[],null,"&"]`,
+		"map[Day]float64{{2, 1}: math.Inf(1), {1, 1}: 2}":                                                                `{"1-01":2,"2-01":"+Inf"}`,
+		"map[Gone]Money{{1}: 2, {3}: 4}":                                                                                 `[[{"N":1},{"eur":2.00}],[{"N":3},{"eur":4.00}]]`,
+		"struct{ G Gone `json:\",omitzero\"`; A, B, C float64 `json:\",omitempty,string\"` }{Gone{7}, 0, 1, math.NaN()}": `{"B":"1","C":"NaN"}`,
+		// Values that have JSON, but that a variable cannot keep.
+		"func() any { type local struct{ A int }; return local{1} }()": `{"A":1}`,
+		"struct{ A int; c chan int }{1, make(chan int)}":               `{"A":1}`,
 	} {
 		if r := mustRun(t, l, src); string(r.JSON) != want || r.Missing != "" {
 			t.Errorf("%s: %s %s, want %s", src, r.JSON, r.Missing, want)
 		}
 	}
-	for src, want := range map[string]string{"n := 1\nBad{}": "no text", "o := 1\nPanics{}": "boom"} {
+	for src, want := range map[string]string{"n := 1\nBad{}": "no text", "o := 1\nPanics{}": "boom",
+		"ring := []any{Day{}, nil}\nring[1] = ring\nring": "$[1] leads back to $"} {
 		if r := mustRun(t, l, src); r.JSON != nil || !strings.Contains(r.Missing, want) || len(r.Delta.Put) == 0 {
 			t.Errorf("%s: %s, %q", src, r.JSON, r.Missing)
 		}
@@ -115,6 +124,29 @@ func isNone(x []int) bool { return x == nil }`
 		r, err = to.Run(t.Context(), ns.Run{Source: program, Call: f[1], Inputs: []json.RawMessage{x.JSON}, Encoded: [][]byte{x.Encoded}, InputType: r.ResultType})
 		if err != nil || string(r.Results[0].JSON) != "true" {
 			t.Errorf("%s(%s): %v, %v", f[1], f[0], r.Results, err)
+		}
+	}
+}
+
+// TestMethodsReadInputsWithNaN checks that UnmarshalText also runs for inputs that encoding/json
+// refuses because of another field.
+func TestMethodsReadInputsWithNaN(t *testing.T) {
+	l := newOn(t, ns.EngineVM, Options{})
+	mustRun(t, l, `import "strings"
+type Code string
+func (c *Code) UnmarshalText(b []byte) error { *c = Code(strings.ToUpper(string(b))); return nil }
+type Point struct{ X float64; hidden int }
+type Row struct { *Point; C *Code; N int; A any; M map[Code]Point; I map[int]Code; P map[Point]Code }
+func same(rows []Row) []Row { return rows }`)
+	for input, want := range map[string]string{
+		`[{"x":"NaN","c":"a","n":2.0,"a":[1],"m":{"b":{"x":1}},"i":{"1":"c"},"p":[[{"x":2},"d"]],"other":1}]`: `[{"X":"NaN","C":"A","N":2,"A":[1],"M":{"B":{"X":1}},"I":{"1":"C"},"P":[[{"X":2},"D"]]}]`,
+		`[{},{"m":{"b":{"x":true}}}]`: "$[1].m.b.x: a bool does not fit float64",
+		`[{"p":[1]}]`:                 "must be [key, value]",
+		`[{"i":{"x":"c"}}]`:           "a string does not fit int",
+	} {
+		r, err := l.Run(t.Context(), ns.Run{Call: "same", Inputs: []json.RawMessage{json.RawMessage(input)}})
+		if err != nil && !strings.HasSuffix(err.Error(), want) || err == nil && string(r.Results[0].JSON) != want {
+			t.Errorf("%s: %+v, %v, want %s", input, r.Results, err, want)
 		}
 	}
 }

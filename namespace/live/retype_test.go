@@ -49,11 +49,11 @@ func typeChanges(t *testing.T, engine string) {
 		{"a variable read by a function before it is defined again", []string{
 			"type Trade struct{ Qty int }\ntrades := []Trade{{1}}\nfunc count() int { return len(trades) }",
 			"type Trade struct{ Qty string }\nn := count()\ntrades := []Trade{}"},
-			`1:6: type Trade is changed but trades still holds a value that does not fit: field Qty was int and is string: delete it, or define it again in this cell`},
+			`1:6: type Trade is changed but trades still holds a value that does not fit: field Qty was int and is string: remove it, or define it again in this cell`},
 		{"a field that is gone", []string{
 			"type Trade struct{ Qty, Fee int }\nother := 1\ntrades := []Trade{{1, 2}}",
 			"type Trade struct{ Qty int }"},
-			`1:6: type Trade is changed but trades still holds a value that does not fit: field Fee is gone: delete it, or define it again in this cell`},
+			`1:6: type Trade is changed but trades still holds a value that does not fit: field Fee is gone: remove it, or define it again in this cell`},
 		{"two variables that share memory", []string{
 			"type Trade struct{ Qty, Fee int }\ntrades := []Trade{{1, 2}}\nbest := &trades[0]",
 			"type Trade struct{ Qty int }\ntrades = nil"},
@@ -61,7 +61,7 @@ func typeChanges(t *testing.T, engine string) {
 		{"another kind of type", []string{
 			"type ID int\nid := ID(1)",
 			"\ntype ID string"},
-			`2:6: type ID is changed but id still holds a value that does not fit: it was int: delete it, or define it again in this cell`},
+			`2:6: type ID is changed but id still holds a value that does not fit: it was int: remove it, or define it again in this cell`},
 		{"an alias", []string{
 			"type A = int\nvar a A = 1",
 			"type A = string",

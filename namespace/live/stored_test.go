@@ -90,6 +90,12 @@ ctx := context.Background()
 todo := context.TODO()`, `ctx == context.Background() && todo == context.TODO()`, `true`},
 		{"errors of files", `import ("os"; "fmt"; "errors"; "io/fs")
 err := fmt.Errorf("x: %w", os.ErrNotExist)`, `errors.Is(err, os.ErrNotExist) && errors.Is(err, fs.ErrNotExist)`, `true`},
+		{"standard types in interfaces", `import ("net/url"; "image/color"; "net/netip"; "fmt")
+_, err := url.Parse(":")
+var c color.Color = color.Gray{7}
+var a any = netip.MustParseAddr("192.0.2.1")`, `[]any{err.(*url.Error).Op, c, a, fmt.Sprintf("%T", c)}`, `["parse",{"Y":7},"192.0.2.1","color.Gray"]`},
+		{"error variables of packages", `import ("bufio"; "compress/gzip")
+a, b := gzip.ErrHeader, bufio.ErrTooLong`, `a == gzip.ErrHeader && b == bufio.ErrTooLong`, `true`},
 		{"parts of a URL", `import "net/url"
 u, err := url.Parse("https://me:pw@example.org/a?b=c")`, `[]any{u.Host, u.User.Username(), u.Query().Get("b")}`, `["example.org","me","c"]`},
 	} {
@@ -168,7 +174,7 @@ func TestUnkeepableBeforeTheCellRuns(t *testing.T) {
 		{"import \"sync\"\nvar m sync.Map\nm.Store(1, 2)", "3:5: m cannot be kept: it is a sync.Map, whose state is private" + any},
 		{"import \"sync\"\npool := sync.Pool{}", "3:1: pool cannot be kept: it is a sync.Pool, whose state is private" + any},
 		{"var c chan int\nd := c", ""},
-		{"import \"context\"\nctx, cancel := context.WithCancel(context.Background())\ncancel()", "3:1: ctx cannot be kept: it is of a context that can end" + any},
+		{"import \"context\"\nctx, cancel := context.WithCancel(context.Background())\ncancel()", "3:1: ctx cannot be kept: it is part of a context that can be cancelled" + any},
 		{"import \"context\"\nctx := context.Background()", ""},
 		{"package main\nvar done = make(chan bool)\nfunc main() { println(1) }", "2:5: done cannot be kept: it is a channel" + any},
 	} {

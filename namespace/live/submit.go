@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"farm/engine/cell"
@@ -88,11 +87,11 @@ func (s *submissions) convert(t farm.Task) (x ns.Submission, err error) {
 		return x, &ns.LimitError{What: "source", Limit: int64(s.lim.Source), Got: int64(len(t.Source))}
 	case len(t.Inputs) > s.lim.Inputs:
 		return x, &ns.LimitError{What: "inputs", Limit: int64(s.lim.Inputs), Got: int64(len(t.Inputs))}
-	case t.Engine != "" && !slices.Contains(ns.Engines(), t.Engine):
-		return x, bad("unknown Engine %q: use %s", t.Engine, strings.Join(ns.Engines(), " or "))
+	case !ns.KnownEngine(ns.ParseEngine(t.Engine)):
+		return x, bad("unknown Engine %q: use vm or yaegi", t.Engine)
 	}
 	x = ns.Submission{ID: t.ID, Namespace: t.Namespace, Source: t.Source, Call: t.Call, Args: maps.Clone(t.Args), Files: maps.Clone(t.Files),
-		Engine: t.Engine, Handler: t.Handler, Options: taskOptions(&t)}
+		Engine: ns.ParseEngine(t.Engine), Handler: t.Handler, Options: taskOptions(&t)}
 	if err := x.Options.Check(); err != nil {
 		return x, bad("%v", err)
 	}

@@ -297,3 +297,13 @@ func oldTask(t *testing.T, engine string) {
 		t.Errorf("%s, %v", r.JSON, err)
 	}
 }
+
+// TestSubmitNamesTheVM checks that both names of the vm select it.
+func TestSubmitNamesTheVM(t *testing.T) {
+	for _, name := range []string{"vm", "ssa"} {
+		r, err := submits(t, newOn(t, ns.EngineVM, Options{}), fmt.Sprintf(`farm.Submit(farm.Task{Source: "1", Engine: %q})`, name))
+		if err != nil || len(r.Submissions) != 1 || r.Submissions[0].Engine != ns.EngineVM {
+			t.Errorf("%s: %+v, %v", name, r, err)
+		}
+	}
+}

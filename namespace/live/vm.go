@@ -336,8 +336,8 @@ func (m *vmEngine) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Val
 }
 
 // onlyVMFinds reports whether only a vm instance can find type t again. This is true for
-// types that the namespace or gonum declares. It returns an error for types that cannot be
-// found again at all.
+// types that the namespace or gonum declares, and for standard types that package value does not
+// list. It returns an error for types that cannot be found again at all.
 func onlyVMFinds(t types.Type) (own bool, err error) {
 	each := func(ts ...types.Type) {
 		for _, t := range ts {
@@ -357,7 +357,8 @@ func onlyVMFinds(t types.Type) (own bool, err error) {
 		if o.Parent() != nil && o.Parent() != o.Pkg().Scope() && o.Pkg().Path() == vm.MainPath && declaredInFunc(o) {
 			return true, fmt.Errorf("of type %s, which is declared inside a function", o.Name())
 		}
-		own = o.Pkg().Path() == vm.MainPath || packages.IsGonum(o.Pkg().Path())
+		own = o.Pkg().Path() == vm.MainPath || packages.IsGonum(o.Pkg().Path()) ||
+			o.Exported() && !value.FindsType(o.Pkg().Path(), o.Name()) && slices.Contains(packages.Allowed, o.Pkg().Path())
 		for a := range t.TypeArgs().Types() {
 			own = true
 			each(a)

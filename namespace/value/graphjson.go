@@ -156,7 +156,7 @@ type visit struct {
 var jsonMethodTypes = []reflect.Type{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler](),
 	reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()}
 
-// value reports whether the type of a value, or a type in its interfaces, has a JSON method.
+// value reports whether v, or any value inside it, has a JSON method.
 func (o *ownJSON) value(v reflect.Value, depth int) bool {
 	t := v.Type()
 	if depth > DefaultMaxDepth {
@@ -200,8 +200,8 @@ func (o *ownJSON) value(v reflect.Value, depth int) bool {
 	return false
 }
 
-// typ reports whether a type has a JSON method or mentions a type that has one, and whether its values
-// can hold interfaces.
+// typ examines a type. own reports whether t or a type inside it has a JSON method. held reports
+// whether values of t can contain interfaces.
 func (o *ownJSON) typ(t reflect.Type) (own, held bool) {
 	if isStdPackage(t.PkgPath()) && t.Name() != "" && t.PkgPath() != "" {
 		return false, false

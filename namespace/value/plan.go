@@ -138,8 +138,12 @@ func planOf(t types.Type, rt reflect.Type) *plan { return planOfStatic(t, rt, fa
 // extendedPlanOf is planOf that accepts extendedTypes.
 func extendedPlanOf(t types.Type, rt reflect.Type) *plan { return planOfStatic(t, rt, true) }
 
-// planOfStatic returns the plan of static type t for a variable that memory holds as an rt.
+// planOfStatic returns the plan of static type t for a variable that memory holds as an rt. If t
+// is nil, the plan follows from rt alone.
 func planOfStatic(t types.Type, rt reflect.Type, extended bool) *plan {
+	if t == nil {
+		return planOfReflect(rt)
+	}
 	if b, ok := t.(*types.Basic); ok {
 		if p := basicPlans[b.Kind()]; p != nil && p.rt == rt {
 			return p

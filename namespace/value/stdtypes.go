@@ -83,3 +83,6 @@ func addNamedTypes(t reflect.Type, to map[string]reflect.Type) {
 		addNamedTypes(t.Elem(), to)
 	}
 }
+
+// FindsType reports whether Decode finds a named type of the standard library without an engine.
+func FindsType(pkg, name string) bool { return stdTypes[pkg+"."+name] != nil }

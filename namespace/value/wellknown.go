@@ -1,14 +1,24 @@
 package value
 
 import (
+	"archive/tar"
+	"archive/zip"
+	"bufio"
 	"bytes"
+	"compress/gzip"
+	"compress/zlib"
 	"context"
 	"encoding/csv"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"image"
 	"io"
 	"io/fs"
+	"net/mail"
+	"path"
+	"path/filepath"
 	"reflect"
 	"strconv"
 	"strings"
@@ -27,6 +37,21 @@ var wellKnownNames, wellKnownByName = func() (map[unsafe.Pointer]string, map[str
 		"csv.ErrFieldCount": csv.ErrFieldCount, "csv.ErrQuote": csv.ErrQuote, "csv.ErrBareQuote": csv.ErrBareQuote,
 		"fs.ErrNotExist": fs.ErrNotExist, "fs.ErrExist": fs.ErrExist, "fs.ErrPermission": fs.ErrPermission,
 		"fs.ErrInvalid": fs.ErrInvalid, "fs.ErrClosed": fs.ErrClosed,
+		"tar.ErrFieldTooLong": tar.ErrFieldTooLong, "tar.ErrHeader": tar.ErrHeader,
+		"tar.ErrInsecurePath": tar.ErrInsecurePath, "tar.ErrWriteAfterClose": tar.ErrWriteAfterClose,
+		"tar.ErrWriteTooLong": tar.ErrWriteTooLong, "zip.ErrAlgorithm": zip.ErrAlgorithm,
+		"zip.ErrChecksum": zip.ErrChecksum, "zip.ErrFormat": zip.ErrFormat,
+		"zip.ErrInsecurePath": zip.ErrInsecurePath, "bufio.ErrAdvanceTooFar": bufio.ErrAdvanceTooFar,
+		"bufio.ErrBadReadCount": bufio.ErrBadReadCount, "bufio.ErrBufferFull": bufio.ErrBufferFull,
+		"bufio.ErrFinalToken": bufio.ErrFinalToken, "bufio.ErrInvalidUnreadByte": bufio.ErrInvalidUnreadByte,
+		"bufio.ErrInvalidUnreadRune": bufio.ErrInvalidUnreadRune, "bufio.ErrNegativeAdvance": bufio.ErrNegativeAdvance,
+		"bufio.ErrNegativeCount": bufio.ErrNegativeCount, "bufio.ErrTooLong": bufio.ErrTooLong,
+		"gzip.ErrChecksum": gzip.ErrChecksum, "gzip.ErrHeader": gzip.ErrHeader,
+		"zlib.ErrChecksum": zlib.ErrChecksum, "zlib.ErrDictionary": zlib.ErrDictionary,
+		"zlib.ErrHeader": zlib.ErrHeader, "hex.ErrLength": hex.ErrLength,
+		"image.ErrFormat": image.ErrFormat, "fs.SkipAll": fs.SkipAll,
+		"fs.SkipDir": fs.SkipDir, "mail.ErrHeaderNotPresent": mail.ErrHeaderNotPresent,
+		"path.ErrBadPattern": path.ErrBadPattern, "filepath.ErrBadPattern": filepath.ErrBadPattern,
 		"crc32.IEEETable": crc32.IEEETable, "time.UTC": time.UTC, "time.Local": time.Local,
 	}
 	byAddr, byName := map[unsafe.Pointer]string{}, map[string]reflect.Value{}
