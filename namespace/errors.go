@@ -15,7 +15,7 @@ import (
 type (
 	// CompileError is returned when a cell does not compile. It has at most ten messages of the
 	// Go type checker, with positions line:col in the cell.
-	CompileError = cell.Error
+	CompileError = cell.SourceError
 	// NotAllowedError is returned when a cell uses a package, a member of a package or a
 	// construct that farm does not support.
 	NotAllowedError = cell.NotAllowedError

@@ -25,7 +25,7 @@ const previewRecords = 10
 
 // dataOptions are the data files that a command reads, and their format.
 type dataOptions struct {
-	records.Options
+	records.ReaderOptions
 	paths   []string // "-" is standard input
 	preview bool
 }
@@ -191,7 +191,7 @@ func (a *app) fileRecords(path string, o *dataOptions, tell bool, yield func(jso
 		defer f.Close()
 		in = f
 	}
-	r, err := records.NewReader(in, path, o.Options)
+	r, err := records.NewReader(in, path, o.ReaderOptions)
 	if err != nil {
 		yield(nil, dataError(err))
 		return false
@@ -257,7 +257,7 @@ func (o *dataOptions) lineOf(path string, position int64) (line int, skipped int
 		return 0, 0, err
 	}
 	defer f.Close()
-	r, err := records.NewReader(f, path, o.Options)
+	r, err := records.NewReader(f, path, o.ReaderOptions)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -108,7 +108,7 @@ func checkJSON(text string) error {
 	if !strings.ContainsAny(text[:min(1, len(text))], `{["`) {
 		return usageErrorf("%s is not JSON (text needs double quotes: '\"text\"')", quoteStart(text))
 	}
-	r, err := records.NewReader(strings.NewReader(text), records.Stdin, records.Options{Format: records.Lines, MaxRecord: len(text)})
+	r, err := records.NewReader(strings.NewReader(text), records.Stdin, records.ReaderOptions{Format: records.Lines, MaxRecord: len(text)})
 	for err == nil {
 		_, err = r.Next()
 	}

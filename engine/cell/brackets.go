@@ -23,8 +23,8 @@ func (b brackets) closedBy(t token.Token) bool { return len(b) > 0 && closing[b[
 // the given position.
 func bracketError(at token.Position, open brackets, found string) error {
 	if len(open) == 0 {
-		return &Error{Msgs: []string{fmt.Sprintf("%d:%d: unexpected %s: no bracket is open", at.Line, at.Column, found)}}
+		return &SourceError{Msgs: []string{fmt.Sprintf("%d:%d: unexpected %s: no bracket is open", at.Line, at.Column, found)}}
 	}
 	b := open[len(open)-1]
-	return &Error{Msgs: []string{fmt.Sprintf("%d:%d: expected '%s' for the '%s' at %d:%d, found %s", at.Line, at.Column, closing[b.tok], b.tok, b.at.Line, b.at.Column, found)}}
+	return &SourceError{Msgs: []string{fmt.Sprintf("%d:%d: expected '%s' for the '%s' at %d:%d, found %s", at.Line, at.Column, closing[b.tok], b.tok, b.at.Line, b.at.Column, found)}}
 }

@@ -147,7 +147,7 @@ func TestRedefinition(t *testing.T) {
 		"func init() {}":                  "cells cannot declare",
 	} {
 		_, err := c.Compile(env, src)
-		if e, ok := errors.AsType[*Error](err); !ok || !strings.Contains(e.Error(), want) {
+		if e, ok := errors.AsType[*SourceError](err); !ok || !strings.Contains(e.Error(), want) {
 			t.Errorf("%q: %v, want %q", src, err, want)
 		}
 	}

@@ -100,7 +100,7 @@ type Var struct {
 }
 
 // Compile compiles a cell against env and does not modify env. The variables in alsoTouched count
-// as used by the cell even if it does not mention them. Errors have the type *Error or
+// as used by the cell even if it does not mention them. Errors have the type *SourceError or
 // *NotAllowedError.
 func (c *Compiler) Compile(env *Env, src string, alsoTouched ...string) (u *Unit, err error) {
 	// Source is hostile. A bug in this package or in the type checker must not end the process.
@@ -139,7 +139,7 @@ func (c *Compiler) Compile(env *Env, src string, alsoTouched ...string) (u *Unit
 }
 
 // CheckSyntax checks the parts of a cell that do not depend on a namespace: its syntax and its
-// imports. Errors have the type *Error or *NotAllowedError.
+// imports. Errors have the type *SourceError or *NotAllowedError.
 func (c *Compiler) CheckSyntax(src string) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -165,11 +165,11 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	}
 	f, ok := pkg.Scope().Lookup(fn).(*types.Func)
 	if !ok {
-		return nil, &Error{Msgs: []string{fmt.Sprintf("%s is not a function of the namespace", fn)}}
+		return nil, &SourceError{Msgs: []string{fmt.Sprintf("%s is not a function of the namespace", fn)}}
 	}
 	sig := f.Signature()
 	if sig.TypeParams() != nil {
-		return nil, &Error{Msgs: []string{fmt.Sprintf("%s has type parameters: call a function without type parameters", fn)}}
+		return nil, &SourceError{Msgs: []string{fmt.Sprintf("%s has type parameters: call a function without type parameters", fn)}}
 	}
 	parsed := c.newParsedCell(env, alsoTouched)
 	var in []Var
@@ -177,7 +177,7 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	for v := range sig.Params().Variables() {
 		expr, err := typeExpr(v.Type(), pkg, env, parsed.imports)
 		if err != nil {
-			return nil, &Error{Msgs: []string{fmt.Sprintf("parameter %s of %s: %v", v.Name(), fn, err)}}
+			return nil, &SourceError{Msgs: []string{fmt.Sprintf("parameter %s of %s: %v", v.Name(), fn, err)}}
 		}
 		name := fmt.Sprintf("__in%d_%d", parsed.number, len(in))
 		in = append(in, Var{Name: name, Type: v.Type(), Expr: expr})
@@ -221,5 +221,5 @@ func (e *Env) Types() (*types.Package, error) {
 }
 
 func (pc *parsedCell) errorAt(pos token.Pos, format string, a ...any) error {
-	return &Error{Msgs: []string{pc.c.positionText(pos) + ": " + fmt.Sprintf(format, a...)}}
+	return &SourceError{Msgs: []string{pc.c.positionText(pos) + ": " + fmt.Sprintf(format, a...)}}
 }

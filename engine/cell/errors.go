@@ -8,11 +8,11 @@ import (
 // MaxMessages limits the number of messages in an Error.
 const MaxMessages = 10
 
-// Error reports that a cell is not valid Go in its namespace. Msgs holds the messages of the Go
+// SourceError reports that a cell is not valid Go in its namespace. Msgs holds the messages of the Go
 // parser and type checker, each with its position in the cell ("line:col: ").
-type Error struct{ Msgs []string }
+type SourceError struct{ Msgs []string }
 
-func (e *Error) Error() string { return strings.Join(e.Msgs, "\n") }
+func (e *SourceError) Error() string { return strings.Join(e.Msgs, "\n") }
 
 // NotAllowedError reports that a cell uses a package, member or construct that farm does not
 // support.

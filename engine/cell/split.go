@@ -70,7 +70,7 @@ func splitCell(src string) ([]piece, error) {
 		case token.LPAREN, token.LBRACK, token.LBRACE:
 			p := f.Position(pos)
 			if open = append(open, bracket{t, p}); len(open) > MaxNesting {
-				return nil, &Error{Msgs: []string{fmt.Sprintf("%d:%d: brackets are nested more than %d deep", p.Line, p.Column, MaxNesting)}}
+				return nil, &SourceError{Msgs: []string{fmt.Sprintf("%d:%d: brackets are nested more than %d deep", p.Line, p.Column, MaxNesting)}}
 			}
 		case token.RPAREN, token.RBRACK, token.RBRACE:
 			if len(errs) == 0 && !open.closedBy(t) {
@@ -161,7 +161,7 @@ func (pc piece) end() token.Position {
 
 func syntaxErrors(list scanner.ErrorList) error {
 	list.RemoveMultiples()
-	e := &Error{}
+	e := &SourceError{}
 	for _, x := range list {
 		if len(e.Msgs) == MaxMessages {
 			break

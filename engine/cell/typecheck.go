@@ -175,7 +175,7 @@ func (c *Compiler) checkError(list []types.Error, info *types.Info, f *ast.File)
 
 // typeErrors combines errors of the type checker into one, ordered by position.
 func (c *Compiler) typeErrors(list []types.Error) error {
-	e := &Error{}
+	e := &SourceError{}
 	for _, x := range sortErrors(list) {
 		m := c.positionText(x.Pos) + ": " + strings.TrimPrefix(x.Msg, noteMark)
 		if len(e.Msgs) < MaxMessages && !slices.Contains(e.Msgs, m) {

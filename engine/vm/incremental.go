@@ -32,7 +32,7 @@ type Incremental struct {
 
 // NewIncremental returns a machine without any code. opt.Fset must contain the positions of all
 // files that will be loaded.
-func NewIncremental(im *Importer, opt Options) (*Incremental, error) {
+func NewIncremental(im *Importer, opt MachineOptions) (*Incremental, error) {
 	prog := ssa.NewProgram(opt.Fset, ssa.InstantiateGenerics|ssa.BuildSerially)
 	m, err := New(prog, opt)
 	if err != nil {

@@ -945,7 +945,7 @@ func loadBoxed(c *funcCode, i *instr, pregs rtype.Pointer) {
 func concat(t *thread, i *instr, pregs, nregs rtype.Pointer) {
 	a, b := stringAtOffsets(pregs, nregs, i.b, i.c), stringAtOffsets(pregs, nregs, i.d, int32(i.x)*8)
 	if int64(len(a))+int64(len(b)) > t.machine.limits.Memory {
-		panic(&LimitError{What: "size of a string in bytes", Limit: t.machine.limits.Memory})
+		panic(&ResourceError{What: "size of a string in bytes", Limit: t.machine.limits.Memory})
 	}
 	s := a + b
 	*rtype.At[rtype.Pointer](pregs, i.a), *rtype.At[uint64](nregs, i.e) = rtype.StringData(s), uint64(len(s))

@@ -26,8 +26,8 @@ type Symbols interface {
 	Var(pkg, name string) reflect.Value
 }
 
-// Limits bounds the resources of a program. A zero field selects the default.
-type Limits struct {
+// MachineLimits bounds the resources of a program. A zero field selects the default.
+type MachineLimits struct {
 	Frames    int   // greatest depth of calls in one goroutine
 	Registers int   // greatest number of registers of each kind in one goroutine
 	Callbacks int   // greatest number of calls from native code into the VM that run at once, in all goroutines
@@ -35,7 +35,7 @@ type Limits struct {
 }
 
 // withDefaults replaces zero fields by their defaults.
-func (l Limits) withDefaults() Limits {
+func (l MachineLimits) withDefaults() MachineLimits {
 	set := func(v *int, d int) {
 		if *v == 0 {
 			*v = d
@@ -50,19 +50,19 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Options configures a Machine.
-type Options struct {
+// MachineOptions configures a Machine.
+type MachineOptions struct {
 	Stdout, Stderr io.Writer
 	Symbols        Symbols
 	Fset           *token.FileSet // resolves the positions in errors
-	Limits         Limits
+	Limits         MachineLimits
 }
 
 // Machine is a virtual machine that runs one program. It compiles each function when the program
 // first calls it.
 type Machine struct {
-	options Options
-	limits  Limits
+	options MachineOptions
+	limits  MachineLimits
 	symbols Symbols
 	prog    *ssa.Program
 	types   typeTable
@@ -80,7 +80,7 @@ type Machine struct {
 }
 
 // New returns a machine for a program. The caller must have built all packages of the program.
-func New(prog *ssa.Program, opt Options) (*Machine, error) {
+func New(prog *ssa.Program, opt MachineOptions) (*Machine, error) {
 	if err := rtype.Supported(); err != nil {
 		return nil, err
 	}
@@ -168,18 +168,18 @@ func (e *LoadError) Error() string {
 	return e.Pos + ": " + e.Msg
 }
 
-// LimitError is returned if the program exceeds one of its Limits.
-type LimitError struct {
+// ResourceError is returned if the program exceeds one of its MachineLimits.
+type ResourceError struct {
 	What  string
 	Limit int64
 	Stack []string // calls as in PanicError; nil if the program did not make the call itself
 }
 
-// StackOverflow is the value of LimitError.What if the program exceeds Limits.Frames or
-// Limits.Registers.
+// StackOverflow is the value of ResourceError.What if the program exceeds MachineLimits.Frames or
+// MachineLimits.Registers.
 const StackOverflow = "stack overflow"
 
-func (e *LimitError) Error() string { return fmt.Sprintf("%s: limit %d", e.What, e.Limit) }
+func (e *ResourceError) Error() string { return fmt.Sprintf("%s: limit %d", e.What, e.Limit) }
 
 // PanicError is returned if a goroutine of the program panics.
 type PanicError struct {

@@ -218,7 +218,7 @@ func (m *Machine) callFromGo(callee target, sig *types.Signature, in []reflect.V
 	}()
 	if m.callbacks.Add(1) > int64(m.limits.Callbacks) {
 		m.callbacks.Add(-1)
-		r.fail(&LimitError{What: "calls from compiled code into the program at the same time", Limit: int64(m.limits.Callbacks)})
+		r.fail(&ResourceError{What: "calls from compiled code into the program at the same time", Limit: int64(m.limits.Callbacks)})
 		panic(stopPanic{})
 	}
 	defer m.callbacks.Add(-1)

@@ -29,13 +29,13 @@ type goexitPanic struct{}
 func (t *thread) startPanic(r any) {
 	p := &panicking{value: r, deferFrame: -1}
 	switch r.(type) {
-	case stopPanic, *LimitError, *compileError, *ExitError, *PanicError:
+	case stopPanic, *ResourceError, *compileError, *ExitError, *PanicError:
 		p.skipDefers = true
 	case goexitPanic:
 		p.goexit = true
 	}
 	p.trace, p.callStack = t.stackTrace(), t.callStack()
-	if e, ok := r.(*LimitError); ok && e.Stack == nil {
+	if e, ok := r.(*ResourceError); ok && e.Stack == nil {
 		e.Stack = p.trace
 	}
 	if e, ok := r.(*compileError); ok && e.pos == "" && len(p.trace) > 0 {

@@ -176,7 +176,7 @@ func (r *run) panicToError(x any) error {
 			return errExitZero
 		}
 		return x
-	case *LimitError:
+	case *ResourceError:
 		return x
 	}
 	return newPanicError(x, nil)
@@ -199,7 +199,7 @@ type CallOptions struct {
 // CallResult is the result of Machine.Call.
 type CallResult struct {
 	// Err is the error of the program: a *PanicError, *ExitError (also for exit code 0),
-	// *LimitError, *LoadError, ErrGoexit, or the cause of the context's end.
+	// *ResourceError, *LoadError, ErrGoexit, or the cause of the context's end.
 	Err error
 	// Unfinished is the number of goroutines that did not end by themselves in time. For a program
 	// it is the number of goroutines that could not be stopped.

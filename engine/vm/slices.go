@@ -193,7 +193,7 @@ func (f *funcCompiler) compileAppend(dst regs, x, y ssa.Value) {
 		if k > 0 {
 			if n+k > c {
 				if size > 0 && n+k > uint64(t.machine.limits.Memory)/uint64(size) {
-					panic(&LimitError{What: "size of a slice in bytes", Limit: t.machine.limits.Memory})
+					panic(&ResourceError{What: "size of a slice in bytes", Limit: t.machine.limits.Memory})
 				}
 				var cc int
 				p, cc = rtype.Grow(ty, p, int(n), int(c), int(k))
@@ -225,7 +225,7 @@ func (t *thread) growAndAppend(c *funcCode, i *instr, pregs, nregs rtype.Pointer
 	elem := c.types[i.x]
 	n := *rtype.At[uint64](nregs, i.c)
 	if n >= uint64(t.machine.limits.Memory)/uint64(scalarSize[elem.scalars[0].kind]) {
-		panic(&LimitError{What: "size of a slice in bytes", Limit: t.machine.limits.Memory})
+		panic(&ResourceError{What: "size of a slice in bytes", Limit: t.machine.limits.Memory})
 	}
 	p, room := rtype.Grow(elem.runtimeType, *rtype.At[rtype.Pointer](pregs, i.b), int(n), int(n), 1)
 	at := rtype.Add(p, int(n)*int(scalarSize[elem.scalars[0].kind]))
@@ -242,7 +242,7 @@ func (f *funcCompiler) compileAppendOne(dst, a, v regs, elem *vmType) {
 		n, c := w[0], w[1]
 		if n == c {
 			if size > 0 && n >= uint64(t.machine.limits.Memory)/uint64(size) {
-				panic(&LimitError{What: "size of a slice in bytes", Limit: t.machine.limits.Memory})
+				panic(&ResourceError{What: "size of a slice in bytes", Limit: t.machine.limits.Memory})
 			}
 			var cc int
 			p, cc = rtype.Grow(elem.runtimeType, p, int(n), int(c), 1)

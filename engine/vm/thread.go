@@ -64,7 +64,7 @@ type target struct {
 	closure *rtype.Func
 }
 
-// Sizes of a new thread, unless Limits are smaller.
+// Sizes of a new thread, unless MachineLimits are smaller.
 const (
 	initialRegisters = 1024
 	initialFrames    = 32
@@ -109,7 +109,7 @@ func (t *thread) ensureRoom(c *funcCode, p, n int) {
 	}
 	if t.top+2 > len(t.frames) {
 		if t.top+2 > t.machine.limits.Frames {
-			panic(&LimitError{What: StackOverflow, Limit: int64(t.machine.limits.Frames)})
+			panic(&ResourceError{What: StackOverflow, Limit: int64(t.machine.limits.Frames)})
 		}
 		frames := make([]frame, min(2*len(t.frames), t.machine.limits.Frames))
 		copy(frames, t.frames)
@@ -119,7 +119,7 @@ func (t *thread) ensureRoom(c *funcCode, p, n int) {
 
 func (t *thread) checkRegisterLimit(registers int) {
 	if registers > t.machine.limits.Registers {
-		panic(&LimitError{What: StackOverflow, Limit: int64(t.machine.limits.Registers)})
+		panic(&ResourceError{What: StackOverflow, Limit: int64(t.machine.limits.Registers)})
 	}
 }
 

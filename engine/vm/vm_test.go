@@ -44,7 +44,7 @@ func (o *output) String() string {
 }
 
 // run runs a program. Its output goes to out.
-func run(ctx context.Context, t testing.TB, src string, lim vm.Limits, out *output) error {
+func run(ctx context.Context, t testing.TB, src string, lim vm.MachineLimits, out *output) error {
 	t.Helper()
 	sources, err := stdlib.Sources()
 	if err != nil {
@@ -66,7 +66,7 @@ func run(ctx context.Context, t testing.TB, src string, lim vm.Limits, out *outp
 		t.Fatal(err)
 	}
 	prog, sp := im.Build(pkg, []*ast.File{f}, info)
-	m, err := vm.New(prog, vm.Options{Stdout: out, Stderr: out, Symbols: stdlib.Std(), Fset: fset, Limits: lim})
+	m, err := vm.New(prog, vm.MachineOptions{Stdout: out, Stderr: out, Symbols: stdlib.Std(), Fset: fset, Limits: lim})
 	if err != nil {
 		t.Skip(err) // the VM does not support this processor
 	}
@@ -92,7 +92,7 @@ func TestPrograms(t *testing.T) {
 			}
 			want = strings.TrimSuffix(strings.TrimSpace(want), "*/")
 			var out output
-			if err := run(t.Context(), t, src, vm.Limits{}, &out); err != nil {
+			if err := run(t.Context(), t, src, vm.MachineLimits{}, &out); err != nil {
 				t.Error(err)
 			}
 			if got := strings.TrimSpace(out.String()); got != strings.TrimSpace(want) {
@@ -146,7 +146,7 @@ func main() {
 }
 `
 			done := make(chan error, 1)
-			go func() { done <- run(ctx, t, src, vm.Limits{}, &out) }()
+			go func() { done <- run(ctx, t, src, vm.MachineLimits{}, &out) }()
 			wait(t, "the program to start", func() bool { return out.String() != "" })
 			cancel()
 			select {
@@ -184,7 +184,7 @@ func TestPanicIsTheError(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out output
-			err := run(t.Context(), t, "package main\n\n"+c.src, vm.Limits{}, &out)
+			err := run(t.Context(), t, "package main\n\n"+c.src, vm.MachineLimits{}, &out)
 			e, ok := errors.AsType[*vm.PanicError](err)
 			if !ok || !strings.Contains(err.Error(), c.text) {
 				t.Fatalf("error is %v", err)
@@ -199,16 +199,16 @@ func TestPanicIsTheError(t *testing.T) {
 func TestLimitsAreErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		src string
-		lim vm.Limits
+		lim vm.MachineLimits
 	}{
-		"frames":    {"func f(n int) int { return f(n+1) + 1 }\nfunc main() { f(0) }", vm.Limits{Frames: 1000}},
-		"registers": {"func f(n int) int { return f(n+1) + 1 }\nfunc main() { f(0) }", vm.Limits{Registers: 10_000}},
-		"callbacks": {"import \"fmt\"\ntype T int\nfunc (t T) String() string { return fmt.Sprint(t + 1) }\nfunc main() { fmt.Println(T(1)) }", vm.Limits{Callbacks: 100}},
+		"frames":    {"func f(n int) int { return f(n+1) + 1 }\nfunc main() { f(0) }", vm.MachineLimits{Frames: 1000}},
+		"registers": {"func f(n int) int { return f(n+1) + 1 }\nfunc main() { f(0) }", vm.MachineLimits{Registers: 10_000}},
+		"callbacks": {"import \"fmt\"\ntype T int\nfunc (t T) String() string { return fmt.Sprint(t + 1) }\nfunc main() { fmt.Println(T(1)) }", vm.MachineLimits{Callbacks: 100}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out output
 			err := run(t.Context(), t, "package main\n"+c.src, c.lim, &out)
-			if _, ok := errors.AsType[*vm.LimitError](err); !ok && !strings.Contains(out.String(), "limit 100") {
+			if _, ok := errors.AsType[*vm.ResourceError](err); !ok && !strings.Contains(out.String(), "limit 100") {
 				t.Errorf("error is %v, output %.200s", err, out.String())
 			}
 		})
@@ -228,7 +228,7 @@ func TestMemoryIsLimited(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out output
-			err := run(t.Context(), t, "package main\nvar n = 100_000\nfunc main() { "+c.body+" }", vm.Limits{Memory: 1 << 16}, &out)
+			err := run(t.Context(), t, "package main\nvar n = 100_000\nfunc main() { "+c.body+" }", vm.MachineLimits{Memory: 1 << 16}, &out)
 			if err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("error is %v", err)
 			}
@@ -252,7 +252,7 @@ func TestRacesOnMapsAreErrors(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			var out output
-			err := run(ctx, t, "package main\nimport (\"maps\"; \"sort\")\nvar _, _ = maps.Clone[map[int]int], sort.Ints\nvar m = map[int]int{}\nfunc main() { "+body+" }", vm.Limits{}, &out)
+			err := run(ctx, t, "package main\nimport (\"maps\"; \"sort\")\nvar _, _ = maps.Clone[map[int]int], sort.Ints\nvar m = map[int]int{}\nfunc main() { "+body+" }", vm.MachineLimits{}, &out)
 			e, ok := errors.AsType[*vm.PanicError](err)
 			if !ok || !strings.Contains(e.Text, "fatal error: concurrent map") || len(e.Stack) == 0 {
 				t.Errorf("error is %v", err)
@@ -290,7 +290,7 @@ func main() {
 	for i := range keys { n += shared[i] }
 	fmt.Println(n, len(shared))
 }
-`, vm.Limits{}, &out)
+`, vm.MachineLimits{}, &out)
 		if err == nil && out.String() != "1608000 8\n" {
 			t.Errorf("printed %q", out.String())
 		}
@@ -326,7 +326,7 @@ func main() {
 }
 `
 	before := runtime.NumGoroutine()
-	if err := run(t.Context(), t, src, vm.Limits{}, &out); err != nil {
+	if err := run(t.Context(), t, src, vm.MachineLimits{}, &out); err != nil {
 		t.Fatal(err)
 	}
 	wait(t, "goroutines to end", func() bool { return runtime.NumGoroutine() <= before })

@@ -21,8 +21,8 @@ import (
 	"farm/engine/typeinfo/packages"
 )
 
-// Options configures an Engine.
-type Options struct {
+// InterpreterOptions configures an Engine.
+type InterpreterOptions struct {
 	Stdout, Stderr io.Writer
 	// Host contains functions, constants, variables and types that cells can import, by import path
 	// and name. Variables are addressable reflect.Values; types are reflect.Values of nil pointers.
@@ -44,16 +44,16 @@ type LoadError struct{ Msg string }
 
 func (e *LoadError) Error() string { return "the engine yaegi cannot load this code: " + e.Msg }
 
-// PanicError reports a panic in a cell. Value is the argument of panic.
-type PanicError struct {
+// CellPanicError reports a panic in a cell. Value is the argument of panic.
+type CellPanicError struct {
 	Value any
 	Trace []string // "file:line:col", innermost frame first
 }
 
-func (e *PanicError) Error() string { return fmt.Sprint("panic: ", e.Value) }
+func (e *CellPanicError) Error() string { return fmt.Sprint("panic: ", e.Value) }
 
 // New returns an engine that has loaded nothing.
-func New(opt Options) (*Engine, error) {
+func New(opt InterpreterOptions) (*Engine, error) {
 	t := &traceWriter{out: opt.Stderr}
 	i := interp.New(interp.Options{
 		Stdin: strings.NewReader(""), Stdout: opt.Stdout, Stderr: t,
@@ -77,7 +77,7 @@ var printingPackages = map[string]bool{"farm": true, "log": true}
 
 // nativeSymbols returns the compiled Go functions, variables and types that cells can use: those of
 // the allowed packages and of the host. Functions that print use the engine's standard output.
-func nativeSymbols(opt Options) interp.Exports {
+func nativeSymbols(opt InterpreterOptions) interp.Exports {
 	ex := interp.Exports{}
 	for _, p := range packages.Allowed {
 		base := path.Base(p)
@@ -178,7 +178,7 @@ func (e *Engine) Prepare(fn string) (err error) {
 	return nil
 }
 
-// Run calls a prepared function. It returns a *PanicError if the function panics, and the context's
+// Run calls a prepared function. It returns a *CellPanicError if the function panics, and the context's
 // error if the context ends first. In that case the code may still be running, for example in a
 // blocked native call, so the engine must not be used any more.
 func (e *Engine) Run(ctx context.Context, fn string) error {
@@ -194,7 +194,7 @@ func (e *Engine) Run(ctx context.Context, fn string) error {
 		if rv, ok := v.(reflect.Value); ok && rv.IsValid() && rv.CanInterface() {
 			v = rv.Interface()
 		}
-		return &PanicError{Value: v, Trace: e.trace.positions()}
+		return &CellPanicError{Value: v, Trace: e.trace.positions()}
 	}
 	return err
 }

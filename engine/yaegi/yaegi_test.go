@@ -11,7 +11,7 @@ import (
 
 func newEngine(t *testing.T, out io.Writer) *Engine {
 	t.Helper()
-	e, err := New(Options{Stdout: out, Stderr: io.Discard, Host: map[string]map[string]any{"farm/host": {"Twice": func(n int) int { return 2 * n }}}})
+	e, err := New(InterpreterOptions{Stdout: out, Stderr: io.Discard, Host: map[string]map[string]any{"farm/host": {"Twice": func(n int) int { return 2 * n }}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestPanicAndTrace(t *testing.T) {
 	if err := e.Prepare("f"); err != nil {
 		t.Fatal(err)
 	}
-	p, ok := errors.AsType[*PanicError](e.Run(t.Context(), "f"))
+	p, ok := errors.AsType[*CellPanicError](e.Run(t.Context(), "f"))
 	if !ok || p.Value != "boom" || len(p.Trace) < 2 {
 		t.Errorf("%v", p)
 	}

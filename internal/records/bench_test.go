@@ -15,7 +15,7 @@ func BenchmarkRecords(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(len(line)))
-			r, err := NewReader(&endless{line: line, left: b.N + 1}, name, Options{MaxRecord: 1 << 20, Header: NoHeader})
+			r, err := NewReader(&endless{line: line, left: b.N + 1}, name, ReaderOptions{MaxRecord: 1 << 20, Header: NoHeader})
 			for err == nil {
 				_, err = r.Next()
 			}

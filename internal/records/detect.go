@@ -29,7 +29,7 @@ func FormatOf(path string) Format {
 
 // detect chooses the format of a file by its extension and its first line. Files that are
 // detected as JSON Lines must always remain so, because existing scripts rely on it.
-func detect(t *textBuffer, path string, o *Options) (Format, error) {
+func detect(t *textBuffer, path string, o *ReaderOptions) (Format, error) {
 	if o.Format != Auto {
 		return o.Format, nil
 	}

@@ -12,7 +12,7 @@ import (
 type jsonReader struct {
 	t      *textBuffer
 	r      *Reader // for its notes
-	o      *Options
+	o      *ReaderOptions
 	isJSON bool // the file has the format JSON: the elements of an array are records
 
 	begun   bool

@@ -123,7 +123,7 @@ func (r *row) isTitle(below []row, known func(string) bool) bool {
 
 // isNumberColumn reports whether a sample is a single column of numbers below a name, and whether
 // the options expect such a column. Commas are then parts of the numbers, not separators.
-func isNumberColumn(sample []byte, o *Options) bool {
+func isNumberColumn(sample []byte, o *ReaderOptions) bool {
 	rows, ok := splitter{';', o.NoQuotes}.sampleRows(sample, 1)
 	rows = slices.DeleteFunc(rows, func(r row) bool { return r.empty() })
 	if !ok || len(rows) < 2 || len(rows[0].cells) > 1 || o.Header == NoHeader {

@@ -13,7 +13,7 @@ type textReader struct {
 	held  *Record // the next line that is not empty
 }
 
-func newTextReader(t *textBuffer, o *Options) (scanner, error) {
+func newTextReader(t *textBuffer, o *ReaderOptions) (scanner, error) {
 	p := &textReader{t: t, typ: o.Type, conv: converter{notation{byte(o.Decimal)}, o.Missing}}
 	if p.typ.isText() {
 		p.empty = t.line - 1 // detect has skipped these blank lines

@@ -43,8 +43,8 @@ func Formats() []string {
 	return []string{string(Lines), string(JSON), string(CSV), string(TSV), string(Text)}
 }
 
-// Options describe a file. With the zero value, everything is detected.
-type Options struct {
+// ReaderOptions describe a file. With the zero value, everything is detected.
+type ReaderOptions struct {
 	Format    Format
 	Encoding  string   // such as "windows-1252"; empty: Unicode
 	Separator rune     // character between the fields of a table
@@ -63,7 +63,7 @@ type Arrays int
 
 const (
 	// ArraysByType treats an array as one record if it is on one line, as in JSON Lines, or
-	// if Options.Type is a list. Otherwise the elements are records.
+	// if ReaderOptions.Type is a list. Otherwise the elements are records.
 	ArraysByType Arrays = iota
 	// ArraysSplit treats the elements as records if the file consists of one array.
 	ArraysSplit
@@ -71,7 +71,7 @@ const (
 	ArraysWhole
 )
 
-// NoHeader is the value of Options.Header for a table without column names.
+// NoHeader is the value of ReaderOptions.Header for a table without column names.
 const NoHeader = -1
 
 // Record is one record of a file.
@@ -133,7 +133,7 @@ func at(line int, format string, args ...any) error {
 
 // NewReader detects the format of in and returns a reader of its records. name is the path
 // of the file. It appears in messages, and its extension can determine the format.
-func NewReader(in io.Reader, name string, o Options) (*Reader, error) {
+func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
 	r := &Reader{name: name}
 	t, encoding, err := openText(in, o.Encoding, o.MaxRecord)
 	if err != nil {
@@ -151,7 +151,7 @@ func NewReader(in io.Reader, name string, o Options) (*Reader, error) {
 	return r, nil
 }
 
-func (r *Reader) open(t *textBuffer, o *Options) (scanner, error) {
+func (r *Reader) open(t *textBuffer, o *ReaderOptions) (scanner, error) {
 	format, err := detect(t, r.name, o)
 	if err != nil {
 		return nil, err

@@ -43,7 +43,7 @@ func typeOf(t *testing.T, text string) *Type {
 }
 
 // read returns the records of a text, one on each line, and the final error.
-func read(name, text string, o Options) (string, *Reader, error) {
+func read(name, text string, o ReaderOptions) (string, *Reader, error) {
 	if o.MaxRecord == 0 {
 		o.MaxRecord = 1 << 20
 	}
@@ -69,7 +69,7 @@ type sample struct {
 	name string // file name
 	text string
 	typ  string // type of the function's parameter
-	o    Options
+	o    ReaderOptions
 	want string // expected records, one on each line
 	err  string // part of the expected error
 }
@@ -105,11 +105,11 @@ func TestJSON(t *testing.T) {
 		{name: "a.json", text: "[]", want: ""},
 		{name: "a.json", text: " [ ] \n", want: ""},
 		{name: "a.json", text: "", want: ""},
-		{name: "a.json", text: "[1,2]\n[3]", o: Options{Format: JSON}, want: "1\n2\n3\n"},
-		{name: "a.json", text: "[1,2]", o: Options{Format: Lines}, want: "[1,2]\n"},
-		{name: "-", text: "[1,2]", o: Options{Arrays: ArraysSplit}, want: "1\n2\n"},
-		{name: "-", text: "[1,2]\n[3]", o: Options{Arrays: ArraysSplit}, want: "[1,2]\n[3]\n"},
-		{name: "a.json", text: "[1,\n2]", o: Options{Arrays: ArraysWhole}, want: "[1,2]\n"},
+		{name: "a.json", text: "[1,2]\n[3]", o: ReaderOptions{Format: JSON}, want: "1\n2\n3\n"},
+		{name: "a.json", text: "[1,2]", o: ReaderOptions{Format: Lines}, want: "[1,2]\n"},
+		{name: "-", text: "[1,2]", o: ReaderOptions{Arrays: ArraysSplit}, want: "1\n2\n"},
+		{name: "-", text: "[1,2]\n[3]", o: ReaderOptions{Arrays: ArraysSplit}, want: "[1,2]\n[3]\n"},
+		{name: "a.json", text: "[1,\n2]", o: ReaderOptions{Arrays: ArraysWhole}, want: "[1,2]\n"},
 		{name: "a.jsonl", text: "{\n \"a\": 1\n}\n{\n \"a\": 2\n}{\"a\":3}\n", want: "{\"a\":1}\n{\"a\":2}\n{\"a\":3}\n"},
 		{name: "a.jsonl", text: "{\"a\":1}\r{\"a\":2}\r", want: "{\"a\":1}\n{\"a\":2}\n"},
 
@@ -129,8 +129,8 @@ func TestJSON(t *testing.T) {
 		{name: "a.csv", text: "{\"a\":1}\n", want: "{\"a\":1}\n"},
 		{name: "a.json", text: "```json\n[1]\n```", err: "Markdown"},
 		{name: "a.jsonl", text: strings.Repeat("[", 20_000), err: "max depth"},
-		{name: "a.jsonl", text: "1\n\"" + strings.Repeat("x", 2000) + "\"\n", o: Options{MaxRecord: 1000}, want: "1\n", err: "line 2 begins a record of more than 1000 bytes"},
-		{name: "a.json", text: "[1,\"" + strings.Repeat("x", 2000) + "\"]\n", o: Options{MaxRecord: 1000}, want: "1\n", err: "more than 1000 bytes"},
+		{name: "a.jsonl", text: "1\n\"" + strings.Repeat("x", 2000) + "\"\n", o: ReaderOptions{MaxRecord: 1000}, want: "1\n", err: "line 2 begins a record of more than 1000 bytes"},
+		{name: "a.json", text: "[1,\"" + strings.Repeat("x", 2000) + "\"]\n", o: ReaderOptions{MaxRecord: 1000}, want: "1\n", err: "more than 1000 bytes"},
 	} {
 		c.run(t)
 	}
@@ -147,7 +147,7 @@ func TestPlainText(t *testing.T) {
 		{name: "n.txt", text: "12\n13\n", typ: "int(1)", want: "12\n13\n"},
 		{name: "n.txt", text: "1,5\n1.234\n\n2.000,25\n", typ: "1.5", want: "1.5\n1234\n2000.25\n"},
 		{name: "n.txt", text: "x,1\n", err: "--format csv reads a table"},
-		{name: "n.txt", text: "x,1\n", o: Options{Format: Text}, want: "\"x,1\"\n"},
+		{name: "n.txt", text: "x,1\n", o: ReaderOptions{Format: Text}, want: "\"x,1\"\n"},
 		{name: "n.txt", text: "seven\n", typ: "int(1)", err: `line 1 cannot be read: "seven" is not a number, which int needs`},
 	} {
 		c.run(t)
@@ -178,21 +178,21 @@ func TestTables(t *testing.T) {
 		{text: "Name\nid,name\n1,ann\n", typ: "struct{Name string}{}", want: `{"Name":"ann"}` + "\n"},
 		{text: "n\n1,5\n2,5\n3\n", typ: "1.5", want: "1.5\n2.5\n3\n"},
 		{text: "n\n1,5\n", typ: "struct{N float64}{}", want: `{"N":1.5}` + "\n"},
-		{text: "n\n1,5\n", o: Options{Decimal: ','}, want: `{"n":"1,5"}` + "\n"},
+		{text: "n\n1,5\n", o: ReaderOptions{Decimal: ','}, want: `{"n":"1,5"}` + "\n"},
 		{text: "s\n\" \"\n", typ: `"s"`, want: "\" \"\n"},
 
 		// Options and tags.
 		{text: "a,b\n1,2\n", typ: "struct{A, b int}{}", err: `column "b", but its field is not exported`},
-		{text: "a,b\n1,2\n", typ: "struct{A int}{}", o: Options{Strict: true}, err: `line 1 has the column "b"`},
-		{text: "a,b,\n1,2,\n", typ: "struct{A, B int}{}", o: Options{Strict: true}, want: `{"A":1,"B":2}` + "\n"},
-		{text: "a,b\n1,NA\n", typ: "map[string]int{}", o: Options{Missing: []string{"NA"}}, want: `{"a":1}` + "\n"},
+		{text: "a,b\n1,2\n", typ: "struct{A int}{}", o: ReaderOptions{Strict: true}, err: `line 1 has the column "b"`},
+		{text: "a,b,\n1,2,\n", typ: "struct{A, B int}{}", o: ReaderOptions{Strict: true}, want: `{"A":1,"B":2}` + "\n"},
+		{text: "a,b\n1,NA\n", typ: "map[string]int{}", o: ReaderOptions{Missing: []string{"NA"}}, want: `{"a":1}` + "\n"},
 		{text: "a,b\n1,NA\n", typ: "map[string]int{}", err: `--missing "NA"`},
 		{text: "a,b\n1,\n", typ: "struct{A, B *int `json:\",string\"`}{}", want: `{"A":"1","B":null}` + "\n"},
 		{text: "Unit Price\n1\n", typ: "struct{UnitPrice int}{}", err: "give UnitPrice the tag `json:\"Unit Price\"`"},
 
 		// With the type any, every cell is text.
 		{text: "id,n\n007,1.50\n2,\n", want: `{"id":"007","n":"1.50"}` + "\n" + `{"id":"2","n":""}` + "\n"},
-		{text: "id,n\n007,1.50\n2,NA\n", o: Options{Missing: []string{"NA"}}, want: `{"id":"007","n":"1.50"}` + "\n" + `{"id":"2","n":null}` + "\n"},
+		{text: "id,n\n007,1.50\n2,NA\n", o: ReaderOptions{Missing: []string{"NA"}}, want: `{"id":"007","n":"1.50"}` + "\n" + `{"id":"2","n":null}` + "\n"},
 		{text: "id,note\n1,\"two\nlines \"\"here\"\" \"\n2,5\" pipe\n", want: `{"id":"1","note":"two\nlines \"here\" "}` + "\n" + `{"id":"2","note":"5\" pipe"}` + "\n"},
 		{text: ",a,a,a_2,\n0,1,2,3,\n", want: `{"column1":"0","a":"1","a_3":"2","a_2":"3"}` + "\n"},
 		{text: "\n \n\ta\n0\t1\n", want: `{"column1":"0","a":"1"}` + "\n"},
@@ -206,20 +206,20 @@ func TestTables(t *testing.T) {
 		{text: "b,a\n1,x\n", typ: "func(a string, b int)", want: "[\"x\",1]\n"},
 		{text: "n\n1\n2\n", typ: "int(1)", want: "1\n2\n"},
 		{text: "\"n\"\n\"1\"\n", want: "{\"n\":\"1\"}\n"},
-		{text: "1,2\n3,4\n", o: Options{Header: NoHeader}, want: `{"column1":"1","column2":"2"}` + "\n" + `{"column1":"3","column2":"4"}` + "\n"},
-		{text: "a,b\n,x\n1,NA\n", typ: "struct{A *int; B *string}{}", o: Options{Missing: []string{"NA"}}, want: `{"A":null,"B":"x"}` + "\n" + `{"A":1,"B":null}` + "\n"},
+		{text: "1,2\n3,4\n", o: ReaderOptions{Header: NoHeader}, want: `{"column1":"1","column2":"2"}` + "\n" + `{"column1":"3","column2":"4"}` + "\n"},
+		{text: "a,b\n,x\n1,NA\n", typ: "struct{A *int; B *string}{}", o: ReaderOptions{Missing: []string{"NA"}}, want: `{"A":null,"B":"x"}` + "\n" + `{"A":1,"B":null}` + "\n"},
 		{text: "ok,x\nTRUE,[1]\nno,{}\n", typ: "struct{OK bool; X struct{}}{}", want: `{"OK":true,"X":[1]}` + "\n" + `{"OK":false,"X":{}}` + "\n"},
 		{text: "x\nnan\n-inf\n", typ: "struct{X float64}{}", want: `{"X":"NaN"}` + "\n" + `{"X":"-Inf"}` + "\n"},
 
 		{text: "a,b\n1,\"x\"y\n", err: `line 2 has "y" after a closing quotation mark`},
-		{text: "a,b\n1,\"x\"y\n", o: Options{NoQuotes: true}, want: "{\"a\":\"1\",\"b\":\"\\\"x\\\"y\"}\n"},
+		{text: "a,b\n1,\"x\"y\n", o: ReaderOptions{NoQuotes: true}, want: "{\"a\":\"1\",\"b\":\"\\\"x\\\"y\"}\n"},
 		{text: "a,b\n1,\"x\n", err: "line 2 has a quotation mark that is never closed"},
-		{text: "a,b\n1,\"x\n" + strings.Repeat("3,4\n", 1000), o: Options{MaxRecord: 1000}, err: "more than 1000 bytes"},
+		{text: "a,b\n1,\"x\n" + strings.Repeat("3,4\n", 1000), o: ReaderOptions{MaxRecord: 1000}, err: "more than 1000 bytes"},
 		{text: "a,b\n1,2\n3\n", want: "{\"a\":\"1\",\"b\":\"2\"}\n", err: "line 3 has 1 columns, the header has 2"},
 		{text: "a,b\n1,2\n3,4,5\n", want: "{\"a\":\"1\",\"b\":\"2\"}\n", err: "line 3 has 3 columns, the header has 2"},
 		{text: "n\n1.234\n", typ: "struct{N float64}{}", err: `line 2 cannot be read: column "n": "1.234" can be 1.234 or 1234: --decimal`},
-		{text: "n\n1.234\n", typ: "struct{N float64}{}", o: Options{Decimal: ','}, want: "{\"N\":1234}\n"},
-		{text: "n\n1.234\n", typ: "struct{N float64}{}", o: Options{Decimal: '.'}, want: "{\"N\":1.234}\n"},
+		{text: "n\n1.234\n", typ: "struct{N float64}{}", o: ReaderOptions{Decimal: ','}, want: "{\"N\":1234}\n"},
+		{text: "n\n1.234\n", typ: "struct{N float64}{}", o: ReaderOptions{Decimal: '.'}, want: "{\"N\":1.234}\n"},
 		{text: "n\n1.5\n\"1,5\"\n", typ: "struct{N float64}{}", want: "{\"N\":1.5}\n", err: "does not fit the decimal sign"},
 		{text: "n\n1.5\n", typ: "struct{N int}{}", err: `"1.5" is not a whole number`},
 		{text: "n\n300\n", typ: "struct{N uint8}{}", err: "out of the range of uint8"},
@@ -228,7 +228,7 @@ func TestTables(t *testing.T) {
 		{text: "d\n2024-01-31\n", typ: "struct{D string}{}", want: "{\"D\":\"2024-01-31\"}\n"},
 		{text: "1,2\n3,4\n", err: "line 1 has numbers where the names"},
 		{text: "Details,,Values,\nid,name,price,day\n1,Anna,2,x\n", err: "line 1 has no name for column 2, 4: --header 1 uses it as the header anyway, --header 2 uses line 2"},
-		{text: "Details,,Values,\nid,name,price,day\n1,Anna,2,x\n", o: Options{Header: 2}, want: `{"id":"1","name":"Anna","price":"2","day":"x"}` + "\n"},
+		{text: "Details,,Values,\nid,name,price,day\n1,Anna,2,x\n", o: ReaderOptions{Header: 2}, want: `{"id":"1","name":"Anna","price":"2","day":"x"}` + "\n"},
 		{text: "Doe, J;x\n1;2\n\"Roe, R\";3\n", want: "{\"Doe, J\":\"1\",\"x\":\"2\"}\n{\"Doe, J\":\"Roe, R\",\"x\":\"3\"}\n"},
 		{text: "a;b,c\n1;2,3\n", err: "choose one with --separator"},
 		{text: "a,b\n1,2\n", typ: "struct{C int}{}", err: `no column is called C; the columns are "a, b"`},
@@ -279,7 +279,7 @@ func TestEncodings(t *testing.T) {
 		"UTF-8 by name":     {table, "utf8"},
 		"old Mac":           {strings.ReplaceAll(table, "\n", "\r"), ""},
 	} {
-		got, _, err := read("t.csv", c.text, Options{Encoding: c.encoding})
+		got, _, err := read("t.csv", c.text, ReaderOptions{Encoding: c.encoding})
 		if name == "two gzip members" {
 			got = strings.TrimSuffix(got, "{\"id\":\"3\",\"name\":\"x\"}\n")
 		}
@@ -287,10 +287,10 @@ func TestEncodings(t *testing.T) {
 			t.Errorf("%s: %s, %v", name, got, err)
 		}
 	}
-	if got, _, err := read("t.txt", encode(simplifiedchinese.GBK.NewEncoder(), "北京\n"), Options{Encoding: "gbk"}); got != "\"北京\"\n" || err != nil {
+	if got, _, err := read("t.txt", encode(simplifiedchinese.GBK.NewEncoder(), "北京\n"), ReaderOptions{Encoding: "gbk"}); got != "\"北京\"\n" || err != nil {
 		t.Errorf("GBK: %s, %v", got, err)
 	}
-	if got, _, err := read("t.jsonl", encode(little, "\"😀\"\n"), Options{}); got != "\"😀\"\n" || err != nil {
+	if got, _, err := read("t.jsonl", encode(little, "\"😀\"\n"), ReaderOptions{}); got != "\"😀\"\n" || err != nil {
 		t.Errorf("a pair of units: %s, %v", got, err)
 	}
 }
@@ -325,9 +325,9 @@ func TestRefusedFiles(t *testing.T) {
 		{name: "a.jsonl", text: "1\n\"Jos\xc3", want: "1\n", err: "line 2 is not UTF-8"},
 		{name: "a.txt", text: "\xff\xfea\x00\x00\xd8b\x00", err: "is not UTF-16"},
 		{name: "a.txt", text: "\xff\xfea\x00b", err: "ends in the middle of a character"},
-		{name: "a.txt", text: "\x81\x81\n", o: Options{Encoding: "shift_jis"}, err: ""},
-		{name: "a.txt", text: "\x81\x20\n", o: Options{Encoding: "shift_jis"}, err: "shift_jis does not define"},
-		{name: "a.txt", text: "x\n", o: Options{Encoding: "klingon"}, err: `--encoding "klingon" is not known`},
+		{name: "a.txt", text: "\x81\x81\n", o: ReaderOptions{Encoding: "shift_jis"}, err: ""},
+		{name: "a.txt", text: "\x81\x20\n", o: ReaderOptions{Encoding: "shift_jis"}, err: "shift_jis does not define"},
+		{name: "a.txt", text: "x\n", o: ReaderOptions{Encoding: "klingon"}, err: `--encoding "klingon" is not known`},
 		{name: "a.csv", text: "PK\x03\x04zip", err: "workbook"},
 		{name: "a.json", text: "PAR1xxxx", err: "Parquet"},
 		{name: "a.json.gz", text: gzipped(t, "{\"a\":1}\n")[:20], want: "{\"a\":1}\n", err: "the gzip file is not complete"},
@@ -354,7 +354,7 @@ func TestCompressedRecordOfAnySize(t *testing.T) {
 		pw.CloseWithError(g.Close())
 	}()
 	defer pr.Close()
-	r, err := NewReader(pr, "a.jsonl.gz", Options{MaxRecord: 1 << 20})
+	r, err := NewReader(pr, "a.jsonl.gz", ReaderOptions{MaxRecord: 1 << 20})
 	if err == nil {
 		_, err = r.Next()
 	}
@@ -386,7 +386,7 @@ func (e *endless) Read(p []byte) (int, error) {
 func TestLargeFilesAreStreamed(t *testing.T) {
 	for name, line := range map[string]string{"a.jsonl": `{"a": [1, 2, 3], "b": "text"}` + "\n", "a.csv": "one,two\n", "a.txt": "some words\n"} {
 		const lines = 300_000
-		r, err := NewReader(&endless{line: line, left: lines}, name, Options{MaxRecord: 1 << 20})
+		r, err := NewReader(&endless{line: line, left: lines}, name, ReaderOptions{MaxRecord: 1 << 20})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -417,7 +417,7 @@ func TestPipesAreReadLineByLine(t *testing.T) {
 	pr, pw := io.Pipe()
 	defer pw.Close()
 	go io.WriteString(pw, "1\n")
-	r, err := NewReader(pr, "standard input", Options{MaxRecord: 1 << 20})
+	r, err := NewReader(pr, "standard input", ReaderOptions{MaxRecord: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -441,7 +441,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add("a.jsonl", "{\"a\"\n:1}{}")
 	f.Fuzz(func(t *testing.T, name, text string) {
 		for _, typ := range []string{"", `"s"`, "1.5", "[]string{}", "map[string]int{}", "struct{A int8; B float64; C *bool}{}", "func(a string, b uint)"} {
-			r, err := NewReader(strings.NewReader(text), name, Options{MaxRecord: 1000, Type: typeOf(t, typ)})
+			r, err := NewReader(strings.NewReader(text), name, ReaderOptions{MaxRecord: 1000, Type: typeOf(t, typ)})
 			for n := 0; err == nil; n++ {
 				var rec Record
 				if rec, err = r.Next(); err == nil && (!json.Valid(rec.JSON) || n > len(text)) {
@@ -454,7 +454,7 @@ func FuzzRecords(f *testing.F) {
 
 func TestRowOfSumsIsReported(t *testing.T) {
 	for text, notes := range map[string]int{"a,n\nx,1\nTotal,1\n,\n": 1, "a,n\nTotal,1\nx,1\n": 0} {
-		got, r, err := read("t.csv", text, Options{})
+		got, r, err := read("t.csv", text, ReaderOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -29,7 +29,7 @@ type column struct {
 	unnamed bool   // the header has no name for it: empty cells are omitted
 }
 
-func newTableReader(t *textBuffer, f Format, o *Options) (*tableReader, error) {
+func newTableReader(t *textBuffer, f Format, o *ReaderOptions) (*tableReader, error) {
 	b := &tableReader{t: t, typ: o.Type, split: splitter{o.Separator, o.NoQuotes}, conv: converter{notation{byte(o.Decimal)}, o.Missing}}
 	if line, n, err := t.peekLine(); err == nil {
 		if sep, ok := separatorLine(line); ok {

@@ -45,7 +45,7 @@ func TestWrittenTablesAreRead(t *testing.T) {
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if got, _, err := read("t."+string(f), out.String(), Options{}); got != in || err != nil {
+		if got, _, err := read("t."+string(f), out.String(), ReaderOptions{}); got != in || err != nil {
 			t.Errorf("%s: %s, %v, of %q", f, got, err, out.String())
 		}
 	}

@@ -122,7 +122,7 @@ func runVM(file, src string) error {
 		return err
 	}
 	prog, sp := im.Build(pkg, []*ast.File{f}, info)
-	m, err := vm.New(prog, vm.Options{Stdout: os.Stdout, Stderr: os.Stderr, Symbols: syms, Fset: fset})
+	m, err := vm.New(prog, vm.MachineOptions{Stdout: os.Stdout, Stderr: os.Stderr, Symbols: syms, Fset: fset})
 	if err != nil {
 		return err
 	}

@@ -213,7 +213,7 @@ func TestUnkeepableIsRight(t *testing.T) {
 			pt := types.NewPointer(o.Type())
 			v := reflect.New(reflect.PointerTo(rt)).Elem()
 			v.Set(reflect.New(rt))
-			_, err := value.Encode([]value.Root{{Name: "x", Type: pt, Value: v}}, value.Limits{})
+			_, err := value.Encode([]value.Root{{Name: "x", Type: pt, Value: v}}, value.CodecLimits{})
 			if reason := value.UnstorableReason(pt); reason != "" && err == nil {
 				t.Errorf("%s.%s: %s, but it is kept", path, n, reason)
 			} else if _, refused := errors.AsType[*value.UnserializableError](err); refused && reason == "" {

@@ -174,7 +174,7 @@ func (t *tx) decode(name string, u *unit) error {
 
 // codec returns a codec for values of the namespace env.
 func (t *tx) codec(env *cell.Env, maxBytes int) value.Codec {
-	return value.Codec{Limits: value.Limits{MaxBytes: maxBytes}, Engine: t.inst.eng.Codec(env), Host: t.inst.eng.Host()}
+	return value.Codec{Limits: value.CodecLimits{MaxBytes: maxBytes}, Engine: t.inst.eng.Codec(env), Host: t.inst.eng.Host()}
 }
 
 func limitError(what string, err error) error {

@@ -96,9 +96,9 @@ func newVMEngine(comp *cell.Compiler, opt Options) (*vmEngine, error) {
 	m.hostPackages.init(opt, exit, func() int { return m.parts.Goroutines() })
 	stack := opt.StackBytes
 	m.stackBytes = stack
-	m.parts, err = vm.NewIncremental(im, vm.Options{
+	m.parts, err = vm.NewIncremental(im, vm.MachineOptions{
 		Stdout: opt.Stdout, Stderr: opt.Stderr, Fset: comp.FileSet(), Symbols: newSymbols(m.packages()),
-		Limits: vm.Limits{Registers: stack / registerBytes, Frames: stack / frameBytes, Callbacks: stack / callbackBytes},
+		Limits: vm.MachineLimits{Registers: stack / registerBytes, Frames: stack / frameBytes, Callbacks: stack / callbackBytes},
 	})
 	if err != nil {
 		return nil, err
@@ -257,7 +257,7 @@ func (m *vmEngine) TranslateError(err error) error {
 	if e, ok := errors.AsType[*vm.PanicError](err); ok {
 		return &ns.PanicError{Value: e.Text, Stack: m.userTrace(e.Stack)}
 	}
-	if e, ok := errors.AsType[*vm.LimitError](err); ok {
+	if e, ok := errors.AsType[*vm.ResourceError](err); ok {
 		limit := &ns.LimitError{What: e.What, Limit: e.Limit, Stack: m.userTrace(e.Stack)}
 		if e.What == vm.StackOverflow {
 			limit.What, limit.Limit = e.What+": nested calls, bytes of stack", int64(m.stackBytes)

@@ -33,7 +33,7 @@ type yaegiEngine struct {
 func newYaegiEngine(opt Options, silence func(), defs map[string]cell.Hash) (*yaegiEngine, error) {
 	h := newInterpreterHost(opt)
 	h.closeOutput = silence
-	e, err := yaegi.New(yaegi.Options{Stdout: opt.Stdout, Stderr: opt.Stderr, Host: h.allPackages()})
+	e, err := yaegi.New(yaegi.InterpreterOptions{Stdout: opt.Stdout, Stderr: opt.Stderr, Host: h.allPackages()})
 	if err != nil {
 		return nil, err
 	}
@@ -285,7 +285,7 @@ var loadMessage = regexp.MustCompile(`^(\S+:\d+(?::\d+)?): (.*)$`)
 
 // runError converts an error of yaegi into an error of package namespace.
 func runError(err error, at tracer) error {
-	if e, ok := errors.AsType[*yaegi.PanicError](err); ok {
+	if e, ok := errors.AsType[*yaegi.CellPanicError](err); ok {
 		return &ns.PanicError{Value: panicText(e.Value), Stack: at.trace(e.Trace)}
 	}
 	if e, ok := errors.AsType[*yaegi.LoadError](err); ok {

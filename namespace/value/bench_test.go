@@ -7,7 +7,7 @@ import (
 
 func benchmark(b *testing.B, ptr any) {
 	roots := []Root{root("v", ptr)}
-	lim := Limits{MaxBytes: 64 << 20}
+	lim := CodecLimits{MaxBytes: 64 << 20}
 	units, err := Encode(roots, lim)
 	if err != nil {
 		b.Fatal(err)

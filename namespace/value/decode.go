@@ -109,7 +109,7 @@ func (r *reader) bytes(n int) []byte {
 func (r *reader) string() string { return string(r.bytes(r.count(1))) }
 
 // Decode decodes a unit with a Codec that has no engine.
-func Decode(data []byte, roots []Root, lim Limits) error {
+func Decode(data []byte, roots []Root, lim CodecLimits) error {
 	return Codec{Limits: lim}.Decode(data, roots)
 }
 
@@ -172,7 +172,7 @@ func decodeBasic(data []byte, pl *plan, p unsafe.Pointer) {
 type decoder struct {
 	reader
 	codec Codec
-	lim   Limits
+	lim   CodecLimits
 	plans []*plan
 	objs  []object
 }

@@ -51,13 +51,13 @@ type Engine interface {
 // Codec encodes and decodes with limits and an engine. Several goroutines may use a Codec if they
 // may use its Engine.
 type Codec struct {
-	Limits Limits
+	Limits CodecLimits
 	Engine Engine // nil if no cell declares types
 	Host   Host   // nil if cells use no variables of the process
 }
 
 // Encode encodes variables with a Codec that has no engine.
-func Encode(roots []Root, lim Limits) ([]Unit, error) { return Codec{Limits: lim}.Encode(roots) }
+func Encode(roots []Root, lim CodecLimits) ([]Unit, error) { return Codec{Limits: lim}.Encode(roots) }
 
 // Encode encodes variables as units, sorted by their first name. Names must differ, and nothing
 // may change the values during the call.
@@ -114,7 +114,7 @@ func sortRoots(roots []Root) ([]Root, error) {
 
 // encodeWithoutRefs is a fast path. It reports false if a root can contain references or cannot
 // be encoded.
-func encodeWithoutRefs(roots []Root, lim Limits) ([]Unit, bool) {
+func encodeWithoutRefs(roots []Root, lim CodecLimits) ([]Unit, bool) {
 	units := make([]Unit, len(roots))
 	for i := range roots {
 		pl := planOf(roots[i].Type, roots[i].Value.Type())
@@ -181,7 +181,7 @@ func putBuffer(b []byte) {
 // writer encodes one unit.
 type writer struct {
 	g            *graph // nil if the unit has no references
-	lim          Limits
+	lim          CodecLimits
 	static       *typeTable      // types of the roots
 	dynamic      *typeTable      // types that occur only in interfaces
 	objs         []*region       // objects by number

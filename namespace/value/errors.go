@@ -47,7 +47,7 @@ func (e *CorruptError) Error() string {
 
 // LimitError is returned for a value that exceeds a limit of this package.
 type LimitError struct {
-	What  string // name of the field of Limits, or of the constant
+	What  string // name of the field of CodecLimits, or of the constant
 	Limit int
 	Got   int // measured size; the complete value may be larger
 }

@@ -137,7 +137,7 @@ func (opt ReadOptions) DecodeJSON(typ types.Type, v reflect.Value, j []byte) (er
 	pl := planOf(typ, v.Type())
 	b := jsonBuilder{json: parseJSON(j), opt: opt}
 	data := b.unit(pl.singleTable())
-	lim := Limits{MaxBytes: len(data) + 1}
+	lim := CodecLimits{MaxBytes: len(data) + 1}
 	return Decode(data, []Root{{Type: typ, Value: v}}, lim)
 }
 

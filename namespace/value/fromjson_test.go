@@ -184,7 +184,7 @@ func readRandom(t testing.TB, seed uint64) {
 		return
 	}
 	roots := []Root{{Name: "v", Type: static.of(v.Type()), Value: v}}
-	if _, err := Encode(roots, Limits{}); err != nil {
+	if _, err := Encode(roots, CodecLimits{}); err != nil {
 		return
 	}
 	readAsCompiled(t, v.Type(), changed(rand.New(rand.NewPCG(seed, 2)), text))

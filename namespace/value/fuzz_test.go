@@ -60,7 +60,7 @@ func FuzzDecode(f *testing.F) {
 		runtime.ReadMemStats(&before)
 		for _, ptr := range []any{new(fuzzVar), new(any), new(*point), new(int)} {
 			r := root("v", ptr)
-			err := Decode(data, []Root{r}, Limits{})
+			err := Decode(data, []Root{r}, CodecLimits{})
 			var c *CorruptError
 			var l *LimitError
 			if err == nil {
@@ -80,15 +80,15 @@ func FuzzDecode(f *testing.F) {
 
 // reencode checks that a decoded value can be encoded, and that its encoding is canonical.
 func reencode(t *testing.T, r Root) {
-	units, err := Encode([]Root{r}, Limits{MaxBytes: 64 << 20})
+	units, err := Encode([]Root{r}, CodecLimits{MaxBytes: 64 << 20})
 	if err != nil {
 		return // for example a map whose keys are pointers to equal values
 	}
 	v := reflect.New(r.Value.Type()).Elem()
-	if err := Decode(units[0].Data, []Root{{Name: "v", Type: r.Type, Value: v}}, Limits{MaxBytes: 64 << 20}); err != nil {
+	if err := Decode(units[0].Data, []Root{{Name: "v", Type: r.Type, Value: v}}, CodecLimits{MaxBytes: 64 << 20}); err != nil {
 		t.Fatalf("what Encode wrote cannot be decoded: %v", err)
 	}
-	again, err := Encode([]Root{{Name: "v", Type: r.Type, Value: v}}, Limits{MaxBytes: 64 << 20})
+	again, err := Encode([]Root{{Name: "v", Type: r.Type, Value: v}}, CodecLimits{MaxBytes: 64 << 20})
 	if err != nil || string(again[0].Data) != string(units[0].Data) {
 		t.Fatalf("not canonical: %v\n%x\n%x", err, units[0].Data, again[0].Data)
 	}

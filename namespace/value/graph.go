@@ -50,7 +50,7 @@ type regionKey struct {
 type graph struct {
 	engine   Engine
 	host     Host
-	lim      Limits
+	lim      CodecLimits
 	extended []bool // for each root: whether its types may include extendedTypes
 	// Interfaces may hold types that a decoder cannot find; used by FromGo, whose results nobody
 	// decodes.

@@ -157,7 +157,7 @@ func TestManySuffixesAreLinear(t *testing.T) {
 	for i := range base {
 		suffixes = append(suffixes, base[i:])
 	}
-	if _, err := Encode([]Root{root("s", &suffixes)}, Limits{MaxNodes: 20000}); err != nil {
+	if _, err := Encode([]Root{root("s", &suffixes)}, CodecLimits{MaxNodes: 20000}); err != nil {
 		t.Error("the walk is not linear:", err)
 	}
 }
@@ -183,14 +183,14 @@ func TestPointerKeys(t *testing.T) {
 		t.Error("keys are other pointers")
 	}
 	twins := map[*point]int{{X: 1}: 1, {X: 1}: 1}
-	_, err := Encode([]Root{root("twins", &twins)}, Limits{})
+	_, err := Encode([]Root{root("twins", &twins)}, CodecLimits{})
 	if u := unserializable(t, err); u.Variable != "twins" || !strings.Contains(u.Reason, "no order") {
 		t.Error(u)
 	}
 	ring := map[*node]string{}
 	p := &node{Val: 1, Any: ring}
 	ring[p] = "self"
-	_, err = Encode([]Root{root("ring", &ring)}, Limits{})
+	_, err = Encode([]Root{root("ring", &ring)}, CodecLimits{})
 	unserializable(t, err) // an interface holds a ring, whose type no decoder could find
 	owner := map[*holder]string{}
 	h := &holder{}
@@ -269,7 +269,7 @@ func TestRefusals(t *testing.T) {
 		{&struct{ m map[chan int]bool }{map[chan int]bool{ch: true}}, ".m[key]", "a channel"},
 	}
 	for _, c := range cases {
-		_, err := Encode([]Root{root("before", new(int)), root("v", c.ptr)}, Limits{})
+		_, err := Encode([]Root{root("before", new(int)), root("v", c.ptr)}, CodecLimits{})
 		if c.reason == "" { // not refused: a value of the standard library in an interface that the user declares
 			if err != nil {
 				t.Errorf("%T: %v", c.ptr, err)
@@ -294,7 +294,7 @@ func TestTypesDeclaredInFunctionsAreRefused(t *testing.T) {
 	named := types.NewNamed(obj, types.Typ[types.Int], nil)
 	types.NewScope(mainPkg.Scope(), token.NoPos, token.NoPos, "function").Insert(obj)
 	s := []int{1}
-	_, err := Encode([]Root{{Name: "s", Type: types.NewSlice(named), Value: reflect.ValueOf(&s).Elem()}}, Limits{})
+	_, err := Encode([]Root{{Name: "s", Type: types.NewSlice(named), Value: reflect.ValueOf(&s).Elem()}}, CodecLimits{})
 	if u := unserializable(t, err); u.Path != "[0]" || !strings.Contains(u.Reason, "inner, which is declared inside a function") {
 		t.Error(u)
 	}
@@ -325,12 +325,12 @@ func TestGoldenBytes(t *testing.T) {
 func TestOverlappingRootsAreRefused(t *testing.T) {
 	var p point
 	roots := []Root{root("p", &p), root("x", &p.X)}
-	_, err := Encode(roots, Limits{})
+	_, err := Encode(roots, CodecLimits{})
 	if err == nil {
 		// Roots without references are encoded without a look at their memory. With a pointer in
 		// one of them, the overlap is found.
 		px := &p.X
-		_, err = Encode(append(roots, root("px", &px)), Limits{})
+		_, err = Encode(append(roots, root("px", &px)), CodecLimits{})
 	}
 	if u := unserializable(t, err); !strings.Contains(u.Reason, "same memory") {
 		t.Error(u)
@@ -353,7 +353,7 @@ func TestLimits(t *testing.T) {
 		{&[2 << 20]byte{}, "MaxBytes"}, {&map[string]string{"a": str}, "MaxBytes"},
 	}
 	for _, c := range cases {
-		_, err := Encode([]Root{root("v", c.ptr)}, Limits{})
+		_, err := Encode([]Root{root("v", c.ptr)}, CodecLimits{})
 		var l *LimitError
 		if !errors.As(err, &l) || l.What != c.what {
 			t.Errorf("%T: got %v, want a LimitError of %s", c.ptr, err, c.what)
@@ -361,14 +361,14 @@ func TestLimits(t *testing.T) {
 	}
 	many := make([]*int, 1000)
 	var l *LimitError
-	if _, err := Encode([]Root{root("v", &many)}, Limits{MaxNodes: 100}); !errors.As(err, &l) || l.What != "MaxNodes" {
+	if _, err := Encode([]Root{root("v", &many)}, CodecLimits{MaxNodes: 100}); !errors.As(err, &l) || l.What != "MaxNodes" {
 		t.Errorf("got %v, want a LimitError of MaxNodes", err)
 	}
-	units, err := Encode([]Root{root("v", &big)}, Limits{MaxBytes: 3 << 20})
+	units, err := Encode([]Root{root("v", &big)}, CodecLimits{MaxBytes: 3 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Decode(units[0].Data, []Root{root("v", &big)}, Limits{}); !errors.As(err, &l) {
+	if err := Decode(units[0].Data, []Root{root("v", &big)}, CodecLimits{}); !errors.As(err, &l) {
 		t.Errorf("Decode beyond MaxBytes: %v", err)
 	}
 }
@@ -377,19 +377,19 @@ func TestDecodeChecksTypesAndLeavesVariablesAlone(t *testing.T) {
 	n, s, p := 5, "old", &point{X: 1}
 	data := mustEncode(t, root("n", &n))[0].Data
 	var c *CorruptError
-	if err := Decode(data, []Root{root("s", &s)}, Limits{}); !errors.As(err, &c) || s != "old" || !strings.Contains(err.Error(), "int") {
+	if err := Decode(data, []Root{root("s", &s)}, CodecLimits{}); !errors.As(err, &c) || s != "old" || !strings.Contains(err.Error(), "int") {
 		t.Errorf("an int for a string: %v", err)
 	}
 	good := mustEncode(t, root("p", &p))[0].Data
 	for cut := range good {
-		if err := Decode(good[:cut], []Root{root("p", &p)}, Limits{}); !errors.As(err, &c) || p.X != 1 {
+		if err := Decode(good[:cut], []Root{root("p", &p)}, CodecLimits{}); !errors.As(err, &c) || p.X != 1 {
 			t.Fatalf("cut at %d: %v", cut, err)
 		}
 	}
-	if err := Decode(append(slices.Clone(good), 0), []Root{root("p", &p)}, Limits{}); !errors.As(err, &c) {
+	if err := Decode(append(slices.Clone(good), 0), []Root{root("p", &p)}, CodecLimits{}); !errors.As(err, &c) {
 		t.Errorf("a byte too many: %v", err)
 	}
-	if err := Decode(append([]byte{99}, good[1:]...), []Root{root("p", &p)}, Limits{}); !errors.As(err, &c) || !strings.Contains(err.Error(), "version") {
+	if err := Decode(append([]byte{99}, good[1:]...), []Root{root("p", &p)}, CodecLimits{}); !errors.As(err, &c) || !strings.Contains(err.Error(), "version") {
 		t.Errorf("another version: %v", err)
 	}
 	type point2 struct {
@@ -398,7 +398,7 @@ func TestDecodeChecksTypesAndLeavesVariablesAlone(t *testing.T) {
 		note string
 	}
 	q := &point2{}
-	if err := Decode(good, []Root{root("p", &q)}, Limits{}); !errors.As(err, &c) {
+	if err := Decode(good, []Root{root("p", &q)}, CodecLimits{}); !errors.As(err, &c) {
 		t.Errorf("another struct: %v", err)
 	}
 }
@@ -429,7 +429,7 @@ func TestHostileSizes(t *testing.T) {
 	for name, c := range cases {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		err := Decode(c.data, []Root{root("v", c.ptr)}, Limits{})
+		err := Decode(c.data, []Root{root("v", c.ptr)}, CodecLimits{})
 		_, viewErr := View(c.data, 0, ViewLimits{})
 		runtime.ReadMemStats(&after)
 		var ce *CorruptError

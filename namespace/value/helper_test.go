@@ -94,7 +94,7 @@ func root(name string, ptr any) Root {
 
 func mustEncode(t testing.TB, roots ...Root) []Unit {
 	t.Helper()
-	units, err := Encode(roots, Limits{})
+	units, err := Encode(roots, CodecLimits{})
 	if err != nil {
 		t.Fatalf("Encode: %v", err)
 	}
@@ -135,7 +135,7 @@ func decodeInto(t testing.TB, units []Unit, roots []Root) {
 			i := slices.IndexFunc(roots, func(r Root) bool { return r.Name == n })
 			rs = append(rs, roots[i])
 		}
-		if err := Decode(u.Data, rs, Limits{}); err != nil {
+		if err := Decode(u.Data, rs, CodecLimits{}); err != nil {
 			t.Fatalf("Decode of %v: %v", u.Names, err)
 		}
 	}

@@ -1,6 +1,6 @@
 package value
 
-// Defaults of Limits, ViewLimits and MarshalOptions.
+// Defaults of CodecLimits, ViewLimits and MarshalOptions.
 const (
 	// DefaultMaxBytes limits one encoded unit, in bytes.
 	DefaultMaxBytes = 1 << 20
@@ -19,15 +19,15 @@ const (
 	DefaultMaxJSON = 256 << 20
 )
 
-// Limits restricts the values that Encode writes and Decode accepts. A zero field means its
+// CodecLimits restricts the values that Encode writes and Decode accepts. A zero field means its
 // default.
-type Limits struct {
+type CodecLimits struct {
 	MaxBytes int // bytes of one encoded unit
 	MaxDepth int // levels of values that contain each other in place
 	MaxNodes int // number of values visited in one call
 }
 
-func (l Limits) withDefaults() Limits {
+func (l CodecLimits) withDefaults() CodecLimits {
 	if l.MaxBytes <= 0 {
 		l.MaxBytes = DefaultMaxBytes
 	}

@@ -30,7 +30,7 @@ func marshal1(t testing.TB, v any, opt MarshalOptions) (string, error) {
 	t.Helper()
 	data, err := FromGo(v)
 	if err != nil { // the value needs its static type
-		units, err := Encode([]Root{root("v", ptrTo(v))}, Limits{MaxBytes: 64 << 20})
+		units, err := Encode([]Root{root("v", ptrTo(v))}, CodecLimits{MaxBytes: 64 << 20})
 		if err != nil {
 			t.Fatalf("%T: %v", v, err)
 		}
@@ -277,7 +277,7 @@ func checkAsCompiled(t testing.TB, seed uint64) {
 	if err != nil {
 		return
 	}
-	units, err := Encode([]Root{{Name: "v", Type: static.of(v.Type()), Value: v}}, Limits{})
+	units, err := Encode([]Root{{Name: "v", Type: static.of(v.Type()), Value: v}}, CodecLimits{})
 	if err != nil {
 		return // some types cannot be stored, such as a struct with an exported field of a local type
 	}

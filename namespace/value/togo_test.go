@@ -17,7 +17,7 @@ func TestToGoAsJSON(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		units, err := Encode([]Root{{Name: "v", Type: static.of(v.Type()), Value: v}}, Limits{})
+		units, err := Encode([]Root{{Name: "v", Type: static.of(v.Type()), Value: v}}, CodecLimits{})
 		if err != nil {
 			continue
 		}
@@ -69,7 +69,7 @@ func withoutNull(t *testing.T, j string) any {
 
 func toGo(t *testing.T, from, into any) {
 	t.Helper()
-	units, err := Encode([]Root{root("v", ptrTo(from))}, Limits{})
+	units, err := Encode([]Root{root("v", ptrTo(from))}, CodecLimits{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -190,13 +190,13 @@ func TestYaegiRefusals(t *testing.T) {
 	} {
 		s := newSession(t, yaegiTypes)
 		s.eval(t, c.cell)
-		_, err := Encode(s.roots(), Limits{})
+		_, err := Encode(s.roots(), CodecLimits{})
 		if u := unserializable(t, err); u.Variable != c.name || !strings.Contains(u.Reason, c.reason) {
 			t.Errorf("%s: %v", c.cell, u)
 		}
 	}
 	s := newSession(t, "type E struct{ m string }\nfunc (e E) Error() string { return e.m }\nvar e error = E{\"x\"}")
-	_, err := Encode(s.roots(), Limits{})
+	_, err := Encode(s.roots(), CodecLimits{})
 	if u := unserializable(t, err); !strings.Contains(u.Reason, "which the engine holds as") {
 		t.Error(u)
 	}
