@@ -233,7 +233,7 @@ func (t *jsonTree) commonType(vals []int) *plan {
 		}
 		pl = p
 	}
-	if pl == floatPlan && slices.ContainsFunc(vals, func(v int) bool { return !exactFloat(t.raw(v)) }) {
+	if pl == floatPlan && slices.ContainsFunc(vals, func(v int) bool { return t.odd[v] == nil && !exactFloat(t.raw(v)) }) {
 		return anyPlan
 	}
 	return pl

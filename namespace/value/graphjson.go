@@ -18,6 +18,8 @@ type valueLinks struct {
 	held map[int]*plan // offset of a value in an interface → its type
 	odd  map[int]*plan // offset of a string that represents a number → type of the number
 
+	wholeFloats []int // offsets of floats whose JSON can look like an integer
+
 	began map[valueKey]int // offsets of the targets of references that were written so far
 	plans descPlanner
 }
@@ -88,13 +90,22 @@ func unitTree(unit []byte) *jsonTree {
 	for from, pl := range w.links.odd {
 		t.odd[at[from]] = pl
 	}
+	for _, from := range w.links.wholeFloats {
+		if n, ok := at[from]; ok && t.isNumber(n) { // not a map key, and not in quotes
+			t.odd[n] = floatPlan
+		}
+	}
 	return t
 }
 
-// oddNumber records a number that JSON does not have.
+// oddNumber records a float whose JSON does not show that it is one.
 func (w *jsonWriter) oddNumber(pl *plan, f float64) {
-	if w.links != nil && (math.IsNaN(f) || math.IsInf(f, 0)) {
+	switch {
+	case w.links == nil:
+	case math.IsNaN(f) || math.IsInf(f, 0):
 		w.links.odd[len(w.out)] = pl
+	case f == math.Trunc(f):
+		w.links.wholeFloats = append(w.links.wholeFloats, len(w.out))
 	}
 }
 

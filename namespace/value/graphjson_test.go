@@ -188,3 +188,18 @@ func TestInferUnit(t *testing.T) {
 		}
 	}
 }
+
+func TestWholeFloatsStayFloats(t *testing.T) {
+	for want, v := range map[string]any{
+		"float64": 2.0, "[]float64": []float64{1, 1 << 63}, "map[string]float64": map[string]float64{"a": 0},
+		"map[string]int": map[float64]int{1: 2},
+	} {
+		unit, err := FromGo(v)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, typ, err := InferUnit(unit); typ != want || err != nil {
+			t.Errorf("%#v: type %s, %v, want %s", v, typ, err, want)
+		}
+	}
+}
