@@ -75,7 +75,7 @@ type EngineError struct {
 func (e *EngineError) Error() string {
 	switch {
 	case e.Has == "":
-		return fmt.Sprintf("unknown engine %q: use %s", e.Asked, strings.Join(Engines(), " or "))
+		return fmt.Sprintf("unknown engine %q: use %s or %s", e.Asked, EngineText(EngineVM), EngineYaegi)
 	case e.Asked == "":
 		return fmt.Sprintf("the namespace uses the engine %q, which this farm does not have", e.Has)
 	}

@@ -13,7 +13,8 @@ import (
 const encodingLevel = 2
 
 // mayExceedJSON reports whether a value of type t can contain something that JSON loses: two
-// pointers to one value, one map twice, or the concrete type in an interface.
+// pointers to one value, one map twice, the concrete type in an interface, or the type of a
+// whole float such as 2.0.
 func mayExceedJSON(t reflect.Type) bool {
 	if t == nil {
 		return false
@@ -23,7 +24,7 @@ func mayExceedJSON(t reflect.Type) bool {
 	var look func(t reflect.Type, many bool)
 	look = func(t reflect.Type, many bool) {
 		switch t.Kind() {
-		case reflect.Interface:
+		case reflect.Interface, reflect.Float32, reflect.Float64:
 			refs = 2
 			return
 		case reflect.Pointer, reflect.Map:
@@ -80,4 +81,12 @@ func (c *conn) atLevel(ctx context.Context, level uint64) (bool, error) {
 	}
 	c.level.Store(r.GetStatus().GetLevel())
 	return c.level.Load() >= level, nil
+}
+
+// wireEngine returns the name that the API has for an engine.
+func wireEngine(name string) string {
+	if name == "vm" {
+		return "ssa"
+	}
+	return name
 }

@@ -42,9 +42,10 @@ type Task struct {
 	// argument if there are none.
 	Call   string
 	Inputs []json.RawMessage
-	// Engine executes the code: "ssa", farm's virtual machine, or "yaegi", an interpreter. Empty:
-	// the engine of the namespace, or "ssa" if that is new or private. A namespace keeps the engine
-	// of its first cell, and a task with another one fails.
+	// Engine executes the code: "vm", farm's virtual machine, or "yaegi", an interpreter. Empty:
+	// the engine of the namespace, or "vm" if that is new or private. A namespace keeps the engine
+	// of its first cell, and a task with another one fails. "ssa" is another name for "vm", and
+	// the one that farm returns.
 	Engine string
 	// Handler is the name of a compiled function of a worker, instead of Source. See Handle. Input
 	// is its input: JSON of at most MaxInput bytes. Such a task has no namespace.
@@ -161,7 +162,7 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 		inputs[i] = in
 	}
 	s := &api.Submit{Id: t.ID, Namespace: t.Namespace, Job: t.Job, Wait: wait,
-		Work: &api.Work{Source: t.Source, Call: t.Call, Inputs: inputs, Args: t.Args, Files: t.Files, First: t.First, Handler: t.Handler, Input: t.Input, Engine: t.Engine}}
+		Work: &api.Work{Source: t.Source, Call: t.Call, Inputs: inputs, Args: t.Args, Files: t.Files, First: t.First, Handler: t.Handler, Input: t.Input, Engine: wireEngine(t.Engine)}}
 	o := t.options()
 	if err := o.FillRequest(s); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)

@@ -51,7 +51,7 @@ func (c *Client) openJob(ctx context.Context, s JobSpec) (*Job, error) {
 		return nil, err
 	}
 	return c.job(ctx, "open", s.ID, false, &api.Call{Op: &api.Call_OpenJob{OpenJob: &api.OpenJob{Id: s.ID,
-		Spec: &api.JobSpec{Source: s.Source, Call: s.Call, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict, Files: s.Files, Engine: s.Engine}}}})
+		Spec: &api.JobSpec{Source: s.Source, Call: s.Call, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict, Files: s.Files, Engine: wireEngine(s.Engine)}}}})
 }
 
 // SealJob completes a job: it has the given number of tasks, and its client submits no more.
