@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,7 +47,7 @@ const (
 // Map describes a function and how to call it with each of many inputs. See Client.Map.
 type Map struct {
 	// ID of the job; empty: NewID. A map with the ID and inputs of an earlier one continues it:
-	// results that exist are not computed again.
+	// results that exist are not computed again. Other inputs are ErrConflict; see MapRun.Check.
 	ID string
 	// Source is a program, and Call the name of its function to call for each input. If the
 	// function has several parameters, each input is a JSON array of arguments.
@@ -159,7 +161,7 @@ func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] 
 		m := newMapper(r)
 		finished, err := m.run(ctx, yield)
 		if !finished {
-			m.cancel()
+			m.cancel(err)
 		}
 		if err != nil {
 			yield(nil, fmt.Errorf("map %s: %w", r.ID, err))
@@ -170,10 +172,9 @@ func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] 
 // mapper is the state of one call of Results or Submit.
 type mapper struct {
 	*MapRun
-	opened        bool
-	existingTasks uint64 // number of tasks that the job had when it was opened; not 0 if this map continues an earlier one
-	slots         int
-	maxAwaited    int // number of tasks whose results may be awaited at once
+	job        *Job // the job when it was opened, nil before; it has tasks if this map continues an earlier one
+	slots      int
+	maxAwaited int // number of tasks whose results may be awaited at once
 
 	batchSize atomic.Int64 // intended number of inputs in a batch
 
@@ -184,6 +185,7 @@ type mapper struct {
 	first       uint64
 	inputsEnded bool // there are no more inputs
 	tasks       int
+	foundTasks  uint64 // number of these tasks that the job already had
 
 	// Only the goroutine that yields results uses these fields.
 	awaited        []*mapTask
@@ -393,7 +395,7 @@ func (m *mapper) openJob(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.opened, m.existingTasks = true, job.Total
+	m.job = job
 	r, err := m.c.conn.do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
 	if err != nil {
 		return err
@@ -551,12 +553,45 @@ func (m *mapper) nextBatch() {
 
 // ---- continuing an earlier map ----
 
-// continueJob takes the inputs of the tasks that the job already has, and calls submit for each of
-// these batches as the current one. The inputs must be the same as before. With a fixed Chunk there
-// is nothing to look up, because the same submissions lead to the same tasks.
-func (m *mapper) continueJob(ctx context.Context, inputs <-chan mapInput, submit func(context.Context) error) error {
-	if m.existingTasks == 0 || m.spec.Chunk > 0 {
+// Check returns ErrConflict if a job with the map's ID exists and has other code or inputs. It
+// submits no tasks. Results finds a different input only after it has yielded the results of
+// earlier ones, so call Check first if the inputs can be read twice, as with Values.
+func (r *MapRun) Check(ctx context.Context) error {
+	_, err := r.c.Job(ctx, r.ID)
+	if errors.Is(err, ErrNotFound) {
 		return nil
+	}
+	if err == nil {
+		err = newMapper(r.c.Map(r.spec, r.inputs)).compareWithJob(ctx) // a copy, so that Progress stays at 0
+	}
+	if err != nil {
+		return fmt.Errorf("map %s: %w", r.ID, err)
+	}
+	return nil
+}
+
+func (m *mapper) compareWithJob(ctx context.Context) error {
+	if err := m.openJob(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	inputs := make(chan mapInput, MaxChunk)
+	var feeder sync.WaitGroup
+	feeder.Go(func() { readInputs(ctx, m.inputs, inputs) })
+	defer feeder.Wait()
+	defer cancel()
+	return m.continueJob(ctx, inputs, func(context.Context) error {
+		m.nextBatch()
+		return nil
+	})
+}
+
+// continueJob takes the inputs of the tasks that the job already has, and calls submit for each of
+// these batches as the current one. The inputs must be the same as before. Existing tasks keep their
+// size, even if Chunk has changed.
+func (m *mapper) continueJob(ctx context.Context, inputs <-chan mapInput, submit func(context.Context) error) error {
+	if m.job.Total == 0 {
+		return m.refuseExtraInputs(ctx, inputs)
 	}
 	for {
 		t, err := m.findTask(ctx, m.first)
@@ -564,20 +599,57 @@ func (m *mapper) continueJob(ctx context.Context, inputs <-chan mapInput, submit
 			return err
 		}
 		if t == nil { // all tasks were found, or the farm never received this one
-			n, err := m.inputsToNextTask(ctx)
-			if err != nil || n == 0 {
-				return err
-			}
-			if err := m.takeInputs(ctx, inputs, n); err != nil {
-				return err
-			}
-		} else if err := m.takeInputsOf(ctx, inputs, t); err != nil {
+			err = m.takeMissingInputs(ctx, inputs)
+		} else {
+			err = m.takeInputsOf(ctx, inputs, t)
+		}
+		if err != nil {
 			return err
+		}
+		if len(m.batch) == 0 {
+			return m.refuseExtraInputs(ctx, inputs)
 		}
 		if err := submit(ctx); err != nil {
 			return err
 		}
 	}
+}
+
+// takeMissingInputs takes a batch of the inputs before the job's next task, if there is such a task.
+func (m *mapper) takeMissingInputs(ctx context.Context, inputs <-chan mapInput) error {
+	n, err := m.inputsToNextTask(ctx)
+	if err != nil {
+		return err
+	}
+	if m.spec.Chunk > 0 {
+		n = min(n, m.spec.Chunk)
+	}
+	if err := m.takeInputs(ctx, inputs, n); err != nil || len(m.batch) == n {
+		return err
+	}
+	return m.differentInputs("it has more than %d", m.first+uint64(len(m.batch)))
+}
+
+// refuseExtraInputs returns ErrConflict if inputs remain although the job accepts no more tasks.
+func (m *mapper) refuseExtraInputs(ctx context.Context, inputs <-chan mapInput) error {
+	if m.job.State != "running" && m.job.Finished.IsZero() {
+		return nil
+	}
+	err := m.takeInputs(ctx, inputs, 1)
+	switch {
+	case err != nil || len(m.batch) == 0:
+		return err
+	case m.job.State == "cancelled":
+		return fmt.Errorf("%w: job %s is cancelled and has no input %d: use another ID", ErrConflict, m.ID, m.first)
+	case m.first < m.job.Inputs && m.foundTasks < m.job.Total-m.job.Spawned:
+		return fmt.Errorf("%w: job %s no longer has the task of input %d: use another ID", ErrConflict, m.ID, m.first)
+	}
+	return m.differentInputs("it has only %d", m.first)
+}
+
+// differentInputs returns the conflict with the job's inputs. detail is a format for n.
+func (m *mapper) differentInputs(detail string, n uint64) error {
+	return fmt.Errorf("%w: the inputs differ from those of the existing job %s (%s): use another ID", ErrConflict, m.ID, fmt.Sprintf(detail, n))
 }
 
 // findTask returns the job's task that begins with input first, or nil.
@@ -593,7 +665,7 @@ func (m *mapper) findTask(ctx context.Context, first uint64) (*api.Task, error) 
 // If an earlier client died while it submitted tasks, the farm may have stored one of them without
 // the one before it.
 func (m *mapper) inputsToNextTask(ctx context.Context) (int, error) {
-	if uint64(m.tasks) >= m.existingTasks {
+	if m.foundTasks >= m.job.Total-m.job.Spawned {
 		return 0, nil
 	}
 	for n := 1; n <= MaxChunk; n++ {
@@ -628,14 +700,26 @@ func (m *mapper) takeInputsOf(ctx context.Context, inputs <-chan mapInput, t *ap
 	if err := m.takeInputs(ctx, inputs, len(t.GetInputs())); err != nil {
 		return err
 	}
-	same := len(m.batch) > 0 && len(m.batch) == len(t.GetInputs())
-	for i := 0; same && i < len(m.batch); i++ {
-		same = bytes.Equal(m.batch[i], t.GetInputs()[i])
-	}
-	if !same {
-		return fmt.Errorf("%w: the inputs differ from those of the existing job %s, from input %d on", ErrConflict, m.ID, m.first)
+	m.foundTasks++
+	switch {
+	case len(m.batch) < len(t.GetInputs()):
+		return m.differentInputs("it has more than %d", m.first+uint64(len(m.batch)))
+	case len(m.batch) == 0 || !slices.EqualFunc(m.batch, t.GetInputs(), sameInput):
+		return m.differentInputs("from input %d on", m.first)
 	}
 	return nil
+}
+
+// sameInput reports whether two inputs are the same JSON value. Like the nodes, it ignores spaces
+// and the order of an object's members.
+func sameInput(a json.RawMessage, b []byte) bool {
+	decode := func(text []byte, v *any) bool {
+		d := json.NewDecoder(bytes.NewReader(text))
+		d.UseNumber()
+		return d.Decode(v) == nil
+	}
+	var x, y any
+	return bytes.Equal(a, b) || decode(a, &x) && decode(b, &y) && reflect.DeepEqual(x, y)
 }
 
 // resubmitBatch submits the batch of an existing task again. The farm answers with that task.
@@ -643,7 +727,9 @@ func (m *mapper) resubmitBatch(ctx context.Context) error {
 	if err := m.flow.wait(ctx); err != nil {
 		return err
 	}
-	m.batchSize.Store(max(m.batchSize.Load(), int64(len(m.batch))))
+	if m.spec.Chunk == 0 {
+		m.batchSize.Store(max(m.batchSize.Load(), int64(len(m.batch))))
+	}
 	return m.submitBatch(ctx)
 }
 
@@ -720,9 +806,10 @@ func (m *mapper) maxTasksAhead() int {
 	return int(min(max(aheadResults/max(perTask, 1), int64(m.maxAwaited)), maxAhead))
 }
 
-// cancel cancels the job, also if the caller's context has ended.
-func (m *mapper) cancel() {
-	if !m.opened {
+// cancel cancels the job, also if the caller's context has ended. After a conflict an existing job
+// continues, because it belongs to another map.
+func (m *mapper) cancel(cause error) {
+	if m.job == nil || m.job.Total > 0 && errors.Is(cause, ErrConflict) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), cancelTimeout)
@@ -740,7 +827,7 @@ func (r *MapRun) Submit(ctx context.Context) (*Job, error) {
 	m := newMapper(r)
 	job, err := m.handOver(ctx)
 	if err != nil {
-		m.cancel()
+		m.cancel(err)
 		return nil, fmt.Errorf("map %s: %w", r.ID, err)
 	}
 	return job, nil

@@ -193,7 +193,13 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 		return err
 	}
 	defer conn.close()
-	return a.completeMap(ctx, conn, src, conn.Map(o.Map, in.lines), results, in.total, o)
+	run := conn.Map(o.Map, in.lines)
+	if o.ID != "" && in.total > 0 { // inputs with a known number can be read again
+		if err := run.Check(ctx); err != nil {
+			return err
+		}
+	}
+	return a.completeMap(ctx, conn, src, run, results, in.total, o)
 }
 
 // submitMap submits all inputs of a map and names the commands that return to the job.
