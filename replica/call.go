@@ -142,7 +142,7 @@ func (n *service) operate(c *call, o *apiconv.Operation) {
 		case o.Accepted(r):
 			n.show(c, o.Reply)
 		default:
-			c.refuse(r)
+			c.refuse(o.Explain(r))
 		}
 	})
 }

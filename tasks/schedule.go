@@ -41,7 +41,7 @@ type Schedule struct {
 	// Task is the task to submit. Its ID, Job, At, Deadline and After must be empty.
 	Task Task
 	// Replace allows the change of an existing schedule with this name. Otherwise that is
-	// ErrConflict.
+	// ErrConflict, even if only options differ. The error names the differences.
 	Replace bool
 }
 

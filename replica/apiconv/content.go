@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -46,6 +47,43 @@ func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
 		difference{"files", !maps.EqualFunc(old.Files, asked.Files, bytes.Equal)}))
 }
 
+// otherSchedule returns an error message that names the differences between a request and the existing
+// schedule, or "". Options count here, because all future tasks would otherwise ignore the change.
+func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
+	what := differing(
+		difference{"times", old.Spec != c.Spec},
+		difference{"time zone", old.Zone != c.Zone},
+		difference{"namespace", old.Task.Namespace != c.Task.Namespace})
+	what = append(what, otherWork(old.Task.Body, c.Task.Body)...)
+	a, b := schedule(old).Task, schedule(&scheduler.Schedule{Task: c.Task}).Task
+	options := differing(
+		difference{"catch-up", old.CatchUp != c.CatchUp},
+		difference{"engine", a.Work.GetEngine() != b.Work.GetEngine()},
+		difference{"timeout", a.Timeout != b.Timeout},
+		difference{"retries", a.Retries != b.Retries},
+		difference{"backoff", (a.Retries > 0) == (b.Retries > 0) && (a.Backoff != b.Backoff || a.BackoffMax != b.BackoffMax)}, // retries bring a default backoff
+		difference{"priority", a.Priority != b.Priority},
+		difference{"delay", a.Delay != b.Delay},
+		difference{"deadline", a.Within != b.Within},
+		difference{"keep", a.Keep != b.Keep},
+		difference{"labels", !slices.Equal(neededLabels(a), neededLabels(b))},
+		difference{"queue", a.Queue != b.Queue},
+		difference{"key", a.Key != b.Key},
+		difference{"unique key", !proto.Equal(a.Unique, b.Unique)})
+	if len(options) > 0 {
+		what = append(what, "options ("+strings.Join(options, ", ")+")")
+	}
+	if len(what) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("schedule %s exists with different %s: replace it, or use another name", c.Name, strings.Join(what, " and "))
+}
+
+// neededLabels returns the needs of a task without its handler.
+func neededLabels(s *api.Submit) []string {
+	return slices.DeleteFunc(slices.Clone(s.Needs), func(need string) bool { return strings.HasPrefix(need, scheduler.NeedHandler) })
+}
+
 // ReuseBodies replaces the body of each submission by the body of the existing task with the
 // same ID, if both describe the same work. The scheduler compares the bytes of bodies, but the
 // same message can have different encodings.
@@ -61,7 +99,13 @@ func ReuseBodies(s *scheduler.State, submits []*scheduler.Submit) {
 // describe the same work. The reason is the same as for ReuseBodies.
 func keepBody(old *scheduler.Schedule, c *scheduler.PutSchedule) {
 	var a, b api.Work
-	if old != nil && proto.Unmarshal(old.Task.Body, &a) == nil && proto.Unmarshal(c.Task.Body, &b) == nil && proto.Equal(&a, &b) {
+	if old == nil || proto.Unmarshal(old.Task.Body, &a) != nil || proto.Unmarshal(c.Task.Body, &b) != nil {
+		return
+	}
+	if !c.Replace && len(otherWork(old.Task.Body, c.Task.Body)) == 0 { // the notation of JSON does not count
+		b.Input, b.Inputs = a.Input, a.Inputs
+	}
+	if proto.Equal(&a, &b) {
 		c.Task.Body = old.Task.Body
 	}
 }

@@ -20,6 +20,8 @@ type Operation struct {
 	// attempt of the same call has removed it.
 	Removes bool
 	Reply   View
+
+	conflict string // message for a conflict, set by Command; empty: the message of the scheduler
 }
 
 // View reads the answer to a call from the state. The answer can be an error.
@@ -33,6 +35,14 @@ func Change(c scheduler.Command, reply View) *Operation {
 // Accepted reports whether the scheduler has accepted the command, now or at an earlier attempt.
 func (o *Operation) Accepted(r scheduler.Result) bool {
 	return r.Code == scheduler.OK || r.Code == scheduler.Duplicate || r.Code == scheduler.NotFound && o.Removes
+}
+
+// Explain adds details that the scheduler does not know to its refusal of the command.
+func (o *Operation) Explain(r scheduler.Result) scheduler.Result {
+	if r.Code == scheduler.Conflict && o.conflict != "" {
+		r.Detail = o.conflict
+	}
+	return r
 }
 
 // OperationOf returns the operation of a call. Nodes and package taskstest serve each call that has a
@@ -68,10 +78,7 @@ func OperationOf(c *api.Call) *Operation {
 		return &Operation{Reply: listQueues(op.ListQueues.Name)}
 
 	case *api.Call_PutSchedule:
-		name := op.PutSchedule.GetSchedule().GetName()
-		return &Operation{Reply: showSchedule(name), Command: func(s *scheduler.State, now int64) (scheduler.Command, error) {
-			return putSchedule(op.PutSchedule, s.Schedule(name), now)
-		}}
+		return putScheduleOperation(op.PutSchedule)
 	case *api.Call_ChangeSchedule:
 		q := op.ChangeSchedule
 		return &Operation{Reply: changedSchedule(q), Removes: changes[q.Change] == scheduler.Remove, Command: func(s *scheduler.State, now int64) (scheduler.Command, error) {

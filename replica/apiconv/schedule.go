@@ -128,6 +128,21 @@ func RewindSchedule(x *scheduler.Schedule, now int64) (*scheduler.FireSchedule, 
 	return &scheduler.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next}, nil
 }
 
+// putScheduleOperation returns the operation that creates or changes a schedule.
+func putScheduleOperation(q *api.PutSchedule) *Operation {
+	name := q.GetSchedule().GetName()
+	o := &Operation{Reply: showSchedule(name)}
+	o.Command = func(s *scheduler.State, now int64) (scheduler.Command, error) {
+		old := s.Schedule(name)
+		c, err := putSchedule(q, old, now)
+		if err == nil && old != nil && !c.Replace {
+			o.conflict = otherSchedule(old, c)
+		}
+		return c, err
+	}
+	return o
+}
+
 // putSchedule returns the command that creates or changes a schedule. old is the existing
 // schedule of that name, or nil. An error describes a mistake in the request.
 func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*scheduler.PutSchedule, error) {

@@ -141,7 +141,7 @@ func (n *fakeNode) operate(o *apiconv.Operation) *api.Reply {
 		return apiconv.Failure(api.Code_INVALID, "%v", err)
 	}
 	if r := n.step(c); !o.Accepted(r) {
-		return refused(r)
+		return refused(o.Explain(r))
 	}
 	return n.show(o.Reply)
 }
