@@ -90,6 +90,8 @@ type Unit struct {
 	Result string
 	// Opaque reports that the result's type cannot be written in Go source. Out is empty then.
 	Opaque bool
+	// Generated reports whether the compiler wrote the statements, as it does for a function call.
+	Generated bool
 }
 
 // Var is a variable and its exact static type.
@@ -201,7 +203,7 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	if err != nil {
 		return nil, err
 	}
-	u.Env, u.In = env, in
+	u.Env, u.In, u.Generated = env, in, true
 	u.Vars = slices.DeleteFunc(u.Vars, func(v Var) bool { return slices.Contains(args, v.Name) })
 	return u, nil
 }

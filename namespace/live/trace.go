@@ -12,7 +12,8 @@ import (
 
 // tracer converts positions from the compiler into positions that users understand.
 type tracer struct {
-	unit int // number of the unit that is reported as "cell"
+	unit      int  // number of the unit that is reported as "cell"
+	generated bool // whether the statements of this unit are generated code
 	// files and literals locate code in function literals of earlier cells. They are nil if
 	// the engine cannot store functions.
 	files    *token.FileSet
@@ -31,6 +32,8 @@ func (t tracer) trace(list []string) []string {
 		}
 		n, statements := cell.CellNumber(name)
 		switch {
+		case statements && n == t.unit && t.generated:
+			continue
 		case statements && n == t.unit:
 			name = "cell"
 		case statements:

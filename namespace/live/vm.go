@@ -37,7 +37,8 @@ type vmEngine struct {
 	declared  map[string][]types.Object // the objects that each definition declares
 	unitFuncs map[int]*types.Func       // function of each unit
 	loads     int
-	unit      int // number of the unit that was loaded or run last
+	unit      int  // number of the unit that was loaded or run last
+	inCall    bool // whether that unit is a generated call
 	stuck     bool
 
 	stackBytes int                 // Options.StackBytes
@@ -163,7 +164,7 @@ func (s symbols) Var(pkg, name string) reflect.Value {
 // Load implements engine.
 func (m *vmEngine) Load(u *cell.Unit, defs []cell.Def) error {
 	m.loads++
-	m.unit = u.Number
+	m.unit, m.inCall = u.Number, u.Generated
 	fresh := map[string]bool{}
 	for _, d := range defs {
 		fresh[d.Key] = true
@@ -230,7 +231,7 @@ func (m *vmEngine) Vars(names []string) (map[string]reflect.Value, error) {
 // Run implements engine.
 func (m *vmEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *submissions) runStatus {
 	m.hostPackages.beginRun(task, s)
-	m.unit = u.Number
+	m.unit, m.inCall = u.Number, u.Generated
 	end := m.parts.Call(ctx, m.parts.Func(m.unitFuncs[u.Number]), vm.CallOptions{Program: u.Program, Grace: goroutineGrace, StopTimeout: stopGrace, OnStuck: m.onStuck})
 	m.stuck = m.stuck || end.Stuck
 	err := m.TranslateError(end.Err)
@@ -287,7 +288,7 @@ func (m *vmEngine) userTrace(stack []string) []string {
 }
 
 func (m *vmEngine) tracer() tracer {
-	return tracer{unit: m.unit, files: m.comp.FileSet(), literals: m.literals}
+	return tracer{unit: m.unit, generated: m.inCall, files: m.comp.FileSet(), literals: m.literals}
 }
 
 // Codec implements engine.

@@ -23,8 +23,9 @@ type yaegiEngine struct {
 	defs      map[string]cell.Hash // loaded definitions, shared with the instance
 	types     *cell.Env            // the namespace in which types are looked up
 	boxer     *value.Boxer
-	unit      int // number of the unit that was loaded or run last
-	generated int // number of names generated for boxer
+	unit      int  // number of the unit that was loaded or run last
+	inCall    bool // whether that unit is a generated call
+	generated int  // number of names generated for boxer
 	wrappers  map[string]wrapper
 	broken    bool // a load for boxer failed, or the code called an exit function
 }
@@ -44,7 +45,7 @@ func newYaegiEngine(opt Options, silence func(), defs map[string]cell.Hash) (*ya
 
 // Load implements engine.
 func (y *yaegiEngine) Load(u *cell.Unit, defs []cell.Def) error {
-	y.unit = u.Number
+	y.unit, y.inCall = u.Number, u.Generated
 	var head, body strings.Builder
 	head.WriteString("package main\n")
 	for _, d := range defs {
@@ -102,13 +103,15 @@ func (*yaegiEngine) CompiledSeesMethods() bool { return false }
 func (y *yaegiEngine) Broken() bool { return y.broken }
 
 // TranslateError implements engine.
-func (y *yaegiEngine) TranslateError(err error) error { return runError(err, tracer{unit: y.unit}) }
+func (y *yaegiEngine) TranslateError(err error) error {
+	return runError(err, tracer{unit: y.unit, generated: y.inCall})
+}
 
 // Run implements engine. As in Go, a panic in a goroutine ends the run at once. Other
 // goroutines may wait for that goroutine forever.
 func (y *yaegiEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *submissions) runStatus {
 	h := y.host
-	y.unit = u.Number
+	y.unit, y.inCall = u.Number, u.Generated
 	run, cut := context.WithCancel(ctx)
 	defer cut()
 	h.beginRun(task, s, cut)
