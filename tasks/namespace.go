@@ -134,13 +134,13 @@ func (n *Namespace) VariableAsync(ctx context.Context, key string, done func(*Va
 
 // Delete removes a variable or declaration. It waits for its turn among the tasks of the namespace.
 func (n *Namespace) Delete(ctx context.Context, key string) error {
-	return n.write(ctx, "delete "+key+" in", &api.Call{Op: &api.Call_Delete{Delete: &api.DeleteKey{Id: NewID(), Namespace: n.name, Key: key}}})
+	return n.write(ctx, "remove "+key+" in", &api.Call{Op: &api.Call_Delete{Delete: &api.DeleteKey{Id: NewID(), Namespace: n.name, Key: key}}})
 }
 
 // Drop removes the namespace with its whole content, after the tasks that were submitted to it
 // before.
 func (n *Namespace) Drop(ctx context.Context) error {
-	return n.write(ctx, "drop", &api.Call{Op: &api.Call_Drop{Drop: &api.DropNamespace{Id: NewID(), Namespace: n.name}}})
+	return n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: &api.DropNamespace{Id: NewID(), Namespace: n.name}}})
 }
 
 // NamespaceVersion describes one version of a namespace.

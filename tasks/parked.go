@@ -30,7 +30,7 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 // does not exist has no effect. Errors include ErrConflict if the task is unfinished or succeeded.
 func (c *Client) Drop(ctx context.Context, id string) error {
 	if _, err := c.conn.do(ctx, &api.Call{Op: &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}}, false); err != nil {
-		return fmt.Errorf("drop %s: %w", id, err)
+		return fmt.Errorf("remove %s: %w", id, err)
 	}
 	return nil
 }
@@ -120,20 +120,23 @@ const (
 // changeTasks changes the tasks in the given order. It yields each ID, with an error if farm
 // refused that task, and any other error last.
 func (c *Client) changeTasks(ctx context.Context, change string, ids []string, yield func(string, error) bool) {
-	request := NewID()
+	request, verb := NewID(), change
+	if change == "drop" { // the name in the API
+		verb = "remove"
+	}
 	for n := firstChanged; len(ids) > 0; n = min(2*n, maxChanged) {
 		q := &api.ChangeTasks{Change: change, Ids: ids[:min(n, len(ids))], Request: request}
 		refused, err := c.changeBatch(ctx, q)
 		for i, why := range refused {
 			if why != nil {
-				why = fmt.Errorf("%s %s: %w", change, ids[i], why)
+				why = fmt.Errorf("%s %s: %w", verb, ids[i], why)
 			}
 			if !yield(ids[i], why) {
 				return
 			}
 		}
 		if err != nil {
-			yield("", fmt.Errorf("%s tasks: %w", change, err))
+			yield("", fmt.Errorf("%s tasks: %w", verb, err))
 			return
 		}
 		ids = ids[len(q.Ids):]

@@ -71,7 +71,7 @@ func (t *tx) resetUnfit(names []string, u *unit, err error) error {
 	pos := cmp.Or(u.TypeChanges[name], "1:1")
 	text := "%s: type %s is changed but %s still holds a value that does not fit%s: remove it, or define it again in this cell"
 	if len(names) > 1 {
-		text = "%s: type %s is changed but %s still hold values that do not fit%s: delete them, or define them again in this cell"
+		text = "%s: type %s is changed but %s still hold values that do not fit%s: remove them, or define them again in this cell"
 	}
 	return &ns.CompileError{Msgs: []string{fmt.Sprintf(text, pos, name, strings.Join(names, ", "), reason)}}
 }

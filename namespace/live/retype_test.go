@@ -57,7 +57,7 @@ func typeChanges(t *testing.T, engine string) {
 		{"two variables that share memory", []string{
 			"type Trade struct{ Qty, Fee int }\ntrades := []Trade{{1, 2}}\nbest := &trades[0]",
 			"type Trade struct{ Qty int }\ntrades = nil"},
-			`1:6: type Trade is changed but best, trades still hold values that do not fit: field Fee is gone: delete them, or define them again in this cell`},
+			`1:6: type Trade is changed but best, trades still hold values that do not fit: field Fee is gone: remove them, or define them again in this cell`},
 		{"another kind of type", []string{
 			"type ID int\nid := ID(1)",
 			"\ntype ID string"},

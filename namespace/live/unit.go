@@ -196,7 +196,7 @@ func (l *Namespace) checkStoredFuncs(u *unit) error {
 		case slices.Contains(u.Overwritten, name):
 			u.newVars[name] = true
 		default:
-			return &ns.CompileError{Msgs: []string{fmt.Sprintf("%s is changed but %s still holds a function of %s: delete or redefine it first", v.Funcs[i], name, v.Funcs[i])}}
+			return &ns.CompileError{Msgs: []string{fmt.Sprintf("%s is changed but %s still holds a function of %s: remove or redefine it first", v.Funcs[i], name, v.Funcs[i])}}
 		}
 	}
 	return nil
@@ -212,7 +212,7 @@ func (l *Namespace) missingVars(u *unit) ([]string, error) {
 			return err
 		}
 		if gone {
-			return &ns.CompileError{Msgs: []string{fmt.Sprintf("%s shares memory with other variables (%s), so it cannot get another type: delete these variables first", n, strings.Join(names, ", "))}}
+			return &ns.CompileError{Msgs: []string{fmt.Sprintf("%s shares memory with other variables (%s), so it cannot get another type: remove these variables first", n, strings.Join(names, ", "))}}
 		}
 		for _, p := range names {
 			if _, ok := u.types[p]; !ok {
