@@ -25,7 +25,7 @@ const previewRecords = 10
 
 // dataOptions are the data files that a command reads, and their format.
 type dataOptions struct {
-	records.Options
+	records.ReaderOptions
 	paths   []string // "-" is standard input
 	preview bool
 }
@@ -44,10 +44,10 @@ func dataFlags() []cli.Flag {
 	}
 }
 
-// read reads dataFlags into o.
+// read fills o from the flags of dataFlags, and from --strict if the verb has it.
 func (o *dataOptions) read(verb string, c *cli.Context) error {
 	o.Format, o.Encoding, o.NoQuotes = records.Format(c.String("format")), c.String("encoding"), c.Bool("no-quotes")
-	o.Missing, o.preview = c.StringSlice("missing"), c.Bool("preview")
+	o.Missing, o.preview, o.Strict = c.StringSlice("missing"), c.Bool("preview"), c.Bool("strict")
 	if o.Format != records.Auto && !strings.Contains(" "+strings.Join(records.Formats(), " ")+" ", " "+string(o.Format)+" ") {
 		return usageErrorf("%s: --format %q is not one of %s", verb, o.Format, strings.Join(records.Formats(), ", "))
 	}
@@ -191,7 +191,7 @@ func (a *app) fileRecords(path string, o *dataOptions, tell bool, yield func(jso
 		defer f.Close()
 		in = f
 	}
-	r, err := records.NewReader(in, path, o.Options)
+	r, err := records.NewReader(in, path, o.ReaderOptions)
 	if err != nil {
 		yield(nil, dataError(err))
 		return false
@@ -226,6 +226,44 @@ func (a *app) fileRecords(path string, o *dataOptions, tell bool, yield func(jso
 		read++
 		if !yield(rec.JSON, nil) {
 			return false
+		}
+	}
+}
+
+// locate returns the file and line of the record at a position, counted from 0 over all files. It
+// reads the files again, and returns "" if that is not possible.
+func (o *dataOptions) locate(position int64) string {
+	for _, path := range o.paths {
+		line, skipped, err := o.lineOf(path, position)
+		if err == nil {
+			return fmt.Sprintf("line %d of %s", line, path)
+		}
+		if !errors.Is(err, io.EOF) {
+			break
+		}
+		position -= skipped
+	}
+	return ""
+}
+
+// lineOf returns the line of the record at a position in one file. If the file has too few
+// records, it returns their number and io.EOF.
+func (o *dataOptions) lineOf(path string, position int64) (line int, skipped int64, err error) {
+	if st, err := os.Stat(path); path == records.Stdin || err != nil || !st.Mode().IsRegular() {
+		return 0, 0, errors.ErrUnsupported
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer f.Close()
+	r, err := records.NewReader(f, path, o.ReaderOptions)
+	if err != nil {
+		return 0, 0, err
+	}
+	for ; ; skipped++ {
+		if rec, err := r.Next(); err != nil || skipped == position {
+			return rec.Line, skipped, err
 		}
 	}
 }
@@ -292,7 +330,7 @@ func (a *app) runPreview(ctx context.Context, o *dataOptions) (err error) {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(a.io.out, "%s\n", record)
+		fmt.Fprintf(a.io.jsonOut(), "%s\n", record)
 		if n++; n == previewRecords {
 			break
 		}

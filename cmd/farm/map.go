@@ -193,7 +193,13 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 		return err
 	}
 	defer conn.close()
-	return a.completeMap(ctx, conn, src, conn.Map(o.Map, in.lines), results, in.total, o)
+	run := conn.Map(o.Map, in.lines)
+	if o.ID != "" && in.total > 0 { // inputs with a known number can be read again
+		if err := run.Check(ctx); err != nil {
+			return err
+		}
+	}
+	return a.completeMap(ctx, conn, src, run, results, in.total, o)
 }
 
 // submitMap submits all inputs of a map and names the commands that return to the job.
@@ -226,6 +232,9 @@ func (a *app) completeMap(ctx context.Context, conn *connection, src source, run
 		var input *tasks.InputError
 		if errors.As(err, &input) && len(input.Input) > 0 {
 			a.io.message("input %d failed, with the value %s; job %s is cancelled", input.Position, shortenText(string(input.Input)), run.ID)
+			if place := o.data.locate(int64(input.Position)); place != "" {
+				a.io.message("input %d is on %s", input.Position, place)
+			}
 		}
 		if results.file != nil && results.file.Replaces() {
 			a.io.message("%s is unchanged", o.out)

@@ -30,8 +30,8 @@ func (t *thread) execute() (how loopExit) {
 	var (
 		c      *funcCode
 		callee *funcCode
-		// Copies of the variables below, for the time of a Go function call. The Go compiler never
-		// keeps arrays in processor registers.
+		// These arrays save the variables below during a call of a Go function. They are arrays
+		// because the Go compiler keeps arrays in memory, never in processor registers.
 		saved        [3]rtype.Pointer
 		savedCode    [2]*funcCode
 		ip           rtype.Pointer // address of the current instruction
@@ -945,7 +945,7 @@ func loadBoxed(c *funcCode, i *instr, pregs rtype.Pointer) {
 func concat(t *thread, i *instr, pregs, nregs rtype.Pointer) {
 	a, b := stringAtOffsets(pregs, nregs, i.b, i.c), stringAtOffsets(pregs, nregs, i.d, int32(i.x)*8)
 	if int64(len(a))+int64(len(b)) > t.machine.limits.Memory {
-		panic(&LimitError{What: "size of a string in bytes", Limit: t.machine.limits.Memory})
+		panic(&ResourceError{What: "size of a string in bytes", Limit: t.machine.limits.Memory})
 	}
 	s := a + b
 	*rtype.At[rtype.Pointer](pregs, i.a), *rtype.At[uint64](nregs, i.e) = rtype.StringData(s), uint64(len(s))

@@ -13,8 +13,11 @@ type textReader struct {
 	held  *Record // the next line that is not empty
 }
 
-func newTextReader(t *textBuffer, o *Options) (scanner, error) {
+func newTextReader(t *textBuffer, o *ReaderOptions) (scanner, error) {
 	p := &textReader{t: t, typ: o.Type, conv: converter{notation{byte(o.Decimal)}, o.Missing}}
+	if p.typ.isText() {
+		p.empty = t.line - 1 // detect has skipped these blank lines
+	}
 	if p.typ.Kind == Integer || p.typ.Kind == Float {
 		for line := range strings.Lines(string(t.sample())) {
 			p.conv.numbers.learn(line)

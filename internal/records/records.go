@@ -43,14 +43,15 @@ func Formats() []string {
 	return []string{string(Lines), string(JSON), string(CSV), string(TSV), string(Text)}
 }
 
-// Options describe a file. With the zero value, everything is detected.
-type Options struct {
+// ReaderOptions describe a file. With the zero value, everything is detected.
+type ReaderOptions struct {
 	Format    Format
 	Encoding  string   // such as "windows-1252"; empty: Unicode
-	Separator rune     // between the fields of a table
+	Separator rune     // character between the fields of a table
 	Decimal   rune     // decimal sign of the numbers in tables and text: '.' or ','
 	Header    int      // line of the column names; NoHeader: there is none
 	NoQuotes  bool     // quotation marks in tables are ordinary characters
+	Strict    bool     // a named column without a field in Type is an error
 	Missing   []string // cells that mean "no value", besides empty ones
 	Type      *Type    // the type of record that the caller needs; nil: any
 	Arrays    Arrays
@@ -62,7 +63,7 @@ type Arrays int
 
 const (
 	// ArraysByType treats an array as one record if it is on one line, as in JSON Lines, or
-	// if Options.Type is a list. Otherwise the elements are records.
+	// if ReaderOptions.Type is a list. Otherwise the elements are records.
 	ArraysByType Arrays = iota
 	// ArraysSplit treats the elements as records if the file consists of one array.
 	ArraysSplit
@@ -70,13 +71,13 @@ const (
 	ArraysWhole
 )
 
-// NoHeader is the value of Options.Header for a table without column names.
+// NoHeader is the value of ReaderOptions.Header for a table without column names.
 const NoHeader = -1
 
 // Record is one record of a file.
 type Record struct {
 	JSON json.RawMessage
-	Line int // where it begins, from 1
+	Line int // number of its first line, from 1
 }
 
 // Stdin is the name of standard input.
@@ -132,7 +133,7 @@ func at(line int, format string, args ...any) error {
 
 // NewReader detects the format of in and returns a reader of its records. name is the path
 // of the file. It appears in messages, and its extension can determine the format.
-func NewReader(in io.Reader, name string, o Options) (*Reader, error) {
+func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
 	r := &Reader{name: name}
 	t, encoding, err := openText(in, o.Encoding, o.MaxRecord)
 	if err != nil {
@@ -150,7 +151,7 @@ func NewReader(in io.Reader, name string, o Options) (*Reader, error) {
 	return r, nil
 }
 
-func (r *Reader) open(t *textBuffer, o *Options) (scanner, error) {
+func (r *Reader) open(t *textBuffer, o *ReaderOptions) (scanner, error) {
 	format, err := detect(t, r.name, o)
 	if err != nil {
 		return nil, err
@@ -161,7 +162,7 @@ func (r *Reader) open(t *textBuffer, o *Options) (scanner, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.about, r.notes = table.describe(), table.notes
+		r.about = table.describe()
 		return table, nil
 	case Text:
 		r.about = "lines of text"
@@ -185,7 +186,12 @@ func (r *Reader) Layout() string { return r.about }
 
 // Notes returns remarks about the detected format for the user. They are complete after the
 // last record.
-func (r *Reader) Notes() []string { return r.notes }
+func (r *Reader) Notes() []string {
+	if table, ok := r.parse.(*tableReader); ok {
+		return table.notes
+	}
+	return r.notes
+}
 
 func (r *Reader) wrap(err error) error {
 	var line *lineError

@@ -12,6 +12,7 @@ func TestTableWriter(t *testing.T) {
 		{"1\n\"a,b\"\n\"two\\nlines \\\"q\\\"\"\nnull\n\" x\"\ntrue\n", "value\n1\n\"a,b\"\n\"two\nlines \"\"q\"\"\"\n\"\"\n\" x\"\ntrue\n"},
 		{"[1,\"é\"]\n[2]\n", "column1,column2\n1,é\n2,\n"},
 		{"", ""},
+		{"null\n{}\n", "value\n\"\"\n\"\"\n"},
 	} {
 		var out strings.Builder
 		w, err := NewTableWriter(&out, CSV)
@@ -44,7 +45,7 @@ func TestWrittenTablesAreRead(t *testing.T) {
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if got, _, err := read("t."+string(f), out.String(), Options{}); got != in || err != nil {
+		if got, _, err := read("t."+string(f), out.String(), ReaderOptions{}); got != in || err != nil {
 			t.Errorf("%s: %s, %v, of %q", f, got, err, out.String())
 		}
 	}

@@ -90,6 +90,12 @@ ctx := context.Background()
 todo := context.TODO()`, `ctx == context.Background() && todo == context.TODO()`, `true`},
 		{"errors of files", `import ("os"; "fmt"; "errors"; "io/fs")
 err := fmt.Errorf("x: %w", os.ErrNotExist)`, `errors.Is(err, os.ErrNotExist) && errors.Is(err, fs.ErrNotExist)`, `true`},
+		{"standard types in interfaces", `import ("net/url"; "image/color"; "net/netip"; "fmt")
+_, err := url.Parse(":")
+var c color.Color = color.Gray{7}
+var a any = netip.MustParseAddr("192.0.2.1")`, `[]any{err.(*url.Error).Op, c, a, fmt.Sprintf("%T", c)}`, `["parse",{"Y":7},"192.0.2.1","color.Gray"]`},
+		{"error variables of packages", `import ("bufio"; "compress/gzip")
+a, b := gzip.ErrHeader, bufio.ErrTooLong`, `a == gzip.ErrHeader && b == bufio.ErrTooLong`, `true`},
 		{"parts of a URL", `import "net/url"
 u, err := url.Parse("https://me:pw@example.org/a?b=c")`, `[]any{u.Host, u.User.Username(), u.Query().Get("b")}`, `["example.org","me","c"]`},
 	} {
@@ -148,6 +154,7 @@ out.WriteString("f")`)
 // remedy works.
 func TestUnkeepableBeforeTheCellRuns(t *testing.T) {
 	const any = ": use it inside a function or a block { … }, or set it to nil before the cell ends"
+	const imports = "import (\"encoding/json\"; \"errors\")\n"
 	for _, x := range []struct{ src, want string }{
 		{"c := make(chan int)", "2:1: c cannot be kept: it is a channel" + any},
 		{"var c, d = 1, make(chan int)", "2:8: d cannot be kept: it is a channel" + any},
@@ -156,6 +163,10 @@ func TestUnkeepableBeforeTheCellRuns(t *testing.T) {
 		{"c := make(chan int)\nfunc stop() { c = nil }\nstop()", ""},
 		{"{ c := make(chan int); _ = c }", ""},
 		{"var c chan int", ""},
+		{imports + "var e *json.UnmarshalTypeError\nif errors.As(json.Unmarshal([]byte(`1`), new(string)),\n&e) {}", "5:2: e cannot be kept: it is a *json.UnmarshalTypeError, which holds a reflect.Type" + any},
+		{imports + "e, ok := errors.AsType[*json.InvalidUnmarshalError](json.Unmarshal([]byte(`1`), 1))", "3:1: e cannot be kept: it is a *json.InvalidUnmarshalError, which holds a reflect.Type" + any},
+		{imports + "var e *json.UnmarshalTypeError\nerrors.As(json.Unmarshal([]byte(`1`), new(string)), &e)\ne = nil", ""},
+		{imports + "var e *json.SyntaxError\nerrors.As(json.Unmarshal(nil, new(string)), &e)", ""},
 		{"import \"text/template\"\ntm, err := template.New(\"a\").Parse(\"b\")", "3:1: tm cannot be kept: it is a *template.Template, whose state is private" + any},
 		{"import \"text/template\"\nvar x any = template.New(\"a\")", "3:5: x cannot be kept: it is a *template.Template, whose state is private" + any},
 		{"import \"time\"\ntick := time.NewTicker(1)", "3:1: tick cannot be kept: it is a *time.Ticker, whose state is private" + any},
@@ -168,7 +179,7 @@ func TestUnkeepableBeforeTheCellRuns(t *testing.T) {
 		{"import \"sync\"\nvar m sync.Map\nm.Store(1, 2)", "3:5: m cannot be kept: it is a sync.Map, whose state is private" + any},
 		{"import \"sync\"\npool := sync.Pool{}", "3:1: pool cannot be kept: it is a sync.Pool, whose state is private" + any},
 		{"var c chan int\nd := c", ""},
-		{"import \"context\"\nctx, cancel := context.WithCancel(context.Background())\ncancel()", "3:1: ctx cannot be kept: it is of a context that can end" + any},
+		{"import \"context\"\nctx, cancel := context.WithCancel(context.Background())\ncancel()", "3:1: ctx cannot be kept: it is part of a context that can be cancelled" + any},
 		{"import \"context\"\nctx := context.Background()", ""},
 		{"package main\nvar done = make(chan bool)\nfunc main() { println(1) }", "2:5: done cannot be kept: it is a channel" + any},
 	} {
@@ -207,7 +218,7 @@ func TestUnkeepableIsRight(t *testing.T) {
 			pt := types.NewPointer(o.Type())
 			v := reflect.New(reflect.PointerTo(rt)).Elem()
 			v.Set(reflect.New(rt))
-			_, err := value.Encode([]value.Root{{Name: "x", Type: pt, Value: v}}, value.Limits{})
+			_, err := value.Encode([]value.Root{{Name: "x", Type: pt, Value: v}}, value.CodecLimits{})
 			if reason := value.UnstorableReason(pt); reason != "" && err == nil {
 				t.Errorf("%s.%s: %s, but it is kept", path, n, reason)
 			} else if _, refused := errors.AsType[*value.UnserializableError](err); refused && reason == "" {

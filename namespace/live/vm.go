@@ -37,7 +37,8 @@ type vmEngine struct {
 	declared  map[string][]types.Object // the objects that each definition declares
 	unitFuncs map[int]*types.Func       // function of each unit
 	loads     int
-	unit      int // number of the unit that was loaded or run last
+	unit      int  // number of the unit that was loaded or run last
+	inCall    bool // whether that unit is a generated call
 	stuck     bool
 
 	stackBytes int                 // Options.StackBytes
@@ -96,9 +97,9 @@ func newVMEngine(comp *cell.Compiler, opt Options) (*vmEngine, error) {
 	m.hostPackages.init(opt, exit, func() int { return m.parts.Goroutines() })
 	stack := opt.StackBytes
 	m.stackBytes = stack
-	m.parts, err = vm.NewIncremental(im, vm.Options{
+	m.parts, err = vm.NewIncremental(im, vm.MachineOptions{
 		Stdout: opt.Stdout, Stderr: opt.Stderr, Fset: comp.FileSet(), Symbols: newSymbols(m.packages()),
-		Limits: vm.Limits{Registers: stack / registerBytes, Frames: stack / frameBytes, Callbacks: stack / callbackBytes},
+		Limits: vm.MachineLimits{Registers: stack / registerBytes, Frames: stack / frameBytes, Callbacks: stack / callbackBytes},
 	})
 	if err != nil {
 		return nil, err
@@ -163,7 +164,7 @@ func (s symbols) Var(pkg, name string) reflect.Value {
 // Load implements engine.
 func (m *vmEngine) Load(u *cell.Unit, defs []cell.Def) error {
 	m.loads++
-	m.unit = u.Number
+	m.unit, m.inCall = u.Number, u.Generated
 	fresh := map[string]bool{}
 	for _, d := range defs {
 		fresh[d.Key] = true
@@ -230,7 +231,7 @@ func (m *vmEngine) Vars(names []string) (map[string]reflect.Value, error) {
 // Run implements engine.
 func (m *vmEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *submissions) runStatus {
 	m.hostPackages.beginRun(task, s)
-	m.unit = u.Number
+	m.unit, m.inCall = u.Number, u.Generated
 	end := m.parts.Call(ctx, m.parts.Func(m.unitFuncs[u.Number]), vm.CallOptions{Program: u.Program, Grace: goroutineGrace, StopTimeout: stopGrace, OnStuck: m.onStuck})
 	m.stuck = m.stuck || end.Stuck
 	err := m.TranslateError(end.Err)
@@ -257,7 +258,7 @@ func (m *vmEngine) TranslateError(err error) error {
 	if e, ok := errors.AsType[*vm.PanicError](err); ok {
 		return &ns.PanicError{Value: e.Text, Stack: m.userTrace(e.Stack)}
 	}
-	if e, ok := errors.AsType[*vm.LimitError](err); ok {
+	if e, ok := errors.AsType[*vm.ResourceError](err); ok {
 		limit := &ns.LimitError{What: e.What, Limit: e.Limit, Stack: m.userTrace(e.Stack)}
 		if e.What == vm.StackOverflow {
 			limit.What, limit.Limit = e.What+": nested calls, bytes of stack", int64(m.stackBytes)
@@ -287,7 +288,7 @@ func (m *vmEngine) userTrace(stack []string) []string {
 }
 
 func (m *vmEngine) tracer() tracer {
-	return tracer{unit: m.unit, files: m.comp.FileSet(), literals: m.literals}
+	return tracer{unit: m.unit, generated: m.inCall, files: m.comp.FileSet(), literals: m.literals}
 }
 
 // Codec implements engine.
@@ -336,8 +337,8 @@ func (m *vmEngine) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Val
 }
 
 // onlyVMFinds reports whether only a vm instance can find type t again. This is true for
-// types that the namespace or gonum declares. It returns an error for types that cannot be
-// found again at all.
+// types that the namespace or gonum declares, and for standard types that package value does not
+// list. It returns an error for types that cannot be found again at all.
 func onlyVMFinds(t types.Type) (own bool, err error) {
 	each := func(ts ...types.Type) {
 		for _, t := range ts {
@@ -357,7 +358,8 @@ func onlyVMFinds(t types.Type) (own bool, err error) {
 		if o.Parent() != nil && o.Parent() != o.Pkg().Scope() && o.Pkg().Path() == vm.MainPath && declaredInFunc(o) {
 			return true, fmt.Errorf("of type %s, which is declared inside a function", o.Name())
 		}
-		own = o.Pkg().Path() == vm.MainPath || packages.IsGonum(o.Pkg().Path())
+		own = o.Pkg().Path() == vm.MainPath || packages.IsGonum(o.Pkg().Path()) ||
+			o.Exported() && !value.FindsType(o.Pkg().Path(), o.Name()) && slices.Contains(packages.Allowed, o.Pkg().Path())
 		for a := range t.TypeArgs().Types() {
 			own = true
 			each(a)
