@@ -19,9 +19,6 @@ func CheckStorable(u *cell.Unit) error {
 		if strings.HasPrefix(l.From, "context.With") && l.From != "context.WithValue" && l.From != "context.WithoutCancel" {
 			reason = "part of a context that can be cancelled"
 		}
-		if reason == "" && (l.From == "errors.As" || l.From == "errors.AsType") {
-			reason = value.UnstorableErrorReason(l.Type)
-		}
 		if reason != "" {
 			return &UnserializableError{Variable: l.Name, Path: l.Path, Reason: reason, Pos: l.Pos}
 		}

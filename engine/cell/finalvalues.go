@@ -25,14 +25,13 @@ type FinalValue struct {
 // finalValues lists the values that the top-level statements leave in variables of the namespace,
 // in the order of their positions. It omits values that other code may replace.
 func (cc *checkedCell) finalValues() []FinalValue {
-	l := valueFinder{cell: cc, found: map[string]FinalValue{}, errorTargets: map[*ast.UnaryExpr]bool{}}
+	l := valueFinder{cell: cc, found: map[string]FinalValue{}}
 	for _, n := range cc.newVars {
 		if t := cc.pkg.Scope().Lookup(n).Type(); isStruct(t) { // other variables start as nil, which can always be stored
 			l.add(FinalValue{Name: n, Type: t, pos: cc.topVarIdents[n].Pos()})
 		}
 	}
 	for _, s := range cc.stmts {
-		l.addErrorTargets(s)
 		switch s := s.(type) {
 		case *ast.AssignStmt:
 			for i, x := range s.Lhs {
@@ -52,33 +51,13 @@ func (cc *checkedCell) finalValues() []FinalValue {
 
 // valueFinder collects final values by variable and path.
 type valueFinder struct {
-	cell         *checkedCell
-	found        map[string]FinalValue
-	errorTargets map[*ast.UnaryExpr]bool // second arguments of errors.As
+	cell  *checkedCell
+	found map[string]FinalValue
 }
 
 func (l *valueFinder) add(x FinalValue) {
 	x.Pos = l.cell.c.positionText(x.pos)
 	l.found[x.Name+x.Path] = x
-}
-
-// addErrorTargets records the variables that errors.As fills in a statement. Like the result of a
-// call, such a variable counts as not nil.
-func (l *valueFinder) addErrorTargets(s ast.Stmt) {
-	for n := range ast.Preorder(s) {
-		call, ok := n.(*ast.CallExpr)
-		if !ok || len(call.Args) != 2 || l.cell.calledFunc(call) != "errors.As" {
-			continue
-		}
-		target, ok := call.Args[1].(*ast.UnaryExpr)
-		if !ok || target.Op != token.AND {
-			continue
-		}
-		if root, path := l.varAndPath(target.X); root != nil {
-			l.errorTargets[target] = true
-			l.add(FinalValue{Name: root.Name, Path: path, Type: l.cell.info.TypeOf(target.X), From: "errors.As", pos: root.Pos()})
-		}
-	}
 }
 
 // addAssigned records the value that operand i of an assignment gets.
@@ -183,7 +162,7 @@ func (l *valueFinder) dropReplaceable() {
 					}
 				}
 			case *ast.UnaryExpr:
-				if id, ok := n.X.(*ast.Ident); ok && n.Op == token.AND && !l.errorTargets[n] { // code may change the variable through the pointer
+				if id, ok := n.X.(*ast.Ident); ok && n.Op == token.AND { // code may change the variable through the pointer
 					drop(func(x FinalValue) bool { return x.Name == id.Name })
 				}
 			case *ast.Ident:
@@ -238,11 +217,7 @@ func (cc *checkedCell) calledFunc(x ast.Expr) string {
 	if !ok {
 		return ""
 	}
-	fun := call.Fun
-	if generic, ok := fun.(*ast.IndexExpr); ok {
-		fun = generic.X
-	}
-	sel, ok := fun.(*ast.SelectorExpr)
+	sel, ok := call.Fun.(*ast.SelectorExpr)
 	if !ok {
 		return ""
 	}

@@ -154,7 +154,6 @@ out.WriteString("f")`)
 // remedy works.
 func TestUnkeepableBeforeTheCellRuns(t *testing.T) {
 	const any = ": use it inside a function or a block { … }, or set it to nil before the cell ends"
-	const imports = "import (\"encoding/json\"; \"errors\")\n"
 	for _, x := range []struct{ src, want string }{
 		{"c := make(chan int)", "2:1: c cannot be kept: it is a channel" + any},
 		{"var c, d = 1, make(chan int)", "2:8: d cannot be kept: it is a channel" + any},
@@ -163,10 +162,6 @@ func TestUnkeepableBeforeTheCellRuns(t *testing.T) {
 		{"c := make(chan int)\nfunc stop() { c = nil }\nstop()", ""},
 		{"{ c := make(chan int); _ = c }", ""},
 		{"var c chan int", ""},
-		{imports + "var e *json.UnmarshalTypeError\nif errors.As(json.Unmarshal([]byte(`1`), new(string)),\n&e) {}", "5:2: e cannot be kept: it is a *json.UnmarshalTypeError, which holds a reflect.Type" + any},
-		{imports + "e, ok := errors.AsType[*json.InvalidUnmarshalError](json.Unmarshal([]byte(`1`), 1))", "3:1: e cannot be kept: it is a *json.InvalidUnmarshalError, which holds a reflect.Type" + any},
-		{imports + "var e *json.UnmarshalTypeError\nerrors.As(json.Unmarshal([]byte(`1`), new(string)), &e)\ne = nil", ""},
-		{imports + "var e *json.SyntaxError\nerrors.As(json.Unmarshal(nil, new(string)), &e)", ""},
 		{"import \"text/template\"\ntm, err := template.New(\"a\").Parse(\"b\")", "3:1: tm cannot be kept: it is a *template.Template, whose state is private" + any},
 		{"import \"text/template\"\nvar x any = template.New(\"a\")", "3:5: x cannot be kept: it is a *template.Template, whose state is private" + any},
 		{"import \"time\"\ntick := time.NewTicker(1)", "3:1: tick cannot be kept: it is a *time.Ticker, whose state is private" + any},

@@ -26,27 +26,6 @@ func UnstorableReason(t types.Type) string {
 	return ""
 }
 
-// UnstorableErrorReason returns the reason why the errors of type t that the standard library creates
-// cannot be stored, or "". It recognizes errors that describe a Go type or value by reflection.
-func UnstorableErrorReason(t types.Type) string {
-	p, ok := types.Unalias(t).(*types.Pointer)
-	if !ok {
-		return ""
-	}
-	n, ok := types.Unalias(p.Elem()).(*types.Named)
-	if !ok || n.Obj().Pkg() == nil || !isStdPackage(n.Obj().Pkg().Path()) {
-		return ""
-	}
-	if s, ok := n.Underlying().(*types.Struct); ok {
-		for f := range s.Fields() {
-			if held := f.Type().String(); held == "reflect.Type" || held == "reflect.Value" {
-				return "a " + shortTypeString(t) + ", which holds a " + held
-			}
-		}
-	}
-	return ""
-}
-
 // shortTypeString returns a type with package names in place of import paths.
 func shortTypeString(t types.Type) string {
 	return types.TypeString(t, func(p *types.Package) string { return p.Name() })
