@@ -30,7 +30,7 @@ var plainUnits = sync.OnceValue(func() (list []plainUnit) {
 		size int // bytes of the encoded zero value
 	}{{types.Int, 0, 1}, {types.Float64, 0.0, 8}, {types.String, "", 1}, {types.Bool, false, 1}} {
 		v := reflect.New(reflect.TypeOf(x.zero)).Elem()
-		units, err := Encode([]Root{{Name: "x", Type: types.Typ[x.kind], Value: v}}, Limits{})
+		units, err := Encode([]Root{{Name: "x", Type: types.Typ[x.kind], Value: v}}, CodecLimits{})
 		if err != nil {
 			panic(err)
 		}

@@ -28,7 +28,7 @@ func TestMarshalPlain(t *testing.T) {
 				typ = b
 			}
 		}
-		units, err := Encode([]Root{{Name: "x", Type: typ, Value: v}}, Limits{})
+		units, err := Encode([]Root{{Name: "x", Type: typ, Value: v}}, CodecLimits{})
 		if err != nil {
 			t.Fatal(err)
 		}
