@@ -16,8 +16,8 @@ import (
 	"farm/tasks"
 )
 
-// Options configure a measurement.
-type Options struct {
+// Settings configure a measurement.
+type Settings struct {
 	Dir      string        // parent of the temporary folder; empty: the system's default
 	Binary   string        // path of the farm command; empty: this program
 	Nodes    int           // 0: 3
@@ -30,14 +30,14 @@ type Options struct {
 	Logf     func(format string, args ...any)
 }
 
-// Report contains the results of a measurement.
-type Report struct {
-	CPUs    int      `json:"cpus"`
-	Go      string   `json:"go"`
-	Nodes   int      `json:"nodes"`
-	Fsync   Fsync    `json:"fsync"`
-	Results []Result `json:"results"`
-	Memory  Memory   `json:"memory"`
+// Measurement contains the results of a measurement.
+type Measurement struct {
+	CPUs    int          `json:"cpus"`
+	Go      string       `json:"go"`
+	Nodes   int          `json:"nodes"`
+	Fsync   Fsync        `json:"fsync"`
+	Results []CaseResult `json:"results"`
+	Memory  Memory       `json:"memory"`
 }
 
 // Fsync is the speed at which the disk makes single writes of 4 KiB durable. It is measured
@@ -48,9 +48,9 @@ type Fsync struct {
 	P99       float64 `json:"p99_ms"`
 }
 
-// Result is the result of one case with one number of simultaneous calls. The figures are
+// CaseResult is the result of one case with one number of simultaneous calls. The figures are
 // medians over the runs.
-type Result struct {
+type CaseResult struct {
 	Case      string  `json:"case"`
 	InFlight  int     `json:"in_flight"`
 	PerSecond float64 `json:"per_second"`
@@ -82,7 +82,7 @@ const MaxInFlight = 8000
 // drainTime is the maximum time to wait for unfinished calls at the end of a run.
 const drainTime = time.Minute
 
-func (o *Options) defaults() error {
+func (o *Settings) defaults() error {
 	if o.Nodes == 0 {
 		o.Nodes = 3
 	}
@@ -108,7 +108,7 @@ func (o *Options) defaults() error {
 
 // Run measures a new local farm. If ctx ends first, Run returns the error and the results
 // so far.
-func Run(ctx context.Context, o Options) (*Report, error) {
+func Run(ctx context.Context, o Settings) (*Measurement, error) {
 	if err := o.defaults(); err != nil {
 		return nil, err
 	}
@@ -117,11 +117,11 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	r := &Report{CPUs: runtime.NumCPU(), Go: runtime.Version(), Nodes: o.Nodes}
+	r := &Measurement{CPUs: runtime.NumCPU(), Go: runtime.Version(), Nodes: o.Nodes}
 	if r.Fsync, err = measureFsync(ctx, dir, o.Run); err != nil {
 		return r, err
 	}
-	farm, err := localfarm.Start(ctx, localfarm.Options{Dir: dir, Binary: o.Binary, Nodes: o.Nodes, Args: o.NodeArgs, Open: o.Open})
+	farm, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, Binary: o.Binary, Nodes: o.Nodes, Args: o.NodeArgs, Open: o.Open})
 	if err != nil {
 		return r, err
 	}
@@ -129,7 +129,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	return r, errors.Join(err, farm.Stop())
 }
 
-func (r *Report) measure(ctx context.Context, o *Options, farm *localfarm.Cluster) error {
+func (r *Measurement) measure(ctx context.Context, o *Settings, farm *localfarm.Cluster) error {
 	client, err := tasks.Options{Token: farm.Token()}.Dial(ctx, farm.Addrs()...)
 	if err != nil {
 		return err
@@ -176,12 +176,12 @@ type measurement struct {
 	firstError               error
 }
 
-func measureCase(ctx context.Context, o *Options, procs *processes, load asyncCall, inFlight int) (Result, error) {
+func measureCase(ctx context.Context, o *Settings, procs *processes, load asyncCall, inFlight int) (CaseResult, error) {
 	if _, err := measureRun(ctx, procs, load, inFlight, o.Run/2); err != nil { // warm up
-		return Result{}, err
+		return CaseResult{}, err
 	}
 	var runs []measurement
-	res := Result{InFlight: inFlight}
+	res := CaseResult{InFlight: inFlight}
 	for range o.Runs {
 		x, err := measureRun(ctx, procs, load, inFlight, o.Run)
 		if err != nil {

@@ -140,7 +140,7 @@ func TestFsync(t *testing.T) {
 }
 
 func TestUnknownCase(t *testing.T) {
-	if _, err := Run(t.Context(), Options{Only: []string{"nonsense"}}); err == nil {
+	if _, err := Run(t.Context(), Settings{Only: []string{"nonsense"}}); err == nil {
 		t.Error("accepted")
 	}
 }

@@ -77,7 +77,7 @@ func TestScenarios(t *testing.T) {
 			if runs == "" {
 				runs = []string{"yaegi", "ssa"}[(uint64(i)/2+s/2)%2]
 			}
-			report, err := sc.Run(t.Context(), Options{Binary: farmBinary, Seed: s, LogStore: log, Engine: runs, Logf: t.Logf})
+			report, err := sc.Run(t.Context(), RunOptions{Binary: farmBinary, Seed: s, LogStore: log, Engine: runs, Logf: t.Logf})
 			if err != nil {
 				t.Error(err)
 			}

@@ -16,8 +16,8 @@ import (
 	"farm/tasks"
 )
 
-// Options configure a run.
-type Options struct {
+// RunOptions configure a run.
+type RunOptions struct {
 	Binary   string // path of the farm command
 	Dir      string // parent of the run's folder; empty means the system's temporary folder
 	Seed     uint64
@@ -33,7 +33,7 @@ type Options struct {
 // run is the state of a running scenario.
 type run struct {
 	scenario       Scenario
-	options        Options
+	options        RunOptions
 	dir            string
 	cluster        *cluster
 	history        *history
@@ -60,7 +60,7 @@ const (
 
 // Run executes the scenario. An error means that the harness failed. The report contains the
 // violations of farm's promises.
-func (s Scenario) Run(ctx context.Context, o Options) (*Report, error) {
+func (s Scenario) Run(ctx context.Context, o RunOptions) (*Report, error) {
 	if o.Logf == nil {
 		o.Logf = func(string, ...any) {}
 	}

@@ -106,7 +106,7 @@ func startMixed(t *testing.T, releaseBinary string) *mixed {
 	ctx, fail := context.WithCancelCause(ctx)
 	m := &mixed{t: t, ctx: ctx, fail: fail, clock: filepath.Join(t.TempDir(), "clock"), builds: []string{release, release, currentBuild}, begun: time.Now()}
 	var err error
-	m.nodes, err = localfarm.Start(ctx, localfarm.Options{
+	m.nodes, err = localfarm.Start(ctx, localfarm.ClusterOptions{
 		Open: true,
 		Dir:  t.TempDir(), Binary: releaseBinary, Binaries: []string{"", "", current}, Args: []string{"--slots", "4"},
 		Env:    []string{clock.Variable + "=" + m.clock},

@@ -15,7 +15,7 @@ type Response struct {
 	Results []scheduler.Result // one for each command
 }
 
-// Applied describes an applied command entry to Options.OnApply.
+// Applied describes an applied command entry to MachineOptions.OnApply.
 type Applied struct {
 	Index, Term uint64
 	State       *scheduler.State

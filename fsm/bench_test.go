@@ -16,7 +16,7 @@ import (
 func BenchmarkApply(b *testing.B) {
 	for _, c := range []struct{ commands, inFlight int }{{1, 1}, {16, 1}, {128, 1}, {1024, 1}, {1024, 4096}} {
 		b.Run(fmt.Sprint(c.commands, "_commands_", c.inFlight, "_in_flight"), func(b *testing.B) {
-			m := mustOpen(b, Options{Dir: b.TempDir()})
+			m := mustOpen(b, MachineOptions{Dir: b.TempDir()})
 			m.ApplyBatch(command(1, &scheduler.FoundCluster{Cluster: "c"}, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: scheduler.MaxSlots, Has: []string{need}}))
 			logs := submitAndComplete(2, b.N, c.commands, c.inFlight)
 			b.ReportAllocs()
@@ -65,7 +65,7 @@ func submitAndComplete(index uint64, tasks, size, inFlight int) (logs []*raft.Lo
 	name := func(i int) string { return fmt.Sprintf("01k9q2x7-task-%013d", i) } // as long as the IDs of real clients, and ascending like them
 	for i := range tasks + inFlight - 1 {
 		if i < tasks {
-			add(&scheduler.Submit{ID: name(i), Kind: scheduler.Run, Body: body, Options: &scheduler.Options{Needs: []string{need}}})
+			add(&scheduler.Submit{ID: name(i), Kind: scheduler.Run, Body: body, Options: &scheduler.TaskOptions{Needs: []string{need}}})
 		}
 		if done := i - inFlight + 1; done >= 0 {
 			add(&scheduler.Complete{Task: name(done), Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, Outcome: outcome, Duration: 1e6})

@@ -37,7 +37,7 @@ func TestStateSurvivesEveryCrash(t *testing.T) {
 	written, installed := logs[:40], logs[:50] // contained in flushes, and in a snapshot from another node
 	elsewhere := t.TempDir()
 	r := diskreplay.Record(t, nil, func(dir string, mark func(string)) error {
-		m := mustOpen(panicTB{}, Options{Dir: dir, FlushEvery: never})
+		m := mustOpen(panicTB{}, MachineOptions{Dir: dir, FlushEvery: never})
 		for i := 0; i < len(written); i += 10 {
 			m.ApplyBatch(written[i : i+10])
 			if err := m.flush(context.Background()); err != nil {
@@ -45,7 +45,7 @@ func TestStateSurvivesEveryCrash(t *testing.T) {
 			}
 			mark(strconv.FormatUint(written[i+9].Index, 10))
 		}
-		other := mustOpen(panicTB{}, Options{Dir: elsewhere, FlushEvery: never})
+		other := mustOpen(panicTB{}, MachineOptions{Dir: elsewhere, FlushEvery: never})
 		other.ApplyBatch(installed)
 		if err := receive(m, mustSnapshot(panicTB{}, other), installed[len(installed)-1]); err != nil {
 			return err
@@ -53,7 +53,7 @@ func TestStateSurvivesEveryCrash(t *testing.T) {
 		mark(strconv.FormatUint(installed[len(installed)-1].Index, 10))
 		return m.Close()
 	})
-	straight := mustOpen(t, Options{Dir: t.TempDir(), FlushEvery: never})
+	straight := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
 	defer mustClose(t, straight)
 	straight.ApplyBatch(logs)
 	_, want := mustHash(t, straight)
@@ -66,7 +66,7 @@ func TestStateSurvivesEveryCrash(t *testing.T) {
 			least, _ = strconv.ParseUint(c.Marks[n-1], 10, 64)
 		}
 		checks.Go(func() error {
-			m, err := Open(Options{Dir: dir, FlushEvery: never, Logger: quiet()})
+			m, err := Open(MachineOptions{Dir: dir, FlushEvery: never, Logger: quiet()})
 			if err != nil {
 				t.Errorf("%s: %v", name, err)
 				return nil

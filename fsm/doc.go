@@ -26,7 +26,7 @@
 // # Failures
 //
 // The machine never continues after an error that could make its state wrong. It panics if it
-// cannot decode a committed entry or if the scheduler panics. It calls [Options.Fatal], which ends
+// cannot decode a committed entry or if the scheduler panics. It calls [MachineOptions.Fatal], which ends
 // the process, if the disk reports an error, if a commit hangs, or if a stored record does not
 // match its checksum.
 //

@@ -32,7 +32,7 @@ func command(index uint64, cmds ...scheduler.Command) []*raft.Log {
 func writeMarkedState(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	m := mustOpen(t, Options{Dir: dir, FlushEvery: never})
+	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
 	m.ApplyBatch(command(1, submit("live", "LIVEBODY"), submit("gone", "GONEBODY"), &scheduler.Cancel{ID: "gone"}))
 	mustClose(t, m)
 	return dir
@@ -61,7 +61,7 @@ func flipBit(t *testing.T, dir, text string) {
 func TestCorruptValue(t *testing.T) {
 	dir := writeMarkedState(t)
 	flipBit(t, dir, "LIVEBODY")
-	if _, err := Open(Options{Dir: dir, Logger: quiet()}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), `"q/live"`) {
+	if _, err := Open(MachineOptions{Dir: dir, Logger: quiet()}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), `"q/live"`) {
 		t.Errorf("open: %v", err)
 	}
 
@@ -81,7 +81,7 @@ func TestCorruptValue(t *testing.T) {
 		"verify": func(m *Machine) error { return m.Verify(t.Context()) },
 	} {
 		var fatal []error
-		m := mustOpen(t, Options{Dir: dir, FlushEvery: never, Fatal: func(err error) { fatal = append(fatal, err) }})
+		m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never, Fatal: func(err error) { fatal = append(fatal, err) }})
 		err := read(m)
 		if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), `"t/gone"`) {
 			t.Errorf("%s: %v", name, err)
@@ -99,7 +99,7 @@ func TestCorruptValue(t *testing.T) {
 // The machine detects a changed bit anywhere in the file, unless the bit has no effect.
 func TestBitFlipAnywhere(t *testing.T) {
 	dir := t.TempDir()
-	m, _ := filledMachine(t, Options{Dir: dir}, 80)
+	m, _ := filledMachine(t, MachineOptions{Dir: dir}, 80)
 	want := mustSnapshot(t, m)
 	mustClose(t, m)
 	good, err := os.ReadFile(filepath.Join(dir, stateFile))
@@ -118,7 +118,7 @@ func TestBitFlipAnywhere(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, stateFile), bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		m, err := Open(Options{Dir: dir, FlushEvery: never, Logger: quiet(), Fatal: func(error) {}})
+		m, err := Open(MachineOptions{Dir: dir, FlushEvery: never, Logger: quiet(), Fatal: func(error) {}})
 		if err != nil {
 			found++
 			continue
@@ -141,7 +141,7 @@ func TestForeignFile(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, stateFile), bytes.Repeat([]byte("no state "), 4000), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(Options{Dir: dir, Logger: quiet()}); !errors.Is(err, ErrCorrupt) {
+	if _, err := Open(MachineOptions{Dir: dir, Logger: quiet()}); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("open: %v", err)
 	}
 	dir = t.TempDir()
@@ -149,7 +149,7 @@ func TestForeignFile(t *testing.T) {
 		_, err := tx.CreateBucket(recordsBucket)
 		return err
 	})
-	if _, err := Open(Options{Dir: dir, Logger: quiet()}); !errors.Is(err, ErrCorrupt) {
+	if _, err := Open(MachineOptions{Dir: dir, Logger: quiet()}); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("open: %v", err)
 	}
 }
@@ -185,7 +185,7 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	} {
 		dir := writeMarkedState(t)
 		editState(t, dir, newer)
-		_, err := Open(Options{Dir: dir, Logger: quiet()})
+		_, err := Open(MachineOptions{Dir: dir, Logger: quiet()})
 		if !errors.Is(err, ErrNewerFormat) || !strings.Contains(err.Error(), " up to ") {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -195,9 +195,9 @@ func TestNewerFormatIsRefused(t *testing.T) {
 // Only one machine at a time can open a folder.
 func TestFolderIsLocked(t *testing.T) {
 	dir := t.TempDir()
-	m := mustOpen(t, Options{Dir: dir})
+	m := mustOpen(t, MachineOptions{Dir: dir})
 	defer mustClose(t, m)
-	if _, err := Open(Options{Dir: dir, Logger: quiet()}); !errors.Is(err, ErrLocked) {
+	if _, err := Open(MachineOptions{Dir: dir, Logger: quiet()}); !errors.Is(err, ErrLocked) {
 		t.Errorf("open: %v", err)
 	}
 }
@@ -205,7 +205,7 @@ func TestFolderIsLocked(t *testing.T) {
 // An error of the disk is reported as fatal once, and ends all waits.
 func TestFailingDisk(t *testing.T) {
 	fatal := make(chan error, 10)
-	m := mustOpen(t, Options{Dir: t.TempDir(), FlushEvery: never, Fatal: func(err error) { fatal <- err }})
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, Fatal: func(err error) { fatal <- err }})
 	m.ApplyBatch(command(1, submit("a", "")))
 	mustHash(t, m)
 	// From now on all writes fail, as if the file system had disappeared.
@@ -236,11 +236,11 @@ func TestFailingDisk(t *testing.T) {
 	}
 }
 
-// Only Options.Fatal may end the process after a failure. While it runs, the next entry must wait
+// Only MachineOptions.Fatal may end the process after a failure. While it runs, the next entry must wait
 // and must not cause a panic.
 func TestNoPanicWhileFatalRuns(t *testing.T) {
 	called, end := make(chan struct{}), make(chan struct{})
-	m := mustOpen(t, Options{Dir: t.TempDir(), FlushEvery: never, Fatal: func(error) { close(called); <-end }})
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, Fatal: func(error) { close(called); <-end }})
 	m.ApplyBatch(command(1, submit("a", "")))
 	go m.fail(errCrash)
 	<-called
@@ -280,7 +280,7 @@ func closeFile(t *testing.T, db *bbolt.DB) {
 // A commit that takes too long is fatal.
 func TestStuckDisk(t *testing.T) {
 	fatal := make(chan error, 1)
-	m := mustOpen(t, Options{Dir: t.TempDir(), FlushEvery: never, Fatal: func(err error) { fatal <- err }})
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, Fatal: func(err error) { fatal <- err }})
 	release := make(chan struct{})
 	m.commitLimit = 20 * time.Millisecond
 	m.hook = func(string) { <-release }
@@ -314,7 +314,7 @@ func TestDamagedEntry(t *testing.T) {
 		"short":         {resealed(func(b []byte) []byte { return b[:len(b)-1] }), ErrEntry, "command 1"},
 		"left over":     {resealed(func(b []byte) []byte { return append(b, 1) }), ErrEntry, ""},
 	} {
-		m := mustOpen(t, Options{Dir: t.TempDir(), FlushEvery: never, Fatal: func(error) {}})
+		m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, Fatal: func(error) {}})
 		func() {
 			defer func() {
 				err, _ := recover().(error)
@@ -350,7 +350,7 @@ func (unknownCommand) AppendTo(b []byte) []byte { return b }
 // entry reaches the disk.
 func TestPanicInStep(t *testing.T) {
 	dir := t.TempDir()
-	m := mustOpen(t, Options{Dir: dir, FlushEvery: never})
+	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
 	m.ApplyBatch(command(1, submit("a", "")))
 	mustHash(t, m)
 	func() {
@@ -372,7 +372,7 @@ func TestPanicInStep(t *testing.T) {
 		t.Error(err)
 	}
 	m.Close()
-	m = mustOpen(t, Options{Dir: dir})
+	m = mustOpen(t, MachineOptions{Dir: dir})
 	defer mustClose(t, m)
 	m.View(func(s *scheduler.State) {
 		if s.Task("half") != nil || s.Task("a") == nil {
@@ -383,7 +383,7 @@ func TestPanicInStep(t *testing.T) {
 
 // Applying an entry blocks while too many changes wait for the disk. No change is lost.
 func TestBacklog(t *testing.T) {
-	m := mustOpen(t, Options{Dir: t.TempDir(), FlushEvery: never, FlushRecords: 10})
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, FlushRecords: 10})
 	release := make(chan struct{})
 	m.hook = func(string) { <-release }
 	var applied atomic.Int64

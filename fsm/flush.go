@@ -114,7 +114,7 @@ func (m *Machine) kickFlusher() {
 // waitForDisk starts a flush if many changes are only in memory, and blocks while there are too
 // many.
 //
-// After a failure of the machine no further entry may be applied. Options.Fatal then ends the
+// After a failure of the machine no further entry may be applied. MachineOptions.Fatal then ends the
 // process with its own message and exit code, so waitForDisk waits for it and panics only if Fatal
 // returns.
 func (m *Machine) waitForDisk() {

@@ -28,7 +28,7 @@ type testingTB interface {
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-func mustOpen(t testingTB, o Options) *Machine {
+func mustOpen(t testingTB, o MachineOptions) *Machine {
 	t.Helper()
 	if o.Logger == nil {
 		o.Logger = quiet()

@@ -32,12 +32,12 @@ const (
 	flushBytes = 32 << 20
 	// Applying an entry blocks while FlushRecords or flushBytes is exceeded by this factor.
 	backlogFactor = 4
-	// FatalExit is the exit code of the default Options.Fatal.
+	// FatalExit is the exit code of the default MachineOptions.Fatal.
 	FatalExit = 70
 )
 
-// Options configure a Machine. Open copies them.
-type Options struct {
+// MachineOptions configure a Machine. Open copies them.
+type MachineOptions struct {
 	// Dir is the data folder. It contains state.db and, during the installation of a snapshot,
 	// temporary files. Only one machine at a time can use it.
 	Dir string
@@ -59,7 +59,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-func (o *Options) setDefaults() {
+func (o *MachineOptions) setDefaults() {
 	if o.FlushEvery <= 0 {
 		o.FlushEvery = defaultFlushEvery
 	}
@@ -86,7 +86,7 @@ func (o *Options) setDefaults() {
 // raft.ConfigurationStore. Raft calls the methods of these interfaces one at a time. All other
 // methods are safe for concurrent use.
 type Machine struct {
-	opts    Options
+	opts    MachineOptions
 	reached atomic.Uint64 // the state contains all entries up to this index
 
 	applied       progress      // the same index as reached, for callers that wait for it
@@ -117,7 +117,7 @@ type Machine struct {
 
 // Open opens the state in the folder o.Dir, or creates a new one. The error can be ErrLocked,
 // ErrNewerFormat, ErrCorrupt, ErrAddressSpace or an error of the file system.
-func Open(o Options) (*Machine, error) {
+func Open(o MachineOptions) (*Machine, error) {
 	o.setDefaults()
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("fsm: data folder: %w", err)
@@ -203,7 +203,7 @@ func (m *Machine) publishReached() {
 	m.applied.reach(index)
 }
 
-// fail stops the machine. If it is the first failure, fail calls Options.Fatal with err.
+// fail stops the machine. If it is the first failure, fail calls MachineOptions.Fatal with err.
 func (m *Machine) fail(err error) {
 	if m.recordFailure(err) {
 		m.opts.Fatal(err)
@@ -251,7 +251,7 @@ func (m *Machine) Applied() uint64 {
 // WaitApplied waits until the state contains the effects of the entry at index. That entry must be
 // a command or a configuration. Raft does not pass other entries to the state machine, so a wait
 // for one of them lasts until the next command. The error is the error of ctx, ErrClosed, or the
-// error that was passed to Options.Fatal.
+// error that was passed to MachineOptions.Fatal.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	return m.applied.wait(ctx, index)
 }
@@ -276,7 +276,7 @@ func (m *Machine) FreeBytes() uint64 {
 
 // Hash flushes the state and returns the hash of all records, in hexadecimal, and its index.
 // Replicas have the same hash at the same index. The error is the error of ctx, ErrClosed, or the
-// error that was passed to Options.Fatal.
+// error that was passed to MachineOptions.Fatal.
 func (m *Machine) Hash(ctx context.Context) (index uint64, sum string, err error) {
 	if err := m.flush(ctx); err != nil {
 		return 0, "", err
@@ -308,7 +308,7 @@ func (m *Machine) Marks() []Mark {
 
 // Verify reads the whole state on disk. It checks each record, the number of records and their
 // hash. Entries can be applied meanwhile. The error is the error of ctx, ErrClosed, or ErrCorrupt,
-// which is also passed to Options.Fatal.
+// which is also passed to MachineOptions.Fatal.
 func (m *Machine) Verify(ctx context.Context) error {
 	_, t, err := m.openStream()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // of entries. The race detector checks that.
 func TestReadersAndWriter(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
-	m := mustOpen(t, Options{Dir: t.TempDir(), FlushEvery: 1, FlushRecords: 100})
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: 1, FlushRecords: 100})
 	ctx, cancel := context.WithCancel(context.Background())
 	var readers sync.WaitGroup
 	for _, read := range []func(){
@@ -94,7 +94,7 @@ func TestReadersAndWriter(t *testing.T) {
 
 // WaitApplied returns when the entry is applied, the context ends, or the machine closes.
 func TestWaitApplied(t *testing.T) {
-	m := mustOpen(t, Options{Dir: t.TempDir()})
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir()})
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := m.WaitApplied(gone, 1); !errors.Is(err, context.Canceled) {
@@ -129,7 +129,7 @@ func TestWaitApplied(t *testing.T) {
 func TestOnApply(t *testing.T) {
 	var seen []Applied
 	dir := t.TempDir()
-	o := Options{Dir: dir, FlushEvery: never, OnApply: func(a Applied) {
+	o := MachineOptions{Dir: dir, FlushEvery: never, OnApply: func(a Applied) {
 		a.Effects = append([]scheduler.Effect(nil), a.Effects...)
 		seen = append(seen, a)
 	}}

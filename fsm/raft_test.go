@@ -29,7 +29,7 @@ type node struct {
 
 const raftWait = 10 * time.Second
 
-func (n *node) start(o Options, restore bool) {
+func (n *node) start(o MachineOptions, restore bool) {
 	n.t.Helper()
 	o.Dir = filepath.Join(n.dir, "state")
 	n.applied = 0
@@ -200,7 +200,7 @@ func TestReplayIsExact(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			n := &node{t: t, id: "a", dir: t.TempDir(), fileSnapshots: c.file}
-			n.start(Options{FlushEvery: c.every}, c.restore)
+			n.start(MachineOptions{FlushEvery: c.every}, c.restore)
 			n.bootstrap()
 			n.waitForLeadership()
 			at := 100
@@ -213,7 +213,7 @@ func TestReplayIsExact(t *testing.T) {
 			logs = n.appendNewEntries(logs)
 			n.stop(c.kill)
 
-			n.start(Options{FlushEvery: c.every}, c.restore)
+			n.start(MachineOptions{FlushEvery: c.every}, c.restore)
 			defer n.stop(false)
 			n.waitForLeadership()
 			logs = n.appendNewEntries(logs)
@@ -233,7 +233,7 @@ func TestReplayIsExact(t *testing.T) {
 // state machine received.
 func TestInstallSnapshot(t *testing.T) {
 	a := &node{t: t, id: "a", dir: t.TempDir()}
-	a.start(Options{FlushEvery: never}, false)
+	a.start(MachineOptions{FlushEvery: never}, false)
 	a.bootstrap()
 	a.waitForLeadership()
 	a.increment(0, 100)
@@ -245,7 +245,7 @@ func TestInstallSnapshot(t *testing.T) {
 	a.snapshot()
 	// The log before the barriers is deleted, so raft must continue after them.
 	a.stop(true)
-	a.start(Options{FlushEvery: never}, false)
+	a.start(MachineOptions{FlushEvery: never}, false)
 	defer a.stop(false)
 	a.waitForLeadership()
 	if a.applied != 0 {
@@ -257,7 +257,7 @@ func TestInstallSnapshot(t *testing.T) {
 
 	b := &node{t: t, id: "b", dir: t.TempDir()}
 	join := func() {
-		b.start(Options{FlushEvery: never}, false)
+		b.start(MachineOptions{FlushEvery: never}, false)
 		a.transport.Connect("b", b.transport)
 		b.transport.Connect("a", a.transport)
 	}
@@ -295,13 +295,13 @@ func TestInstallSnapshot(t *testing.T) {
 // gives the state a new configuration.
 func TestRecoverCluster(t *testing.T) {
 	n := &node{t: t, id: "a", dir: t.TempDir()}
-	n.start(Options{FlushEvery: never}, false)
+	n.start(MachineOptions{FlushEvery: never}, false)
 	n.bootstrap()
 	n.waitForLeadership()
 	n.increment(0, 20)
 	n.stop(true)
 
-	m := mustOpen(t, Options{Dir: filepath.Join(n.dir, "state"), FlushEvery: never})
+	m := mustOpen(t, MachineOptions{Dir: filepath.Join(n.dir, "state"), FlushEvery: never})
 	log, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(n.dir, "raft.db"), NoSync: true})
 	if err != nil {
 		t.Fatal(err)
@@ -319,7 +319,7 @@ func TestRecoverCluster(t *testing.T) {
 	}
 
 	n.id = "z"
-	n.start(Options{FlushEvery: never}, false)
+	n.start(MachineOptions{FlushEvery: never}, false)
 	defer n.stop(false)
 	n.waitForLeadership()
 	if v, _ := n.count(); v != 20 {
@@ -331,7 +331,7 @@ func TestRecoverCluster(t *testing.T) {
 // restore them.
 func TestForeignSnapshotStore(t *testing.T) {
 	logs := newTraffic(7).logs(50)
-	a := mustOpen(t, Options{Dir: t.TempDir(), FlushEvery: never})
+	a := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
 	defer mustClose(t, a)
 	a.ApplyBatch(logs)
 	snap, err := a.Snapshot()
@@ -350,7 +350,7 @@ func TestForeignSnapshotStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := mustOpen(t, Options{Dir: t.TempDir(), FlushEvery: never})
+	b := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
 	defer mustClose(t, b)
 	if err := b.Restore(rc); err != nil {
 		t.Fatal(err)

@@ -94,7 +94,7 @@ func (l *disturbedMachine) run() {
 }
 
 func (l *disturbedMachine) reopen() {
-	l.m = mustOpen(l.t, Options{Dir: l.dir, FlushEvery: never})
+	l.m = mustOpen(l.t, MachineOptions{Dir: l.dir, FlushEvery: never})
 }
 
 // moveToNewMachine restores a snapshot of the machine in a new machine, and continues with the new

@@ -19,7 +19,7 @@ import (
 )
 
 // filledMachine returns a machine with some state and the log that produced it.
-func filledMachine(t *testing.T, o Options, entries int) (*Machine, []*raft.Log) {
+func filledMachine(t *testing.T, o MachineOptions, entries int) (*Machine, []*raft.Log) {
 	t.Helper()
 	logs := newTraffic(11).logs(entries)
 	o.FlushEvery = never
@@ -48,12 +48,12 @@ func fileNames(t *testing.T, dir string) string {
 // Restore refuses a snapshot with a changed bit, a missing end or additional bytes. The state does
 // not change.
 func TestDamagedSnapshot(t *testing.T) {
-	source, _ := filledMachine(t, Options{}, 12)
+	source, _ := filledMachine(t, MachineOptions{}, 12)
 	defer mustClose(t, source)
 	good := mustSnapshot(t, source)
 
 	dir := t.TempDir()
-	m := mustOpen(t, Options{Dir: dir, FlushEvery: never})
+	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
 	defer mustClose(t, m)
 	m.ApplyBatch(newTraffic(5).logs(3))
 	_, before := mustHash(t, m)
@@ -98,7 +98,7 @@ func TestDamagedSnapshot(t *testing.T) {
 // Restore refuses a snapshot with a correct checksum if its records are not in order or do not
 // match its header.
 func TestSnapshotRecordsMustMatchHeader(t *testing.T) {
-	m := mustOpen(t, Options{Dir: t.TempDir()})
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir()})
 	defer mustClose(t, m)
 	build := func(lie func(*meta), keys ...string) []byte {
 		h := &meta{}
@@ -133,7 +133,7 @@ func TestSnapshotRecordsMustMatchHeader(t *testing.T) {
 
 // The error for a snapshot from a newer version of farm names both format versions.
 func TestNewerSnapshot(t *testing.T) {
-	m, _ := filledMachine(t, Options{}, 12)
+	m, _ := filledMachine(t, MachineOptions{}, 12)
 	defer mustClose(t, m)
 	b := mustSnapshot(t, m)
 	b[len(snapshotMagic)]++
@@ -145,7 +145,7 @@ func TestNewerSnapshot(t *testing.T) {
 
 // Restore never replaces the state by an older one.
 func TestOlderSnapshot(t *testing.T) {
-	m, _ := filledMachine(t, Options{}, 12)
+	m, _ := filledMachine(t, MachineOptions{}, 12)
 	defer mustClose(t, m)
 	old := mustSnapshot(t, m)
 	g := newTraffic(11)
@@ -165,14 +165,14 @@ type stopHere struct{}
 // After a crash at any point of a restore, the folder contains either the complete old state or
 // the complete new one, and no other files.
 func TestCrashInRestore(t *testing.T) {
-	source, _ := filledMachine(t, Options{}, 30)
+	source, _ := filledMachine(t, MachineOptions{}, 30)
 	defer mustClose(t, source)
 	b := mustSnapshot(t, source)
 	_, newHash := mustHash(t, source)
 	for _, point := range []string{"restore: built", "restore: renamed", "while read"} {
 		t.Run(point, func(t *testing.T) {
 			dir := t.TempDir()
-			m := mustOpen(t, Options{Dir: dir, FlushEvery: never})
+			m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
 			m.ApplyBatch(newTraffic(5).logs(3))
 			_, oldHash := mustHash(t, m)
 			m.hook = func(p string) {
@@ -199,7 +199,7 @@ func TestCrashInRestore(t *testing.T) {
 			if err := os.CopyFS(left, os.DirFS(dir)); err != nil {
 				t.Fatal(err)
 			}
-			m = mustOpen(t, Options{Dir: left, FlushEvery: never})
+			m = mustOpen(t, MachineOptions{Dir: left, FlushEvery: never})
 			defer mustClose(t, m)
 			want := oldHash
 			if point == "restore: renamed" {
@@ -224,13 +224,13 @@ func (panicReader) Read([]byte) (int, error) { panic(stopHere{}) }
 
 // The test makes the same calls as raft when another replica sends a snapshot.
 func TestReceivedSnapshot(t *testing.T) {
-	source, _ := filledMachine(t, Options{}, 12)
+	source, _ := filledMachine(t, MachineOptions{}, 12)
 	defer mustClose(t, source)
 	good := mustSnapshot(t, source)
 	index := source.Applied()
 
 	dir := t.TempDir()
-	m := mustOpen(t, Options{Dir: dir, FlushEvery: never})
+	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
 	store := m.Snapshots()
 	conf := raft.Configuration{Servers: []raft.Server{{ID: "x", Address: "x"}}}
 	create := func() raft.SnapshotSink {
@@ -273,7 +273,7 @@ func TestReceivedSnapshot(t *testing.T) {
 	}
 	crash(t, m)
 
-	m = mustOpen(t, Options{Dir: dir, FlushEvery: never})
+	m = mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
 	defer mustClose(t, m)
 	list, err := m.Snapshots().List()
 	if err != nil || len(list) != 1 || list[0].Index != index+7 || list[0].Term != 9 || list[0].Configuration.Servers[0].ID != "x" {
@@ -291,7 +291,7 @@ func TestReceivedSnapshot(t *testing.T) {
 // an error after the machine has closed. Close does not wait for readers.
 func TestStreamIsConsistentUntilClose(t *testing.T) {
 	g := newTraffic(3)
-	m := mustOpen(t, Options{Dir: t.TempDir(), FlushEvery: never})
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
 	m.ApplyBatch(g.logs(50))
 	want := mustSnapshot(t, m)
 	_, rc, err := m.Snapshots().Open(stateID)
@@ -333,7 +333,7 @@ func TestOpenRemovesTemporaryFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m := mustOpen(t, Options{Dir: dir})
+	m := mustOpen(t, MachineOptions{Dir: dir})
 	defer mustClose(t, m)
 	if f := fileNames(t, dir); f != "mine "+stateFile {
 		t.Errorf("files left: %s", f)

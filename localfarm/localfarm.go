@@ -37,8 +37,8 @@ const (
 	checkTimeout = time.Second
 )
 
-// Options configure a local farm.
-type Options struct {
+// ClusterOptions configure a local farm.
+type ClusterOptions struct {
 	Dir    string // folder of the farm; created if necessary
 	Binary string // path of the farm command; empty: this program
 	// Binaries contains the farm commands of individual nodes, by node number. For a
@@ -58,7 +58,7 @@ type Options struct {
 // Cluster is a running local farm. Its methods are safe for concurrent use. Node numbers
 // begin at 0.
 type Cluster struct {
-	opt   Options
+	opt   ClusterOptions
 	lock  *os.File
 	nodes []NodeAddresses
 	ports portClaim
@@ -86,7 +86,7 @@ type nodeProcess struct {
 // Start starts a farm. It returns when all nodes are ready, one is the leader, and all
 // workers have connected with it. If the start fails, it stops all nodes and returns an
 // error with the end of a log. Errors are ErrInUse, ErrNodes and ErrPort, among others.
-func Start(ctx context.Context, o Options) (*Cluster, error) {
+func Start(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
 	o.Binaries = slices.Clone(o.Binaries) // Upgrade changes it

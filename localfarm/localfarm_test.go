@@ -99,7 +99,7 @@ func (statusServer) Do(g api.Farm_DoServer) error {
 	}
 }
 
-func start(t *testing.T, o Options, how string) *Cluster {
+func start(t *testing.T, o ClusterOptions, how string) *Cluster {
 	t.Helper()
 	o.Env = append(o.Env, nodeEnv+"="+how)
 	c, err := Start(t.Context(), o)
@@ -118,7 +118,7 @@ func alive(pid int) bool {
 
 func TestLifeOfACluster(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "deep", "farm")
-	c := start(t, Options{Dir: dir, Args: []string{"--slots", "5"}}, "good")
+	c := start(t, ClusterOptions{Dir: dir, Args: []string{"--slots", "5"}}, "good")
 	if len(c.Nodes()) != 3 {
 		t.Fatalf("%d nodes", len(c.Nodes()))
 	}
@@ -129,7 +129,7 @@ func TestLifeOfACluster(t *testing.T) {
 	if log, err := os.ReadFile(c.LogPath(1)); err != nil || !strings.Contains(string(log), "slots 5") {
 		t.Errorf("log %q, %v", log, err)
 	}
-	if _, err := Start(t.Context(), Options{Dir: dir}); !errors.Is(err, ErrInUse) {
+	if _, err := Start(t.Context(), ClusterOptions{Dir: dir}); !errors.Is(err, ErrInUse) {
 		t.Errorf("a second one: %v", err)
 	}
 	was := c.Nodes()
@@ -147,17 +147,17 @@ func TestLifeOfACluster(t *testing.T) {
 	if err := c.Stop(); err != nil {
 		t.Errorf("stopped twice: %v", err)
 	}
-	if _, err := Start(t.Context(), Options{Dir: dir, Nodes: 5}); !errors.Is(err, ErrNodes) {
+	if _, err := Start(t.Context(), ClusterOptions{Dir: dir, Nodes: 5}); !errors.Is(err, ErrNodes) {
 		t.Errorf("another size: %v", err)
 	}
-	again := start(t, Options{Dir: dir}, "good")
+	again := start(t, ClusterOptions{Dir: dir}, "good")
 	if !slices.Equal(again.Nodes(), was) {
 		t.Errorf("restarted at %v, was %v", again.Nodes(), was)
 	}
 }
 
 func TestKillRestartPause(t *testing.T) {
-	c := start(t, Options{Dir: t.TempDir(), OnExit: func(i int, err error) { t.Errorf("node %d: %v", i, err) }}, "good")
+	c := start(t, ClusterOptions{Dir: t.TempDir(), OnExit: func(i int, err error) { t.Errorf("node %d: %v", i, err) }}, "good")
 	pid := c.PID(1)
 	if err := c.Kill(1); err != nil || alive(pid) {
 		t.Errorf("kill: %v", err)
@@ -199,7 +199,7 @@ func TestUpgrade(t *testing.T) {
 	if err := os.Symlink(self, newer); err != nil {
 		t.Fatal(err)
 	}
-	c := start(t, Options{Dir: t.TempDir(), Binaries: []string{"", newer}}, "good")
+	c := start(t, ClusterOptions{Dir: t.TempDir(), Binaries: []string{"", newer}}, "good")
 	command := func(i int) string {
 		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", c.PID(i)))
 		path, _, _ := strings.Cut(string(b), "\x00")
@@ -236,7 +236,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 
 func TestExitIsTold(t *testing.T) {
 	exits := make(chan string, 1)
-	c := start(t, Options{Dir: t.TempDir(), OnExit: func(i int, err error) { exits <- fmt.Sprint(i, " ", err) }}, "good")
+	c := start(t, ClusterOptions{Dir: t.TempDir(), OnExit: func(i int, err error) { exits <- fmt.Sprint(i, " ", err) }}, "good")
 	if err := unix.Kill(c.PID(2), unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -247,11 +247,11 @@ func TestExitIsTold(t *testing.T) {
 
 func TestANodeThatDiesAtStart(t *testing.T) {
 	dir := t.TempDir()
-	_, err := Start(t.Context(), Options{Dir: dir, Env: []string{nodeEnv + "=dies"}})
+	_, err := Start(t.Context(), ClusterOptions{Dir: dir, Env: []string{nodeEnv + "=dies"}})
 	if err == nil || !strings.Contains(err.Error(), "the disk is full") || !strings.Contains(err.Error(), "exit status 7") {
 		t.Errorf("%v", err)
 	}
-	if c := start(t, Options{Dir: dir}, "good"); c == nil {
+	if c := start(t, ClusterOptions{Dir: dir}, "good"); c == nil {
 		t.Error("the folder is not free again")
 	}
 }
@@ -259,7 +259,7 @@ func TestANodeThatDiesAtStart(t *testing.T) {
 func TestANodeThatIsNeverReady(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	_, err := Start(ctx, Options{Dir: t.TempDir(), Nodes: 1, Env: []string{nodeEnv + "=deaf"}})
+	_, err := Start(ctx, ClusterOptions{Dir: t.TempDir(), Nodes: 1, Env: []string{nodeEnv + "=deaf"}})
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "n1 is not ready") {
 		t.Errorf("%v", err)
 	}
@@ -267,20 +267,20 @@ func TestANodeThatIsNeverReady(t *testing.T) {
 
 func TestPortOfANodeIsTaken(t *testing.T) {
 	dir := t.TempDir()
-	c := start(t, Options{Dir: dir, Nodes: 1}, "good")
+	c := start(t, ClusterOptions{Dir: dir, Nodes: 1}, "good")
 	c.Stop()
 	l, err := net.Listen("tcp", c.Nodes()[0].API)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if _, err := Start(t.Context(), Options{Dir: dir}); !errors.Is(err, ErrPort) || !strings.Contains(err.Error(), c.Nodes()[0].API) {
+	if _, err := Start(t.Context(), ClusterOptions{Dir: dir}); !errors.Is(err, ErrPort) || !strings.Contains(err.Error(), c.Nodes()[0].API) {
 		t.Errorf("%v", err)
 	}
 }
 
 func TestANodeThatDoesNotStopIsKilled(t *testing.T) {
-	c := start(t, Options{Dir: t.TempDir(), Nodes: 1}, "stubborn")
+	c := start(t, ClusterOptions{Dir: t.TempDir(), Nodes: 1}, "stubborn")
 	c.grace = 50 * time.Millisecond
 	if err := c.Stop(); err == nil || !strings.Contains(err.Error(), "was killed") || alive(c.PID(0)) {
 		t.Errorf("%v", err)
@@ -295,7 +295,7 @@ func TestStartsAtTheSameTime(t *testing.T) {
 	for i := range farms {
 		dir := t.TempDir()
 		wg.Go(func() {
-			c, err := Start(t.Context(), Options{Dir: dir, Nodes: 2, Env: []string{nodeEnv + "=good"}})
+			c, err := Start(t.Context(), ClusterOptions{Dir: dir, Nodes: 2, Env: []string{nodeEnv + "=good"}})
 			if err != nil {
 				t.Error(err)
 				return
@@ -319,7 +319,7 @@ func TestAttach(t *testing.T) {
 	if _, err := Attach(t.Context(), filepath.Join(dir, "nothing")); !errors.Is(err, ErrNotRunning) {
 		t.Errorf("an absent folder: %v", err)
 	}
-	c := start(t, Options{Dir: dir, Nodes: 1}, "good")
+	c := start(t, ClusterOptions{Dir: dir, Nodes: 1}, "good")
 	a, err := Attach(t.Context(), dir)
 	if err != nil || !slices.Equal(a.Addrs, c.Addrs()) {
 		t.Fatalf("%+v, %v", a, err)

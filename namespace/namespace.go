@@ -167,8 +167,8 @@ type Run struct {
 	Discard bool `json:"discard,omitempty"`
 }
 
-// Result is the result of a successful run.
-type Result struct {
+// RunResult is the result of a successful run.
+type RunResult struct {
 	// Value is the encoded value (see package value) of the cell's last expression. It is nil if
 	// the cell has no such value or if the value cannot be encoded, as with functions and
 	// channels.

@@ -31,7 +31,7 @@ type Submission struct {
 	Engine    string
 	Handler   string // name of a handler, in place of Source
 	Input     json.RawMessage
-	Options   taskopts.Options
+	Options   taskopts.Values
 }
 
 // Size returns the number of bytes that count towards MaxSubmissionBytes.

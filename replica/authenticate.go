@@ -90,7 +90,7 @@ func (c caller) onBehalf(forwarded bool, claimed string) string {
 // guardAPI returns a gate for the API port.
 func (n *Node) guardAPI() *gate.Gate {
 	var logged atomic.Int64 // clock.Elapsed at which the next refusal may be logged
-	return gate.New(n.listener, gate.Config{
+	return gate.New(n.listener, gate.Settings{
 		TLS: n.keys.serverTLS(), Admitted: &n.keys.conns, Explain: true,
 		Valid: func(p *gate.Peer) bool {
 			_, err := n.identify(p)

@@ -95,7 +95,7 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 
 // finish answers the call with the finished task, or starts the next try if another change came
 // first. The apply path may call it, so the next try needs its own goroutine.
-func (x *change) finish(t *scheduler.Task) {
+func (x *change) finish(t *scheduler.TaskRecord) {
 	switch {
 	case !t.Outdated():
 		v := apiconv.Task(t)

@@ -14,7 +14,7 @@ func (n *service) submitNamespaceTask(c *call, q interface {
 	GetId() string
 	GetNamespace() string
 }, kind scheduler.Kind, body []byte) {
-	n.submitAndWait(c, &scheduler.Submit{ID: q.GetId(), Namespace: q.GetNamespace(), Kind: kind, Body: body}, func(t *scheduler.Task) { c.task(apiconv.Task(t)) })
+	n.submitAndWait(c, &scheduler.Submit{ID: q.GetId(), Namespace: q.GetNamespace(), Kind: kind, Body: body}, func(t *scheduler.TaskRecord) { c.task(apiconv.Task(t)) })
 }
 
 // importItems creates a namespace with the given items. The change fits only a namespace that

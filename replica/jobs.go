@@ -46,7 +46,7 @@ func (n *service) listJobs(c *call, q *api.ListJobs) {
 // and continues with the remaining tasks.
 func (n *service) retryJob(c *call, q *api.RetryJob) {
 	for {
-		var list []*scheduler.Task
+		var list []*scheduler.TaskRecord
 		var over, known bool
 		n.fsm.View(func(s *scheduler.State) { list, over, known = apiconv.NextToReplace(s, q) })
 		if !known {
@@ -70,7 +70,7 @@ func (n *service) retryJob(c *call, q *api.RetryJob) {
 
 // replaceTask replaces a failed task by tasks that try its inputs again. It proposes as many
 // commands as it needs for them.
-func (n *service) replaceTask(c *call, q *api.RetryJob, t *scheduler.Task) error {
+func (n *service) replaceTask(c *call, q *api.RetryJob, t *scheduler.TaskRecord) error {
 	commands, err := apiconv.ReplaceCommands(q, t)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (n *service) cancelJob(c *call, id string) {
 			if more = j != nil && j.Finished == 0 && j.Total-j.Succeeded-j.Failed > maxCancelled+apiconv.MaxChanged; !more {
 				return
 			}
-			before, more = s.LiveBefore(before, cancelBatch, func(t *scheduler.Task) bool {
+			before, more = s.LiveBefore(before, cancelBatch, func(t *scheduler.TaskRecord) bool {
 				if t.Job == id && t.State == scheduler.Queued {
 					cmds = append(cmds, c.request(&scheduler.Cancel{ID: t.ID}))
 				}

@@ -188,7 +188,7 @@ func (k *keyring) checkReplicator(p *gate.Peer) error {
 
 // Protect puts a gate before the raft port. It implements consensus.Guard.
 func (k *keyring) Protect(l net.Listener) net.Listener {
-	return gate.New(l, gate.Config{
+	return gate.New(l, gate.Settings{
 		TLS:      k.serverTLS(),
 		Admit:    func(_ context.Context, p *gate.Peer) error { return k.checkReplicator(p) },
 		Valid:    func(p *gate.Peer) bool { return k.checkReplicator(p) == nil },

@@ -140,7 +140,7 @@ func (n *service) getHistory(c *call, q *api.GetHistory) {
 	c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_History{History: historyView(versions)}})
 }
 
-func namespaceView(n *scheduler.Namespace) *api.Namespace {
+func namespaceView(n *scheduler.NamespaceRecord) *api.Namespace {
 	return &api.Namespace{Name: n.Name, Version: n.Version, Epoch: n.Epoch, Worker: n.Worker, Items: n.Items, Bytes: n.Bytes,
 		Queue: uint64(n.Queue()), Created: n.Created, Changed: n.Changed}
 }

@@ -80,7 +80,7 @@ func (n *service) answerStale(c *call) {
 }
 
 func (n *service) wait(c *call, q *api.Wait) {
-	done := func(t *scheduler.Task) { c.task(apiconv.Task(t)) }
+	done := func(t *scheduler.TaskRecord) { c.task(apiconv.Task(t)) }
 	w := n.waiters.add(q.Id, c.stream, func(e ending) { done(e.task) })
 	known := false
 	n.fsm.View(func(s *scheduler.State) { known = s.Task(q.Id) != nil })

@@ -41,7 +41,7 @@ func Recover(ctx context.Context, dir string, lost []string) error {
 	}
 	defer lock.Close()
 	quiet := slog.New(slog.DiscardHandler)
-	m, err := fsm.Open(fsm.Options{Dir: dir, Logger: quiet})
+	m, err := fsm.Open(fsm.MachineOptions{Dir: dir, Logger: quiet})
 	if err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func (n *replica) openData(applied func(fsm.Applied)) error {
 		return err
 	}
 	n.peers.handshake = n.keys.Handshake
-	if n.fsm, err = fsm.Open(fsm.Options{Dir: n.cfg.Data, OnApply: applied, Logger: n.log}); err != nil {
+	if n.fsm, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: applied, Logger: n.log}); err != nil {
 		return err
 	}
 	n.fsm.View(n.farmClock.followState)

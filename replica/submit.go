@@ -20,7 +20,7 @@ func (n *service) submit(c *call, s *api.Submit) {
 		n.fsm.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })
 	}
 	if s.Wait {
-		n.submitAndWait(c, cmd, func(t *scheduler.Task) { c.task(apiconv.Task(t)) })
+		n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { c.task(apiconv.Task(t)) })
 		return
 	}
 	n.propose(c.request(cmd), func(r scheduler.Result, err error) {
@@ -44,7 +44,7 @@ func (n *service) submit(c *call, s *api.Submit) {
 }
 
 // submitAndWait submits a task and passes it to then when it has finished.
-func (n *service) submitAndWait(c *call, cmd *scheduler.Submit, then func(*scheduler.Task)) {
+func (n *service) submitAndWait(c *call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
 	w := n.waiters.add(cmd.ID, c.stream, func(e ending) { then(e.task) })
 	n.propose(c.request(cmd), func(r scheduler.Result, err error) {
 		switch {
@@ -81,14 +81,14 @@ func (n *service) otherWork(cmd *scheduler.Submit) (message string) {
 
 // thenIfFinished passes the task to then if it has already finished and its waiter was not
 // called.
-func (n *service) thenIfFinished(id string, w *waiter, then func(*scheduler.Task)) {
+func (n *service) thenIfFinished(id string, w *waiter, then func(*scheduler.TaskRecord)) {
 	if t := n.finishedTask(id); t != nil && n.waiters.remove(w) {
 		then(t)
 	}
 }
 
 // finishedTask returns a task if it exists and has finished, and nil otherwise.
-func (n *service) finishedTask(id string) (t *scheduler.Task) {
+func (n *service) finishedTask(id string) (t *scheduler.TaskRecord) {
 	n.fsm.View(func(s *scheduler.State) {
 		if x := s.Task(id); x != nil && x.State.Final() {
 			t = x

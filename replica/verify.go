@@ -54,7 +54,7 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 		return nil, err
 	}
 	quiet := slog.New(slog.DiscardHandler)
-	m, err := fsm.Open(fsm.Options{Dir: dir, Logger: quiet, Fatal: func(error) {}})
+	m, err := fsm.Open(fsm.MachineOptions{Dir: dir, Logger: quiet, Fatal: func(error) {}})
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	again, err := fsm.Open(fsm.Options{Dir: scratch, Logger: quiet, Fatal: func(error) {}})
+	again, err := fsm.Open(fsm.MachineOptions{Dir: scratch, Logger: quiet, Fatal: func(error) {}})
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ type waiter struct {
 
 // ending holds the finished task or job.
 type ending struct {
-	task *scheduler.Task
+	task *scheduler.TaskRecord
 	job  *scheduler.Job
 }
 

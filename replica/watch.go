@@ -190,7 +190,7 @@ func (t *watchedTask) sendState(state scheduler.TaskState) {
 }
 
 // ended records that a task has finished. The apply path calls it.
-func (h *hub) ended(t *scheduler.Task) {
+func (h *hub) ended(t *scheduler.TaskRecord) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if x := h.tasks[t.ID]; x != nil {

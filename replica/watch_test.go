@@ -16,7 +16,7 @@ func TestLateOutput(t *testing.T) {
 	far := func(id string) { h.addProgress(&api.Progress{Task: id, Attempt: 1, Done: 1}) }
 	end := func(id string) {
 		delete(live, id)
-		h.ended(&scheduler.Task{ID: id})
+		h.ended(&scheduler.TaskRecord{ID: id})
 	}
 	watch := func(id string) *watcher {
 		w, err := h.watch(id, 0)

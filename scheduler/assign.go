@@ -2,7 +2,7 @@ package scheduler
 
 // enqueueNamespace makes a namespace a candidate if it has waiting tasks and none that run. If
 // some run, their worker may get more.
-func (s *State) enqueueNamespace(n *Namespace) {
+func (s *State) enqueueNamespace(n *NamespaceRecord) {
 	if n.gone || n.running == len(n.tasks) {
 		return
 	}
@@ -46,7 +46,7 @@ func (s *State) assignReady() {
 }
 
 // placeNamespace assigns a namespace to a worker. A change of the worker begins a new epoch.
-func (s *State) placeNamespace(n *Namespace, w *Worker) {
+func (s *State) placeNamespace(n *NamespaceRecord, w *Worker) {
 	if n.Worker != w.ID || n.Incarnation != w.Incarnation {
 		s.Epoch++
 		n.Epoch = s.Epoch
@@ -59,7 +59,7 @@ func (s *State) placeNamespace(n *Namespace, w *Worker) {
 
 // assignMore assigns more tasks of a namespace to its holder. It stops at the limit for tasks
 // in advance, and at a task that has limits, needs no worker, or needs another one.
-func (s *State) assignMore(n *Namespace) {
+func (s *State) assignMore(n *NamespaceRecord) {
 	w := s.placement.worker(n.Worker)
 	for n.running < len(n.tasks) && n.running <= w.ahead() && n.tasks[n.running].Kind == Run {
 		t := n.tasks[n.running]
@@ -71,7 +71,7 @@ func (s *State) assignMore(n *Namespace) {
 	}
 }
 
-func (s *State) assign(t *Task, w *Worker) {
+func (s *State) assign(t *TaskRecord, w *Worker) {
 	s.Seq++
 	t.seq = s.Seq
 	t.State = Running

@@ -64,7 +64,7 @@ func (s *State) complete(c *Complete) Result {
 
 // completeAllowed checks the report of a current attempt. If it refuses the report, the attempt
 // fails for this reason.
-func (s *State) completeAllowed(c *Complete, n *Namespace) Result {
+func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 	switch {
 	case !c.Status.known():
 		return refuse(Invalid, "the worker reported an unknown status")
@@ -97,7 +97,7 @@ func (s *State) completeAllowed(c *Complete, n *Namespace) Result {
 }
 
 // snooze queues a running private task again after a wait in nanoseconds.
-func (s *State) snooze(t *Task, wait int64) {
+func (s *State) snooze(t *TaskRecord, wait int64) {
 	if t.Cancelling {
 		s.finish(t, Cancelled, nil)
 		return
@@ -146,7 +146,7 @@ func (s *State) cancel(c *Cancel) Result {
 	return Result{Code: OK, Order: t.Order}
 }
 
-func (s *State) cancelTask(t *Task) {
+func (s *State) cancelTask(t *TaskRecord) {
 	if t.State == Queued {
 		s.finish(t, Cancelled, nil)
 		return
@@ -159,7 +159,7 @@ func (s *State) cancelTask(t *Task) {
 }
 
 // unassign takes a running task from its worker. The task keeps its position in its namespace.
-func (s *State) unassign(t *Task) {
+func (s *State) unassign(t *TaskRecord) {
 	w := s.placement.worker(t.Worker)
 	w.removeTask(t)
 	if w.suspect {
@@ -183,7 +183,7 @@ func (s *State) unassign(t *Task) {
 
 // requeue changes a running task to queued. It keeps its position in its namespace. The caller
 // must queue it for assignment.
-func (s *State) requeue(t *Task) {
+func (s *State) requeue(t *TaskRecord) {
 	s.unassign(t)
 	t.State = Queued
 	s.touch(t)
@@ -191,7 +191,7 @@ func (s *State) requeue(t *Task) {
 
 // requeueWithSuccessors queues a running task again. It also revokes the later tasks of the same
 // namespace, because they build on this one.
-func (s *State) requeueWithSuccessors(t *Task) {
+func (s *State) requeueWithSuccessors(t *TaskRecord) {
 	if t.Namespace == "" {
 		s.requeue(t)
 		if s.inBackoff(t) {
@@ -210,13 +210,13 @@ func (s *State) requeueWithSuccessors(t *Task) {
 }
 
 // revoke takes a running task back from its worker, and tells the worker.
-func (s *State) revoke(t *Task) {
+func (s *State) revoke(t *TaskRecord) {
 	s.emit(Effect{Kind: Revoked, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Namespace})
 	s.requeue(t)
 }
 
 // revokeNamespace revokes all running tasks of a namespace and ends its placement.
-func (s *State) revokeNamespace(n *Namespace) {
+func (s *State) revokeNamespace(n *NamespaceRecord) {
 	for n.running > 0 {
 		s.revoke(n.tasks[n.running-1])
 	}
@@ -227,7 +227,7 @@ func (s *State) revokeNamespace(n *Namespace) {
 
 // finish makes a task final. In the same entry it stores the finished record, updates the job,
 // and creates a fold task if necessary.
-func (s *State) finish(t *Task, st TaskState, outcome []byte) {
+func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	if t.State == Running {
 		s.unassign(t)
 	}
@@ -267,7 +267,7 @@ func (s *State) finish(t *Task, st TaskState, outcome []byte) {
 }
 
 // dequeue removes a task from all queues.
-func (s *State) dequeue(t *Task) {
+func (s *State) dequeue(t *TaskRecord) {
 	held := t.awaiting
 	if held {
 		s.stopWaiting(t)

@@ -10,7 +10,7 @@ package scheduler
 // A private task keeps its position in its queue.
 
 // backoff returns the nanoseconds to wait after the last failure.
-func (t *Task) backoff() int64 {
+func (t *TaskRecord) backoff() int64 {
 	o := t.timing()
 	d := o.Backoff
 	for n := uint32(1); n < t.Failures && d < o.BackoffMax; n++ {
@@ -35,7 +35,7 @@ func hashAttempt(id string, attempt uint32) uint64 {
 }
 
 // retryAfterBackoff queues a failed task again, after its backoff.
-func (s *State) retryAfterBackoff(t *Task) {
+func (s *State) retryAfterBackoff(t *TaskRecord) {
 	if d := t.backoff(); d > 0 {
 		t.NotBefore = s.Clock + d
 	}
@@ -44,11 +44,11 @@ func (s *State) retryAfterBackoff(t *Task) {
 
 // inBackoff reports whether the task waits for its next attempt after a failure or a snooze. In
 // a namespace, such a task is the first one, and it is also in State.delayed.
-func (s *State) inBackoff(t *Task) bool { return t.Attempt > 0 && t.NotBefore > s.Clock }
+func (s *State) inBackoff(t *TaskRecord) bool { return t.Attempt > 0 && t.NotBefore > s.Clock }
 
 // delayNamespace delays a namespace if its first task waits for its next attempt. It returns
 // false otherwise.
-func (s *State) delayNamespace(n *Namespace) bool {
+func (s *State) delayNamespace(n *NamespaceRecord) bool {
 	t := n.tasks[0]
 	if !s.inBackoff(t) {
 		return false

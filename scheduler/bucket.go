@@ -149,7 +149,7 @@ func (p *placement) countWaiting(b *bucket, by int) {
 }
 
 // countStart counts an attempt that was assigned for the limits of its queue and key.
-func (p *placement) countStart(t *Task) {
+func (p *placement) countStart(t *TaskRecord) {
 	p.startAttempt(&t.bucket.subqueue.queue.limiter)
 	if k := t.bucket.key; k != nil {
 		p.changeRunning(k, func() { p.startAttempt(&k.limiter) })
@@ -157,7 +157,7 @@ func (p *placement) countStart(t *Task) {
 }
 
 // loadAttempt counts a running task while the state is loaded. loadLimiters then applies the limits.
-func (p *placement) loadAttempt(t *Task) {
+func (p *placement) loadAttempt(t *TaskRecord) {
 	t.bucket.subqueue.queue.limiter.running++
 	if k := t.bucket.key; k != nil {
 		p.changeRunning(k, func() { k.limiter.running++ })
@@ -166,7 +166,7 @@ func (p *placement) loadAttempt(t *Task) {
 
 // countEnd counts the end of an attempt. served is the new value of key.served, or 0 if that does
 // not change.
-func (p *placement) countEnd(t *Task, served uint64) {
+func (p *placement) countEnd(t *TaskRecord, served uint64) {
 	p.endAttempt(&t.bucket.subqueue.queue.limiter)
 	k := t.bucket.key
 	if k == nil {
@@ -200,7 +200,7 @@ func (c candidate) bucket() *bucket {
 
 // joinBucket counts a live task in the bucket to which it belongs. A task that needs no worker
 // belongs to none.
-func (p *placement) joinBucket(t *Task) {
+func (p *placement) joinBucket(t *TaskRecord) {
 	if t.Kind != Run {
 		return
 	}
@@ -214,7 +214,7 @@ func (p *placement) joinBucket(t *Task) {
 }
 
 // leaveBucket removes a task from the count of its bucket. The task must not be a candidate.
-func (p *placement) leaveBucket(t *Task) {
+func (p *placement) leaveBucket(t *TaskRecord) {
 	b := t.bucket
 	if b == nil {
 		return
@@ -227,7 +227,7 @@ func (p *placement) leaveBucket(t *Task) {
 	p.removeEmptyBucket(b)
 }
 
-func (p *placement) bucketFor(t *Task) *bucket {
+func (p *placement) bucketFor(t *TaskRecord) *bucket {
 	o := t.Options
 	if o == nil {
 		return p.defaultBucket

@@ -29,7 +29,7 @@ func TestBlockedCostNothing(t *testing.T) {
 	}
 	for i := range blocked {
 		s := full
-		o := &Options{Needs: []string{fmt.Sprintf("label:gpu=%d", i%500)}}
+		o := &TaskOptions{Needs: []string{fmt.Sprintf("label:gpu=%d", i%500)}}
 		if r := s.Step(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Priority: 9, Options: o}); r.Code != OK {
 			t.Fatal(r)
 		}
@@ -52,7 +52,7 @@ func TestBlockedCostNothing(t *testing.T) {
 func TestNeedsSets(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	submit := func(i int) Result {
-		return s.Step(&Submit{ID: fmt.Sprint("t", s.Order), Kind: Run, Options: &Options{Needs: []string{fmt.Sprint("label:n=", i)}}})
+		return s.Step(&Submit{ID: fmt.Sprint("t", s.Order), Kind: Run, Options: &TaskOptions{Needs: []string{fmt.Sprint("label:n=", i)}}})
 	}
 	for i := range MaxNeedsSets - 1 { // the empty set counts too
 		if r := submit(i); r.Code != OK {

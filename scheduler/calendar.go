@@ -32,7 +32,7 @@ func (s *State) setShift(c *SetShift) Result {
 	}
 	by := s.Shift - c.Shift
 	s.Shift = c.Shift
-	for _, t := range s.liveWhere(func(t *Task) bool { return t.awaitsDate(s.Clock) || t.hasDateDeadline() }) {
+	for _, t := range s.liveWhere(func(t *TaskRecord) bool { return t.awaitsDate(s.Clock) || t.hasDateDeadline() }) {
 		s.moveDates(t, by)
 	}
 	s.startDelayed()
@@ -41,16 +41,16 @@ func (s *State) setShift(c *SetShift) Result {
 }
 
 // awaitsDate reports whether the task waits for a calendar time that its client gave.
-func (t *Task) awaitsDate(now int64) bool {
+func (t *TaskRecord) awaitsDate(now int64) bool {
 	return t.timing().At != 0 && t.NotBefore == t.timing().At && t.NotBefore > now
 }
 
 // hasDateDeadline reports whether the deadline is a calendar time that the client gave. Any
 // other deadline is counted from the submission.
-func (t *Task) hasDateDeadline() bool { return t.Deadline() > 0 && t.timing().Within == 0 }
+func (t *TaskRecord) hasDateDeadline() bool { return t.Deadline() > 0 && t.timing().Within == 0 }
 
 // moveDates moves the log times that stand for calendar times of a live task.
-func (s *State) moveDates(t *Task, by int64) {
+func (s *State) moveDates(t *TaskRecord, by int64) {
 	s.touch(t)
 	if t.awaitsDate(s.Clock) {
 		delayed := t.heapIndex >= 0 // not if it still waits for other tasks

@@ -80,7 +80,7 @@ func TestDatesAreCalendarTimes(t *testing.T) {
 	s.do(&SetShift{Shift: 2 * MaxAhead})
 	s.submit("soon", "", Timing{At: s.Today() + second, Deadline: s.Today() + 2*second})
 	s.submit("past", "", Timing{At: s.Today() - hour})
-	s.refused(&Submit{ID: "far", Kind: Run, Options: &Options{Timing: Timing{At: s.Today() + MaxAhead + 1}}}, Invalid, "days ahead")
+	s.refused(&Submit{ID: "far", Kind: Run, Options: &TaskOptions{Timing: Timing{At: s.Today() + MaxAhead + 1}}}, Invalid, "days ahead")
 	s.wantState("soon", Queued)
 	s.wantState("past", Running)
 	s.wait(second)

@@ -30,7 +30,7 @@ const spawnedVersion = 4
 // submits. Such an ID begins with the ID of the first task in the line of parents. A '/' and up
 // to MaxDerived bytes of names follow, with '/' between them. Clients cannot create such an ID,
 // and it is never the ID of a fold task.
-func derivedFrom(parent *Task, id string) bool {
+func derivedFrom(parent *TaskRecord, id string) bool {
 	if parent == nil {
 		return false
 	}
@@ -50,7 +50,7 @@ func derivedFrom(parent *Task, id string) bool {
 
 // submitsAllowed checks all submissions of a report. take contains those that create a task. It
 // leaves out submissions whose ID or unique key belongs to an existing task.
-func (s *State) submitsAllowed(t *Task, submits []*Submit) (take []*Submit, r Result) {
+func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit, r Result) {
 	switch {
 	case len(submits) == 0:
 		return nil, Result{Code: OK}
@@ -94,7 +94,7 @@ func nameSubmission(i int, c *Submit) string {
 // childAllowed checks one submission. b contains the earlier submissions of the report. If the
 // task exists, the code is Duplicate. If another task holds the unique key, Detail is the ID of
 // that task.
-func (s *State) childAllowed(t *Task, c *Submit, b *batch) Result {
+func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 	if r := s.Permits(t.By, c); r.Code != OK {
 		return r
 	}

@@ -92,11 +92,11 @@ func TestReportLimits(t *testing.T) {
 		"depth":      {submits: many(1, 0, ""), full: func(s *State) { s.tasks["a"].Depth = MaxDepth }, want: "the task has 1000 parents"},
 		"unfinished": {submits: many(9, 0, ""), full: func(s *State) { crowd(s, MaxLive-8) }, want: fmt.Sprintf("submission 9: %d tasks are waiting", MaxLive)},
 		"queue": {submits: many(9, 0, "n"), full: func(s *State) {
-			s.namespaces["n"] = &Namespace{Name: "n", heapIndex: -1, tasks: make([]*Task, MaxNamespaceQueue-8)}
+			s.namespaces["n"] = &NamespaceRecord{Name: "n", heapIndex: -1, tasks: make([]*TaskRecord, MaxNamespaceQueue-8)}
 		}, want: fmt.Sprintf("submission 9: %d tasks wait in namespace n", MaxNamespaceQueue)},
 		"namespaces": {submits: append(many(9, 0, "n"), &Submit{ID: "m", Kind: Run, Namespace: "m"}), full: func(s *State) {
 			for i := range MaxNamespaces - 1 {
-				s.namespaces[fmt.Sprint("x", i)] = &Namespace{heapIndex: -1}
+				s.namespaces[fmt.Sprint("x", i)] = &NamespaceRecord{heapIndex: -1}
 			}
 		}, want: fmt.Sprintf("submission 10: there are %d namespaces", MaxNamespaces)},
 	} {
@@ -153,7 +153,7 @@ func TestReportsToTheLimit(t *testing.T) {
 
 // TestDerivedIDs checks which IDs count as derived.
 func TestDerivedIDs(t *testing.T) {
-	parent := &Task{ID: "a/1"}
+	parent := &TaskRecord{ID: "a/1"}
 	for _, id := range []string{"a/1/1", "a/2", "a/h123", "a/fold/1"} {
 		if !derivedFrom(parent, id) {
 			t.Errorf("%s is refused", id)
@@ -208,7 +208,7 @@ func TestDecodeSubmits(t *testing.T) {
 // TestOldRecords checks that tasks and jobs without submissions by tasks have the basic record
 // format, which older releases can read.
 func TestOldRecords(t *testing.T) {
-	if v := (&Task{ID: "a", Kind: Run}).append(nil)[0]; v != recordVersion {
+	if v := (&TaskRecord{ID: "a", Kind: Run}).append(nil)[0]; v != recordVersion {
 		t.Errorf("the record of a client's task has version %d", v)
 	}
 	if v := (&Job{ID: "j"}).append(nil)[0]; v != recordVersion {
@@ -224,7 +224,7 @@ func TestOldRecords(t *testing.T) {
 func TestUniqueKeyOfChild(t *testing.T) {
 	s, report := runningParent(t)
 	with := func(id string) *Submit {
-		return &Submit{ID: id, Kind: Run, Options: &Options{Unique: &Unique{Key: "k", While: WhileRunning}}}
+		return &Submit{ID: id, Kind: Run, Options: &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileRunning}}}
 	}
 	submitted(t, s, *with("first"), OK, "")
 	report.Submits = []*Submit{with("second"), {ID: "a/1", Kind: Run}}
@@ -244,11 +244,11 @@ func TestUniqueKeyOfChild(t *testing.T) {
 // and on a task that holds the unique key of a submission.
 func TestChildDependencies(t *testing.T) {
 	s, report := runningParent(t)
-	submitted(t, s, Submit{ID: "holder", Options: &Options{Needs: []string{"label:a=1"}, Unique: &Unique{Key: "k", While: WhileRunning}}}, OK, "")
+	submitted(t, s, Submit{ID: "holder", Options: &TaskOptions{Needs: []string{"label:a=1"}, Unique: &UniqueKey{Key: "k", While: WhileRunning}}}, OK, "")
 	after := func(id string, ids ...string) *Submit {
-		return &Submit{ID: id, Kind: Run, Options: &Options{Timing: Timing{After: ids, AfterWhen: AllSucceeded}}}
+		return &Submit{ID: id, Kind: Run, Options: &TaskOptions{Timing: Timing{After: ids, AfterWhen: AllSucceeded}}}
 	}
-	report.Submits = []*Submit{{ID: "a/1", Kind: Run}, after("a/2", "a/1", "a"), {ID: "a/3", Kind: Run, Options: &Options{Unique: &Unique{Key: "k", While: WhileRunning}}},
+	report.Submits = []*Submit{{ID: "a/1", Kind: Run}, after("a/2", "a/1", "a"), {ID: "a/3", Kind: Run, Options: &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileRunning}}},
 		after("a/4", "a/3", "holder", "a/2")}
 	was := slices.Clone(report.Submits[3].Options.After)
 	s.Step(report)
@@ -273,13 +273,13 @@ func TestChildDependencies(t *testing.T) {
 // TestChildRefusedByOption checks that a task fails if a submission has an invalid option. The
 // cause names the submission and the reason, and none of the others is created.
 func TestChildRefusedByOption(t *testing.T) {
-	for want, o := range map[string]*Options{
+	for want, o := range map[string]*TaskOptions{
 		"there is no task nobody to wait for":        {Timing: Timing{After: []string{"nobody"}, AfterWhen: AllSucceeded}},
 		"there is no task a/3 to wait for":           {Timing: Timing{After: []string{"a/3"}, AfterWhen: AllSucceeded}},
 		"task a/2 would wait for itself: a cycle":    {Timing: Timing{After: []string{"a/2"}, AfterWhen: AllSucceeded}},
 		"a queue's name is not a name":               {Queue: "no name"},
 		"the task's key has 257 bytes":               {Key: strings.Repeat("k", MaxKeyBytes+1)},
-		"a unique key is held":                       {Unique: &Unique{Key: "k"}},
+		"a unique key is held":                       {Unique: &UniqueKey{Key: "k"}},
 		"the backoff of a task is out of range":      {Timing: Timing{Backoff: 2, BackoffMax: 1}},
 		"the deadline of a task is out of range":     {Timing: Timing{Within: MaxAhead + 1}},
 		"the deadline of the task is more than":      {Timing: Timing{Deadline: MaxAhead * 2}},

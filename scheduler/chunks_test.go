@@ -40,7 +40,7 @@ func (b *bulk) manifest(parts int) *chunk.Manifest {
 }
 
 // complete runs a task that reports a change, and returns the task.
-func (b *bulk) complete(ns string, c Delta) *Task {
+func (b *bulk) complete(ns string, c Delta) *TaskRecord {
 	b.t.Helper()
 	b.tasks++
 	id := fmt.Sprint("t", b.tasks)
@@ -59,14 +59,14 @@ func (b *bulk) complete(ns string, c Delta) *Task {
 }
 
 // patch submits a change as a patch.
-func (b *bulk) patch(ns string, c Delta) (Result, *Task) {
+func (b *bulk) patch(ns string, c Delta) (Result, *TaskRecord) {
 	b.tasks++
 	id := fmt.Sprint("t", b.tasks)
 	r := b.Step(&Submit{ID: id, Namespace: ns, Kind: PatchChunks, Body: c.Encode()})
 	return r, b.Task(id)
 }
 
-func cause(x *Task) string { return strings.Join(x.Causes, " ") }
+func cause(x *TaskRecord) string { return strings.Join(x.Causes, " ") }
 
 const partsOf = MaxValueBytes / chunk.MaxBytes
 

@@ -67,8 +67,8 @@ type Submit struct {
 	Timeout            int64 // nanoseconds; 0: the worker's default
 	Retries            uint32
 	Priority           int32
-	Delay              int64    // nanoseconds of log time before the first attempt
-	Options            *Options // nil: no options
+	Delay              int64        // nanoseconds of log time before the first attempt
+	Options            *TaskOptions // nil: no options
 	// Inputs is the number of the job's inputs that the task has. It is 0 if the job does not
 	// count its inputs. Either all tasks of a job have it or none.
 	Inputs uint64
@@ -143,7 +143,7 @@ type WorkerUp struct {
 	Incarnation uint64
 	Node        string
 	Slots       uint32
-	Has         []string // labels and handlers in the form of Options.Needs, sorted
+	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
 }
 
 // WorkerLost removes an incarnation of a worker, because the leader no longer considers it

@@ -9,7 +9,7 @@ import (
 // refuses a later report.
 
 // deadlineItem is a live task in the heap of deadlines.
-type deadlineItem struct{ *Task }
+type deadlineItem struct{ *TaskRecord }
 
 func (d deadlineItem) before(o deadlineItem) bool {
 	if a, b := d.Options.Deadline, o.Options.Deadline; a != b {
@@ -22,13 +22,13 @@ func (d deadlineItem) setPosition(i int) { d.deadlineIndex = i }
 func (d deadlineItem) position() int     { return d.deadlineIndex }
 
 // Deadline returns the log time at which the task fails unless it is final; 0 means never.
-func (t *Task) Deadline() int64 { return t.timing().Deadline }
+func (t *TaskRecord) Deadline() int64 { return t.timing().Deadline }
 
 // overdue reports whether the deadline of the task has passed.
-func (t *Task) overdue(now int64) bool { return t.Deadline() > 0 && t.Deadline() <= now }
+func (t *TaskRecord) overdue(now int64) bool { return t.Deadline() > 0 && t.Deadline() <= now }
 
 // setDeadline computes a deadline that is relative to now.
-func (s *State) setDeadline(t *Task) {
+func (s *State) setDeadline(t *TaskRecord) {
 	if o := t.Options; o != nil && o.Within > 0 {
 		o.Deadline = s.Clock + o.Within
 	}
@@ -36,7 +36,7 @@ func (s *State) setDeadline(t *Task) {
 
 // renewDeadline is setDeadline for a task that becomes live again. It removes an absolute
 // deadline that has passed.
-func (s *State) renewDeadline(t *Task) {
+func (s *State) renewDeadline(t *TaskRecord) {
 	s.setDeadline(t)
 	if t.Deadline() > 0 && t.Deadline() <= s.Clock {
 		t.Options.Deadline = 0
@@ -44,14 +44,14 @@ func (s *State) renewDeadline(t *Task) {
 }
 
 // addDeadline adds a live task to the heap of deadlines if it has one.
-func (s *State) addDeadline(t *Task) {
+func (s *State) addDeadline(t *TaskRecord) {
 	if t.Deadline() > 0 {
 		s.deadlines.push(deadlineItem{t})
 	}
 }
 
 // removeDeadline is the opposite of addDeadline.
-func (s *State) removeDeadline(t *Task) {
+func (s *State) removeDeadline(t *TaskRecord) {
 	if t.Deadline() > 0 {
 		s.deadlines.remove(deadlineItem{t})
 	}
@@ -60,13 +60,13 @@ func (s *State) removeDeadline(t *Task) {
 // failOverdue fails the tasks whose deadline has passed. It starts with the newest one, because
 // the end of a task can start the next one in its namespace.
 func (s *State) failOverdue() {
-	var late []*Task
+	var late []*TaskRecord
 	for s.deadlines.len() > 0 && s.deadlines.min().Options.Deadline <= s.Clock {
 		d := s.deadlines.min()
 		s.deadlines.remove(d)
-		late = append(late, d.Task)
+		late = append(late, d.TaskRecord)
 	}
-	slices.SortFunc(late, func(a, b *Task) int { return compare(b.Order, a.Order) })
+	slices.SortFunc(late, func(a, b *TaskRecord) int { return compare(b.Order, a.Order) })
 	for _, t := range late {
 		if !t.State.Final() { // the end of another task can have ended this one
 			s.failAtDeadline(t)
@@ -74,7 +74,7 @@ func (s *State) failOverdue() {
 	}
 }
 
-func (s *State) failAtDeadline(t *Task) {
+func (s *State) failAtDeadline(t *TaskRecord) {
 	was := "it waited"
 	if t.State == Running {
 		was = "it ran"
@@ -90,7 +90,7 @@ func (s *State) failAtDeadline(t *Task) {
 
 // revokeWithSuccessors revokes a running task and the later tasks of its namespace that build
 // on it.
-func (s *State) revokeWithSuccessors(t *Task) {
+func (s *State) revokeWithSuccessors(t *TaskRecord) {
 	n := s.namespaces[t.Namespace]
 	switch {
 	case n == nil:
@@ -112,7 +112,7 @@ const (
 
 // Verdict returns the reason why Step failed a task without a report of a worker. kind is
 // "expired" or "dependency", and detail is for people. For other tasks, kind is empty.
-func (t *Task) Verdict() (kind, detail string) {
+func (t *TaskRecord) Verdict() (kind, detail string) {
 	if t.State != Failed || len(t.Causes) == 0 || len(t.Outcome) > 0 {
 		return "", ""
 	}

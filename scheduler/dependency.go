@@ -36,7 +36,7 @@ const (
 	isGone       = 4 // removed; its final state is unknown
 )
 
-func endState(t *Task) byte {
+func endState(t *TaskRecord) byte {
 	switch t.State {
 	case Succeeded:
 		return hasSucceeded
@@ -87,7 +87,7 @@ func (s *State) afterAllowed(id string, o *Timing, b *batch) Result {
 
 // noteEndStates stores the current states of the tasks on which t depends. A removed task keeps
 // its stored state, unless it was not final then.
-func (s *State) noteEndStates(t *Task) {
+func (s *State) noteEndStates(t *TaskRecord) {
 	o := t.Options
 	if o == nil || len(o.After) == 0 {
 		return
@@ -106,7 +106,7 @@ func (s *State) noteEndStates(t *Task) {
 
 // canWaitAgain checks whether the condition of a retried task can still hold. noteEndStates must
 // have stored the states.
-func (s *State) canWaitAgain(t *Task) Result {
+func (s *State) canWaitAgain(t *TaskRecord) Result {
 	o := t.timing()
 	if o.evaluate() == conditionFailed {
 		return refuse(Conflict, "%s", o.failureReason())
@@ -120,7 +120,7 @@ func (s *State) canWaitAgain(t *Task) Result {
 }
 
 // Awaits returns the IDs of the tasks for which t still waits.
-func (t *Task) Awaits() (ids []string) {
+func (t *TaskRecord) Awaits() (ids []string) {
 	o := t.timing()
 	if t.State != Queued || o.evaluate() != conditionOpen {
 		return nil
@@ -165,18 +165,18 @@ func (o *Timing) evaluate() condition {
 
 // dependencies knows which live tasks depend on which tasks.
 type dependencies struct {
-	waiting map[string][]*Task // waiting tasks by the ID for which they wait, in the order of submission
-	count   map[string]int     // number of live tasks by the ID on which they depend, finished ones included
-	ended   []*Task            // finished tasks whose dependents do not know it yet
+	waiting map[string][]*TaskRecord // waiting tasks by the ID for which they wait, in the order of submission
+	count   map[string]int           // number of live tasks by the ID on which they depend, finished ones included
+	ended   []*TaskRecord            // finished tasks whose dependents do not know it yet
 }
 
 func newDependencies() dependencies {
-	return dependencies{waiting: map[string][]*Task{}, count: map[string]int{}}
+	return dependencies{waiting: map[string][]*TaskRecord{}, count: map[string]int{}}
 }
 
 // add adds by, which is 1 or -1, to the number of live tasks that depend on each task in t.After.
 // Those tasks are kept meanwhile, because t may read their results.
-func (d *dependencies) add(t *Task, by int) {
+func (d *dependencies) add(t *TaskRecord, by int) {
 	for _, id := range t.timing().After {
 		if d.count[id] += by; d.count[id] == 0 {
 			delete(d.count, id)
@@ -185,14 +185,14 @@ func (d *dependencies) add(t *Task, by int) {
 }
 
 // wait makes a task wait for the tasks on which it depends.
-func (d *dependencies) wait(t *Task) {
+func (d *dependencies) wait(t *TaskRecord) {
 	for _, id := range t.Awaits() {
 		d.waiting[id] = append(d.waiting[id], t)
 	}
 }
 
 // stop ends the waiting of a task.
-func (d *dependencies) stop(t *Task) {
+func (d *dependencies) stop(t *TaskRecord) {
 	for i, id := range t.Options.After {
 		if t.Options.endStates[i] != stillLive {
 			continue
@@ -208,14 +208,14 @@ func (d *dependencies) stop(t *Task) {
 }
 
 // end notes that a task has ended. next returns it later if other tasks wait for it.
-func (d *dependencies) end(t *Task) {
+func (d *dependencies) end(t *TaskRecord) {
 	if len(d.waiting[t.ID]) > 0 {
 		d.ended = append(d.ended, t)
 	}
 }
 
 // next returns the next task that has ended, and the tasks that waited for it. There must be one.
-func (d *dependencies) next() (ended *Task, waiting []*Task) {
+func (d *dependencies) next() (ended *TaskRecord, waiting []*TaskRecord) {
 	ended, d.ended = d.ended[0], d.ended[1:]
 	waiting = d.waiting[ended.ID]
 	delete(d.waiting, ended.ID)
@@ -243,7 +243,7 @@ func (o *Timing) failureReason() string {
 // mustWait evaluates the condition of a task. If the condition is open, the task starts to
 // wait. If it can no longer hold, the task fails. mustWait returns false if the task can be
 // queued.
-func (s *State) mustWait(t *Task) bool {
+func (s *State) mustWait(t *TaskRecord) bool {
 	o := t.timing()
 	switch o.evaluate() {
 	case conditionHolds:
@@ -257,14 +257,14 @@ func (s *State) mustWait(t *Task) bool {
 }
 
 // startWaiting makes a task wait for the tasks on which it depends.
-func (s *State) startWaiting(t *Task) {
+func (s *State) startWaiting(t *TaskRecord) {
 	t.awaiting = true
 	s.countAwaiting(t, 1)
 	s.dependencies.wait(t)
 }
 
 // stopWaiting ends the waiting of a task.
-func (s *State) stopWaiting(t *Task) {
+func (s *State) stopWaiting(t *TaskRecord) {
 	t.awaiting = false
 	s.countAwaiting(t, -1)
 	s.dependencies.stop(t)
@@ -272,7 +272,7 @@ func (s *State) stopWaiting(t *Task) {
 
 // countAwaiting adds by to the numbers of tasks that wait for others, in the queue and in the
 // namespace of a task.
-func (s *State) countAwaiting(t *Task, by int) {
+func (s *State) countAwaiting(t *TaskRecord, by int) {
 	if t.bucket != nil {
 		t.bucket.subqueue.queue.awaiting += by
 	}
@@ -281,7 +281,7 @@ func (s *State) countAwaiting(t *Task, by int) {
 	}
 }
 
-func (s *State) failDependent(t *Task) {
+func (s *State) failDependent(t *TaskRecord) {
 	t.addCause(dependency + ": " + t.Options.failureReason())
 	s.finish(t, Failed, nil)
 }

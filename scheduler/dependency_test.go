@@ -69,7 +69,7 @@ func (a *awaited) evaluate() (now, ever bool) {
 
 // checkDependents checks that a task waits exactly while its condition is open.
 func (h *history) checkDependents(s *State) error {
-	waiting := map[string][]*Task{}
+	waiting := map[string][]*TaskRecord{}
 	for id, t := range s.tasks {
 		now, ever := true, true
 		if a := h.after[id]; a != nil && len(a.endStates) > 0 {
@@ -83,7 +83,7 @@ func (h *history) checkDependents(s *State) error {
 		}
 	}
 	for id, list := range waiting {
-		slices.SortFunc(list, func(a, b *Task) int { return compare(a.Order, b.Order) })
+		slices.SortFunc(list, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
 		if !slices.Equal(list, s.dependencies.waiting[id]) || s.tasks[id] == nil {
 			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), id, len(s.dependencies.waiting[id]))
 		}
@@ -149,7 +149,7 @@ func TestDependencies(t *testing.T) {
 // TestRefusedDependencies checks unknown tasks, cycles and limits.
 func TestRefusedDependencies(t *testing.T) {
 	s := newScene(t, 1)
-	after := func(id string, o Timing) *Submit { return &Submit{ID: id, Kind: Run, Options: &Options{Timing: o}} }
+	after := func(id string, o Timing) *Submit { return &Submit{ID: id, Kind: Run, Options: &TaskOptions{Timing: o}} }
 	s.submit("a", "", Timing{})
 	s.refused(after("x", Timing{After: []string{"a", "b"}, AfterWhen: AllSucceeded}), NotFound, "no task b")
 	s.refused(after("x", Timing{After: []string{"x"}, AfterWhen: AllSucceeded}), Invalid, "cycle")
@@ -219,7 +219,7 @@ func TestReplaceAfterRemoved(t *testing.T) {
 	s.submit("a", "", Timing{})
 	s.do(&OpenJob{ID: "j"})
 	for id, when := range map[string]When{"all": AllSucceeded, "finished": AllFinished} {
-		s.do(&Submit{ID: id, Job: "j", Kind: Run, Inputs: 1, Options: &Options{Timing: Timing{After: []string{"a"}, AfterWhen: when}}})
+		s.do(&Submit{ID: id, Job: "j", Kind: Run, Inputs: 1, Options: &TaskOptions{Timing: Timing{After: []string{"a"}, AfterWhen: when}}})
 	}
 	s.do(&CancelJob{ID: "j"})
 	s.end("a", Permanent)

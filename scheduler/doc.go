@@ -57,7 +57,7 @@
 //
 // # Namespaces
 //
-// The tasks of a namespace take effect one at a time, in the order of Task.Order. A namespace
+// The tasks of a namespace take effect one at a time, in the order of TaskRecord.Order. A namespace
 // is placed on one worker, its holder, and each placement has a new epoch. The holder
 // receives several tasks of the namespace at once and runs them one after the other on its
 // own copy. Each Complete names the version from which the attempt started. Step refuses a

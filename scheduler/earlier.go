@@ -17,7 +17,7 @@ type EarlierAttempt struct {
 }
 
 // keepOutcome stores the outcome of the current attempt before the next one.
-func (s *State) keepOutcome(t *Task, outcome []byte) {
+func (s *State) keepOutcome(t *TaskRecord, outcome []byte) {
 	if s.Level < KeptOutcomes || len(outcome) == 0 || len(outcome) > MaxEarlierBytes {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 func finishedIDs(t *testing.T, s *State, look int) (ids []string) {
 	t.Helper()
 	for from := ""; ; {
-		next, err := s.FinishedFrom(from, look, func(x *Task) bool { ids = append(ids, x.ID); return true })
+		next, err := s.FinishedFrom(from, look, func(x *TaskRecord) bool { ids = append(ids, x.ID); return true })
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -33,7 +33,7 @@ const lastPosition = 1 << 63
 type Span struct{ First, Count uint64 }
 
 // span returns the inputs of a task in an ordered job. It is empty for other tasks.
-func (t *Task) span() Span {
+func (t *TaskRecord) span() Span {
 	if t.Options == nil {
 		return Span{}
 	}
@@ -87,7 +87,7 @@ func (s *State) loadFinishedSpan(b []byte) error {
 
 // foldInTurn stores a finished task until its turn. results is false if it has none; the turn
 // then passes to the next one.
-func (s *State) foldInTurn(j *Job, t *Task, results bool) {
+func (s *State) foldInTurn(j *Job, t *TaskRecord, results bool) {
 	span := t.span()
 	position := span.First
 	switch {

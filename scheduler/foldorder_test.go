@@ -16,7 +16,7 @@ func (s *scene) orderedJob(tasks int, count uint64) (ids []string) {
 	for i := range tasks {
 		first := uint64(i) * count
 		ids = append(ids, fmt.Sprint("t", first))
-		s.do(&Submit{ID: ids[i], Job: "j", Kind: Run, Inputs: count, Options: &Options{Span: Span{first, count}}})
+		s.do(&Submit{ID: ids[i], Job: "j", Kind: Run, Inputs: count, Options: &TaskOptions{Span: Span{first, count}}})
 	}
 	s.do(&SealJob{ID: "j", Total: uint64(tasks)})
 	return ids

@@ -82,11 +82,11 @@ func (h *heap[T]) swap(i, j int) {
 // candidate is something that can be assigned next: a private task, or a namespace with its
 // first task.
 type candidate struct {
-	task      *Task
-	namespace *Namespace
+	task      *TaskRecord
+	namespace *NamespaceRecord
 }
 
-func (c candidate) head() *Task {
+func (c candidate) head() *TaskRecord {
 	if c.namespace != nil {
 		return c.namespace.tasks[0]
 	}
@@ -118,14 +118,14 @@ func (c candidate) position() int {
 }
 
 // before orders delayed tasks by their time, then by submission.
-func (t *Task) before(o *Task) bool {
+func (t *TaskRecord) before(o *TaskRecord) bool {
 	if t.NotBefore != o.NotBefore {
 		return t.NotBefore < o.NotBefore
 	}
 	return t.Order < o.Order
 }
 
-func (t *Task) setPosition(i int) {
+func (t *TaskRecord) setPosition(i int) {
 	if b := t.bucket; b != nil && i < 0 {
 		b.subqueue.queue.delayed--
 	} else if b != nil && t.heapIndex < 0 {
@@ -133,4 +133,4 @@ func (t *Task) setPosition(i int) {
 	}
 	t.heapIndex = i
 }
-func (t *Task) position() int { return t.heapIndex }
+func (t *TaskRecord) position() int { return t.heapIndex }

@@ -244,7 +244,7 @@ func (g *traffic) submit() Command {
 		}
 	}
 	if g.one(3) {
-		c.Options = &Options{Timing: g.timing(), Needs: g.selection("handler:h", "label:a=1", "label:b=1")}
+		c.Options = &TaskOptions{Timing: g.timing(), Needs: g.selection("handler:h", "label:a=1", "label:b=1")}
 	}
 	if g.one(2) {
 		g.addQueueOptions(c)
@@ -252,7 +252,7 @@ func (g *traffic) submit() Command {
 	if c.Namespace != "" && g.one(4) {
 		c.Kind, c.Options = Patch, nil
 		if g.one(4) {
-			c.Options = &Options{Unique: g.unique()}
+			c.Options = &TaskOptions{Unique: g.unique()}
 		}
 		x := g.change()
 		if g.one(3) {
@@ -273,7 +273,7 @@ func (g *traffic) submit() Command {
 	}
 	if j := g.s.jobs[c.Job]; j != nil && j.Ordered && c.Kind == Run && !g.one(5) {
 		if c.Options == nil {
-			c.Options = &Options{}
+			c.Options = &TaskOptions{}
 		}
 		c.Options.Span = Span{j.Inputs, c.Inputs}
 	}
@@ -365,7 +365,7 @@ func (g *traffic) complete() Command {
 
 // child returns a task that another task submits: its n-th one, one that others submit too, or
 // sometimes an invalid one.
-func (g *traffic) child(t *Task, n int) *Submit {
+func (g *traffic) child(t *TaskRecord, n int) *Submit {
 	c := &Submit{ID: fmt.Sprintf("%s/%d", t.ID, n), Kind: Run, Retries: g.rnd.Uint32N(2), Body: []byte("body")}
 	if root, rest, _ := strings.Cut(c.ID, "/"); len(rest) > MaxDerived {
 		c.ID = fmt.Sprintf("%s/h%d", root, g.rnd.Uint64())
@@ -377,7 +377,7 @@ func (g *traffic) child(t *Task, n int) *Submit {
 		c.Namespace = fmt.Sprint("n", g.rnd.IntN(3))
 	}
 	if g.one(4) {
-		c.Options = &Options{Needs: g.selection("handler:h", "label:a=1", "label:b=1")}
+		c.Options = &TaskOptions{Needs: g.selection("handler:h", "label:a=1", "label:b=1")}
 	}
 	if g.one(4) {
 		g.addQueueOptions(c)
@@ -399,9 +399,9 @@ func (g *traffic) child(t *Task, n int) *Submit {
 
 // addDependencies gives a submission random times and dependencies: on its parent, on earlier
 // submissions of the report, and sometimes on an unknown task.
-func (g *traffic) addDependencies(c *Submit, parent *Task, before []*Submit) {
+func (g *traffic) addDependencies(c *Submit, parent *TaskRecord, before []*Submit) {
 	if c.Options == nil {
-		c.Options = &Options{}
+		c.Options = &TaskOptions{}
 	}
 	o := &c.Options.Timing
 	if *o = g.timing(); g.one(2) {

@@ -157,7 +157,7 @@ func undoKey(ns string, version uint64) string {
 }
 
 // addUndo stores the undo record of the newest version and removes the oldest one.
-func (s *State) addUndo(n *Namespace, u *undo) {
+func (s *State) addUndo(n *NamespaceRecord, u *undo) {
 	for i := range u.previous {
 		s.chunks.pin(u.previous[i].Manifest)
 	}
@@ -183,7 +183,7 @@ func (s *State) unpinPrevious(u *undo) {
 // trimHistory removes the oldest previous values in chunks until the history has at most
 // MaxPastBytes of them. size is the size of those in the newest undo record. A version whose
 // undo record loses its values cannot be undone.
-func (s *State) trimHistory(n *Namespace, size uint64) {
+func (s *State) trimHistory(n *NamespaceRecord, size uint64) {
 	for v := n.Version - 1; v > 0 && v+HistoryVersions > n.Version; v-- {
 		rec := s.rec.Get(undoKey(n.Name, v))
 		if rec == nil {
@@ -204,7 +204,7 @@ func (s *State) trimHistory(n *Namespace, size uint64) {
 
 // restore restores the items of an earlier version. This is a change that makes a new version,
 // so the history stays as it is.
-func (s *State) restore(n *Namespace, t *Task) Result {
+func (s *State) restore(n *NamespaceRecord, t *TaskRecord) Result {
 	r := wire.NewReader(t.Body)
 	to := r.Uint()
 	switch {
@@ -235,7 +235,7 @@ func (s *State) restore(n *Namespace, t *Task) Result {
 
 // difference returns the change that gives items the wanted values. It removes items whose
 // wanted value is nil.
-func (s *State) difference(n *Namespace, want map[string]Item) (c Delta) {
+func (s *State) difference(n *NamespaceRecord, want map[string]Item) (c Delta) {
 	for key, it := range want { // sorted below
 		is, _, there := s.item(n.Name, key)
 		switch absent := it.Value == nil && it.Manifest == nil; {
@@ -250,7 +250,7 @@ func (s *State) difference(n *Namespace, want map[string]Item) (c Delta) {
 }
 
 // fork copies the current items of another namespace to a namespace that does not exist yet.
-func (s *State) fork(n *Namespace, t *Task) Result {
+func (s *State) fork(n *NamespaceRecord, t *TaskRecord) Result {
 	r := wire.NewReader(t.Body)
 	name := r.String()
 	from := s.namespaces[name]

@@ -182,7 +182,7 @@ func (s *State) cancelJob(c *CancelJob) Result {
 	j.Sealed, j.Cancelled = true, true
 	s.touchJob(j)
 	s.stopFolding(j)
-	for _, t := range s.liveWhere(func(t *Task) bool { return t.Job == c.ID }) {
+	for _, t := range s.liveWhere(func(t *TaskRecord) bool { return t.Job == c.ID }) {
 		s.cancelTask(t)
 	}
 	s.endJob(j)
@@ -190,7 +190,7 @@ func (s *State) cancelJob(c *CancelJob) Result {
 }
 
 // countJob updates a job when one of its tasks has ended.
-func (s *State) countJob(j *Job, t *Task) {
+func (s *State) countJob(j *Job, t *TaskRecord) {
 	if j == nil {
 		return // the job is already finished
 	}
@@ -224,7 +224,7 @@ func (s *State) countJob(j *Job, t *Task) {
 
 // foldResults creates the fold task for the results of t, at once or in its turn. It returns
 // false if the job is cancelled. A retry of the job then folds the results.
-func (s *State) foldResults(j *Job, t *Task) bool {
+func (s *State) foldResults(j *Job, t *TaskRecord) bool {
 	switch {
 	case j.Fold == "":
 		return true
@@ -240,8 +240,8 @@ func (s *State) foldResults(j *Job, t *Task) bool {
 }
 
 // createFoldTask creates the fold task for the results of t.
-func (s *State) createFoldTask(j *Job, t *Task) {
-	s.addTask(&Task{ID: foldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
+func (s *State) createFoldTask(j *Job, t *TaskRecord) {
+	s.addTask(&TaskRecord{ID: foldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
 		Depth: t.Depth, By: j.By, heapIndex: -1})
 }
 

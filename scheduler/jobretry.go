@@ -87,7 +87,7 @@ func decodeCounted(r *wire.Reader) (Command, error) {
 
 // Unfinished is a task of a job that a retry must replace, or whose results are not folded yet.
 type Unfinished struct {
-	Order uint64 // Task.Order
+	Order uint64 // TaskRecord.Order
 	Task  string
 	Owed  bool // its results are not folded yet
 	Part  bool // it failed, but some of its inputs have results
@@ -99,7 +99,7 @@ func unfinishedKey(job string, order uint64) string {
 
 // countInputs updates a job that counts its inputs after the end of a task. It records the task
 // if a retry must handle it.
-func (s *State) countInputs(j *Job, t *Task, owed bool) {
+func (s *State) countInputs(j *Job, t *TaskRecord, owed bool) {
 	if t.FoldOf == "" && t.Parent == "" { // tasks from other tasks have no inputs of the job
 		j.Done += t.inputsDone
 	}
@@ -110,7 +110,7 @@ func (s *State) countInputs(j *Job, t *Task, owed bool) {
 
 // recordUnfinished records a task for a retry of its job. The record is removed when the task is
 // replaced or the job expires.
-func (s *State) recordUnfinished(j *Job, t *Task, owed bool) {
+func (s *State) recordUnfinished(j *Job, t *TaskRecord, owed bool) {
 	b := wire.AppendBool([]byte{recordVersion}, owed)
 	b = wire.AppendBool(b, t.State != Succeeded && t.inputsDone > 0)
 	s.rec.Put(unfinishedKey(j.ID, t.Order), wire.AppendString(b, t.ID))
@@ -131,7 +131,7 @@ func (s *State) Unfinished(job string, from uint64, limit int) []Unfinished {
 
 // UnfinishedTask returns the task of u, or nil if it was removed. Another task can have the
 // same ID by then.
-func (s *State) UnfinishedTask(u Unfinished) *Task {
+func (s *State) UnfinishedTask(u Unfinished) *TaskRecord {
 	if t := s.Task(u.Task); t != nil && t.Order == u.Order {
 		return t
 	}
@@ -152,7 +152,7 @@ func mustUnfinished(key string, value []byte) Unfinished {
 // retryAloneAllowed checks whether a failed task of a job can be retried on its own. This is
 // impossible if other tasks have replaced it. It is also impossible if some of its inputs have
 // results, because the job would fold them twice.
-func (s *State) retryAloneAllowed(j *Job, t *Task) Result {
+func (s *State) retryAloneAllowed(j *Job, t *TaskRecord) Result {
 	if !j.counted() {
 		return Result{Code: OK}
 	}
@@ -215,7 +215,7 @@ func (s *State) replace(c *Replace) Result {
 }
 
 // roundAllowed checks whether a retry of a job can begin or continue with task t.
-func (s *State) roundAllowed(c *Replace, j *Job, t *Task) Result {
+func (s *State) roundAllowed(c *Replace, j *Job, t *TaskRecord) Result {
 	switch {
 	case c.Round == j.Round && c.Round > 0 && t.Order <= j.Mark:
 	case c.Round != j.Round+1:
@@ -230,7 +230,7 @@ func (s *State) roundAllowed(c *Replace, j *Job, t *Task) Result {
 	return Result{Code: OK}
 }
 
-func (s *State) replaceAllowed(c *Replace, t *Task) Result {
+func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 	if len(c.Items) > MaxReplacements {
 		return refuse(Limit, "%d tasks replace one, the limit is %d", len(c.Items), MaxReplacements)
 	}
@@ -274,7 +274,7 @@ func (s *State) reopenJob(j *Job) {
 }
 
 // createReplacement creates a task that replaces t, unless it exists.
-func (s *State) createReplacement(j *Job, t *Task, it *Replacement) {
+func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement) {
 	if s.Task(it.ID) != nil {
 		return
 	}
@@ -287,7 +287,7 @@ func (s *State) createReplacement(j *Job, t *Task, it *Replacement) {
 	default:
 		j.Total++
 	}
-	n := &Task{ID: it.ID, By: t.By, Namespace: t.Namespace, Job: j.ID, FoldOf: t.FoldOf, Kind: t.Kind, Body: slices.Clone(it.Body),
+	n := &TaskRecord{ID: it.ID, By: t.By, Namespace: t.Namespace, Job: j.ID, FoldOf: t.FoldOf, Kind: t.Kind, Body: slices.Clone(it.Body),
 		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth, heapIndex: -1}
 	if t.Options != nil {
 		n.Options = t.Options.clone()
@@ -299,7 +299,7 @@ func (s *State) createReplacement(j *Job, t *Task, it *Replacement) {
 }
 
 // uncountReplaced removes a replaced task from the counts of its job.
-func (s *State) uncountReplaced(j *Job, t *Task) {
+func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	key := unfinishedKey(j.ID, t.Order)
 	owed := mustUnfinished(key, s.rec.Get(key)).Owed
 	s.rec.Delete(key)

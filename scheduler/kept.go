@@ -29,7 +29,7 @@ type kept struct {
 	id        string
 	ended     int64
 	until     int64
-	size      uint64 // result of Task.retainedBytes
+	size      uint64 // result of TaskRecord.retainedBytes
 	heapIndex int    // position in keptTasks.byExpiry
 }
 

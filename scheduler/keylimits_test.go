@@ -10,19 +10,19 @@ import (
 func TestKeysOfOneQueueLeaveRoom(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	for i := range MaxKeys {
-		s.Step(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Options: &Options{Queue: "full", Key: fmt.Sprint(i)}})
+		s.Step(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Options: &TaskOptions{Queue: "full", Key: fmt.Sprint(i)}})
 	}
 	s.uniqueKeys.held = MaxLive
-	keyed := Submit{ID: "keyed", Options: &Options{Key: "k"}}
-	unique := Submit{ID: "unique", Options: &Options{Unique: &Unique{Key: "k", While: WhileQueued}}}
+	keyed := Submit{ID: "keyed", Options: &TaskOptions{Key: "k"}}
+	unique := Submit{ID: "unique", Options: &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileQueued}}}
 	submitted(t, s, keyed, Limit, "keys are in use, which")
 	submitted(t, s, unique, Limit, "unique keys")
 
 	s.Step(&RaiseLevel{Level: QueueLimits})
 	submitted(t, s, keyed, OK, "")
 	submitted(t, s, unique, OK, "")
-	submitted(t, s, Submit{ID: "a", Options: &Options{Queue: "full", Key: "new"}}, Limit, "queue full")
-	submitted(t, s, Submit{ID: "a", Options: &Options{Queue: "full", Key: "7"}}, OK, "")
+	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Queue: "full", Key: "new"}}, Limit, "queue full")
+	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Queue: "full", Key: "7"}}, OK, "")
 	s.placement.keys = MaxKeysTotal
-	submitted(t, s, Submit{ID: "b", Options: &Options{Key: "new"}}, Limit, fmt.Sprint(MaxKeysTotal))
+	submitted(t, s, Submit{ID: "b", Options: &TaskOptions{Key: "new"}}, Limit, fmt.Sprint(MaxKeysTotal))
 }

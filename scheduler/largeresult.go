@@ -56,7 +56,7 @@ func (s *State) largeResultAllowed(m *chunk.Manifest) Result {
 
 // retainedBytes returns the size that a finished task has for the limits of retention.
 // record is the size of its record.
-func (t *Task) retainedBytes(record int) uint64 {
+func (t *TaskRecord) retainedBytes(record int) uint64 {
 	n := uint64(record)
 	if t.LargeResult != nil {
 		n += t.LargeResult.Size

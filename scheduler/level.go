@@ -37,7 +37,7 @@ const (
 	// whole farm, so that a full queue leaves room for the others.
 	QueueLimits = 2
 	// OutdatedUncounted is the level from which Counts.Failed leaves out changes that were
-	// planned again (see Task.Outdated).
+	// planned again (see TaskRecord.Outdated).
 	OutdatedUncounted = 2
 	// FairKeys is the level from which keys take turns, see turn.go.
 	FairKeys = 2

@@ -53,13 +53,13 @@ func (r *Rate) allowed() Result {
 	return Result{Code: OK}
 }
 
-// Limits are the limits of a queue, or of each key of a queue. The zero value has no limits.
-type Limits struct {
+// LimiterSettings are the limits of a queue, or of each key of a queue. The zero value has no limits.
+type LimiterSettings struct {
 	Concurrency uint32 // attempts that can be assigned at the same time; 0: no limit
 	Rate        Rate
 }
 
-func (b *Limits) none() bool { return b.Concurrency == 0 && b.Rate.Count == 0 }
+func (b *LimiterSettings) none() bool { return b.Concurrency == 0 && b.Rate.Count == 0 }
 
 // limiter applies the limits of a queue or a key. While a limit is reached, it is blocked, and
 // its buckets are not in their heaps.
@@ -92,7 +92,7 @@ func (l *limiter) before(o *limiter) bool {
 func (l *limiter) setPosition(i int) { l.heapIndex = i }
 func (l *limiter) position() int     { return l.heapIndex }
 
-func (l *limiter) limits() *Limits {
+func (l *limiter) limits() *LimiterSettings {
 	if l.key != nil {
 		return &l.queue.keyLimits
 	}

@@ -50,7 +50,7 @@ func TestFullNamespaceAndQueue(t *testing.T) {
 	submitted(t, s, Submit{ID: "more", Namespace: "n"}, Limit, fmt.Sprintf("%d tasks wait in namespace n", MaxNamespaceQueue))
 	submitted(t, s, Submit{ID: "more", Namespace: "m"}, OK, "")
 	for i := len(s.namespaces); i < MaxNamespaces; i++ {
-		s.namespaces[fmt.Sprint("x", i)] = &Namespace{heapIndex: -1}
+		s.namespaces[fmt.Sprint("x", i)] = &NamespaceRecord{heapIndex: -1}
 	}
 	submitted(t, s, Submit{ID: "another", Namespace: "new"}, Limit, fmt.Sprintf("%d namespaces", MaxNamespaces))
 	submitted(t, s, Submit{ID: "another", Namespace: "m"}, OK, "")
@@ -148,7 +148,7 @@ func TestChangeLimits(t *testing.T) {
 func TestUndoLimit(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	tasks := 0
-	run := func(kind Kind, body []byte) *Task {
+	run := func(kind Kind, body []byte) *TaskRecord {
 		tasks++
 		id := fmt.Sprint("t", tasks)
 		s.Step(&Submit{ID: id, Namespace: "n", Kind: kind, Body: body})
@@ -239,17 +239,17 @@ func TestRetentionByBytes(t *testing.T) {
 func TestFullQueueLeavesRoom(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	s.Step(&RaiseLevel{Level: QueueLimits})
-	full := &Options{Queue: "full"}
+	full := &TaskOptions{Queue: "full"}
 	submitted(t, s, Submit{ID: "first", Options: full}, OK, "")
 	s.placement.queue("full").tasks = MaxLive
 	for n := len(s.tasks); n < MaxLive; n++ {
-		s.tasks[fmt.Sprint("of full ", n)] = &Task{}
+		s.tasks[fmt.Sprint("of full ", n)] = &TaskRecord{}
 	}
 	submitted(t, s, Submit{ID: "next", Options: full}, Limit, "queue full")
 	submitted(t, s, Submit{ID: "other"}, OK, "")
 	submitted(t, s, Submit{ID: "set", Namespace: "n", Kind: Patch, Body: (&Delta{}).Encode()}, OK, "")
 	for n := len(s.tasks); n < MaxLiveTotal; n++ {
-		s.tasks[fmt.Sprint("of others ", n)] = &Task{}
+		s.tasks[fmt.Sprint("of others ", n)] = &TaskRecord{}
 	}
 	submitted(t, s, Submit{ID: "last"}, Limit, fmt.Sprintf("%d tasks", MaxLiveTotal))
 }

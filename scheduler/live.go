@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// liveList holds the tasks that are not final by Task.Order. Queries can therefore read them in
+// liveList holds the tasks that are not final by TaskRecord.Order. Queries can therefore read them in
 // order and in pages.
 type liveList struct {
 	entries []liveEntry
@@ -14,19 +14,19 @@ type liveList struct {
 
 type liveEntry struct {
 	order uint64
-	task  *Task // nil: the task was removed
+	task  *TaskRecord // nil: the task was removed
 }
 
 // leastGaps is the number of gaps from which the list is compacted.
 const leastGaps = 64
 
 // add appends a task. Its Order must be the highest.
-func (l *liveList) add(t *Task) {
+func (l *liveList) add(t *TaskRecord) {
 	t.liveIndex = len(l.entries)
 	l.entries = append(l.entries, liveEntry{t.Order, t})
 }
 
-func (l *liveList) remove(t *Task) {
+func (l *liveList) remove(t *TaskRecord) {
 	l.entries[t.liveIndex].task = nil
 	if l.gaps++; l.gaps < max(leastGaps, len(l.entries)/2) {
 		return
@@ -43,7 +43,7 @@ func (l *liveList) remove(t *Task) {
 }
 
 // renew moves a live task to the end of the order.
-func (s *State) renew(t *Task) {
+func (s *State) renew(t *TaskRecord) {
 	s.live.remove(t)
 	s.Order++
 	t.Order = s.Order
@@ -53,7 +53,7 @@ func (s *State) renew(t *Task) {
 // LiveFrom calls fn in ascending order for live tasks whose Order is greater than behind. It
 // stops after look tasks, or if fn returns false. last is the Order of the last task, and more
 // reports whether others follow.
-func (s *State) LiveFrom(behind uint64, look int, fn func(*Task) bool) (last uint64, more bool) {
+func (s *State) LiveFrom(behind uint64, look int, fn func(*TaskRecord) bool) (last uint64, more bool) {
 	at, _ := slices.BinarySearchFunc(s.live.entries, behind+1, func(e liveEntry, order uint64) int { return cmp.Compare(e.order, order) })
 	last = behind
 	on := true
@@ -71,7 +71,7 @@ func (s *State) LiveFrom(behind uint64, look int, fn func(*Task) bool) (last uin
 }
 
 // LiveBefore is LiveFrom in descending order, for tasks whose Order is less than below.
-func (s *State) LiveBefore(below uint64, look int, fn func(*Task) bool) (last uint64, more bool) {
+func (s *State) LiveBefore(below uint64, look int, fn func(*TaskRecord) bool) (last uint64, more bool) {
 	at, _ := slices.BinarySearchFunc(s.live.entries, below, func(e liveEntry, order uint64) int { return cmp.Compare(e.order, order) })
 	last = below
 	on := true
@@ -89,8 +89,8 @@ func (s *State) LiveBefore(below uint64, look int, fn func(*Task) bool) (last ui
 }
 
 // liveWhere returns the live tasks for which keep returns true, in order.
-func (s *State) liveWhere(keep func(*Task) bool) []*Task {
-	var out []*Task
+func (s *State) liveWhere(keep func(*TaskRecord) bool) []*TaskRecord {
+	var out []*TaskRecord
 	for _, e := range s.live.entries {
 		if e.task != nil && keep(e.task) {
 			out = append(out, e.task)

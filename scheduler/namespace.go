@@ -6,8 +6,8 @@ import (
 	"farm/internal/wire"
 )
 
-// Namespace is a durable dictionary of items. Its tasks change it one at a time.
-type Namespace struct {
+// NamespaceRecord is a durable dictionary of items. Its tasks change it one at a time.
+type NamespaceRecord struct {
 	Name         string
 	Version      uint64 // number of committed changes
 	Epoch        uint64 // of the current placement; no other placement has the same
@@ -20,7 +20,7 @@ type Namespace struct {
 	Created      int64  // unix nanoseconds, also Changed
 	Changed      int64
 
-	tasks     []*Task // in the order of Task.Order: first the running ones, then the queued ones
+	tasks     []*TaskRecord // in the order of TaskRecord.Order: first the running ones, then the queued ones
 	running   int
 	delayed   int // tasks that wait for their time or for other tasks; they are not in tasks
 	heapIndex int // position in the heap of its bucket, -1 if it is in none
@@ -31,10 +31,10 @@ type Namespace struct {
 
 // Exists reports whether a task has changed the namespace. Before that, the namespace only
 // holds its waiting tasks.
-func (n *Namespace) Exists() bool { return n.Version > 0 }
+func (n *NamespaceRecord) Exists() bool { return n.Version > 0 }
 
 // Queue returns the number of tasks of the namespace that wait or run.
-func (n *Namespace) Queue() int { return len(n.tasks) }
+func (n *NamespaceRecord) Queue() int { return len(n.tasks) }
 
 func (s *State) loadNamespace(b []byte) error {
 	r := wire.NewReader(b)
@@ -42,7 +42,7 @@ func (s *State) loadNamespace(b []byte) error {
 	if v != recordVersion && v != partsVersion {
 		return &VersionError{"namespace record", v, partsVersion}
 	}
-	n := &Namespace{Name: r.String(), Version: r.Uint(), Epoch: r.Uint(), Worker: r.String(), Incarnation: r.Uint(),
+	n := &NamespaceRecord{Name: r.String(), Version: r.Uint(), Epoch: r.Uint(), Worker: r.String(), Incarnation: r.Uint(),
 		Items: r.Uint(), Bytes: r.Uint(), Cleared: r.Uint(), Created: r.Int(), Changed: r.Int(), heapIndex: -1}
 	if v == partsVersion {
 		n.ChunkedBytes = r.Uint()
@@ -51,7 +51,7 @@ func (s *State) loadNamespace(b []byte) error {
 	return r.Done()
 }
 
-func (n *Namespace) append(b []byte) []byte {
+func (n *NamespaceRecord) append(b []byte) []byte {
 	if n.ChunkedBytes > 0 {
 		b = append(b, partsVersion)
 	} else {
@@ -73,14 +73,14 @@ func (n *Namespace) append(b []byte) []byte {
 	return b
 }
 
-func (s *State) touchNamespace(n *Namespace) {
+func (s *State) touchNamespace(n *NamespaceRecord) {
 	if !n.dirty {
 		n.dirty = true
 		s.dirtyNamespaces = append(s.dirtyNamespaces, n)
 	}
 }
 
-func (s *State) changeFits(n *Namespace, c *Delta) Result {
+func (s *State) changeFits(n *NamespaceRecord, c *Delta) Result {
 	if n.Items+uint64(len(c.Put)) > MaxItems && n.Items+s.newItems(n, c) > MaxItems {
 		return refuse(Limit, "namespace %s has %d items, the limit is %d", n.Name, n.Items, MaxItems)
 	}
@@ -100,7 +100,7 @@ func (s *State) changeFits(n *Namespace, c *Delta) Result {
 
 // replaced returns the bytes of the items that a change removes or replaces. whole counts only
 // items that are not in chunks.
-func (s *State) replaced(n *Namespace, c *Delta) (bytes, whole uint64) {
+func (s *State) replaced(n *NamespaceRecord, c *Delta) (bytes, whole uint64) {
 	count := func(key string) {
 		if it, _, there := s.item(n.Name, key); there {
 			bytes += uint64(len(key)) + it.size()
@@ -119,7 +119,7 @@ func (s *State) replaced(n *Namespace, c *Delta) (bytes, whole uint64) {
 }
 
 // newItems returns the number of put items that the namespace does not have yet.
-func (s *State) newItems(n *Namespace, c *Delta) (count uint64) {
+func (s *State) newItems(n *NamespaceRecord, c *Delta) (count uint64) {
 	for _, it := range c.Put {
 		if s.rec.Get(itemKey(n.Name, it.Key)) == nil {
 			count++
@@ -129,7 +129,7 @@ func (s *State) newItems(n *Namespace, c *Delta) (count uint64) {
 }
 
 // change applies the delta of a task to a namespace. An empty delta makes no new version.
-func (s *State) change(n *Namespace, task string, c *Delta) {
+func (s *State) change(n *NamespaceRecord, task string, c *Delta) {
 	if c.Empty() {
 		return
 	}
@@ -164,7 +164,7 @@ func (s *State) change(n *Namespace, task string, c *Delta) {
 }
 
 // countItem adds an item to the sizes of a namespace (sign 1) or subtracts it (-1).
-func (s *State) countItem(n *Namespace, it *Item, sign int64) {
+func (s *State) countItem(n *NamespaceRecord, it *Item, sign int64) {
 	n.Items += uint64(sign)
 	n.Bytes += uint64(sign * int64(uint64(len(it.Key))+it.size()))
 	if it.Manifest != nil {
@@ -175,7 +175,7 @@ func (s *State) countItem(n *Namespace, it *Item, sign int64) {
 // ---- tasks that Step carries out ----
 
 // carryOut executes the first task of a namespace, which needs no worker.
-func (s *State) carryOut(n *Namespace) {
+func (s *State) carryOut(n *NamespaceRecord) {
 	t := n.tasks[0]
 	t.Attempt, t.Started = 1, s.Clock
 	r := Result{Code: OK}
@@ -199,7 +199,7 @@ func (s *State) carryOut(n *Namespace) {
 }
 
 // patch applies the encoded change of a task if its conditions hold.
-func (s *State) patch(n *Namespace, t *Task) Result {
+func (s *State) patch(n *NamespaceRecord, t *TaskRecord) Result {
 	c, err := DecodeDelta(t.Body)
 	if err != nil || c.HasChunks() != (t.Kind == PatchChunks) {
 		return refuse(Invalid, "the patch is malformed")
@@ -228,7 +228,7 @@ func (s *State) patch(n *Namespace, t *Task) Result {
 
 // clearNamespace removes the items and the history of a namespace. The namespace itself is
 // removed when its last task ends.
-func (s *State) clearNamespace(n *Namespace) {
+func (s *State) clearNamespace(n *NamespaceRecord) {
 	var keys []string
 	var held []Item
 	s.rec.Scan(itemKey(n.Name, ""), "", func(k string, rec []byte) bool {
@@ -259,13 +259,13 @@ func (s *State) clearNamespace(n *Namespace) {
 }
 
 // removeIfUnused removes a namespace that no task has changed and for which none waits.
-func (s *State) removeIfUnused(n *Namespace) {
+func (s *State) removeIfUnused(n *NamespaceRecord) {
 	if len(n.tasks) == 0 && n.delayed == 0 && !n.Exists() && !n.gone {
 		s.removeNamespace(n)
 	}
 }
 
-func (s *State) removeNamespace(n *Namespace) {
+func (s *State) removeNamespace(n *NamespaceRecord) {
 	s.placement.dequeueCandidate(candidate{namespace: n})
 	n.gone = true
 	delete(s.namespaces, n.Name)

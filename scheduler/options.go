@@ -6,12 +6,12 @@ import (
 	"farm/internal/wire"
 )
 
-// Options are the optional settings of a task. The zero value takes no space in the log and the
+// TaskOptions are the optional settings of a task. The zero value takes no space in the log and the
 // state.
 //
 // The encoding has only the options that are set, each with a tag, in ascending order of tags.
 // A new option therefore needs no new type of command or record.
-type Options struct {
+type TaskOptions struct {
 	// Needs are the labels and handlers that a worker must have, sorted. A label is
 	// "label:key=value", a handler "handler:name". A worker with handlers only gets tasks that
 	// need one.
@@ -22,7 +22,7 @@ type Options struct {
 	Key string
 	// Unique prevents that two tasks have the same unique key. nil means that the task has
 	// none.
-	Unique *Unique
+	Unique *UniqueKey
 	Timing
 	// Span is the range of inputs of a task in an ordered job.
 	Span Span
@@ -38,7 +38,7 @@ const (
 	optNewest = optSpan
 )
 
-// Prefixes of the labels and handlers in Options.Needs and Worker.Has.
+// Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
 const (
 	NeedLabel   = "label:"
 	NeedHandler = "handler:"
@@ -64,7 +64,7 @@ func (w *optionWriter) put(tag uint64, value []byte) {
 }
 
 // write writes the options that are set, by tag.
-func (o *Options) write(w *optionWriter) {
+func (o *TaskOptions) write(w *optionWriter) {
 	if len(o.Needs) > 0 {
 		w.put(optNeeds, appendStrings(w.room[:0], o.Needs))
 	}
@@ -84,7 +84,7 @@ func (o *Options) write(w *optionWriter) {
 }
 
 // set decodes the option with a tag.
-func (o *Options) set(tag uint64, r *wire.Reader) error {
+func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 	switch tag {
 	case optNeeds:
 		o.Needs = readStrings(r)
@@ -105,7 +105,7 @@ func (o *Options) set(tag uint64, r *wire.Reader) error {
 }
 
 // None reports whether no option is set.
-func (o *Options) None() bool {
+func (o *TaskOptions) None() bool {
 	switch {
 	case o == nil:
 		return true
@@ -115,7 +115,7 @@ func (o *Options) None() bool {
 	return o.Unique == nil && o.Timing.none()
 }
 
-func (o *Options) append(b []byte) []byte {
+func (o *TaskOptions) append(b []byte) []byte {
 	w := optionWriter{out: append(b, 0)}
 	o.write(&w)
 	w.out[len(b)] = byte(w.n) // there are fewer than 128 options, so the number takes one byte
@@ -123,8 +123,8 @@ func (o *Options) append(b []byte) []byte {
 }
 
 // readOptions decodes the result of append. Errors: wire.ErrCorrupt, *VersionError.
-func readOptions(r *wire.Reader) (*Options, error) {
-	o, last := &Options{}, uint64(0)
+func readOptions(r *wire.Reader) (*TaskOptions, error) {
+	o, last := &TaskOptions{}, uint64(0)
 	for range r.Count() {
 		tag, value := r.Uint(), r.Bytes()
 		if r.Err() != nil {
@@ -142,7 +142,7 @@ func readOptions(r *wire.Reader) (*Options, error) {
 }
 
 // allowed checks the options of a client without the state.
-func (o *Options) allowed() Result {
+func (o *TaskOptions) allowed() Result {
 	if o == nil {
 		return Result{Code: OK}
 	}
@@ -193,8 +193,8 @@ func propertiesAllowed(what string, things []string, most int) Result {
 }
 
 // clone copies the options of a command. The bytes of a command belong to the log.
-func (o *Options) clone() *Options {
-	c := &Options{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span}
+func (o *TaskOptions) clone() *TaskOptions {
+	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span}
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u
@@ -203,7 +203,7 @@ func (o *Options) clone() *Options {
 }
 
 // unique returns the unique key in the options, or nil.
-func (o *Options) unique() *Unique {
+func (o *TaskOptions) unique() *UniqueKey {
 	if o == nil {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestOptionsRoundTrip(t *testing.T) {
-	for _, o := range []*Options{{}, {Needs: []string{"handler:resize", "label:gpu=1"}}} {
+	for _, o := range []*TaskOptions{{}, {Needs: []string{"handler:resize", "label:gpu=1"}}} {
 		b := o.append(nil)
 		got, err := readOptions(wire.NewReader(b))
 		if err != nil || !reflect.DeepEqual(got, o) {
@@ -35,19 +35,19 @@ func TestOptionsRoundTrip(t *testing.T) {
 }
 
 func TestOptionsInCommandAndRecord(t *testing.T) {
-	o := &Options{Needs: []string{"label:a=b"}}
+	o := &TaskOptions{Needs: []string{"label:a=b"}}
 	for _, c := range []Command{&Submit{ID: "t", Kind: Run, Options: o, Body: []byte("x")}, &WorkerUp{Worker: "w", Slots: 1, Has: []string{"label:a=b"}}} {
 		r := wire.NewReader(c.AppendTo(nil))
 		if got, err := DecodeCommand(r); err != nil || r.Done() != nil || !reflect.DeepEqual(got, c) {
 			t.Errorf("%+v: %+v, %v", c, got, err)
 		}
 	}
-	task := &Task{ID: "t", Kind: Run, State: Queued, Options: o, heapIndex: -1}
+	task := &TaskRecord{ID: "t", Kind: Run, State: Queued, Options: o, heapIndex: -1}
 	if got, err := decodeTask(task.append(nil)); err != nil || !reflect.DeepEqual(got.Options, o) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	for _, bad := range [][]string{{""}, {"b", "a"}, {"a", "a"}, {string(make([]byte, MaxNeedsBytes+1))}, make([]string, MaxNeeds+1)} {
-		if r := (&Options{Needs: bad}).allowed(); r.Code == OK {
+		if r := (&TaskOptions{Needs: bad}).allowed(); r.Code == OK {
 			t.Errorf("%q is allowed", bad)
 		}
 	}

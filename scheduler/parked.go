@@ -23,10 +23,10 @@ const parkedMark = "P"
 func parkedKey(queue string) string { return "P/" + queue }
 
 // parked reports whether a finished task is parked.
-func (t *Task) parked() bool { return t.State == Failed && t.Kind == Run }
+func (t *TaskRecord) parked() bool { return t.State == Failed && t.Kind == Run }
 
 // add adds by, which is 1 or -1, to the number of parked tasks if the finished task t is parked.
-func (p *parkedTasks) add(t *Task, by int) {
+func (p *parkedTasks) add(t *TaskRecord, by int) {
 	if !t.parked() {
 		return
 	}

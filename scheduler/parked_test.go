@@ -12,7 +12,7 @@ import (
 func TestParked(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
-	fail := func(id string, o *Options) {
+	fail := func(id string, o *TaskOptions) {
 		t.Helper()
 		submitted(t, s, Submit{ID: id, Options: o}, OK, "")
 		x := s.Task(id)
@@ -20,7 +20,7 @@ func TestParked(t *testing.T) {
 			t.Fatalf("%s: %+v", id, r)
 		}
 	}
-	mail := func(keep int64) *Options { return &Options{Queue: "mail", Timing: Timing{Keep: keep}} }
+	mail := func(keep int64) *TaskOptions { return &TaskOptions{Queue: "mail", Timing: Timing{Keep: keep}} }
 	fail("early", mail(0))
 	check := func(want ...int) {
 		t.Helper()
@@ -66,7 +66,7 @@ func TestLiveFrom(t *testing.T) {
 	for _, page := range []int{1, 7, 100, 1000} {
 		var got, back []string
 		for behind := uint64(0); ; {
-			last, more := s.LiveFrom(behind, page, func(x *Task) bool {
+			last, more := s.LiveFrom(behind, page, func(x *TaskRecord) bool {
 				if x.ID != "t50" {
 					got = append(got, x.ID)
 				}
@@ -77,7 +77,7 @@ func TestLiveFrom(t *testing.T) {
 			}
 		}
 		for below, more := uint64(math.MaxUint64), true; more; {
-			below, more = s.LiveBefore(below, page, func(x *Task) bool {
+			below, more = s.LiveBefore(below, page, func(x *TaskRecord) bool {
 				if x.ID != "t50" {
 					back = append(back, x.ID)
 				}

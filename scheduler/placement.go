@@ -42,7 +42,7 @@ func newPlacement(rec Records) placement {
 }
 
 // hasRoomFor checks that there is room for a task with these needs, queue and key.
-func (p *placement) hasRoomFor(o *Options, level uint64) Result {
+func (p *placement) hasRoomFor(o *TaskOptions, level uint64) Result {
 	name := cmp.Or(o.Queue, DefaultQueue)
 	if r := p.queueAllowed(name); r.Code != OK {
 		return r

@@ -50,8 +50,8 @@ func waiting(s *State) (candidates []candidate) {
 	return candidates
 }
 
-// fitting implements the documentation of Options.Needs.
-func fitting(w *Worker, t *Task) bool {
+// fitting implements the documentation of TaskOptions.Needs.
+func fitting(w *Worker, t *TaskRecord) bool {
 	handler := false
 	if t.Options != nil {
 		for _, n := range t.Options.Needs {

@@ -99,7 +99,7 @@ func (h *history) note(s *State, c Command, effects []Effect) error {
 }
 
 // follow applies a task that ended to the expected namespaces.
-func (h *history) follow(t *Task, c Command) error {
+func (h *history) follow(t *TaskRecord, c Command) error {
 	if kind, _ := t.Verdict(); kind != "" {
 		return nil // it was not executed
 	}
@@ -158,13 +158,13 @@ func checkTasks(s *State) error {
 			return fmt.Errorf("task %s is in no known namespace", id)
 		}
 		if n != nil {
-			places += count(n.tasks, func(x *Task) bool { return x == t })
+			places += count(n.tasks, func(x *TaskRecord) bool { return x == t })
 		}
 		if t.awaiting {
 			places++
 		}
 		if n == nil || !s.inBackoff(t) {
-			places += count(s.delayed.items, func(x *Task) bool { return x == t })
+			places += count(s.delayed.items, func(x *TaskRecord) bool { return x == t })
 		}
 		places += count(waiting(s), func(c candidate) bool { return c.task == t })
 		switch t.State {
@@ -220,7 +220,7 @@ func (h *history) checkNamespaces(s *State) error {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if n.delayed != count(s.delayed.items, func(t *Task) bool { return t.Namespace == name && !s.inBackoff(t) })+s.awaitingIn(name) {
+		if n.delayed != count(s.delayed.items, func(t *TaskRecord) bool { return t.Namespace == name && !s.inBackoff(t) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)

@@ -10,7 +10,7 @@ import (
 )
 
 // Task returns a live or finished task, or nil. The caller must not change it.
-func (s *State) Task(id string) *Task {
+func (s *State) Task(id string) *TaskRecord {
 	if t := s.tasks[id]; t != nil {
 		return t
 	}
@@ -23,7 +23,7 @@ func (s *State) Task(id string) *Task {
 
 // mustTask decodes the record of a finished task. It panics on an error, because the cause is a
 // bug or a damaged disk and the node must not continue.
-func mustTask(rec []byte) *Task {
+func mustTask(rec []byte) *TaskRecord {
 	t, err := decodeTask(rec)
 	if err != nil {
 		panic("scheduler: finished task: " + err.Error())
@@ -49,18 +49,18 @@ func (s *State) Job(id string) *Job {
 
 // Namespace returns a namespace, or nil. It also returns one that does not exist yet but has
 // waiting tasks.
-func (s *State) Namespace(name string) *Namespace { return s.namespaces[name] }
+func (s *State) Namespace(name string) *NamespaceRecord { return s.namespaces[name] }
 
 // Namespaces returns up to limit existing namespaces in the order of their names. The first one
 // is from, or the next one after it.
-func (s *State) Namespaces(from string, limit int) []*Namespace {
-	var out []*Namespace
+func (s *State) Namespaces(from string, limit int) []*NamespaceRecord {
+	var out []*NamespaceRecord
 	for name, n := range s.namespaces { // sorted below
 		if n.Exists() && name >= from {
 			out = append(out, n)
 		}
 	}
-	slices.SortFunc(out, func(a, b *Namespace) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b *NamespaceRecord) int { return strings.Compare(a.Name, b.Name) })
 	return out[:min(limit, len(out))]
 }
 
@@ -100,8 +100,8 @@ func (s *State) Now() int64 { return s.Clock }
 
 // Live returns up to limit tasks that are not final, by submission. It filters them by
 // namespace and job unless ns or job is empty.
-func (s *State) Live(ns, job string, limit int) []*Task {
-	out := s.liveWhere(func(t *Task) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
+func (s *State) Live(ns, job string, limit int) []*TaskRecord {
+	out := s.liveWhere(func(t *TaskRecord) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
 	return out[:min(limit, len(out))]
 }
 
@@ -109,9 +109,9 @@ func (s *State) Live(ns, job string, limit int) []*Task {
 func (s *State) IsLive(id string) bool { return s.tasks[id] != nil }
 
 // Finished returns up to limit finished tasks, the newest first. It filters them like Live.
-func (s *State) Finished(ns, job string, limit int) []*Task {
-	var out []*Task
-	_, _ = s.FinishedFrom("", math.MaxInt, func(t *Task) bool { // the empty position is always valid
+func (s *State) Finished(ns, job string, limit int) []*TaskRecord {
+	var out []*TaskRecord
+	_, _ = s.FinishedFrom("", math.MaxInt, func(t *TaskRecord) bool { // the empty position is always valid
 		if len(out) < limit && (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) {
 			out = append(out, t)
 		}
@@ -121,7 +121,7 @@ func (s *State) Finished(ns, job string, limit int) []*Task {
 }
 
 // Assigned returns the tasks of a worker in the order of their assignment.
-func (s *State) Assigned(worker string) []*Task {
+func (s *State) Assigned(worker string) []*TaskRecord {
 	w := s.placement.worker(worker)
 	if w == nil {
 		return nil
@@ -129,20 +129,20 @@ func (s *State) Assigned(worker string) []*Task {
 	return s.assignedTo(w)
 }
 
-func (s *State) assignedTo(w *Worker) []*Task {
+func (s *State) assignedTo(w *Worker) []*TaskRecord {
 	out := slices.Clone(w.tasks)
-	slices.SortFunc(out, func(a, b *Task) int { return compare(a.seq, b.seq) })
+	slices.SortFunc(out, func(a, b *TaskRecord) int { return compare(a.seq, b.seq) })
 	return out
 }
 
-func (s *State) namespacesOf(w *Worker) []*Namespace {
-	var out []*Namespace
+func (s *State) namespacesOf(w *Worker) []*NamespaceRecord {
+	var out []*NamespaceRecord
 	for _, n := range s.namespaces { // sorted below
 		if n.Worker == w.ID && n.Incarnation == w.Incarnation {
 			out = append(out, n)
 		}
 	}
-	slices.SortFunc(out, func(a, b *Namespace) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b *NamespaceRecord) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
@@ -219,7 +219,7 @@ func (s *State) queueInfo(q *queue) QueueInfo {
 func (s *State) Cluster() string { return s.cluster }
 
 // Head returns the first waiting or running task of a namespace, or nil.
-func (s *State) Head(ns string) *Task {
+func (s *State) Head(ns string) *TaskRecord {
 	if n := s.namespaces[ns]; n != nil && len(n.tasks) > 0 {
 		return n.tasks[0]
 	}

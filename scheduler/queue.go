@@ -28,8 +28,8 @@ type queue struct {
 	name      string
 	by        string // token that last changed the settings; empty without settings
 	paused    bool
-	limits    Limits
-	keyLimits Limits // limits of each key
+	limits    LimiterSettings
+	keyLimits LimiterSettings // limits of each key
 	limiter   limiter
 	tasks     int // live tasks
 	delayed   int // tasks that wait for their time, included in tasks
@@ -42,7 +42,7 @@ type queue struct {
 
 // roomInQueue refuses a task with these options if its queue is full. Below the level
 // QueueLimits, MaxLive is the limit of all queues together.
-func (p *placement) roomInQueue(o *Options) Result {
+func (p *placement) roomInQueue(o *TaskOptions) Result {
 	name := DefaultQueue
 	if o != nil {
 		name = cmp.Or(o.Queue, name)
@@ -58,8 +58,8 @@ type QueueInfo struct {
 	Name      string
 	By        string // token that last changed the settings
 	Paused    bool
-	Limits    Limits
-	KeyLimits Limits
+	Limits    LimiterSettings
+	KeyLimits LimiterSettings
 	Waiting   int // tasks that wait for a worker, their turn or a limit
 	Running   int
 	Delayed   int // tasks that wait for their time or for other tasks
@@ -155,12 +155,12 @@ func readRate(r *wire.Reader) Rate {
 	return Rate{Count: uint32(r.Uint()), Period: r.Int(), Burst: uint32(r.Uint())}
 }
 
-func (b *Limits) append(to []byte) []byte {
+func (b *LimiterSettings) append(to []byte) []byte {
 	return b.Rate.append(wire.AppendUint(to, uint64(b.Concurrency)))
 }
 
-func readLimits(r *wire.Reader) Limits {
-	return Limits{Concurrency: uint32(r.Uint()), Rate: readRate(r)}
+func readLimits(r *wire.Reader) LimiterSettings {
+	return LimiterSettings{Concurrency: uint32(r.Uint()), Rate: readRate(r)}
 }
 
 // ---- commands ----
@@ -203,7 +203,7 @@ func (p *placement) setQueue(c *SetQueue, by string) Result {
 	return Result{Code: OK}
 }
 
-func (b *Limits) set(concurrency *uint32, rate *Rate) {
+func (b *LimiterSettings) set(concurrency *uint32, rate *Rate) {
 	if concurrency != nil {
 		b.Concurrency = *concurrency
 	}

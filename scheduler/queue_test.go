@@ -19,7 +19,7 @@ var queueNames = []string{"default", "q1", "q2"}
 
 func (g *traffic) addQueueOptions(c *Submit) {
 	if c.Options == nil {
-		c.Options = &Options{}
+		c.Options = &TaskOptions{}
 	}
 	o := c.Options
 	o.Queue = []string{"", "q1", "q2"}[g.rnd.IntN(3)]
@@ -31,16 +31,16 @@ func (g *traffic) addQueueOptions(c *Submit) {
 	}
 }
 
-func (g *traffic) unique() *Unique {
-	u := &Unique{Key: fmt.Sprint("u/", g.rnd.IntN(4)), While: While(1 + g.rnd.IntN(3))}
+func (g *traffic) unique() *UniqueKey {
+	u := &UniqueKey{Key: fmt.Sprint("u/", g.rnd.IntN(4)), While: While(1 + g.rnd.IntN(3))}
 	if u.While == WhilePeriod {
 		u.Period = 1 + g.rnd.Int64N(5*second)
 	}
 	return u
 }
 
-func (g *traffic) bounds() *Limits {
-	b := &Limits{}
+func (g *traffic) bounds() *LimiterSettings {
+	b := &LimiterSettings{}
 	if g.one(2) {
 		b.Concurrency = g.rnd.Uint32N(4)
 	}
@@ -77,7 +77,7 @@ type flow struct {
 }
 
 type heldKey struct {
-	task  *Task
+	task  *TaskRecord
 	until int64
 }
 
@@ -85,7 +85,7 @@ func newFlow() flow {
 	return flow{map[string][]int64{}, map[string]Rate{}, map[string]bool{}, map[string]*heldKey{}}
 }
 
-func namesOf(t *Task) (queue, key string) {
+func namesOf(t *TaskRecord) (queue, key string) {
 	queue = "default"
 	if o := t.Options; o != nil {
 		key = o.Key
@@ -115,10 +115,10 @@ func (s *State) countRunningTasks(name, key string) (n int) {
 }
 
 // canStart reports whether a task can start as soon as a worker has room.
-func (s *State) canStart(t *Task) bool {
+func (s *State) canStart(t *TaskRecord) bool {
 	name, key := namesOf(t)
 	q := s.settings(name)
-	open := func(b Limits, l *limiter, key string) bool {
+	open := func(b LimiterSettings, l *limiter, key string) bool {
 		return (b.Concurrency == 0 || s.countRunningTasks(name, key) < int(b.Concurrency)) && (b.Rate.Count == 0 || l.next-b.Rate.slack() <= s.Clock)
 	}
 	return !q.paused && open(q.limits, &q.limiter, "") && (key == "" || open(q.keyLimits, &q.keys[key].limiter, key))
@@ -167,7 +167,7 @@ func (f *flow) note(s *State, effects []Effect) error {
 }
 
 // checkLimits checks the limits of a queue or key after an attempt has started.
-func (f *flow) checkLimits(s *State, b Limits, id, name, key string) error {
+func (f *flow) checkLimits(s *State, b LimiterSettings, id, name, key string) error {
 	if n := s.countRunningTasks(name, key); b.Concurrency > 0 && n > int(b.Concurrency) {
 		return fmt.Errorf("one more begins in %s, and %d run of at most %d", id, n, b.Concurrency)
 	}
@@ -308,12 +308,12 @@ func (f *flow) checkUnique(s *State) error {
 
 // ---- transcripts ----
 
-func (f fields) unique() *Unique {
+func (f fields) unique() *UniqueKey {
 	w := f.list("unique")
 	if len(w) < 2 {
 		return nil
 	}
-	u := &Unique{Key: w[0]}
+	u := &UniqueKey{Key: w[0]}
 	switch w[1] {
 	case "queued":
 		u.While = WhileQueued
@@ -383,7 +383,7 @@ func TestSetQueueRoundTrip(t *testing.T) {
 
 func TestQueueLimits(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	set := func(name string, b Limits, want Code) {
+	set := func(name string, b LimiterSettings, want Code) {
 		t.Helper()
 		for _, c := range []*SetQueue{{Name: name, Concurrency: &b.Concurrency, Rate: &b.Rate}, {Name: name, KeyConcurrency: &b.Concurrency, KeyRate: &b.Rate}} {
 			if r := s.Step(c); r.Code != want {
@@ -391,35 +391,35 @@ func TestQueueLimits(t *testing.T) {
 			}
 		}
 	}
-	set("a/b", Limits{}, Invalid)
-	set("q", Limits{Concurrency: MaxLive + 1}, Invalid)
+	set("a/b", LimiterSettings{}, Invalid)
+	set("q", LimiterSettings{Concurrency: MaxLive + 1}, Invalid)
 	for _, r := range []Rate{{Count: 1}, {Period: second}, {Burst: 2}, {MaxRateCount + 1, second, 0}, {1, 1, 0}, {1, MaxRatePeriod + 1, 0}, {2, MaxRatePeriod, 3},
 		{1_000_000, second / 2, 0}} {
-		set("q", Limits{Rate: r}, Invalid)
+		set("q", LimiterSettings{Rate: r}, Invalid)
 	}
 	if len(s.placement.queues) != 1 || len(s.settled()) != 1 {
 		t.Errorf("what was refused left something: %v", s.settled())
 	}
-	set("q", Limits{MaxLive, Rate{1, MaxRatePeriod, 1}}, OK)
-	submitted(t, s, Submit{ID: "a", Options: &Options{Queue: "a/b"}}, Invalid, "queue")
-	submitted(t, s, Submit{ID: "a", Options: &Options{Key: strings.Repeat("x", MaxKeyBytes+1)}}, Limit, fmt.Sprint(MaxKeyBytes))
-	submitted(t, s, Submit{ID: "a", Kind: Drop, Namespace: "n", Options: &Options{Queue: "q"}}, Invalid, "no worker")
-	for _, u := range []Unique{{}, {Key: "k"}, {Key: "k", While: WhileQueued, Period: 1}, {Key: "k", While: WhilePeriod}, {Key: "k", While: WhilePeriod + 1},
+	set("q", LimiterSettings{MaxLive, Rate{1, MaxRatePeriod, 1}}, OK)
+	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Queue: "a/b"}}, Invalid, "queue")
+	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Key: strings.Repeat("x", MaxKeyBytes+1)}}, Limit, fmt.Sprint(MaxKeyBytes))
+	submitted(t, s, Submit{ID: "a", Kind: Drop, Namespace: "n", Options: &TaskOptions{Queue: "q"}}, Invalid, "no worker")
+	for _, u := range []UniqueKey{{}, {Key: "k"}, {Key: "k", While: WhileQueued, Period: 1}, {Key: "k", While: WhilePeriod}, {Key: "k", While: WhilePeriod + 1},
 		{Key: "k", While: WhilePeriod, Period: MaxUniqueFor + 1}, {Key: strings.Repeat("x", MaxKeyBytes+1), While: WhileQueued}} {
-		submitted(t, s, Submit{ID: "a", Options: &Options{Unique: &u}}, Invalid, "unique key")
+		submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Unique: &u}}, Invalid, "unique key")
 	}
 	s.Step(&OpenJob{ID: "j"})
-	submitted(t, s, Submit{ID: "a", Job: "j", Options: &Options{Unique: &Unique{Key: "k", While: WhileQueued}}}, Invalid, "job")
+	submitted(t, s, Submit{ID: "a", Job: "j", Options: &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileQueued}}}, Invalid, "job")
 	for i := len(s.placement.queues); i < MaxQueues; i++ {
-		submitted(t, s, Submit{ID: fmt.Sprint("q", i), Options: &Options{Queue: fmt.Sprint("x", i)}}, OK, "")
+		submitted(t, s, Submit{ID: fmt.Sprint("q", i), Options: &TaskOptions{Queue: fmt.Sprint("x", i)}}, OK, "")
 	}
-	submitted(t, s, Submit{ID: "a", Options: &Options{Queue: "more"}}, Limit, "queues")
+	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Queue: "more"}}, Limit, "queues")
 	if r := s.Step(&SetQueue{Name: "more"}); r.Code != Limit {
 		t.Errorf("%+v", r)
 	}
 	submitted(t, s, Submit{ID: "a"}, OK, "")
 	s.uniqueKeys.held = MaxUniques
-	submitted(t, s, Submit{ID: "b", Options: &Options{Unique: &Unique{Key: "k", While: WhileQueued}}}, Limit, "unique keys")
+	submitted(t, s, Submit{ID: "b", Options: &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileQueued}}}, Limit, "unique keys")
 }
 
 // TestManyKeys checks the limit of keys, that keys without tasks are removed, and that a key
@@ -431,12 +431,12 @@ func TestManyKeys(t *testing.T) {
 	const keys = 2_000
 	s.placement.keys += MaxKeys - keys
 	for i := range keys {
-		submitted(t, s, Submit{ID: fmt.Sprint("t", i), Options: &Options{Queue: "q", Key: fmt.Sprint(i)}}, OK, "")
+		submitted(t, s, Submit{ID: fmt.Sprint("t", i), Options: &TaskOptions{Queue: "q", Key: fmt.Sprint(i)}}, OK, "")
 	}
-	submitted(t, s, Submit{ID: "more", Options: &Options{Queue: "q", Key: "more"}}, Limit, "keys")
-	submitted(t, s, Submit{ID: "more", Options: &Options{Queue: "q", Key: "7"}}, OK, "")
+	submitted(t, s, Submit{ID: "more", Options: &TaskOptions{Queue: "q", Key: "more"}}, Limit, "keys")
+	submitted(t, s, Submit{ID: "more", Options: &TaskOptions{Queue: "q", Key: "7"}}, OK, "")
 	s.Step(&Cancel{ID: fmt.Sprint("t", keys-1)})
-	submitted(t, s, Submit{ID: "another", Options: &Options{Queue: "q", Key: "another"}}, OK, "")
+	submitted(t, s, Submit{ID: "another", Options: &TaskOptions{Queue: "q", Key: "another"}}, OK, "")
 	for id := range s.tasks {
 		s.Step(&Cancel{ID: id})
 	}
@@ -453,14 +453,14 @@ func TestManyKeys(t *testing.T) {
 func TestUniqueKeysExpire(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	for i := range 3 * maxExpiredKeys {
-		submitted(t, s, Submit{ID: fmt.Sprint("t", i), Options: &Options{Unique: &Unique{fmt.Sprint("k", i), WhilePeriod, second + int64(i)}}}, OK, "")
+		submitted(t, s, Submit{ID: fmt.Sprint("t", i), Options: &TaskOptions{Unique: &UniqueKey{fmt.Sprint("k", i), WhilePeriod, second + int64(i)}}}, OK, "")
 	}
 	s = mustLoad(s.settled())
 	s.Advance(2 * second)
 	if s.uniqueKeys.held != 2*maxExpiredKeys || s.UniqueHolder(fmt.Sprint("k", 2*maxExpiredKeys)) != "" {
 		t.Errorf("%d are held, and one that lapsed by %q", s.uniqueKeys.held, s.UniqueHolder(fmt.Sprint("k", 2*maxExpiredKeys)))
 	}
-	submitted(t, s, Submit{ID: "again", Options: &Options{Unique: &Unique{fmt.Sprint("k", 2*maxExpiredKeys), WhilePeriod, 9 * second}}}, OK, "")
+	submitted(t, s, Submit{ID: "again", Options: &TaskOptions{Unique: &UniqueKey{fmt.Sprint("k", 2*maxExpiredKeys), WhilePeriod, 9 * second}}}, OK, "")
 	for range 3 {
 		s.Advance(2 * second)
 	}
@@ -481,7 +481,7 @@ func TestUniqueKeysInReports(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	page := func(id, key string) *Submit {
-		return &Submit{ID: id, Kind: Run, Options: &Options{Queue: "pages", Unique: &Unique{Key: key, While: WhileRunning}}}
+		return &Submit{ID: id, Kind: Run, Options: &TaskOptions{Queue: "pages", Unique: &UniqueKey{Key: key, While: WhileRunning}}}
 	}
 	report := func(id string, submits ...*Submit) {
 		t.Helper()

@@ -14,8 +14,8 @@ import (
 // Tasks with a retention period of their own expire at its end (see kept.go). A task that is still
 // needed remains after its retention period.
 
-// retainTask keeps a task that has just become final. size is the result of Task.retainedBytes.
-func (s *State) retainTask(t *Task, size uint64) {
+// retainTask keeps a task that has just become final. size is the result of TaskRecord.retainedBytes.
+func (s *State) retainTask(t *TaskRecord, size uint64) {
 	kind, keep := byte(listedTask), t.timing().Keep
 	if t.LargeResult != nil {
 		kind = listedLarge
@@ -115,13 +115,13 @@ func (s *State) removeFinished(id string) {
 }
 
 // deleteFinished removes the record and the large result of a finished task.
-func (s *State) deleteFinished(t *Task) {
+func (s *State) deleteFinished(t *TaskRecord) {
 	s.chunks.unpin(t.LargeResult)
 	s.rec.Delete("t/" + t.ID)
 }
 
 // removeRetained removes a finished task before its retention period ends.
-func (s *State) removeRetained(t *Task) {
+func (s *State) removeRetained(t *TaskRecord) {
 	if k := s.kept.byID[t.ID]; k != nil {
 		s.kept.remove(k)
 		s.removeFinished(t.ID)
@@ -164,7 +164,7 @@ func parseListPosition(s string) (p listPosition, err error) {
 // FinishedFrom calls fn for finished tasks, the newest first. It stops after look tasks, or if
 // fn returns false. from is a position that an earlier call returned, or "" for the newest
 // task. next is the position after the last task, or "" at the end. Error: ErrPlace.
-func (s *State) FinishedFrom(from string, look int, fn func(*Task) bool) (next string, err error) {
+func (s *State) FinishedFrom(from string, look int, fn func(*TaskRecord) bool) (next string, err error) {
 	p := listPosition{below: s.finished.next, ended: math.MaxInt64}
 	own := s.kept.byEnd()
 	if from != "" {

@@ -128,7 +128,7 @@ func TestKeep(t *testing.T) {
 			t.Errorf("%d seconds later: %q, want %q", x.wait/second, got, x.want)
 		}
 	}
-	s.refused(&Submit{ID: "x", Kind: Run, Options: &Options{Timing: Timing{Keep: MaxKeep + 1}}}, Invalid, "kept")
+	s.refused(&Submit{ID: "x", Kind: Run, Options: &TaskOptions{Timing: Timing{Keep: MaxKeep + 1}}}, Invalid, "kept")
 }
 
 // TestKeptForFold checks that results are kept until they are folded.
@@ -136,7 +136,7 @@ func TestKeptForFold(t *testing.T) {
 	s := newScene(t, 1)
 	s.do(&OpenJob{ID: "j", Fold: "f"})
 	s.submit("first", "f", Timing{})
-	s.do(&Submit{ID: "a", Job: "j", Kind: Run, Options: &Options{Timing: Timing{Keep: second}}})
+	s.do(&Submit{ID: "a", Job: "j", Kind: Run, Options: &TaskOptions{Timing: Timing{Keep: second}}})
 	s.end("a", Success)
 	s.wait(2 * second)
 	s.wantState("a", Succeeded)
@@ -182,7 +182,7 @@ func TestFinishedFrom(t *testing.T) {
 	for look := 1; look < 50; look += 3 {
 		var got []string
 		for from := ""; ; {
-			next, err := s.FinishedFrom(from, look, func(t *Task) bool { got = append(got, t.ID); return len(got)%5 != 0 })
+			next, err := s.FinishedFrom(from, look, func(t *TaskRecord) bool { got = append(got, t.ID); return len(got)%5 != 0 })
 			if err != nil {
 				t.Fatal(err)
 			}

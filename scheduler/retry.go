@@ -57,16 +57,16 @@ func (s *State) retry(c *Retry) Result {
 }
 
 // options returns the options of a task, and creates them if necessary.
-func (t *Task) options() *Options {
+func (t *TaskRecord) options() *TaskOptions {
 	if t.Options == nil {
-		t.Options = &Options{}
+		t.Options = &TaskOptions{}
 	}
 	return t.Options
 }
 
 // retryAllowed checks whether a finished task can become live again. It updates the stored
 // states of the task's dependencies.
-func (s *State) retryAllowed(t *Task) Result {
+func (s *State) retryAllowed(t *TaskRecord) Result {
 	if r := s.roomFor(t.Namespace); r.Code != OK {
 		return r
 	}
@@ -109,7 +109,7 @@ func (s *State) retryAllowed(t *Task) Result {
 }
 
 // uniqueKeyAvailable checks whether a retried task can have its unique key again.
-func (s *State) uniqueKeyAvailable(t *Task) Result {
+func (s *State) uniqueKeyAvailable(t *TaskRecord) Result {
 	u := t.Options.unique()
 	if u == nil || u.While == WhilePeriod {
 		return Result{Code: OK}
@@ -122,7 +122,7 @@ func (s *State) uniqueKeyAvailable(t *Task) Result {
 }
 
 // reopenJobOf opens the job of a finished task again, and no longer counts the task as failed.
-func (s *State) reopenJobOf(t *Task) {
+func (s *State) reopenJobOf(t *TaskRecord) {
 	if t.Job == "" {
 		return
 	}

@@ -183,7 +183,7 @@ func (s *State) FeedsHandlerOf(t *Token, id string) bool {
 	}
 	for _, w := range s.placement.workers {
 		if namesHandler(w.Has) && t.coversHandlers(w.Has).Code == OK &&
-			slices.ContainsFunc(w.tasks, func(x *Task) bool { return x != nil && slices.Contains(x.timing().After, id) }) {
+			slices.ContainsFunc(w.tasks, func(x *TaskRecord) bool { return x != nil && slices.Contains(x.timing().After, id) }) {
 			return true
 		}
 	}

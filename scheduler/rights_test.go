@@ -65,7 +65,7 @@ func (s *securedState) create(g Grant, lifetime int64) string {
 }
 
 // succeed reports the success of a running task, with its submissions.
-func (s *securedState) succeed(id string, submits ...*Submit) *Task {
+func (s *securedState) succeed(id string, submits ...*Submit) *TaskRecord {
 	t := s.Task(id)
 	s.Step(&Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, Status: Success, Submits: submits})
 	s.State = mustLoad(s.settled())
@@ -86,7 +86,7 @@ func TestMatchesLikeRegexp(t *testing.T) {
 func TestPatternsLimitCommands(t *testing.T) {
 	s := newSecuredState(t)
 	bob := s.create(Grant{Name: "bob", Role: RoleAdmin, Namespaces: []string{"b*"}, Queues: []string{DefaultQueue}, Handlers: []string{"b*"}}, 0)
-	unique := &Options{Unique: &Unique{Key: "k", While: WhileRunning}}
+	unique := &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileRunning}}
 	schedule := func(name, namespace string) Command {
 		return &PutSchedule{Name: name, CatchUp: CatchUpNone, Next: second, Replace: true, Task: &Submit{Kind: Run, Namespace: namespace}}
 	}
@@ -105,9 +105,9 @@ func TestPatternsLimitCommands(t *testing.T) {
 		&Submit{ID: "x", Kind: Run, Job: "other"},
 		&Submit{ID: "other", Kind: Run},
 		&Submit{ID: "x", Kind: Run, Options: unique},
-		&Submit{ID: "x", Kind: Run, Options: &Options{Queue: "mail"}},
-		&Submit{ID: "x", Kind: Run, Options: &Options{Needs: []string{"handler:b", "handler:c"}}},
-		&Submit{ID: "x", Kind: Run, Options: &Options{Timing: Timing{After: []string{"private"}, AfterWhen: AllFinished}}},
+		&Submit{ID: "x", Kind: Run, Options: &TaskOptions{Queue: "mail"}},
+		&Submit{ID: "x", Kind: Run, Options: &TaskOptions{Needs: []string{"handler:b", "handler:c"}}},
+		&Submit{ID: "x", Kind: Run, Options: &TaskOptions{Timing: Timing{After: []string{"private"}, AfterWhen: AllFinished}}},
 		&Cancel{"other"}, &Cancel{"private"}, &Retry{ID: "other"}, &RemoveTask{"other"},
 		&OpenJob{ID: "x", Fold: "a"}, &OpenJob{ID: "other"}, &SealJob{ID: "other"}, &CancelJob{"other"}, &Replace{Job: "other"},
 		schedule("x", "a"), schedule("other", "b"), &ChangeSchedule{Name: "other", Change: Remove},
@@ -128,7 +128,7 @@ func TestPatternsLimitCommands(t *testing.T) {
 	}
 	caller := s.create(Grant{Name: "caller", Role: RoleRun, Queues: allNames, Handlers: allNames}, 0)
 	s.want(Denied, caller, &Submit{ID: "x", Kind: Run})
-	s.want(OK, caller, &Submit{ID: "x", Kind: Run, Options: &Options{Needs: []string{"handler:a"}}})
+	s.want(OK, caller, &Submit{ID: "x", Kind: Run, Options: &TaskOptions{Needs: []string{"handler:a"}}})
 }
 
 func TestChildrenHaveTheRightsOfTheSubmitter(t *testing.T) {

@@ -128,7 +128,7 @@ type Scope struct {
 	Needs     []string
 }
 
-func scopeOf(by string, kind Kind, namespace string, o *Options) Scope {
+func scopeOf(by string, kind Kind, namespace string, o *TaskOptions) Scope {
 	x := Scope{By: by, Namespace: namespace}
 	if o != nil {
 		x.Queue, x.Needs = o.Queue, o.Needs
@@ -167,7 +167,7 @@ func (t *Token) Sees(x Scope) bool {
 func (t *Token) SeesJob(by string) bool { return by == t.ID || t.Unrestricted() }
 
 // CoversTask checks that the token applies to a task. The task can be nil.
-func (t *Token) CoversTask(x *Task) Result {
+func (t *Token) CoversTask(x *TaskRecord) Result {
 	if x != nil && !t.Sees(scopeOf(x.By, x.Kind, x.Namespace, x.Options)) {
 		return t.outside("task", x.ID)
 	}

@@ -22,7 +22,7 @@ func (g *traffic) schedule() Command {
 		c := &PutSchedule{Name: name, Spec: fmt.Sprint("spec", g.rnd.IntN(3)), CatchUp: CatchUpOne, Next: soon, Replace: g.one(2),
 			Task: &Submit{Kind: Run, Body: []byte("body")}}
 		if g.one(2) {
-			c.Task.Namespace, c.Task.Options = "n1", &Options{Timing: Timing{Within: 2 * second, Keep: MinKeep}}
+			c.Task.Namespace, c.Task.Options = "n1", &TaskOptions{Timing: Timing{Within: 2 * second, Keep: MinKeep}}
 		}
 		return c
 	case g.one(8):
@@ -193,8 +193,8 @@ func TestScheduleRefused(t *testing.T) {
 		{Submit{Kind: Run, ID: "x"}, nil, Invalid},
 		{Submit{Kind: Run, Job: "j"}, nil, Invalid},
 		{Submit{Kind: Drop, Namespace: "n"}, nil, Invalid},
-		{Submit{Kind: Run, Options: &Options{Timing: Timing{At: 1}}}, nil, Invalid},
-		{Submit{Kind: Run, Options: &Options{Timing: Timing{After: []string{"a"}, AfterWhen: AllFinished}}}, nil, Invalid},
+		{Submit{Kind: Run, Options: &TaskOptions{Timing: Timing{At: 1}}}, nil, Invalid},
+		{Submit{Kind: Run, Options: &TaskOptions{Timing: Timing{After: []string{"a"}, AfterWhen: AllFinished}}}, nil, Invalid},
 		{Submit{Kind: Run, Namespace: "a b"}, nil, Invalid},
 		{Submit{Kind: Run}, func(c *PutSchedule) { c.Name = strings.Repeat("x", MaxScheduleName+1) }, Invalid},
 		{Submit{Kind: Run}, func(c *PutSchedule) { c.Spec = strings.Repeat("x", MaxSpec+1) }, Invalid},
@@ -220,7 +220,7 @@ func TestScheduleRefused(t *testing.T) {
 // TestScheduleCommands checks that commands about schedules are decoded as they were encoded,
 // and that damaged ones are refused.
 func TestScheduleCommands(t *testing.T) {
-	task := &Submit{Kind: Run, Namespace: "n", Body: []byte("b"), Options: &Options{Timing: Timing{Keep: MinKeep}}}
+	task := &Submit{Kind: Run, Namespace: "n", Body: []byte("b"), Options: &TaskOptions{Timing: Timing{Keep: MinKeep}}}
 	for _, c := range []Command{
 		&PutSchedule{Name: "s", Spec: "x", Zone: "z", CatchUp: CatchUpOne, Task: task, Next: 5, Replace: true},
 		&ChangeSchedule{Name: "s", Change: Resume, Next: 7, ID: "i"},

@@ -88,12 +88,12 @@ type State struct {
 	tokens       tokenList
 	auditLog     auditLog
 
-	tasks      map[string]*Task
-	live       liveList // the same tasks by Task.Order
-	namespaces map[string]*Namespace
+	tasks      map[string]*TaskRecord
+	live       liveList // the same tasks by TaskRecord.Order
+	namespaces map[string]*NamespaceRecord
 	jobs       map[string]*Job
-	delayed    heap[*Task]
-	workerless []*Namespace       // namespaces whose first task needs no worker
+	delayed    heap[*TaskRecord]
+	workerless []*NamespaceRecord // namespaces whose first task needs no worker
 	deadlines  heap[deadlineItem] // live tasks with a deadline
 	unfolded   map[string]bool    // finished tasks whose results wait to be folded in order
 	folding    map[string]bool    // ordered jobs that can create more fold tasks with the next entry
@@ -102,8 +102,8 @@ type State struct {
 	effects    []Effect
 	taskBuffer []byte // buffer for the next records of tasks
 
-	dirtyTasks      []*Task
-	dirtyNamespaces []*Namespace
+	dirtyTasks      []*TaskRecord
+	dirtyNamespaces []*NamespaceRecord
 	dirtyJobs       []*Job
 }
 
@@ -122,8 +122,8 @@ func Load(rec Records) (*State, error) {
 		placement:    newPlacement(rec),
 		tokens:       tokenList{rec: rec, byID: map[string]*Token{}, byKey: map[Fingerprint]*Token{}},
 		auditLog:     auditLog{rec: rec},
-		tasks:        map[string]*Task{},
-		namespaces:   map[string]*Namespace{},
+		tasks:        map[string]*TaskRecord{},
+		namespaces:   map[string]*NamespaceRecord{},
 		jobs:         map[string]*Job{},
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
@@ -169,7 +169,7 @@ func Load(rec Records) (*State, error) {
 	each("k/", s.kept.load)
 	each("s/", s.schedules.load)
 	each("o/", s.loadFinishedSpan)
-	var live []*Task
+	var live []*TaskRecord
 	each("q/", func(b []byte) error {
 		t, e := decodeTask(b)
 		live = append(live, t)
@@ -178,7 +178,7 @@ func Load(rec Records) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(live, func(a, b *Task) int { return compare(a.Order, b.Order) })
+	slices.SortFunc(live, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
 	for _, t := range live {
 		if err := s.loadTask(t); err != nil {
 			return nil, fmt.Errorf("record %q: %w", "q/"+t.ID, err)
@@ -195,7 +195,7 @@ func Load(rec Records) (*State, error) {
 	return s, nil
 }
 
-func (s *State) loadTask(t *Task) error {
+func (s *State) loadTask(t *TaskRecord) error {
 	t.stored = true
 	s.tasks[t.ID] = t
 	s.live.add(t)
@@ -233,7 +233,7 @@ func (s *State) loadTask(t *Task) error {
 
 // loadIntoNamespace adds a task to its namespace while the state is loaded. Unlike enqueue it
 // assigns nothing.
-func (s *State) loadIntoNamespace(n *Namespace, t *Task) {
+func (s *State) loadIntoNamespace(n *NamespaceRecord, t *TaskRecord) {
 	n.tasks = append(n.tasks, t)
 	if t.State == Running {
 		if n.running++; n.running == 1 {
@@ -319,7 +319,7 @@ func (s *State) Unsettled() int {
 	return len(s.dirtyTasks) + len(s.dirtyNamespaces) + len(s.dirtyJobs) + len(p.dirtyWorkers) + len(p.dirtyQueues) + len(p.dirtyKeys)
 }
 
-func (s *State) touch(t *Task) {
+func (s *State) touch(t *TaskRecord) {
 	if !t.dirty {
 		t.dirty = true
 		s.dirtyTasks = append(s.dirtyTasks, t)

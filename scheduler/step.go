@@ -32,7 +32,7 @@ func (c Code) String() string {
 type Result struct {
 	Code   Code
 	Detail string // explanation for people, if Code is neither OK nor Duplicate
-	Order  uint64 // Task.Order of the task
+	Order  uint64 // TaskRecord.Order of the task
 	Full   bool   // with Limit: the submission can succeed after other tasks have ended
 }
 
@@ -54,7 +54,7 @@ const (
 // before the next Step, under the lock of the state.
 type Effect struct {
 	Kind        EffectKind
-	Task        *Task
+	Task        *TaskRecord
 	Worker      string // worker that has or had the attempt
 	Incarnation uint64
 	Attempt     uint32

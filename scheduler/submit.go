@@ -20,8 +20,8 @@ func (s *State) submit(c *Submit, by string) Result {
 
 // createTask creates the task of a submission that is allowed. parent is the task that submitted
 // it, or nil for a client's submission.
-func (s *State) createTask(c *Submit, parent *Task, by string) *Task {
-	t := &Task{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: bytes.Clone(c.Body), Timeout: c.Timeout,
+func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord {
+	t := &TaskRecord{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: bytes.Clone(c.Body), Timeout: c.Timeout,
 		Retries: c.Retries, Priority: c.Priority, By: by, heapIndex: -1}
 	if !c.Options.None() {
 		t.Options = c.Options.clone()
@@ -54,7 +54,7 @@ func (s *State) createTask(c *Submit, parent *Task, by string) *Task {
 
 // submitAllowed checks a submission. For a submission by a task, parent is that task, and b has
 // the earlier submissions of the same report.
-func (s *State) submitAllowed(c *Submit, parent *Task, b *batch) Result {
+func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 	switch {
 	case !ValidName(c.ID) && !derivedFrom(parent, c.ID) || (c.Namespace != "" && !ValidName(c.Namespace)):
 		return refuse(Invalid, "a task id or namespace is not a name: %q, %q", c.ID, c.Namespace)
@@ -97,7 +97,7 @@ func (s *State) submitAllowed(c *Submit, parent *Task, b *batch) Result {
 
 // uniqueAllowed checks that no task holds a unique key. Otherwise the result has the code
 // Duplicate and names the holder.
-func (s *State) uniqueAllowed(u *Unique) Result {
+func (s *State) uniqueAllowed(u *UniqueKey) Result {
 	if id := s.UniqueHolder(u.Key); id != "" {
 		r := Result{Code: Duplicate, Detail: id}
 		if t := s.Task(id); t != nil {
@@ -165,13 +165,13 @@ func (s *State) Room(queue, namespace string) int {
 }
 
 // addTask makes a new task live.
-func (s *State) addTask(t *Task) {
+func (s *State) addTask(t *TaskRecord) {
 	t.Submitted = s.Clock
 	s.makeLive(t)
 }
 
 // makeLive makes a new or finished task live.
-func (s *State) makeLive(t *Task) {
+func (s *State) makeLive(t *TaskRecord) {
 	s.Order++
 	t.Order = s.Order
 	t.State = Queued
@@ -181,7 +181,7 @@ func (s *State) makeLive(t *Task) {
 	s.placement.joinBucket(t)
 	s.touch(t)
 	if t.Namespace != "" && s.namespaces[t.Namespace] == nil {
-		n := &Namespace{Name: t.Namespace, Created: s.Clock, heapIndex: -1}
+		n := &NamespaceRecord{Name: t.Namespace, Created: s.Clock, heapIndex: -1}
 		s.namespaces[n.Name] = n
 		s.touchNamespace(n)
 	}
@@ -195,7 +195,7 @@ func (s *State) makeLive(t *Task) {
 }
 
 // enqueueWhenDue queues a task at once, or when its time comes.
-func (s *State) enqueueWhenDue(t *Task) {
+func (s *State) enqueueWhenDue(t *TaskRecord) {
 	if t.NotBefore > s.Clock {
 		s.delay(t)
 		return
@@ -203,7 +203,7 @@ func (s *State) enqueueWhenDue(t *Task) {
 	s.enqueue(t)
 }
 
-func (s *State) delay(t *Task) {
+func (s *State) delay(t *TaskRecord) {
 	s.delayed.push(t)
 	if t.Namespace != "" {
 		s.namespaces[t.Namespace].delayed++
@@ -211,7 +211,7 @@ func (s *State) delay(t *Task) {
 }
 
 // enqueue adds a task to the end of its queue, or to the end of its namespace.
-func (s *State) enqueue(t *Task) {
+func (s *State) enqueue(t *TaskRecord) {
 	if t.Namespace == "" {
 		s.placement.enqueueCandidate(candidate{task: t})
 		return
@@ -222,7 +222,7 @@ func (s *State) enqueue(t *Task) {
 }
 
 // enqueueAgain queues a task that already has a position in its namespace.
-func (s *State) enqueueAgain(t *Task) {
+func (s *State) enqueueAgain(t *TaskRecord) {
 	if t.Namespace == "" {
 		s.enqueue(t)
 		return

@@ -11,19 +11,19 @@ import "slices"
 // gets no others until the suspect has ended.
 const SuspectLosses = 3
 
-func (t *Task) suspect(level uint64) bool {
+func (t *TaskRecord) suspect(level uint64) bool {
 	return level >= LoneSuspects && t.Losses >= SuspectLosses
 }
 
 // findSuspect updates whether a worker has a suspect.
 func (w *Worker) findSuspect(level uint64) {
-	w.suspect = slices.ContainsFunc(w.tasks, func(t *Task) bool { return t.suspect(level) })
+	w.suspect = slices.ContainsFunc(w.tasks, func(t *TaskRecord) bool { return t.suspect(level) })
 }
 
 // blamed returns the tasks against which the loss of a worker counts: the suspects among those
 // that had started or, if there are none, all of them.
-func blamed(begun []*Task, level uint64) []*Task {
-	var suspects []*Task
+func blamed(begun []*TaskRecord, level uint64) []*TaskRecord {
+	var suspects []*TaskRecord
 	for _, t := range begun {
 		if t.suspect(level) {
 			suspects = append(suspects, t)

@@ -14,7 +14,7 @@ func crashes(t *testing.T, s *State, deadly map[string]bool) (ended int) {
 		s.Advance(s.Clock + second)
 		s.Step(&WorkerUp{Worker: name, Incarnation: 1, Slots: 4})
 		for s = reloaded(t, s); len(s.Assigned(name)) > 0; {
-			var next *Task
+			var next *TaskRecord
 			for _, x := range s.Assigned(name) {
 				if next = x; deadly[x.ID] {
 					break

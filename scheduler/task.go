@@ -48,25 +48,25 @@ const (
 	PatchChunks                 // a Patch with items in chunks; the waiting task refers to the chunks
 )
 
-// Task is one piece of requested work. The fields up to Options are fixed when it is submitted.
+// TaskRecord is one piece of requested work. The fields up to Options are fixed when it is submitted.
 // Clients and workers define the content of Body and Outcome.
-type Task struct {
+type TaskRecord struct {
 	ID        string
 	Namespace string // empty for a private namespace
 	Job       string // job to which it belongs, or empty
 	FoldOf    string // in a fold task: the task whose results it folds
 	Kind      Kind
 	Body      []byte
-	Timeout   int64    // nanoseconds for one attempt; 0: the worker's default
-	Retries   uint32   // number of attempts that may follow failed ones
-	Priority  int32    // among tasks that can start, the highest priority starts first
-	NotBefore int64    // unix nanoseconds before which it does not start
-	Parent    string   // task that submitted it, or empty
-	By        string   // token whose rights it has, or empty
-	Depth     uint32   // number of parents above it
-	Order     uint64   // position in the order of submission
-	Submitted int64    // unix nanoseconds of log time
-	Options   *Options // nil: no options
+	Timeout   int64        // nanoseconds for one attempt; 0: the worker's default
+	Retries   uint32       // number of attempts that may follow failed ones
+	Priority  int32        // among tasks that can start, the highest priority starts first
+	NotBefore int64        // unix nanoseconds before which it does not start
+	Parent    string       // task that submitted it, or empty
+	By        string       // token whose rights it has, or empty
+	Depth     uint32       // number of parents above it
+	Order     uint64       // position in the order of submission
+	Submitted int64        // unix nanoseconds of log time
+	Options   *TaskOptions // nil: no options
 
 	State       TaskState
 	Attempt     uint32 // number of the current or last attempt; 0 before the first one
@@ -98,10 +98,10 @@ type Task struct {
 // Limits of a task. Step refuses more.
 const (
 	MaxIDBytes    = 128       // of the names of tasks, namespaces, jobs and workers
-	MaxBodyBytes  = 1 << 20   // of Task.Body
+	MaxBodyBytes  = 1 << 20   // of TaskRecord.Body
 	MaxCauses     = 8         // stored causes, the newest ones
 	MaxCauseBytes = 256       // of one cause
-	MaxOutcome    = 512 << 10 // bytes of Task.Outcome, including the captured output
+	MaxOutcome    = 512 << 10 // bytes of TaskRecord.Outcome, including the captured output
 	MaxRetries    = 1000
 	MaxLosses     = 5 // lost workers that a task can have without failing
 )
@@ -113,7 +113,7 @@ const (
 )
 
 // record encodes a task. The result has no spare capacity.
-func (s *State) record(t *Task) []byte {
+func (s *State) record(t *TaskRecord) []byte {
 	need := len(t.Body) + len(t.Outcome) + usualRecordBytes
 	switch {
 	case need > taskBufferBytes/8:
@@ -142,7 +142,7 @@ const (
 	largeVersion = 5
 )
 
-func (t *Task) append(b []byte) []byte {
+func (t *TaskRecord) append(b []byte) []byte {
 	b = appendOwner(b, t.By)
 	large := t.LargeResult != nil
 	earlier := len(t.Earlier) > 0 || large
@@ -190,7 +190,7 @@ func (t *Task) append(b []byte) []byte {
 	case with:
 		b = t.Options.append(b)
 	case child:
-		b = (&Options{}).append(b)
+		b = (&TaskOptions{}).append(b)
 	}
 	if child {
 		b = wire.AppendUint(wire.AppendString(b, t.Parent), uint64(t.Depth))
@@ -204,13 +204,13 @@ func (t *Task) append(b []byte) []byte {
 	return b
 }
 
-func decodeTask(b []byte) (*Task, error) {
+func decodeTask(b []byte) (*TaskRecord, error) {
 	r := wire.NewReader(b)
 	by, v := readOwner(r)
 	if v < recordVersion || v > largeVersion {
 		return nil, &VersionError{What: "task record", Got: v, Want: largeVersion}
 	}
-	t := &Task{By: by, heapIndex: -1}
+	t := &TaskRecord{By: by, heapIndex: -1}
 	t.ID, t.Namespace, t.Job, t.FoldOf = r.String(), r.String(), r.String(), r.String()
 	t.Kind, t.State = Kind(r.Byte()), TaskState(r.Byte())
 	t.Body = r.Bytes()
@@ -252,7 +252,7 @@ func decodeTask(b []byte) (*Task, error) {
 }
 
 // addCause records why an attempt failed. It keeps the newest MaxCauses causes.
-func (t *Task) addCause(cause string) {
+func (t *TaskRecord) addCause(cause string) {
 	cause = fmt.Sprintf("attempt %d: %s", t.Attempt, cause)
 	if len(cause) > MaxCauseBytes {
 		cause = cause[:MaxCauseBytes]
@@ -265,7 +265,7 @@ func (t *Task) addCause(cause string) {
 
 // Outdated reports whether the task is a change that was planned for an older version of its
 // namespace. Its client has planned the change again as another task.
-func (t *Task) Outdated() bool {
+func (t *TaskRecord) Outdated() bool {
 	code, _ := t.Refusal()
 	return code == Conflict && (t.Kind == Patch || t.Kind == PatchChunks)
 }
@@ -277,7 +277,7 @@ const refusalMark = ": "
 // accept the tasks that it submitted. detail is for people. The result has no meaning for a
 // task whose outcome has the reason of its failure. A client can plan a patch again that was
 // refused with Conflict.
-func (t *Task) Refusal() (Code, string) {
+func (t *TaskRecord) Refusal() (Code, string) {
 	if t.State != Failed || len(t.Causes) == 0 {
 		return 0, ""
 	}

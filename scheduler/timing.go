@@ -148,7 +148,7 @@ func (s *State) timesAllowed(c *Submit, b *batch) Result {
 }
 
 // setTimes computes the log times of a submitted task.
-func (s *State) setTimes(t *Task) {
+func (s *State) setTimes(t *TaskRecord) {
 	o := t.Options
 	if o == nil {
 		return
@@ -171,7 +171,7 @@ func (s *State) setTimes(t *Task) {
 
 // timing returns the Timing of a task. The caller must not change it, because tasks without
 // options share one.
-func (t *Task) timing() *Timing {
+func (t *TaskRecord) timing() *Timing {
 	if t.Options == nil {
 		return &noTiming
 	}

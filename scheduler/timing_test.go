@@ -80,7 +80,7 @@ func (h *history) recordLive(s *State, c Command, effects []Effect) {
 }
 
 // taskEnded records the end of a task on which others depend.
-func (h *history) taskEnded(t *Task) {
+func (h *history) taskEnded(t *TaskRecord) {
 	for _, a := range h.after {
 		if is, there := a.endStates[t.ID]; there && is == 0 {
 			a.endStates[t.ID] = t.State
@@ -102,7 +102,7 @@ func checkDue(s *State) error {
 		}
 	}
 	for i, d := range s.deadlines.items {
-		if d.position() != i || s.tasks[d.ID] != d.Task || i > 0 && d.before(s.deadlines.items[(i-1)/2]) {
+		if d.position() != i || s.tasks[d.ID] != d.TaskRecord || i > 0 && d.before(s.deadlines.items[(i-1)/2]) {
 			return fmt.Errorf("the heap of deadlines is wrong at %d", i)
 		}
 	}
@@ -148,7 +148,7 @@ func (s *scene) wait(d int64) {
 
 func (s *scene) submit(id, ns string, o Timing) {
 	s.t.Helper()
-	s.do(&Submit{ID: id, Namespace: ns, Kind: Run, Retries: 5, Body: []byte("body of " + id), Options: &Options{Timing: o}})
+	s.do(&Submit{ID: id, Namespace: ns, Kind: Run, Retries: 5, Body: []byte("body of " + id), Options: &TaskOptions{Timing: o}})
 }
 
 // end completes a running task.
@@ -166,7 +166,7 @@ func (s *scene) end(id string, st Status) {
 }
 
 // wantState checks the state of a task.
-func (s *scene) wantState(id string, want TaskState) *Task {
+func (s *scene) wantState(id string, want TaskState) *TaskRecord {
 	s.t.Helper()
 	t := s.Task(id)
 	if t == nil || t.State != want {
@@ -201,8 +201,8 @@ func TestBackoff(t *testing.T) {
 	}
 	s.end("a", Failure)
 	s.wantState("a", Failed)
-	a, b := &Task{ID: "a", Attempt: 1, Failures: 1}, &Task{ID: "b", Attempt: 1, Failures: 1}
-	a.Options = &Options{Timing: Timing{Backoff: second, BackoffMax: second}}
+	a, b := &TaskRecord{ID: "a", Attempt: 1, Failures: 1}, &TaskRecord{ID: "b", Attempt: 1, Failures: 1}
+	a.Options = &TaskOptions{Timing: Timing{Backoff: second, BackoffMax: second}}
 	b.Options = a.Options
 	if a.backoff() == b.backoff() {
 		t.Error("two tasks wait equally long")
@@ -302,5 +302,5 @@ func TestStartTime(t *testing.T) {
 	s.wantState("a", Queued)
 	s.wait(1)
 	s.wantState("a", Running)
-	s.refused(&Submit{ID: "far", Kind: Run, Options: &Options{Timing: Timing{At: s.now + MaxAhead + 1}}}, Invalid, "days ahead")
+	s.refused(&Submit{ID: "far", Kind: Run, Options: &TaskOptions{Timing: Timing{At: s.now + MaxAhead + 1}}}, Invalid, "days ahead")
 }

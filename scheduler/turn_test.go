@@ -17,7 +17,7 @@ func newTurnState(t *testing.T, slots uint32) *State {
 }
 
 func keyed(id, key string) *Submit {
-	return &Submit{ID: id, Kind: Run, Options: &Options{Queue: "q", Key: key}}
+	return &Submit{ID: id, Kind: Run, Options: &TaskOptions{Queue: "q", Key: key}}
 }
 
 // succeed completes a task that took so long that no task is assigned in advance.

@@ -36,15 +36,15 @@ const (
 	WhilePeriod                   // for a period from its submission, even if it ends earlier
 )
 
-// Unique is the unique key of a task. If another task holds the key, a Submit gets the code
+// UniqueKey is the unique key of a task. If another task holds the key, a Submit gets the code
 // Duplicate, and Detail is the ID of that task.
-type Unique struct {
+type UniqueKey struct {
 	Key    string
 	While  While
 	Period int64 // nanoseconds; only with WhilePeriod
 }
 
-func (u *Unique) allowed() Result {
+func (u *UniqueKey) allowed() Result {
 	switch {
 	case len(u.Key) == 0 || len(u.Key) > MaxKeyBytes:
 		return refuse(Invalid, "a unique key has 1 to %d bytes", MaxKeyBytes)
@@ -54,13 +54,13 @@ func (u *Unique) allowed() Result {
 	return Result{Code: OK}
 }
 
-func (u *Unique) append(b []byte) []byte {
+func (u *UniqueKey) append(b []byte) []byte {
 	b = append(wire.AppendString(b, u.Key), byte(u.While))
 	return wire.AppendInt(b, u.Period)
 }
 
-func readUnique(r *wire.Reader) *Unique {
-	return &Unique{Key: r.String(), While: While(r.Byte()), Period: r.Int()}
+func readUnique(r *wire.Reader) *UniqueKey {
+	return &UniqueKey{Key: r.String(), While: While(r.Byte()), Period: r.Int()}
 }
 
 // holder is the record U/<key>.
@@ -89,7 +89,7 @@ func (k *uniqueKeys) holder(key string) (h holder, there bool) {
 func (h *holder) expired(now int64) bool { return h.while == WhilePeriod && h.until <= now }
 
 // hold gives a new task its unique key. No other task can hold the key.
-func (k *uniqueKeys) hold(t *Task, now int64) {
+func (k *uniqueKeys) hold(t *TaskRecord, now int64) {
 	u := t.Options.Unique
 	if h, there := k.holder(u.Key); there { // the key has expired
 		k.remove(u.Key, &h)
@@ -109,7 +109,7 @@ func (k *uniqueKeys) hold(t *Task, now int64) {
 
 // holdAgain gives a retried task its unique key again. A key for a period does not belong to
 // the task any more.
-func (k *uniqueKeys) holdAgain(t *Task, now int64) {
+func (k *uniqueKeys) holdAgain(t *TaskRecord, now int64) {
 	if u := t.Options.unique(); u != nil && u.While != WhilePeriod {
 		k.hold(t, now)
 	}
@@ -117,7 +117,7 @@ func (k *uniqueKeys) holdAgain(t *Task, now int64) {
 
 // release releases the unique key of a task if the task no longer needs it. begun is true when
 // an attempt was assigned, and false when the task ended.
-func (k *uniqueKeys) release(t *Task, begun bool) {
+func (k *uniqueKeys) release(t *TaskRecord, begun bool) {
 	if t.Options == nil || t.Options.Unique == nil {
 		return
 	}

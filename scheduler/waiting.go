@@ -7,7 +7,7 @@ import (
 
 // WaitsFor describes for people why a queued task waits. It returns "" for other tasks. There
 // can be more reasons than the one that it returns.
-func (s *State) WaitsFor(t *Task) string {
+func (s *State) WaitsFor(t *TaskRecord) string {
 	n := s.namespaces[t.Namespace]
 	switch {
 	case t.State != Queued:

@@ -15,9 +15,9 @@ type Worker struct {
 	Slots       uint32   // attempts that it runs at the same time
 	Drain       bool     // gets no new tasks
 	Average     int64    // smoothed duration of an attempt in nanoseconds
-	Has         []string // labels and handlers in the form of Options.Needs, sorted
+	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
 
-	tasks       []*Task        // assigned tasks in no particular order
+	tasks       []*TaskRecord  // assigned tasks in no particular order
 	load        int            // private tasks plus namespaces with running tasks
 	groups      []*workerGroup // to which it belongs
 	hasHandlers bool           // offers handlers, so it runs no cells
@@ -31,12 +31,12 @@ func (w *Worker) Busy() int { return min(w.load, int(w.Slots)) }
 // Assigned returns the number of attempts that are assigned to the worker.
 func (w *Worker) Assigned() int { return len(w.tasks) }
 
-func (w *Worker) addTask(t *Task) {
+func (w *Worker) addTask(t *TaskRecord) {
 	t.workerIndex = len(w.tasks)
 	w.tasks = append(w.tasks, t)
 }
 
-func (w *Worker) removeTask(t *Task) {
+func (w *Worker) removeTask(t *TaskRecord) {
 	last := len(w.tasks) - 1
 	moved := w.tasks[last]
 	w.tasks[t.workerIndex], moved.workerIndex = moved, t.workerIndex
@@ -45,7 +45,7 @@ func (w *Worker) removeTask(t *Task) {
 }
 
 // has reports whether a task is assigned to the worker.
-func (w *Worker) has(t *Task) bool {
+func (w *Worker) has(t *TaskRecord) bool {
 	return t.workerIndex < len(w.tasks) && w.tasks[t.workerIndex] == t
 }
 
@@ -188,7 +188,7 @@ func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause stri
 	for _, a := range began {
 		named[a] = true
 	}
-	var begun []*Task
+	var begun []*TaskRecord
 	for i, t := range tasks {
 		if named[AttemptRef{t.ID, t.Attempt}] || guess && i < int(w.Slots) {
 			begun = append(begun, t)

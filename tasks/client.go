@@ -280,7 +280,7 @@ type Filter struct {
 
 // wire returns the request for the filter, without its limit.
 func (f *Filter) wire() (*api.ListTasks, error) {
-	o := taskopts.Options{Labels: f.Labels}
+	o := taskopts.Values{Labels: f.Labels}
 	if err := o.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}

@@ -174,15 +174,15 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 }
 
 // options returns the options that the task shares with other ways to submit one.
-func (t *Task) options() taskopts.Options {
-	return taskopts.Options{Timeout: t.Timeout, Delay: t.Delay, At: t.At, Deadline: t.Deadline, Within: t.Within, Retries: t.Retries,
+func (t *Task) options() taskopts.Values {
+	return taskopts.Values{Timeout: t.Timeout, Delay: t.Delay, At: t.At, Deadline: t.Deadline, Within: t.Within, Retries: t.Retries,
 		Backoff: t.Backoff, BackoffMax: t.BackoffMax, Priority: t.Priority, Queue: t.Queue, Key: t.Key,
-		Unique: taskopts.Unique{Key: t.Unique.Key, While: string(t.Unique.While), For: t.Unique.For},
+		Unique: taskopts.UniqueKey{Key: t.Unique.Key, While: string(t.Unique.While), For: t.Unique.For},
 		After:  t.After, AfterWhen: string(t.AfterWhen), Keep: t.Keep, Labels: t.Labels}
 }
 
 // setOptions sets the fields that options reads.
-func (t *Task) setOptions(o taskopts.Options) {
+func (t *Task) setOptions(o taskopts.Values) {
 	t.Timeout, t.Delay, t.At, t.Deadline, t.Within = o.Timeout, o.Delay, o.At, o.Deadline, o.Within
 	t.Retries, t.Backoff, t.BackoffMax, t.Priority = o.Retries, o.Backoff, o.BackoffMax, o.Priority
 	t.Queue, t.Key, t.Unique = o.Queue, o.Key, Unique{o.Unique.Key, While(o.Unique.While), o.Unique.For}

@@ -95,7 +95,7 @@ func newRunner(base context.Context, m *Mux, o WorkerOptions) *runner {
 
 // ---- the stream to the leader ----
 
-// Connected implements leaderstream.Worker.
+// Connected implements leaderstream.Endpoint.
 func (r *runner) Connected(context.CancelFunc) *api.Hello {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,7 +106,7 @@ func (r *runner) Connected(context.CancelFunc) *api.Hello {
 	return h
 }
 
-// Disconnected implements leaderstream.Worker.
+// Disconnected implements leaderstream.Endpoint.
 func (r *runner) Disconnected() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -118,7 +118,7 @@ func (r *runner) Disconnected() {
 	r.wakeWaiter()
 }
 
-// Handle implements leaderstream.Worker.
+// Handle implements leaderstream.Endpoint.
 func (r *runner) Handle(m *api.ToWorker) (ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

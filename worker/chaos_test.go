@@ -179,7 +179,7 @@ func TestChaos(t *testing.T) {
 	}
 	t.Logf("-seed %d", *seed)
 	const spaces, each = 8, 40
-	l := start(t, func(c *Config) {
+	l := start(t, func(c *Setup) {
 		c.MaxChildren = 4
 		c.Limits.CacheBytes = 5 * attempts.NamespaceBytes
 		c.Limits.ReturnAfter = 5 * time.Millisecond
@@ -228,7 +228,7 @@ const lonelyArg = "lonely-worker"
 
 func runLonelyWorker() {
 	exe, _ := os.Executable()
-	w, err := New(Config{ID: "w", Command: []string{exe, fakeArg}, Dial: func(context.Context) (Stream, error) { return nil, os.ErrNotExist }})
+	w, err := New(Setup{ID: "w", Command: []string{exe, fakeArg}, Dial: func(context.Context) (Stream, error) { return nil, os.ErrNotExist }})
 	if err != nil {
 		panic(err)
 	}

@@ -124,7 +124,7 @@ func (w *Worker) upload(ctx context.Context, a *attempts.Attempt) {
 
 // fetchLargeItems fetches the large values of a namespace. No attempt in the namespace
 // starts before it has all of them.
-func (w *Worker) fetchLargeItems(ctx context.Context, ns *attempts.Namespace) {
+func (w *Worker) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespace) {
 	delay := transferDelayMin
 	for {
 		w.mu.Lock()

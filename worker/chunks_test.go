@@ -114,8 +114,8 @@ func (s *memoryParts) inChunks(key string, value []byte) *api.Item {
 	return &api.Item{Key: key, Parts: transfer.EncodeManifest(&m)}
 }
 
-func startLarge(t *testing.T, s *memoryParts, change func(*Config)) *leader {
-	return start(t, func(c *Config) {
+func startLarge(t *testing.T, s *memoryParts, change func(*Setup)) *leader {
+	return start(t, func(c *Setup) {
 		c.Parts = s
 		if change != nil {
 			change(c)
@@ -217,7 +217,7 @@ func TestVoidedDuringUpload(t *testing.T) {
 	s := newMemoryParts()
 	gate := make(chan struct{})
 	s.shutPut = gate
-	l := startLarge(t, s, func(c *Config) { c.Limits.UnsettledBytes = 3 << 20 })
+	l := startLarge(t, s, func(c *Setup) { c.Limits.UnsettledBytes = 3 << 20 })
 	l.send(l.inNamespace("s", 1, "a", "grow x 2000000", loadOf(0, 0)))
 	l.awaitStats("the attempt to finish", func(s Stats) bool { return s.Unsettled == 1 })
 	l.send(voided("a", 1), l.inNamespace("s", 2, "b", "grow x 2000000", loadOf(0, 0)))
@@ -284,7 +284,7 @@ func TestVoidedDuringFetch(t *testing.T) {
 // memory for responses.
 func TestResponseMemory(t *testing.T) {
 	s := newMemoryParts()
-	l := startLarge(t, s, func(c *Config) { c.Limits.UnsettledBytes = 3 << 20 })
+	l := startLarge(t, s, func(c *Setup) { c.Limits.UnsettledBytes = 3 << 20 })
 	l.send(l.inNamespace("s", 1, "a", "grow x 2000000", loadOf(0, 0)), l.inNamespace("t", 1, "b", "grow x 2000000", loadOf(0, 0)))
 	l.await("one report", func() bool { return len(l.completes) == 1 })
 	first := l.soFar().completes[0]
@@ -310,7 +310,7 @@ func TestDeltaLimit(t *testing.T) {
 		parts Parts
 		limit int64
 	}{{s, 2 << 20}, {nil, maxPlainDelta}} {
-		l := start(t, func(cfg *Config) {
+		l := start(t, func(cfg *Setup) {
 			cfg.Parts = c.parts
 			cfg.Limits.DeltaBytes = 2 << 20
 		})
@@ -335,7 +335,7 @@ func TestDrainDuringUpload(t *testing.T) {
 	s := newMemoryParts()
 	gate := make(chan struct{})
 	s.shutPut = gate
-	l := startLarge(t, s, func(c *Config) { c.Limits.DrainTimeout = testTimeout })
+	l := startLarge(t, s, func(c *Setup) { c.Limits.DrainTimeout = testTimeout })
 	l.onReport = settleReport
 	l.send(l.inNamespace("s", 1, "a", "grow x 1000000", loadOf(0, 0)))
 	l.awaitStats("the attempt to finish", func(s Stats) bool { return s.Unsettled == 1 })

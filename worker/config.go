@@ -79,8 +79,8 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Config configures a Worker. ID and Dial are required.
-type Config struct {
+// Setup configures a Worker. ID and Dial are required.
+type Setup struct {
 	ID   string // name of the worker, unique in the cluster
 	Node string // name of the node that runs the worker; empty if the worker is a separate process
 	// Incarnation must increase with each start of the worker. Default: the current time.
@@ -106,10 +106,10 @@ type Config struct {
 	Logger  *slog.Logger // default: no log
 }
 
-// ErrConfig is wrapped by the errors of New that report an invalid Config.
+// ErrConfig is wrapped by the errors of New that report an invalid Setup.
 var ErrConfig = errors.New("worker: invalid configuration")
 
-func (c Config) withDefaults() (Config, error) {
+func (c Setup) withDefaults() (Setup, error) {
 	if c.ID == "" || c.Dial == nil {
 		return c, fmt.Errorf("%w: ID and Dial are required", ErrConfig)
 	}

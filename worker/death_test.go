@@ -17,7 +17,7 @@ import (
 // TestCausesOfDeath checks that an attempt fails with the right cause when its child ends,
 // and that the next attempt runs.
 func TestCausesOfDeath(t *testing.T) {
-	l := start(t, func(c *Config) { c.Limits.MemoryBytes = 512 << 20 })
+	l := start(t, func(c *Setup) { c.Limits.MemoryBytes = 512 << 20 })
 	l.onReport = settleReport
 	for _, tc := range []struct{ name, source, kind, message string }{
 		{"exit", "exit 3", kindExit, "the cell ended its process with exit status 3"},
@@ -78,7 +78,7 @@ func TestKillsProcessGroup(t *testing.T) {
 }
 
 // withoutFilter makes a worker start the children of bareArg.
-func withoutFilter(c *Config) { c.Command = []string{c.Command[0], bareArg} }
+func withoutFilter(c *Setup) { c.Command = []string{c.Command[0], bareArg} }
 
 // isRunning reports whether a process exists and is not a zombie.
 func isRunning(pid int) bool {
@@ -138,7 +138,7 @@ func TestChildMemory(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("there is no way to tell")
 	}
-	l := start(t, func(c *Config) { c.Slots, c.Limits.RecycleBytes = 1, 1 })
+	l := start(t, func(c *Setup) { c.Slots, c.Limits.RecycleBytes = 1, 1 })
 	l.onReport = settleReport
 	weigh := func() int64 {
 		l.w.mu.Lock()

@@ -125,7 +125,7 @@ func (w *Worker) startAttempt(a *attempts.Attempt, c *child) {
 
 // loadInto chooses the cheapest way to load a namespace into a child, adds it to the
 // request, and assigns the child to the namespace.
-func (w *Worker) loadInto(req *request, ns *attempts.Namespace, c *child) {
+func (w *Worker) loadInto(req *request, ns *attempts.CachedNamespace, c *child) {
 	switch {
 	case c.namespace == ns && c.contentID == ns.Content:
 		req.mode = loadNothing

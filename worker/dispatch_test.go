@@ -10,10 +10,10 @@ import (
 // TestChooseChild checks the order in which a worker prefers its idle children.
 func TestChooseChild(t *testing.T) {
 	const same, other = 1, 2 // hashes of declarations
-	own := &attempts.Namespace{Items: map[string][]byte{}, DeclarationsHash: same}
-	small := &attempts.Namespace{Items: map[string][]byte{}, DeclarationsHash: same}
-	large := &attempts.Namespace{Items: map[string][]byte{}, DeclarationsHash: same, ItemBytes: smallNamespace + 1}
-	different := &attempts.Namespace{Items: map[string][]byte{}, DeclarationsHash: other}
+	own := &attempts.CachedNamespace{Items: map[string][]byte{}, DeclarationsHash: same}
+	small := &attempts.CachedNamespace{Items: map[string][]byte{}, DeclarationsHash: same}
+	large := &attempts.CachedNamespace{Items: map[string][]byte{}, DeclarationsHash: same, ItemBytes: smallNamespace + 1}
+	different := &attempts.CachedNamespace{Items: map[string][]byte{}, DeclarationsHash: other}
 	children := map[string]*child{
 		"busy":               {busy: true, lastUse: 1, declarationsHash: same, namespace: own},
 		"holds it":           {lastUse: 9, declarationsHash: same, namespace: own},

@@ -21,7 +21,7 @@ import (
 // liveEngine is the engine of real children. It runs cells with package live, and adds
 // folds and the setting of variables.
 type liveEngine struct {
-	namespace *live.Namespace
+	namespace *live.Loaded
 	current   struct { // the attempt that runs
 		ctx     context.Context
 		request *request
@@ -40,7 +40,7 @@ const maxPrograms = 64
 
 func newLiveEngine(h host) engine {
 	e := &liveEngine{programs: map[string]*program{}}
-	e.namespace = live.New(live.Options{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, StackBytes: h.limits.stack,
+	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, StackBytes: h.limits.stack,
 		Limits: namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
 		Stuck: func(err error) {
 			resp := failureResponse(e.current.ctx, e.current.request, err)
@@ -129,7 +129,7 @@ func (req *request) taskResults() map[string]namespace.TaskResult {
 	return out
 }
 
-func successResponse(req *request, res namespace.Result) *response {
+func successResponse(req *request, res namespace.RunResult) *response {
 	resp := &response{value: res.JSON, valueType: res.Type, valueMissing: res.Missing, valueShown: res.Shown, resultType: res.ResultType,
 		delta: delta(res.Delta)}
 	for i, r := range res.Results {

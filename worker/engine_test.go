@@ -14,7 +14,7 @@ import (
 )
 
 // withRealChildren makes a worker start real children, which run cells.
-func withRealChildren(c *Config) { c.Command = nil }
+func withRealChildren(c *Setup) { c.Command = nil }
 
 func (l *leader) work(task string, w *api.Work) *api.Instruction {
 	return assign(&api.Assign{Task: task, Attempt: 1, Work: encode(w), Order: l.nextOrder()})
@@ -65,7 +65,7 @@ func TestCells(t *testing.T) {
 
 // TestVMFailures checks the causes of failures with engine vm. The next cell must run.
 func TestVMFailures(t *testing.T) {
-	l := start(t, func(c *Config) {
+	l := start(t, func(c *Setup) {
 		withRealChildren(c)
 		c.Limits.MemoryBytes = 512 << 20
 	})
@@ -108,7 +108,7 @@ func TestVMFailures(t *testing.T) {
 
 // TestYaegiFailures is the same for yaegi, where more failures cost the child.
 func TestYaegiFailures(t *testing.T) {
-	l := start(t, func(c *Config) {
+	l := start(t, func(c *Setup) {
 		withRealChildren(c)
 		c.Limits.MemoryBytes = 512 << 20
 	})

@@ -70,7 +70,7 @@ func TestBombs(t *testing.T) {
 }
 
 func runBombs(t *testing.T, engine string) {
-	l := start(t, func(c *Config) {
+	l := start(t, func(c *Setup) {
 		withRealChildren(c)
 		c.Limits.MemoryBytes = 256 << 20
 		c.Limits.OutputBytes = 1000
@@ -168,7 +168,7 @@ func TestPanicBesideCompiledCode(t *testing.T) {
 // beyond it.
 func TestLimitsOfAnAttempt(t *testing.T) {
 	const memory = 256 << 20
-	l := start(t, func(c *Config) {
+	l := start(t, func(c *Setup) {
 		if !raceDetector { // the race detector needs more memory than that
 			c.Limits.MemoryBytes = memory
 		}

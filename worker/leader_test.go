@@ -111,7 +111,7 @@ type leader struct {
 }
 
 // start starts a worker with script children and a fake leader for it.
-func start(t testing.TB, change func(*Config)) *leader {
+func start(t testing.TB, change func(*Setup)) *leader {
 	t.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -119,7 +119,7 @@ func start(t testing.TB, change func(*Config)) *leader {
 	}
 	l := &leader{t: t}
 	l.cond = sync.NewCond(&l.mu)
-	cfg := Config{ID: "w1", Node: "n1", Incarnation: 7, Slots: 2, Dial: l.dial, Command: []string{exe, fakeArg},
+	cfg := Setup{ID: "w1", Node: "n1", Incarnation: 7, Slots: 2, Dial: l.dial, Command: []string{exe, fakeArg},
 		Limits: Limits{ReturnAfter: time.Minute, Grace: 200 * time.Millisecond, DrainTimeout: 300 * time.Millisecond}}
 	if change != nil {
 		change(&cfg)

@@ -182,7 +182,7 @@ func TestForget(t *testing.T) {
 // TestCacheLimit checks that the worker removes unused namespaces if all of them together
 // exceed the limit.
 func TestCacheLimit(t *testing.T) {
-	l := start(t, func(c *Config) { c.Limits.CacheBytes = 10 * (attempts.NamespaceBytes + 64) })
+	l := start(t, func(c *Setup) { c.Limits.CacheBytes = 10 * (attempts.NamespaceBytes + 64) })
 	l.onReport = settleReport
 	for i := range 50 {
 		l.send(l.inNamespace(fmt.Sprintf("s%d", i), 1, fmt.Sprintf("a%d", i), "append x 1", loadOf(0, 0)))
@@ -212,7 +212,7 @@ func TestBrokenNamespace(t *testing.T) {
 // each one sees only its own content.
 func TestNamespacesShareChildren(t *testing.T) {
 	const spaces, each = 20, 10
-	l := start(t, func(c *Config) { c.MaxChildren = 4 })
+	l := start(t, func(c *Setup) { c.MaxChildren = 4 })
 	l.onReport = settleReport
 	l.awaitStats("children", func(s Stats) bool { return s.Children == spareChildren })
 	for n := range each {

@@ -34,7 +34,7 @@ func TestOutputStreams(t *testing.T) {
 // continues.
 func TestLargeOutput(t *testing.T) {
 	const much = 10 << 20
-	l := start(t, func(c *Config) { c.Limits.OutputBytes = 1000 })
+	l := start(t, func(c *Setup) { c.Limits.OutputBytes = 1000 })
 	l.onReport = settleReport
 	l.send(l.inPrivate("a", fmt.Sprintf("print head\nflood %d\nvalue 1", much)), l.inPrivate("b", "print b"))
 	c := l.report("a", 1)
@@ -52,7 +52,7 @@ func TestLargeOutput(t *testing.T) {
 // TestOutputIsAttributed checks that a report contains all output of its attempt, and none
 // of others.
 func TestOutputIsAttributed(t *testing.T) {
-	l := start(t, func(c *Config) { c.Slots, c.MaxChildren = 1, 1 })
+	l := start(t, func(c *Setup) { c.Slots, c.MaxChildren = 1, 1 })
 	l.onReport = settleReport
 	var all []*api.Instruction
 	for i := range 200 {

@@ -22,8 +22,8 @@ type child struct {
 	retired          bool
 	lastUse          uint64 // position of its last attempt among all attempts of the worker; 0 if it is unused
 	attempts         uint64
-	declarationsHash uint64              // hash of the declarations that it loaded last
-	namespace        *attempts.Namespace // the namespace that it holds, nil if none
+	declarationsHash uint64                    // hash of the declarations that it loaded last
+	namespace        *attempts.CachedNamespace // the namespace that it holds, nil if none
 	contentID        uint64
 }
 

@@ -89,7 +89,7 @@ func readFrameWith(r io.Reader, limit uint32, reserve func(n int)) (t byte, body
 }
 
 // delta is an encodable delta.
-type delta attempts.Delta
+type delta attempts.ItemDelta
 
 func (d delta) append(b []byte) []byte {
 	b = appendItems(b, d.Put)

@@ -111,7 +111,7 @@ func (w *Worker) buildReport(a *attempts.Attempt, res result, out attemptOutput)
 	case a.Namespace == nil:
 		r.Put, r.Delete = nil, nil
 	case r.Ending == api.Ending_SUCCESS:
-		report.Changes = attempts.Delta(res.response.delta)
+		report.Changes = attempts.ItemDelta(res.response.delta)
 		if w.cfg.Parts != nil {
 			w.mu.Lock()
 			smallBytes := a.Namespace.SmallBytes

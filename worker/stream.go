@@ -14,10 +14,10 @@ type Stream = leaderstream.Stream
 // Dialer opens a stream to the leader.
 type Dialer = leaderstream.Dialer
 
-// leaderHandler implements leaderstream.Worker.
+// leaderHandler implements leaderstream.Endpoint.
 type leaderHandler struct{ *Worker }
 
-// Connected implements leaderstream.Worker. It stores the function that cancels the stream,
+// Connected implements leaderstream.Endpoint. It stores the function that cancels the stream,
 // and returns the worker's attempts.
 func (w leaderHandler) Connected(cut context.CancelFunc) *api.Hello {
 	w.mu.Lock()
@@ -29,7 +29,7 @@ func (w leaderHandler) Connected(cut context.CancelFunc) *api.Hello {
 	return h
 }
 
-// Disconnected implements leaderstream.Worker.
+// Disconnected implements leaderstream.Endpoint.
 func (w leaderHandler) Disconnected() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -38,7 +38,7 @@ func (w leaderHandler) Disconnected() {
 	w.signalDrain()
 }
 
-// Handle implements leaderstream.Worker. It carries out all instructions of a message before
+// Handle implements leaderstream.Endpoint. It carries out all instructions of a message before
 // any further attempt starts. It returns false if the worker lacks data that the leader
 // expects it to have. Then a new stream is necessary.
 func (w leaderHandler) Handle(m *api.ToWorker) (ok bool) {

@@ -26,7 +26,7 @@ func refNames(list []*api.AttemptRef) []string {
 // TestReconnect checks that the worker lists its attempts on a new stream and repeats the
 // reports that have no answer. Running attempts continue.
 func TestReconnect(t *testing.T) {
-	l := start(t, func(c *Config) { c.Slots = 1 })
+	l := start(t, func(c *Setup) { c.Slots = 1 })
 	l.send(
 		l.inNamespace("s", 1, "a", "append x 1", loadOf(0, 0)),
 		l.inNamespace("s", 1, "b", "append x 2", nil),
@@ -86,7 +86,7 @@ func TestLeaderAway(t *testing.T) {
 // TestReturnDuringHello checks that the leader learns about an attempt that the worker
 // returned after it had sent its Hello, but before the leader answered.
 func TestReturnDuringHello(t *testing.T) {
-	l := start(t, func(c *Config) { c.Slots, c.Limits.DrainTimeout = 1, testTimeout })
+	l := start(t, func(c *Setup) { c.Slots, c.Limits.DrainTimeout = 1, testTimeout })
 	l.send(l.inPrivate("long", "wait"), l.inPrivate("a", "value 1"))
 	l.awaitStarted("long")
 	l.mu.Lock()
@@ -116,7 +116,7 @@ func TestHeartbeat(t *testing.T) {
 // TestReturnAfterWait checks that the worker returns attempts that wait too long for a
 // slot, and all attempts of a namespace together.
 func TestReturnAfterWait(t *testing.T) {
-	l := start(t, func(c *Config) { c.Limits.ReturnAfter = 20 * time.Millisecond })
+	l := start(t, func(c *Setup) { c.Limits.ReturnAfter = 20 * time.Millisecond })
 	l.send(l.inPrivate("long1", "wait"), l.inPrivate("long2", "wait"), l.inPrivate("a", "value 1"),
 		l.inNamespace("s", 1, "b", "value 1", loadOf(0, 0)), l.inNamespace("s", 1, "c", "value 1", nil))
 	l.await("the returned attempts", func() bool { return len(l.returns) == 3 })
@@ -136,7 +136,7 @@ func TestReturnAfterWait(t *testing.T) {
 }
 
 func TestStop(t *testing.T) {
-	l := start(t, func(c *Config) { c.Slots = 1 })
+	l := start(t, func(c *Setup) { c.Slots = 1 })
 	l.send(l.inNamespace("s", 1, "a", "append x 1\nwait", loadOf(0, 0)), l.inNamespace("s", 1, "b", "append x 2", nil), l.inNamespace("s", 1, "c", "append x 3", nil))
 	l.awaitStarted("a")
 	l.send(stopTask("b"), stopTask("a"))
@@ -160,7 +160,7 @@ func TestStop(t *testing.T) {
 func TestDrain(t *testing.T) {
 	ignore := goleak.IgnoreCurrent()
 	files := openFiles(t)
-	l := start(t, func(c *Config) { c.Slots, c.Limits.DrainTimeout = 1, testTimeout })
+	l := start(t, func(c *Setup) { c.Slots, c.Limits.DrainTimeout = 1, testTimeout })
 	l.onReport = settleReport
 	l.send(l.inPrivate("a", "sleep 100ms\nvalue 1"), l.inPrivate("b", "value 2"), l.inNamespace("s", 1, "c", "value 3", loadOf(0, 0)))
 	l.awaitStarted("a")
@@ -186,7 +186,7 @@ func TestDrain(t *testing.T) {
 // TestDrainTimeout checks that the worker kills attempts that run longer than the drain
 // timeout, and does not report them. The leader then treats them as lost.
 func TestDrainTimeout(t *testing.T) {
-	l := start(t, func(c *Config) { c.Limits.DrainTimeout = 50 * time.Millisecond })
+	l := start(t, func(c *Setup) { c.Limits.DrainTimeout = 50 * time.Millisecond })
 	l.send(l.inPrivate("a", "sleep 1m"))
 	l.awaitStarted("a")
 	began := time.Now()
@@ -224,7 +224,7 @@ func children() []string {
 
 // TestFairness checks that a namespace with many attempts does not delay others.
 func TestFairness(t *testing.T) {
-	l := start(t, func(c *Config) { c.Slots = 1 })
+	l := start(t, func(c *Setup) { c.Slots = 1 })
 	instr := []*api.Instruction{l.inPrivate("hold", "sleep 50ms")}
 	for i := range 20 {
 		var load *api.Load
@@ -249,23 +249,23 @@ func TestFairness(t *testing.T) {
 
 // TestNoChildren checks that a worker returns its attempts if it cannot start children.
 func TestNoChildren(t *testing.T) {
-	l := start(t, func(c *Config) { c.Command = []string{"/bin/false"} })
+	l := start(t, func(c *Setup) { c.Command = []string{"/bin/false"} })
 	l.send(l.inPrivate("a", "value 1"))
 	l.awaitReturn("a")
-	l2 := start(t, func(c *Config) { c.Command = []string{"/nowhere"} })
+	l2 := start(t, func(c *Setup) { c.Command = []string{"/nowhere"} })
 	l2.send(l2.inPrivate("a", "value 1"))
 	l2.awaitReturn("a")
 }
 
 func TestNewChecksConfig(t *testing.T) {
-	if _, err := New(Config{ID: "w"}); err == nil {
+	if _, err := New(Setup{ID: "w"}); err == nil {
 		t.Error("New accepts a Config without Dial")
 	}
 }
 
 // TestStopAsksFirst checks that the worker asks a child to stop before it kills it.
 func TestStopAsksFirst(t *testing.T) {
-	l := start(t, func(c *Config) { c.Limits.Grace = time.Hour })
+	l := start(t, func(c *Setup) { c.Limits.Grace = time.Hour })
 	l.send(l.inPrivate("a", "print before\nwait"))
 	l.await("the output", func() bool { return l.streamed("a", false) == "before" })
 	l.send(stopTask("a"))

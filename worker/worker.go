@@ -13,7 +13,7 @@ import (
 
 // Worker runs the attempts that the leader assigns to it. Create it with New.
 type Worker struct {
-	cfg        Config
+	cfg        Setup
 	log        *slog.Logger
 	outbox     *leaderstream.Outbox
 	connection *leaderstream.Connection
@@ -42,7 +42,7 @@ type Worker struct {
 
 // New checks the configuration and returns a worker that does nothing before Run. Errors
 // wrap ErrConfig.
-func New(cfg Config) (*Worker, error) {
+func New(cfg Setup) (*Worker, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err

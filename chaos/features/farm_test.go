@@ -97,7 +97,7 @@ func startFarm(t *testing.T) *farm {
 	t.Cleanup(cancel)
 	f := &farm{t: t, mainTest: t, ctx: ctx, mux: tasks.NewMux(), clock: filepath.Join(t.TempDir(), "clock"), killed: make(chan struct{})}
 	var err error
-	f.nodes, err = localfarm.Start(ctx, localfarm.Options{Dir: t.TempDir(), Binary: binary, Nodes: 3, Args: []string{"--slots", "4", "--label", "zone=here"},
+	f.nodes, err = localfarm.Start(ctx, localfarm.ClusterOptions{Dir: t.TempDir(), Binary: binary, Nodes: 3, Args: []string{"--slots", "4", "--label", "zone=here"},
 		Env: []string{clock.Variable + "=" + f.clock}})
 	if err != nil {
 		t.Fatal(err)

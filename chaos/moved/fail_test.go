@@ -97,7 +97,7 @@ func TestFailuresChangeNothing(t *testing.T) {
 	var left []fault
 	for n := range *failRuns {
 		engine := ns.Engines()[n%2]
-		alone := live.New(live.Options{})
+		alone := live.New(live.LoadOptions{})
 		defer alone.Close()
 		space := cl.Namespace(fmt.Sprint("fails-", n))
 		succeed := func(src string) {

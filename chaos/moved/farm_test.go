@@ -35,7 +35,7 @@ func buildAndRun(m *testing.M) int {
 // start starts a farm with three nodes. If the test fails, it logs the nodes' logs.
 func start(t *testing.T) (*localfarm.Cluster, *tasks.Client) {
 	t.Helper()
-	c, err := localfarm.Start(t.Context(), localfarm.Options{Dir: t.TempDir(), Binary: binary, Nodes: 3})
+	c, err := localfarm.Start(t.Context(), localfarm.ClusterOptions{Dir: t.TempDir(), Binary: binary, Nodes: 3})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -51,7 +51,7 @@ func movedNamespace(t *testing.T, engine string) {
 	cells := append(testcells.Declarations(), testcells.Cells(*moveSeed, *moveCells)...)
 	t.Logf("seed %d, %d cells", *moveSeed, len(cells))
 
-	local := live.New(live.Options{})
+	local := live.New(live.LoadOptions{})
 	defer local.Close()
 	m := mover{t: t, cluster: c, ctx: ctx}
 	var results [][]byte

@@ -82,9 +82,9 @@ var mutations = append([]mutation{
 	{
 		name: "limit", what: "retries ignore the limits of queues", promise: "limits of queues", scenario: "queues",
 		edits: []edit{
-			{"scheduler/bucket.go", "func (p *placement) countStart(t *Task) {\n", "func (p *placement) countStart(t *Task) {\n	if t.Attempt > 1 {\n		return\n	}\n"},
-			{"scheduler/bucket.go", "func (p *placement) countEnd(t *Task, served uint64) {\n", "func (p *placement) countEnd(t *Task, served uint64) {\n	if t.Attempt > 1 {\n		return\n	}\n"},
-			{"scheduler/bucket.go", "func (p *placement) loadAttempt(t *Task) {\n", "func (p *placement) loadAttempt(t *Task) {\n	if t.Attempt > 1 {\n		return\n	}\n"},
+			{"scheduler/bucket.go", "func (p *placement) countStart(t *TaskRecord) {\n", "func (p *placement) countStart(t *TaskRecord) {\n\tif t.Attempt > 1 {\n\t\treturn\n\t}\n"},
+			{"scheduler/bucket.go", "func (p *placement) countEnd(t *TaskRecord, served uint64) {\n", "func (p *placement) countEnd(t *TaskRecord, served uint64) {\n\tif t.Attempt > 1 {\n\t\treturn\n\t}\n"},
+			{"scheduler/bucket.go", "func (p *placement) loadAttempt(t *TaskRecord) {\n", "func (p *placement) loadAttempt(t *TaskRecord) {\n\tif t.Attempt > 1 {\n\t\treturn\n\t}\n"},
 		},
 	},
 	{

@@ -67,7 +67,7 @@ type expectedTask struct {
 	started   bool       // the task has been assigned since its submission or retry
 	retries   int        // number of retries of the final task
 	needs     []string
-	unique    *scheduler.Unique
+	unique    *scheduler.UniqueKey
 	number    int // position in the order of submission
 	timing
 	final  scheduler.TaskState
@@ -479,7 +479,7 @@ func (c *checker) addChildren(k *expectedTask) {
 		n := &expectedTask{id: x.id, namespace: x.namespace, kind: scheduler.Run, job: x.job, work: x.work, queue: cmp.Or(x.queue, scheduler.DefaultQueue), key: x.key}
 		ready := true
 		if x.after != "" {
-			ready = c.addTiming(n, &scheduler.Submit{Options: &scheduler.Options{Timing: scheduler.Timing{After: []string{x.after}, AfterWhen: x.when}}})
+			ready = c.addTiming(n, &scheduler.Submit{Options: &scheduler.TaskOptions{Timing: scheduler.Timing{After: []string{x.after}, AfterWhen: x.when}}})
 		}
 		if x.delay > 0 {
 			n.due = c.clock + int64(x.delay)
@@ -593,7 +593,7 @@ func (c *checker) checkBusySlots() {
 }
 
 // taskEnded checks a task that became final.
-func (c *checker) taskEnded(t *scheduler.Task) {
+func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 	k := c.tasks[t.ID]
 	switch {
 	case k == nil:
@@ -660,7 +660,7 @@ func (c *checker) addReplacements(x *scheduler.Replace) {
 	}
 }
 
-func resultText(t *scheduler.Task) string {
+func resultText(t *scheduler.TaskRecord) string {
 	return fmt.Sprintf("%s %q %q %d", t.State, resultOf(t), t.Causes, t.Finished)
 }
 
@@ -770,7 +770,7 @@ func (c *checker) finalState(id string) scheduler.TaskState {
 
 // checkRead checks a task that a client read. final and lives are the results of checker.outcome
 // when the client sent its request.
-func (c *checker) checkRead(id string, t *scheduler.Task, final string, lives int) {
+func (c *checker) checkRead(id string, t *scheduler.TaskRecord, final string, lives int) {
 	switch {
 	case final != "" && c.tasks[id].retries != lives: // the task was retried meanwhile
 	case t == nil && final != "":

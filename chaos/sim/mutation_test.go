@@ -44,7 +44,7 @@ var mutations = []mutation{
 		`			s.change(n, t.ID, &c.Delta)
 			s.change(n, t.ID, &c.Delta)`}}, []string{"once"}, "1"},
 	{"tasks of a lost worker are enqueued in map order", true, []edit{{"scheduler/query.go",
-		`	slices.SortFunc(out, func(a, b *Task) int { return compare(a.seq, b.seq) })`,
+		`	slices.SortFunc(out, func(a, b *TaskRecord) int { return compare(a.seq, b.seq) })`,
 		``}}, []string{"replicas", "once", "blame"}, "1"},
 	{"a waiting task loses an attempt with its worker", true, []edit{{"scheduler/worker.go",
 		`|| guess && i < int(w.Slots) {`,
@@ -121,7 +121,7 @@ var mutations = []mutation{
 	{"the newest task of a namespace runs first", false, []edit{{"scheduler/submit.go",
 		`	n.tasks = append(n.tasks, t)
 	s.enqueueNamespace(n)`,
-		`	n.tasks = append(n.tasks[:n.running:n.running], append([]*Task{t}, n.tasks[n.running:]...)...)
+		`	n.tasks = append(n.tasks[:n.running:n.running], append([]*TaskRecord{t}, n.tasks[n.running:]...)...)
 	s.enqueueNamespace(n)`}}, []string{"order", "replicas"}, "1"},
 	{"the state file contains a wrong index", true, []edit{{"fsm/flush.go",
 		`	return m.generation - 1, m.pos

@@ -103,7 +103,7 @@ func (n *node) after(d time.Duration, do func()) {
 
 // open starts the node from the files on its disk.
 func (n *node) open() {
-	m, err := fsm.Open(fsm.Options{Dir: n.dir, FlushEvery: never, Logger: silent, OnApply: n.onApply,
+	m, err := fsm.Open(fsm.MachineOptions{Dir: n.dir, FlushEvery: never, Logger: silent, OnApply: n.onApply,
 		Fatal: func(err error) { n.broken.CompareAndSwap(nil, &err) }})
 	if err != nil {
 		n.w.fail("disk", "%s cannot start: %v", n.id, err)

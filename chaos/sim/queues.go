@@ -57,14 +57,14 @@ func (d *planner) addQueues() {
 }
 
 // submitOptions returns the task options of a submit event.
-func (e *Event) submitOptions() *scheduler.Options {
-	o := &scheduler.Options{Queue: e.Queue, Key: e.Key, Timing: e.timingOf()}
+func (e *Event) submitOptions() *scheduler.TaskOptions {
+	o := &scheduler.TaskOptions{Queue: e.Queue, Key: e.Key, Timing: e.timingOf()}
 	o.Needs = splitList(e.Needs)
 	if o.None() && e.Unique == "" {
 		return nil
 	}
 	if key, long, ok := strings.Cut(e.Unique, "/"); ok {
-		o.Unique = &scheduler.Unique{Key: key}
+		o.Unique = &scheduler.UniqueKey{Key: key}
 		switch d, err := time.ParseDuration(long); {
 		case err == nil:
 			o.Unique.While, o.Unique.Period = scheduler.WhilePeriod, int64(d)

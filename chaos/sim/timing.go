@@ -121,7 +121,7 @@ func (c *checker) addFailure(k *expectedTask) {
 
 // endedByScheduler checks a task that the scheduler ended itself because of its deadline or
 // dependencies. It returns true for such a task.
-func (c *checker) endedByScheduler(k *expectedTask, t *scheduler.Task) bool {
+func (c *checker) endedByScheduler(k *expectedTask, t *scheduler.TaskRecord) bool {
 	kind, _ := t.Verdict()
 	switch {
 	case kind == "expired" && (k.deadline == 0 || c.clock < k.deadline):

@@ -190,7 +190,7 @@ func (e *Event) retryCommand(end scheduler.TaskState) *scheduler.Replace {
 func outcome(task string) *api.Outcome { return &api.Outcome{Results: [][]byte{[]byte(task)}} }
 
 // resultOf returns the result of a finished task as text.
-func resultOf(t *scheduler.Task) string {
+func resultOf(t *scheduler.TaskRecord) string {
 	if t.LargeResult != nil {
 		return fmt.Sprintf("large %x", t.LargeResult.Chunks)
 	}

@@ -371,7 +371,7 @@ func (k *worker) report(x *execution) attempts.Report {
 }
 
 // changes returns the changes that a successful attempt makes to its namespace.
-func (k *worker) changes(x *execution) attempts.Delta {
+func (k *worker) changes(x *execution) attempts.ItemDelta {
 	name := x.Task
 	if x.Assign.Fold {
 		for _, r := range k.foldedResults(x.Assign) {
@@ -383,7 +383,7 @@ func (k *worker) changes(x *execution) attempts.Delta {
 		items[key] = string(value)
 	}
 	c := changeOf(x.work.op, name, items)
-	d := attempts.Delta{Put: map[string][]byte{}, Delete: c.Delete}
+	d := attempts.ItemDelta{Put: map[string][]byte{}, Delete: c.Delete}
 	for _, it := range c.Put {
 		d.Put[it.Key] = it.Value
 	}

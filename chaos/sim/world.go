@@ -341,7 +341,7 @@ func (w *world) finish() {
 // replay applies the whole log to a new state machine in one batch. The result must equal the
 // state of the nodes.
 func (w *world) replay() {
-	m, err := fsm.Open(fsm.Options{Dir: filepath.Join(w.dir, "replay"), FlushEvery: never, Logger: silent, Fatal: func(error) {}})
+	m, err := fsm.Open(fsm.MachineOptions{Dir: filepath.Join(w.dir, "replay"), FlushEvery: never, Logger: silent, Fatal: func(error) {}})
 	if err != nil {
 		w.fail("disk", "open a new state: %v", err)
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 type benchOptions struct {
-	bench.Options
+	bench.Settings
 	seconds  float64
 	only     string
 	logStore string
@@ -93,7 +93,7 @@ func (a *app) runBench(ctx context.Context, o *benchOptions) error {
 		o.Logf = a.io.message
 	}
 	gcpace.AdjustEachCycle(gcpace.NodeGarbage) // the garbage of this process must not affect the figures
-	r, err := bench.Run(ctx, o.Options)
+	r, err := bench.Run(ctx, o.Settings)
 	if r == nil || len(r.Results) == 0 {
 		return err
 	}
@@ -107,7 +107,7 @@ func (a *app) runBench(ctx context.Context, o *benchOptions) error {
 	return err
 }
 
-func (a *app) showBench(r *bench.Report) {
+func (a *app) showBench(r *bench.Measurement) {
 	t := a.io.table("CASE", "IN FLIGHT", "PER SECOND", "P50 MS", "P99 MS", "CPU S/10,000", "ERRORS", "SLOWEST", "FASTEST")
 	for _, x := range r.Results {
 		t.row(x.Case, x.InFlight, fmt.Sprintf("%.0f", x.PerSecond), fmt.Sprintf("%.2f", x.P50), fmt.Sprintf("%.2f", x.P99),

@@ -15,7 +15,7 @@ import (
 )
 
 type chaosOptions struct {
-	chaos.Options
+	chaos.RunOptions
 	scenario string
 	minutes  float64
 	list     bool
@@ -110,7 +110,7 @@ func (a *app) runChaos(ctx context.Context, o *chaosOptions, scenarios []chaos.S
 	broken := false
 	var errs []error
 	for _, s := range scenarios {
-		r, err := s.Run(ctx, o.Options)
+		r, err := s.Run(ctx, o.RunOptions)
 		if r != nil {
 			reports = append(reports, r)
 			broken = broken || len(r.Violations) > 0

@@ -59,7 +59,7 @@ func connectRunning(ctx context.Context, addr string) (*connection, error) {
 // startLocal starts the farm in dir. Closing the connection stops the farm.
 func (a *app) startLocal(ctx context.Context, dir string) (*connection, error) {
 	a.io.message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
-	c, err := localfarm.Start(ctx, localfarm.Options{Dir: dir})
+	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir})
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
 	}

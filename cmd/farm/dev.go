@@ -57,7 +57,7 @@ func (a *app) runDev(ctx context.Context, o *devOptions) error {
 		err  error
 	}
 	exits := make(chan exit, 64)
-	opt := localfarm.Options{Dir: o.dir, Nodes: o.nodes, Open: o.open, OnExit: func(i int, err error) {
+	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, Open: o.open, OnExit: func(i int, err error) {
 		select {
 		case exits <- exit{i, err}:
 		case <-ctx.Done():

@@ -47,7 +47,7 @@ func startFarm(t *testing.T, dir string, args ...string) *localfarm.Cluster {
 	if testing.Short() {
 		t.Skip("starts real nodes")
 	}
-	c, err := localfarm.Start(t.Context(), localfarm.Options{Dir: filepath.Join(dir, localDir), Env: []string{farmEnv + "=1"}, Args: args})
+	c, err := localfarm.Start(t.Context(), localfarm.ClusterOptions{Dir: filepath.Join(dir, localDir), Env: []string{farmEnv + "=1"}, Args: args})
 	if err != nil {
 		t.Fatal(err)
 	}

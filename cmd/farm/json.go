@@ -461,7 +461,7 @@ var schemas = []schema{
 	{[]string{"node drain"}, "One line for each worker, as in `workers` of the [status](#farm-status).", workerJSON{}},
 	{[]string{"token create", "token list"}, "One line for each token.", tokenJSON{}},
 	{[]string{"audit"}, "One line for each event.", auditJSON{}},
-	{[]string{"bench"}, "One object; `go doc farm/bench Report` describes the fields.", bench.Report{}},
+	{[]string{"bench"}, "One object; `go doc farm/bench Report` describes the fields.", bench.Measurement{}},
 	{[]string{"chaos"}, "One line for each scenario; `go doc farm/chaos Report` describes the fields. Times are nanoseconds.", chaos.Report{}},
 	{[]string{"verify"}, "One object if the folder is sound.", verifyJSON{}},
 	{[]string{"set", "remove", "ns remove", "ns restore", "ns fork", "ns import", "node remove", "cron remove", "token remove"}, "Nothing. The exit code 0 reports success.", nil},

@@ -81,7 +81,7 @@ func cpuTime() time.Duration {
 
 // engine is a live namespace that has loaded the programs.
 type engine struct {
-	c   *live.Namespace
+	c   *live.Loaded
 	ctx context.Context
 }
 
@@ -90,7 +90,7 @@ var source string
 
 func newEngine(tb testing.TB, name string) engine {
 	tb.Helper()
-	c := live.New(live.Options{})
+	c := live.New(live.LoadOptions{})
 	_, cell, _ := strings.Cut(source, "\npackage programs\n")
 	if _, err := c.Run(tb.Context(), ns.Run{Source: cell, Engine: name}); err != nil {
 		tb.Fatalf("%s: %v", name, err)

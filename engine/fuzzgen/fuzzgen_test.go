@@ -135,7 +135,7 @@ func runOnVM(t *testing.T, src string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), runTimeout)
 	defer cancel()
 	var out output
-	c := live.New(live.Options{Stdout: &out, Stderr: &out, Limits: ns.Limits{Source: 64 << 20}})
+	c := live.New(live.LoadOptions{Stdout: &out, Stderr: &out, Limits: ns.Limits{Source: 64 << 20}})
 	defer c.Close()
 	if _, err := c.Run(ctx, ns.Run{Source: src, Engine: ns.EngineVM, Discard: true}); err != nil {
 		var p *ns.PanicError

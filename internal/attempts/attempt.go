@@ -21,12 +21,12 @@ func keyOf(r *api.AttemptRef) Key { return Key{r.GetTask(), r.GetAttempt()} }
 // nameBytes returns the approximate size of the key in a message, in bytes.
 func (k Key) nameBytes() int { return len(k.Task) + 12 }
 
-// State is the state of an attempt on its worker.
-type State int
+// Phase is the state of an attempt on its worker.
+type Phase int
 
 // States of an attempt.
 const (
-	Waiting  State = iota // until the earlier attempts of its namespace have run and a slot is free
+	Waiting  Phase = iota // until the earlier attempts of its namespace have run and a slot is free
 	Running               // its execution has started
 	Reported              // the report waits for the leader's answer
 	Removed               // settled, returned, voided or discarded; the worker sends nothing more about it
@@ -36,21 +36,21 @@ const (
 type Attempt struct {
 	Key
 	Assign    *api.Assign
-	Work      *api.Work    // nil if the worker cannot decode it
-	JobSpec   *api.JobSpec // program of its job; nil without a job, and for handlers
-	Namespace *Namespace   // nil if the namespace is private
-	State     State
+	Work      *api.Work        // nil if the worker cannot decode it
+	JobSpec   *api.JobSpec     // program of its job; nil without a job, and for handlers
+	Namespace *CachedNamespace // nil if the namespace is private
+	State     Phase
 	Arrived   time.Time
 	Started   time.Time
 	Base      uint64 // version of the namespace before the attempt
 
 	execution    Execution // nil before the start
 	report       Report
-	undo         *Delta // restores the namespace to Base; nil if nothing changed
-	position     uint64 // position among all arrivals and reports
-	sent         bool   // the report was sent on this stream
-	uploaded     bool   // the cluster has the chunks
-	uploadQueued bool   // the chunks are being uploaded, or wait for it
+	undo         *ItemDelta // restores the namespace to Base; nil if nothing changed
+	position     uint64     // position among all arrivals and reports
+	sent         bool       // the report was sent on this stream
+	uploaded     bool       // the cluster has the chunks
+	uploadQueued bool       // the chunks are being uploaded, or wait for it
 }
 
 // Execution is a running attempt, as the worker executes it.
@@ -64,7 +64,7 @@ type Execution interface {
 // Report is the end of an attempt.
 type Report struct {
 	*api.Complete
-	Changes Delta         // changes of the namespace, if the attempt succeeded
+	Changes ItemDelta     // changes of the namespace, if the attempt succeeded
 	Chunks  []chunk.Chunk // chunks to which the report refers; the worker uploads them before the report
 	Release func()        // called when the report is no longer needed; can be nil
 }

@@ -13,9 +13,9 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// Namespace is a namespace in the memory of the worker. Items is its content after the last
+// CachedNamespace is a namespace in the memory of the worker. Items is its content after the last
 // attempt that ran here.
-type Namespace struct {
+type CachedNamespace struct {
 	Name             string
 	Epoch            uint64
 	Version          uint64
@@ -39,8 +39,8 @@ type Namespace struct {
 	queuedAt    time.Time // time when it entered the slot queue
 }
 
-// Delta contains the changed and the deleted items of a namespace. Delete is sorted.
-type Delta struct {
+// ItemDelta contains the changed and the deleted items of a namespace. Delete is sorted.
+type ItemDelta struct {
 	Put    map[string][]byte
 	Delete []string
 }
@@ -48,21 +48,21 @@ type Delta struct {
 // Update is a delta that changes the content From into the next one.
 type Update struct {
 	From  uint64
-	Delta Delta
+	Delta ItemDelta
 }
 
 // inUse reports whether the namespace has attempts that the leader can still ask about.
-func (ns *Namespace) inUse() bool {
+func (ns *CachedNamespace) inUse() bool {
 	return len(ns.queue) > 0 || ns.running != nil || len(ns.unsettled) > 0
 }
 
 // canStart reports whether the first waiting attempt can start.
-func (ns *Namespace) canStart() bool {
+func (ns *CachedNamespace) canStart() bool {
 	return len(ns.queue) > 0 && ns.running == nil && ns.blockedBy == nil && len(ns.missing) == 0
 }
 
 // insert adds an attempt to the queue at the position that the leader's order demands.
-func (ns *Namespace) insert(a *Attempt) {
+func (ns *CachedNamespace) insert(a *Attempt) {
 	i := len(ns.queue)
 	for i > 0 && ns.queue[i-1].Assign.Order > a.Assign.Order {
 		i--
@@ -84,7 +84,7 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 			return false
 		}
 	case ns == nil:
-		ns = &Namespace{Name: in.Namespace}
+		ns = &CachedNamespace{Name: in.Namespace}
 		if !t.load(ns, in.Load) {
 			return false
 		}
@@ -117,8 +117,8 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 
 // load sets the content of a namespace to the one that the leader sent. It returns false if
 // the leader sent only a delta and the worker lacks the version on which it builds.
-func (t *Tracker) load(ns *Namespace, l *api.Load) bool {
-	d := Delta{Put: make(map[string][]byte, len(l.Items))}
+func (t *Tracker) load(ns *CachedNamespace, l *api.Load) bool {
+	d := ItemDelta{Put: make(map[string][]byte, len(l.Items))}
 	missing := map[string]*chunk.Manifest{}
 	for _, it := range l.Items {
 		d.Put[it.Key] = it.Value
@@ -152,15 +152,15 @@ func (t *Tracker) load(ns *Namespace, l *api.Load) bool {
 }
 
 // contentChanged records that a namespace has a new content.
-func (t *Tracker) contentChanged(ns *Namespace) {
+func (t *Tracker) contentChanged(ns *CachedNamespace) {
 	t.lastContent++
 	ns.Content, ns.LastUpdate = t.lastContent, nil
 	t.updateMemory(ns)
 }
 
 // apply applies a delta and returns the delta that undoes it.
-func (ns *Namespace) apply(d Delta) Delta {
-	undo := Delta{Put: map[string][]byte{}}
+func (ns *CachedNamespace) apply(d ItemDelta) ItemDelta {
+	undo := ItemDelta{Put: map[string][]byte{}}
 	for k, v := range d.Put {
 		if old, ok := ns.Items[k]; ok {
 			undo.Put[k] = old
@@ -185,7 +185,7 @@ func (ns *Namespace) apply(d Delta) Delta {
 // countItem adds an item to the sizes and the hash of the declarations, or removes it if
 // sign is -1. The hash ignores headers like the name of the engine, because the first cell
 // writes them: the namespace must have the same hash before and after.
-func (ns *Namespace) countItem(k string, v []byte, sign int) {
+func (ns *CachedNamespace) countItem(k string, v []byte, sign int) {
 	ns.ItemBytes += int64(sign * (len(k) + len(v)))
 	if len(v) < chunk.LargeBytes {
 		ns.SmallBytes += int64(sign * (len(k) + len(v)))
@@ -214,7 +214,7 @@ func (t *Tracker) undoReported(a *Attempt) {
 }
 
 // undoFrom undoes the unsettled attempts of a namespace from the i-th one on.
-func (t *Tracker) undoFrom(ns *Namespace, i int) {
+func (t *Tracker) undoFrom(ns *CachedNamespace, i int) {
 	for _, a := range slices.Backward(ns.unsettled[i:]) {
 		if a.undo != nil {
 			ns.apply(*a.undo)
@@ -230,7 +230,7 @@ func (t *Tracker) undoFrom(ns *Namespace, i int) {
 
 // discardAttempts discards all attempts in a namespace and undoes the changes that are not
 // settled.
-func (t *Tracker) discardAttempts(ns *Namespace) {
+func (t *Tracker) discardAttempts(ns *CachedNamespace) {
 	t.discard(ns.running)
 	for _, a := range slices.Concat(ns.queue, ns.unsettled) {
 		t.remove(a)
@@ -240,7 +240,7 @@ func (t *Tracker) discardAttempts(ns *Namespace) {
 }
 
 // removeNamespace removes a namespace from memory.
-func (t *Tracker) removeNamespace(ns *Namespace) {
+func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	if t.namespaces[ns.Name] != ns {
 		return
 	}
@@ -254,7 +254,7 @@ func (t *Tracker) removeNamespace(ns *Namespace) {
 const NamespaceBytes = 1 << 10
 
 // updateMemory updates the estimated memory of a namespace and of all namespaces.
-func (t *Tracker) updateMemory(ns *Namespace) {
+func (t *Tracker) updateMemory(ns *CachedNamespace) {
 	if t.namespaces[ns.Name] != ns {
 		return
 	}
@@ -270,7 +270,7 @@ func (t *Tracker) CountNamespaces() int { return len(t.namespaces) }
 // into a number of bytes.
 func (t *Tracker) Evict(limit int64) {
 	for e := t.recent.Back(); e != nil && t.MemoryBytes > limit; {
-		ns := e.Value.(*Namespace)
+		ns := e.Value.(*CachedNamespace)
 		e = e.Prev()
 		if !ns.inUse() {
 			t.removeNamespace(ns)
@@ -281,7 +281,7 @@ func (t *Tracker) Evict(limit int64) {
 
 // TakeFetches returns the namespaces that have started to wait for large values since the
 // last call. The worker must fetch the values that NextMissing returns for them.
-func (t *Tracker) TakeFetches() []*Namespace {
+func (t *Tracker) TakeFetches() []*CachedNamespace {
 	list := t.fetches
 	t.fetches = nil
 	return list
@@ -290,7 +290,7 @@ func (t *Tracker) TakeFetches() []*Namespace {
 // NextMissing returns the next large value of a namespace to fetch. If no value is missing,
 // it returns nil and lets the namespace start. If no attempt needs the namespace any more,
 // it removes the namespace and also returns nil.
-func (t *Tracker) NextMissing(ns *Namespace, now time.Time) (key string, m *chunk.Manifest) {
+func (t *Tracker) NextMissing(ns *CachedNamespace, now time.Time) (key string, m *chunk.Manifest) {
 	t.now = now
 	if len(ns.missing) > 0 && t.namespaces[ns.Name] == ns {
 		if ns.inUse() {
@@ -309,12 +309,12 @@ func (t *Tracker) NextMissing(ns *Namespace, now time.Time) (key string, m *chun
 
 // SetFetched sets a large value that the worker has fetched, unless the namespace has
 // another one meanwhile.
-func (t *Tracker) SetFetched(ns *Namespace, key string, m *chunk.Manifest, value []byte) {
+func (t *Tracker) SetFetched(ns *CachedNamespace, key string, m *chunk.Manifest, value []byte) {
 	if ns.missing[key] != m {
 		return
 	}
 	delete(ns.missing, key)
-	ns.apply(Delta{Put: map[string][]byte{key: value}})
+	ns.apply(ItemDelta{Put: map[string][]byte{key: value}})
 	if ns.LastUpdate != nil {
 		if _, ok := ns.LastUpdate.Delta.Put[key]; ok {
 			ns.LastUpdate.Delta.Put[key] = value

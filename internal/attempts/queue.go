@@ -6,7 +6,7 @@ import "time"
 // a namespace with its first attempt.
 type candidate struct {
 	attempt   *Attempt
-	namespace *Namespace
+	namespace *CachedNamespace
 }
 
 // slotQueue contains the candidates that wait for a slot, in order of arrival. It contains
@@ -54,7 +54,7 @@ func (q *slotQueue) filter(keep func(candidate) bool) {
 }
 
 // enqueue adds a namespace to the slot queue if an attempt in it can start.
-func (t *Tracker) enqueue(ns *Namespace) {
+func (t *Tracker) enqueue(ns *CachedNamespace) {
 	if ns.inSlotQueue || !ns.canStart() {
 		return
 	}
@@ -145,7 +145,7 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 	}
 }
 
-func (t *Tracker) returnQueue(ns *Namespace) {
+func (t *Tracker) returnQueue(ns *CachedNamespace) {
 	queue := ns.queue
 	ns.queue = nil
 	for _, a := range queue {

@@ -42,15 +42,15 @@ type Tracker struct {
 	queue       slotQueue
 	jobSpecs    jobSpecCache
 	uploads     []*Attempt // attempts whose chunks must be uploaded, in order
-	namespaces  map[string]*Namespace
+	namespaces  map[string]*CachedNamespace
 	recent      list.List // of *Namespace, the most recently used one first
-	fetches     []*Namespace
+	fetches     []*CachedNamespace
 	lastContent uint64
 }
 
 // New returns a tracker for a worker with the given number of slots.
 func New(out Outbox, slots int) *Tracker {
-	return &Tracker{out: out, slots: slots, attempts: map[Key]*Attempt{}, namespaces: map[string]*Namespace{}}
+	return &Tracker{out: out, slots: slots, attempts: map[Key]*Attempt{}, namespaces: map[string]*CachedNamespace{}}
 }
 
 // ---- a new stream ----
@@ -87,7 +87,7 @@ func (t *Tracker) Attempts() []*Attempt {
 }
 
 // Count returns the number of attempts in a state.
-func (t *Tracker) Count(s State) (n int) {
+func (t *Tracker) Count(s Phase) (n int) {
 	for _, a := range t.attempts {
 		if a.State == s {
 			n++

@@ -34,11 +34,11 @@ const (
 type Peer struct {
 	net.Addr
 	Chain   []*x509.Certificate // the peer has the key of the first one; nil without TLS
-	Refusal error               // error of Config.Admit
+	Refusal error               // error of Settings.Admit
 }
 
-// Config configures a Gate.
-type Config struct {
+// Settings configures a Gate.
+type Settings struct {
 	TLS *tls.Config // must require a certificate from clients
 	// Admit decides on a new connection. It may wait until ctx ends.
 	Admit func(ctx context.Context, p *Peer) error
@@ -52,7 +52,7 @@ type Config struct {
 // Gate is a listener whose connections have been admitted.
 type Gate struct {
 	inner             net.Listener
-	config            Config
+	config            Settings
 	admitted, refused chan net.Conn
 	ctx               context.Context
 	cancel            context.CancelFunc
@@ -63,7 +63,7 @@ type Gate struct {
 }
 
 // New returns a gate that accepts the connections of l until it is closed.
-func New(l net.Listener, c Config) *Gate {
+func New(l net.Listener, c Settings) *Gate {
 	g := &Gate{inner: l, config: c, admitted: make(chan net.Conn), refused: make(chan net.Conn)}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.goroutines.Go(g.run)

@@ -24,7 +24,7 @@ func startGate(t *testing.T, revoked *atomic.Bool) *Gate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := New(l, Config{Admitted: &Set{}, Explain: true,
+	g := New(l, Settings{Admitted: &Set{}, Explain: true,
 		Valid: func(*Peer) bool { return !revoked.Load() },
 		Admit: func(_ context.Context, p *Peer) error {
 			if p.Addr.(*net.TCPAddr).IP.Equal(friend) {

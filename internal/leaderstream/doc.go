@@ -2,6 +2,6 @@
 // another one when it breaks, combines messages, and sends heartbeats.
 //
 // The package knows the protocol of the stream but nothing about attempts. At the start of
-// each stream, a [Connection] asks its [Worker] for the current state. So a broken stream
+// each stream, a [Connection] asks its [Endpoint] for the current state. So a broken stream
 // loses no information.
 package leaderstream

@@ -30,9 +30,9 @@ type progressReporter interface {
 // increasing delays. The stream must end when ctx ends.
 type Dialer func(ctx context.Context) (Stream, error)
 
-// Worker is a worker that a Connection connects with the leader. Only one of its methods
+// Endpoint is a worker that a Connection connects with the leader. Only one of its methods
 // runs at a time.
-type Worker interface {
+type Endpoint interface {
 	// Connected starts a stream. It must call Outbox.BeginHello and return the first
 	// message. cut ends the stream.
 	Connected(cut context.CancelFunc) *api.Hello
@@ -70,7 +70,7 @@ const helloTimeout = 10 * time.Second
 // Connection keeps a worker connected with the leader. Create it with New.
 type Connection struct {
 	Dial   Dialer
-	Worker Worker
+	Worker Endpoint
 	Out    *Outbox
 	Log    *slog.Logger
 	// Echo must be true if the Hello requests answers to heartbeats. Then a stream without
@@ -84,7 +84,7 @@ type Connection struct {
 }
 
 // New returns a connection. It does nothing before Run.
-func New(dial Dialer, w Worker, out *Outbox, log *slog.Logger) *Connection {
+func New(dial Dialer, w Endpoint, out *Outbox, log *slog.Logger) *Connection {
 	return &Connection{Dial: dial, Worker: w, Out: out, Log: log, closed: make(chan struct{})}
 }
 

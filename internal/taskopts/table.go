@@ -5,9 +5,9 @@ import (
 	"reflect"
 )
 
-// Option describes a field of Options: its limits, and its flag on the command line.
+// Option describes a field of Values: its limits, and its flag on the command line.
 type Option struct {
-	Name        string // field of Options. Other structs that describe tasks use the same name
+	Name        string // field of Values. Other structs that describe tasks use the same name
 	Flag        string // name of the flag
 	Help        string // help text of the flag, with the name of the value in backquotes
 	Least, Most int64  // limits of a number, or of a duration in nanoseconds
@@ -39,7 +39,7 @@ func CheckLimits(task any) error {
 }
 
 // optionsFields is computed once, because clients check the options of every task.
-var optionsFields = fieldsOf(reflect.TypeFor[Options]())
+var optionsFields = fieldsOf(reflect.TypeFor[Values]())
 
 // fieldsOf returns the index of the field for each option of Table, or -1.
 func fieldsOf(t reflect.Type) []int {

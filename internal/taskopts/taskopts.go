@@ -41,8 +41,8 @@ const (
 	MaxKeep    = 90 * 24 * time.Hour  // retention of a finished task
 )
 
-// Options are the options of one task. Zero values mean the defaults.
-type Options struct {
+// Values are the options of one task. Zero values mean the defaults.
+type Values struct {
 	Timeout    time.Duration // for one attempt
 	Delay      time.Duration // before the task can start
 	At         time.Time     // earliest start, instead of Delay
@@ -54,15 +54,15 @@ type Options struct {
 	Priority   int
 	Queue      string
 	Key        string
-	Unique     Unique
+	Unique     UniqueKey
 	After      []string // IDs of tasks that must end before
 	AfterWhen  string   // "all", "any" or "finished"; empty: "all"
 	Keep       time.Duration
 	Labels     map[string]string // the worker must have them
 }
 
-// Unique is a unique key: only one task can hold it at a time.
-type Unique struct {
+// UniqueKey is a unique key: only one task can hold it at a time.
+type UniqueKey struct {
 	Key   string
 	While string        // "queued" or "running"; empty: "running", unless For is given
 	For   time.Duration // holds the key for this time after the submission
@@ -76,7 +76,7 @@ func (e *Error) Error() string { return e.Option + ": " + e.Reason }
 func optionError(option, f string, a ...any) error { return &Error{option, fmt.Sprintf(f, a...)} }
 
 // Check returns an *Error if an option is invalid. It does not contact the farm.
-func (o *Options) Check() error {
+func (o *Values) Check() error {
 	if err := checkLimits(reflect.ValueOf(o).Elem(), optionsFields); err != nil {
 		return err
 	}
@@ -98,9 +98,9 @@ func (o *Options) Check() error {
 	return o.Unique.check()
 }
 
-func (u *Unique) check() error {
+func (u *UniqueKey) check() error {
 	switch {
-	case u.Key == "" && *u != (Unique{}):
+	case u.Key == "" && *u != (UniqueKey{}):
 		return optionError("Unique", "the key is missing")
 	case u.For < 0 || u.For > 0 && u.While != "" || u.While != "" && u.While != "queued" && u.While != "running":
 		return optionError("Unique", "set either While to queued or running, or For to a positive duration")
@@ -110,7 +110,7 @@ func (u *Unique) check() error {
 
 // FillRequest checks the options and writes them to a request, with the defaults filled in.
 // It returns the error of Check.
-func (o *Options) FillRequest(s *api.Submit) error {
+func (o *Values) FillRequest(s *api.Submit) error {
 	if err := o.Check(); err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (o *Options) FillRequest(s *api.Submit) error {
 }
 
 // backoffRange returns the wait before the first retry and the longest wait.
-func (o *Options) backoffRange() (first, most time.Duration) {
+func (o *Values) backoffRange() (first, most time.Duration) {
 	if o.Retries == 0 || o.Backoff < 0 {
 		return 0, 0
 	}
@@ -142,14 +142,14 @@ func (o *Options) backoffRange() (first, most time.Duration) {
 }
 
 // FromRequest returns the options in a request. It is the inverse of FillRequest.
-func FromRequest(s *api.Submit) Options {
+func FromRequest(s *api.Submit) Values {
 	labels, _ := label.SplitCapabilities(s.GetNeeds())
-	o := Options{Timeout: time.Duration(s.GetTimeout()), Delay: time.Duration(s.GetDelay()), At: fromNanos(s.GetAt()), Deadline: fromNanos(s.GetDeadline()),
+	o := Values{Timeout: time.Duration(s.GetTimeout()), Delay: time.Duration(s.GetDelay()), At: fromNanos(s.GetAt()), Deadline: fromNanos(s.GetDeadline()),
 		Within: time.Duration(s.GetWithin()), Retries: int(s.GetRetries()), Priority: int(s.GetPriority()), Backoff: time.Duration(s.GetBackoff()),
 		BackoffMax: time.Duration(s.GetBackoffMax()), Queue: s.GetQueue(), Key: s.GetKey(), After: s.GetAfter(), AfterWhen: s.GetAfterWhen(),
 		Keep: time.Duration(s.GetKeep()), Labels: labels}
 	if u := s.GetUnique(); u != nil {
-		o.Unique = Unique{Key: u.Key, While: u.While, For: time.Duration(u.Period)}
+		o.Unique = UniqueKey{Key: u.Key, While: u.While, For: time.Duration(u.Period)}
 	}
 	if o.Retries > 0 && o.Backoff == 0 {
 		o.Backoff = -1
@@ -173,7 +173,7 @@ func fromNanos(ns int64) time.Time {
 }
 
 // Size estimates the size of the options in a message.
-func (o *Options) Size() int {
+func (o *Values) Size() int {
 	n := len(o.Queue) + len(o.Key) + len(o.Unique.Key)
 	for _, id := range o.After {
 		n += len(id)

@@ -33,12 +33,12 @@ func TestDerivedIDs(t *testing.T) {
 // TestPutAndGet checks that FromRequest returns the options that FillRequest wrote, with
 // the defaults filled in.
 func TestPutAndGet(t *testing.T) {
-	full := Options{Timeout: time.Second, Delay: time.Minute, Deadline: time.Unix(99, 5).UTC(), Retries: 3, Backoff: time.Second, BackoffMax: time.Hour,
-		Priority: -2, Queue: "q", Key: "k", Unique: Unique{Key: "u", While: "queued"}, After: []string{"a", "a/1"}, AfterWhen: "any", Keep: time.Hour,
+	full := Values{Timeout: time.Second, Delay: time.Minute, Deadline: time.Unix(99, 5).UTC(), Retries: 3, Backoff: time.Second, BackoffMax: time.Hour,
+		Priority: -2, Queue: "q", Key: "k", Unique: UniqueKey{Key: "u", While: "queued"}, After: []string{"a", "a/1"}, AfterWhen: "any", Keep: time.Hour,
 		Labels: map[string]string{"gpu": "1"}}
-	at := Options{At: time.Unix(7, 0).UTC(), Within: time.Minute, Unique: Unique{Key: "u", For: time.Hour}, Labels: map[string]string{}}
-	none := Options{Retries: 1, Backoff: -1, Labels: map[string]string{}}
-	for i, o := range []Options{full, at, none} {
+	at := Values{At: time.Unix(7, 0).UTC(), Within: time.Minute, Unique: UniqueKey{Key: "u", For: time.Hour}, Labels: map[string]string{}}
+	none := Values{Retries: 1, Backoff: -1, Labels: map[string]string{}}
+	for i, o := range []Values{full, at, none} {
 		var s api.Submit
 		if err := o.FillRequest(&s); err != nil {
 			t.Fatal(err)
@@ -48,18 +48,18 @@ func TestPutAndGet(t *testing.T) {
 		}
 	}
 	var s api.Submit
-	if err := (&Options{Retries: 1, Unique: Unique{Key: "u"}}).FillRequest(&s); err != nil || s.Backoff != int64(DefaultBackoff) || s.BackoffMax != int64(DefaultBackoffMax) || s.Unique.While != "running" {
+	if err := (&Values{Retries: 1, Unique: UniqueKey{Key: "u"}}).FillRequest(&s); err != nil || s.Backoff != int64(DefaultBackoff) || s.BackoffMax != int64(DefaultBackoffMax) || s.Unique.While != "running" {
 		t.Errorf("defaults: %v, %v", &s, err)
 	}
 }
 
 // TestBadOptions checks that the error for an invalid option contains its name.
 func TestBadOptions(t *testing.T) {
-	for name, o := range map[string]Options{
+	for name, o := range map[string]Values{
 		"Timeout": {Timeout: -1}, "Delay": {Delay: -1}, "Within": {Within: -1}, "BackoffMax": {BackoffMax: -1}, "Keep": {Keep: -1},
 		"Retries": {Retries: -1}, "Priority": {Priority: 1 << 40}, "Within ": {Within: 1, Deadline: time.Unix(1, 0)}, "At": {Delay: 1, At: time.Unix(1, 0)},
 		"AfterWhen": {AfterWhen: "any"}, "AfterWhen ": {After: []string{"a"}, AfterWhen: "some"}, "Labels": {Labels: map[string]string{"a b": "c"}},
-		"Unique": {Unique: Unique{While: "queued"}}, "Unique ": {Unique: Unique{Key: "k", While: "ever"}}, "Unique  ": {Unique: Unique{Key: "k", For: -1}},
+		"Unique": {Unique: UniqueKey{While: "queued"}}, "Unique ": {Unique: UniqueKey{Key: "k", While: "ever"}}, "Unique  ": {Unique: UniqueKey{Key: "k", For: -1}},
 	} {
 		e, ok := errors.AsType[*Error](o.FillRequest(&api.Submit{}))
 		if !ok || e.Option != strings.TrimSpace(name) {
@@ -80,20 +80,20 @@ func TestBackoffMax(t *testing.T) {
 		{100 * 24 * time.Hour, 0, MaxAhead},
 	} {
 		var s api.Submit
-		if err := (&Options{Retries: 9, Backoff: c.first, BackoffMax: c.most}).FillRequest(&s); err != nil || time.Duration(s.BackoffMax) != c.want {
+		if err := (&Values{Retries: 9, Backoff: c.first, BackoffMax: c.most}).FillRequest(&s); err != nil || time.Duration(s.BackoffMax) != c.want {
 			t.Errorf("%v up to %v: the longest wait is %v, %v; not %v", c.first, c.most, time.Duration(s.BackoffMax), err, c.want)
 		}
 	}
 }
 
-// TestTable checks that each row of Table belongs to a field of Options and limits it.
+// TestTable checks that each row of Table belongs to a field of Values and limits it.
 func TestTable(t *testing.T) {
 	for i, o := range Table {
 		if optionsFields[i] < 0 {
 			t.Errorf("Options has no field %s", o.Name)
 			continue
 		}
-		var x Options
+		var x Values
 		f := reflect.ValueOf(&x).Elem().Field(optionsFields[i])
 		if !f.CanInt() || o.Most == math.MaxInt64 {
 			continue

@@ -36,7 +36,7 @@ func runChild(file string) int {
 		err = runVM(file, string(src))
 		return sendOutcome(toParent, classOfVM(err), err)
 	}
-	c := live.New(live.Options{Stdout: os.Stdout, Stderr: os.Stderr, Limits: ns.Limits{Source: 16 << 20}})
+	c := live.New(live.LoadOptions{Stdout: os.Stdout, Stderr: os.Stderr, Limits: ns.Limits{Source: 16 << 20}})
 	_, err = c.Run(context.Background(), ns.Run{Source: string(src), Engine: engine, Discard: true})
 	return sendOutcome(toParent, classOf(err), err)
 }

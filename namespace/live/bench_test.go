@@ -10,7 +10,7 @@ import (
 )
 
 // contextAfter returns a context that ends after the cell has started.
-func contextAfter(t *testing.T, l *Namespace) (context.Context, context.CancelFunc) {
+func contextAfter(t *testing.T, l *Loaded) (context.Context, context.CancelFunc) {
 	t.Helper()
 	return context.WithTimeout(t.Context(), 50*time.Millisecond)
 }
@@ -22,10 +22,10 @@ func benchOn(b *testing.B, bench func(b *testing.B, engine string)) {
 	}
 }
 
-func benchRun(b *testing.B, l *Namespace, src string) ns.Result { return benchRunOn(b, l, "", src) }
+func benchRun(b *testing.B, l *Loaded, src string) ns.RunResult { return benchRunOn(b, l, "", src) }
 
 // benchRunOn runs a cell, on the requested engine if there is one.
-func benchRunOn(b *testing.B, l *Namespace, engine, src string) ns.Result {
+func benchRunOn(b *testing.B, l *Loaded, engine, src string) ns.RunResult {
 	r, err := l.Run(b.Context(), ns.Run{Source: src, Engine: engine})
 	if err != nil {
 		b.Fatal(err)
@@ -37,7 +37,7 @@ func benchRunOn(b *testing.B, l *Namespace, engine, src string) ns.Result {
 func BenchmarkWarmIncrement(b *testing.B) { benchOn(b, warmIncrementOn) }
 
 func warmIncrementOn(b *testing.B, engine string) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	benchRunOn(b, l, engine, "n := 0")
 	for b.Loop() {
 		benchRunOn(b, l, engine, "n++")
@@ -48,7 +48,7 @@ func warmIncrementOn(b *testing.B, engine string) {
 func BenchmarkPrivateCell(b *testing.B) { benchOn(b, privateCellOn) }
 
 func privateCellOn(b *testing.B, engine string) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	for b.Loop() {
 		if err := l.Restore(nil); err != nil {
 			b.Fatal(err)
@@ -62,7 +62,7 @@ func privateCellOn(b *testing.B, engine string) {
 func BenchmarkSwitch(b *testing.B) { benchOn(b, switchOn) }
 
 func switchOn(b *testing.B, engine string) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	var items [2]ns.Items
 	for i := range items {
 		l.Restore(nil)
@@ -85,7 +85,7 @@ func switchOn(b *testing.B, engine string) {
 func BenchmarkCall(b *testing.B) { benchOn(b, callOn) }
 
 func callOn(b *testing.B, engine string) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	r := ns.Run{Engine: engine, Source: "func double(x int) int { return 2 * x }", Call: "double", Discard: true}
 	for range 1000 {
 		r.Inputs = append(r.Inputs, []byte("21"))
@@ -102,7 +102,7 @@ func callOn(b *testing.B, engine string) {
 func BenchmarkNewSource(b *testing.B) { benchOn(b, newSourceOn) }
 
 func newSourceOn(b *testing.B, engine string) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	benchRunOn(b, l, engine, "n := 0")
 	i := 0
 	for b.Loop() {
@@ -112,7 +112,7 @@ func newSourceOn(b *testing.B, engine string) {
 }
 
 // roomy allows the large values of these benchmarks.
-var roomy = Options{Limits: ns.Limits{Value: 1 << 30, Delta: 1 << 30}}
+var roomy = LoadOptions{Limits: ns.Limits{Value: 1 << 30, Delta: 1 << 30}}
 
 // BenchmarkUntouched runs n++ next to a variable of some MB that the cell does not use. The
 // variable must not make the cell slower.
@@ -165,7 +165,7 @@ func BenchmarkTouched(b *testing.B) {
 func BenchmarkNewEngine(b *testing.B) {
 	benchOn(b, func(b *testing.B, engine string) {
 		for b.Loop() {
-			benchRunOn(b, New(Options{}), engine, "n := 1\nn + 1")
+			benchRunOn(b, New(LoadOptions{}), engine, "n := 1\nn + 1")
 		}
 	})
 }
@@ -173,7 +173,7 @@ func BenchmarkNewEngine(b *testing.B) {
 // BenchmarkFib measures function calls: a function calls itself 22,000 times.
 func BenchmarkFib(b *testing.B) {
 	benchOn(b, func(b *testing.B, engine string) {
-		l := New(Options{})
+		l := New(LoadOptions{})
 		benchRunOn(b, l, engine, "func fib(n int) int { if n < 2 { return n }; return fib(n-1) + fib(n-2) }")
 		for b.Loop() {
 			benchRunOn(b, l, engine, "fib(20)")

@@ -15,7 +15,7 @@ import (
 // TestDeadlocks checks that a cell fails if all its goroutines wait for each other. The
 // error is the same as in Go, and it contains the position at which the cell waits.
 func TestDeadlocks(t *testing.T) {
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	defer l.Close()
 	for name, src := range map[string]string{
 		"a channel":                "\n{ c := make(chan int); <-c }",
@@ -48,7 +48,7 @@ func TestDeadlocks(t *testing.T) {
 
 // TestNoDeadlocks runs cells whose goroutines all wait briefly, on a busy machine.
 func TestNoDeadlocks(t *testing.T) {
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	defer l.Close()
 	var stop atomic.Bool
 	defer stop.Store(true)

@@ -11,7 +11,7 @@ import (
 // TestDeleteByReference checks that a name counts as used if something refers to it, but
 // not if the same word occurs with another meaning.
 func TestDeleteByReference(t *testing.T) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	defer l.Close()
 	mustRun(t, l, `import ("strings"; "fmt")
 n := 1

@@ -81,7 +81,7 @@ type instance struct {
 }
 
 // newInstance creates an instance of the named engine for units that comp compiles.
-func newInstance(name string, comp *cell.Compiler, opt Options) (*instance, error) {
+func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, error) {
 	g := &outputGate{}
 	opt.Stdout, opt.Stderr = gatedWriter{g, opt.Stdout}, gatedWriter{g, opt.Stderr}
 	if progress := opt.Progress; progress != nil {

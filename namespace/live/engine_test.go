@@ -34,7 +34,7 @@ func newBare(t *testing.T, engine string) *bareEngine {
 }
 
 func (b *bareEngine) engine(t *testing.T) *instance {
-	inst, err := newInstance(b.name, b.comp, Options{Stdout: io.Discard, Stderr: io.Discard})
+	inst, err := newInstance(b.name, b.comp, LoadOptions{Stdout: io.Discard, Stderr: io.Discard})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func engineCases(t *testing.T, engine string) {
 	for name := range cases.Refused {
 		needCodec[name] = needCodec[name] || strings.HasPrefix(name, "function literals") // the codec refuses them
 	}
-	// Only a Namespace can end a run that exits.
+	// Only a Loaded can end a run that exits.
 	needContext := map[string]bool{"os": true, "log": true}
 	for _, c := range cases.For(engine) {
 		if needCodec[c.Name] || needContext[c.Name] {

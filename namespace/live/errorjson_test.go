@@ -18,7 +18,7 @@ func TestErrorVariablesAsJSON(t *testing.T) {
 		"import \"io\"\nerr := io.EOF":                                                        `"EOF"`,
 		"var err error":                                                                       "null",
 	} {
-		a := New(Options{})
+		a := New(LoadOptions{})
 		if _, err := a.Run(t.Context(), namespace.Run{Source: source}); err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ import (
 
 // A cell changes a namespace. Its delta contains the changes that must be stored. Another
 // live namespace can continue from there.
-func ExampleNamespace_Run() {
+func ExampleLoaded_Run() {
 	ctx := context.Background()
 	items := namespace.Items{}
 	for _, cell := range []string{
@@ -20,7 +20,7 @@ func ExampleNamespace_Run() {
 		`count("a") + count("b") + count("a")`,
 		"words",
 	} {
-		c := live.New(live.Options{Stdout: os.Stdout})
+		c := live.New(live.LoadOptions{Stdout: os.Stdout})
 		if err := c.Restore(items); err != nil {
 			fmt.Println(err)
 			return
@@ -40,8 +40,8 @@ func ExampleNamespace_Run() {
 }
 
 // A function runs for several inputs. It is compiled once.
-func ExampleNamespace_Run_call() {
-	c := live.New(live.Options{})
+func ExampleLoaded_Run_call() {
+	c := live.New(live.LoadOptions{})
 	r, err := c.Run(context.Background(), namespace.Run{
 		Source:  "func square(x int) int { return x * x }",
 		Call:    "square",

@@ -36,7 +36,7 @@ func exit(t *testing.T, engine string) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out bytes.Buffer
-			ctx := newOn(t, engine, Options{Stdout: &out})
+			ctx := newOn(t, engine, LoadOptions{Stdout: &out})
 			mustRun(t, ctx, defs)
 			_, err := run(t, ctx, c.src)
 			var exit *ns.ExitError
@@ -62,7 +62,7 @@ func exit(t *testing.T, engine string) {
 func TestExitOfCall(t *testing.T) { onEngines(t, exitOfCall) }
 
 func exitOfCall(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, "import \"os\"\nfunc f() int { os.Exit(0); return 1 }")
 	_, err := l.Run(t.Context(), ns.Run{Call: "f"})
 	if _, ok := errors.AsType[*ns.ExitError](err); !ok {
@@ -87,14 +87,14 @@ func programEndsItsGoroutines(t *testing.T, engine string) {
 		"range":   "for range c { }",
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newOn(t, engine, Options{})
+			l := newOn(t, engine, LoadOptions{})
 			mustRun(t, l, "package main\nvar n int\nfunc main() {\n\tready, c := make(chan bool), make(chan int)\n\t_ = c\n\tgo func() { n = 3; ready <- true; "+body+" }()\n\t<-ready\n}")
 			if r := mustRun(t, l, "n"); string(r.JSON) != "3" {
 				t.Errorf("n is %s", r.JSON)
 			}
 		})
 	}
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	_, err := run(t, l, "package main\nimport \"io\"\nfunc main() {\n\tr, w := io.Pipe()\n\tgo func() { w.Write([]byte(\"ab\")) }()\n\tr.Read(make([]byte, 1))\n}")
 	if _, ok := errors.AsType[*ns.GoroutineError](err); !ok {
 		t.Errorf("a goroutine in native code: %T: %v", err, err)
@@ -108,7 +108,7 @@ func TestSelectIsNoEnd(t *testing.T) { onEngines(t, selectIsNoEnd) }
 func selectIsNoEnd(t *testing.T, engine string) {
 	for _, src := range []string{"go func() { select {} }()", "import \"fmt\"\nc := make(chan int)\ngo func() { select { case <-c: }; fmt.Print(\"on\") }()\nc = nil"} {
 		var out bytes.Buffer
-		l := newOn(t, engine, Options{Stdout: &out})
+		l := newOn(t, engine, LoadOptions{Stdout: &out})
 		_, err := run(t, l, src)
 		if _, ok := errors.AsType[*ns.GoroutineError](err); !ok || l.Spent() != (engine == ns.EngineYaegi) || out.Len() > 0 {
 			t.Errorf("%s: %T: %v, printed %q", src, err, err, out.String())
@@ -122,7 +122,7 @@ func TestOutputOfMembers(t *testing.T) { onEngines(t, outputOfMembers) }
 
 func outputOfMembers(t *testing.T, engine string) {
 	var out, errs bytes.Buffer
-	l := newOn(t, engine, Options{Stdout: &out, Stderr: &errs})
+	l := newOn(t, engine, LoadOptions{Stdout: &out, Stderr: &errs})
 	mustRun(t, l, "import (\"os\"; \"fmt\"; \"log\")\ntype T struct{}\nfunc (T) String() string { return \"tee\" }\nfmt.Fprintln(os.Stdout, \"a\", T{})\nos.Stdout.WriteString(\"b\\n\")\nfmt.Fprint(os.Stderr, \"c\\n\")\nlog.SetFlags(0)\nlog.Print(\"d\", T{})")
 	if out.String() != "a tee\nb\n" || errs.String() != "c\nd tee\n" && errs.String() != "c\ndtee\n" {
 		t.Errorf("wrote %q and %q", out.String(), errs.String())
@@ -138,7 +138,7 @@ func outputOfMembers(t *testing.T, engine string) {
 func TestHostKeepsProcess(t *testing.T) { onEngines(t, hostKeepsProcess) }
 
 func hostKeepsProcess(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, "import (\"os\"; \"runtime\")\nos.Args[0] = \"changed\"\nruntime.GOMAXPROCS(77)")
 	if r := mustRun(t, l, "os.Args[0]"); string(r.JSON) != `"`+programName+`"` {
 		t.Errorf("os.Args[0] is %s", r.JSON)

@@ -58,7 +58,7 @@ func runKeptCases(t *testing.T, list []keptCase) {
 	o := startOthers(t)
 	for _, x := range list {
 		t.Run(x.name, func(t *testing.T) {
-			warm := newOn(t, ns.EngineVM, Options{})
+			warm := newOn(t, ns.EngineVM, LoadOptions{})
 			items := warm.Items().Clone()
 			for i, src := range append([]string{counters}, x.cells...) {
 				w := mustRun(t, warm, src)
@@ -80,7 +80,7 @@ func runKeptCases(t *testing.T, list []keptCase) {
 // a function with code from it, that a changed type must fit such code, and which functions
 // are refused.
 func TestFunctionsHoldTheirCode(t *testing.T) {
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	mustRun(t, l, counters)
 	mustRun(t, l, "c := counter(2)\nadd := (&T{n: 1}).Add\nk := counter(1)\nfetch := T.Get")
 	for src, says := range map[string]string{
@@ -136,7 +136,7 @@ func TestLiteralsAreKept(t *testing.T) {
 // TestLiteralsComeAndGo checks that the namespace contains the source of a literal once, as
 // long as a variable holds the literal.
 func TestLiteralsComeAndGo(t *testing.T) {
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	mustRun(t, l, "n := 1\nfunc g() int { return 1 }\ntype T struct{ a int }")
 	literals := func() (list []string) {
 		for k := range l.Items() {
@@ -197,7 +197,7 @@ func TestLiteralsComeAndGo(t *testing.T) {
 
 // TestLiteralsAreLimited checks that function literals count as declarations.
 func TestLiteralsAreLimited(t *testing.T) {
-	l := newOn(t, ns.EngineVM, Options{Limits: ns.Limits{Decls: 2}})
+	l := newOn(t, ns.EngineVM, LoadOptions{Limits: ns.Limits{Decls: 2}})
 	mustRun(t, l, "fs := []func() int{func() int { return 1 }, func() int { return 2 }}")
 	before := l.Items().Clone()
 	if _, err := run(t, l, "fs = append(fs, func() int { return 3 })"); err == nil || !strings.Contains(err.Error(), "function literals") {

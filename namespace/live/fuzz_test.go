@@ -34,7 +34,7 @@ var checkpoints = []struct {
 func checkpointItems(t testing.TB) (out []ns.Items) {
 	t.Helper()
 	for _, cp := range checkpoints {
-		l := New(Options{})
+		l := New(LoadOptions{})
 		if typeinfo.HasGonum() || !strings.Contains(cp.cells[0], "gonum") {
 			for _, src := range cp.cells {
 				if _, err := l.Run(context.Background(), ns.Run{Source: src, Engine: ns.EngineVM}); err != nil {
@@ -65,7 +65,7 @@ func FuzzRestore(f *testing.F) {
 		}
 		keys := slices.Sorted(maps.Keys(items))
 		items[keys[int(item)%len(keys)]] = b
-		l := New(Options{StackBytes: 1 << 20})
+		l := New(LoadOptions{StackBytes: 1 << 20})
 		defer l.Close()
 		if err := l.Restore(items); err != nil {
 			return

@@ -39,7 +39,7 @@ func TestGonumIsForTheMachine(t *testing.T) {
 		{ns.EngineVM, "import \"gonum.org/v1/gonum/diff/fd\"\nfd.Forward.Stencil[0].Coeff = 1", "changing gonum.org/v1/gonum/diff/fd.Forward is not allowed"},
 		{ns.EngineVM, "import \"gonum.org/v1/gonum/diff/fd\"\nf := &fd.Forward", "changing gonum.org/v1/gonum/diff/fd.Forward is not allowed"},
 	} {
-		if _, err := runOn(t, New(Options{}), x.engine, x.src); err == nil || !strings.Contains(err.Error(), x.want) {
+		if _, err := runOn(t, New(LoadOptions{}), x.engine, x.src); err == nil || !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%s on %s: %v, want %q", x.src, x.engine, err, x.want)
 		}
 	}
@@ -93,7 +93,7 @@ n := 1`
 // fails the cell but does not end the process.
 func TestPanicInGoroutineOfCompiledCode(t *testing.T) {
 	needGonum(t)
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	mustRun(t, l, minimize)
 	for _, x := range []struct{ src, want string }{
 		{"n = 2\nleast(func(x []float64) float64 { var m map[string]int; m[\"a\"]++; return 1 })", "assignment to entry in nil map"},
@@ -118,7 +118,7 @@ func TestPanicInGoroutineOfCompiledCode(t *testing.T) {
 // calls its function from other goroutines.
 func TestCancelInGoroutineOfCompiledCode(t *testing.T) {
 	needGonum(t)
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	mustRun(t, l, minimize)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
@@ -179,7 +179,7 @@ func BenchmarkGonumProduct(b *testing.B) {
 		}},
 	} {
 		b.Run(kind.name, func(b *testing.B) {
-			ctx := New(Options{})
+			ctx := New(LoadOptions{})
 			defer ctx.Close()
 			benchRunOn(b, ctx, ns.EngineVM, product)
 			want := fmt.Sprintf("%.0f", kind.compiled())

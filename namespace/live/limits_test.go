@@ -23,7 +23,7 @@ func limitsAreExact(t *testing.T, engine string) {
 		}
 		return b.String()
 	}
-	value := func(l *Namespace) int {
+	value := func(l *Loaded) int {
 		v, err := item.ParseVar("x", l.Items()["v/x"])
 		if err != nil {
 			t.Fatal(err)
@@ -34,18 +34,18 @@ func limitsAreExact(t *testing.T, engine string) {
 		what  string
 		run   ns.Run
 		limit func(*ns.Limits) *int
-		size  func(ns.Result, *Namespace) int // size of the result in the unit of the limit
+		size  func(ns.RunResult, *Loaded) int // size of the result in the unit of the limit
 	}{
-		{"source", ns.Run{Source: "x := 1 + 1"}, func(l *ns.Limits) *int { return &l.Source }, func(ns.Result, *Namespace) int { return len("x := 1 + 1") }},
-		{"variables", ns.Run{Source: many("x%d := 1\n", 20)}, func(l *ns.Limits) *int { return &l.Variables }, func(ns.Result, *Namespace) int { return 20 }},
-		{"declarations", ns.Run{Source: many("func f%d() {}\n", 20)}, func(l *ns.Limits) *int { return &l.Decls }, func(ns.Result, *Namespace) int { return 20 }},
-		{"value of a variable", ns.Run{Source: "x := make([]byte, 5000)"}, func(l *ns.Limits) *int { return &l.Value }, func(_ ns.Result, l *Namespace) int { return value(l) }},
-		{"delta", ns.Run{Source: "x, y := make([]byte, 3000), make([]byte, 3000)"}, func(l *ns.Limits) *int { return &l.Delta }, func(r ns.Result, _ *Namespace) int { return r.Delta.Size() }},
-		{"inputs", ns.Run{Source: "func f(n int) int { return n }", Call: "f", Inputs: []json.RawMessage{[]byte("1"), []byte("2")}}, func(l *ns.Limits) *int { return &l.Inputs }, func(ns.Result, *Namespace) int { return 2 }},
+		{"source", ns.Run{Source: "x := 1 + 1"}, func(l *ns.Limits) *int { return &l.Source }, func(ns.RunResult, *Loaded) int { return len("x := 1 + 1") }},
+		{"variables", ns.Run{Source: many("x%d := 1\n", 20)}, func(l *ns.Limits) *int { return &l.Variables }, func(ns.RunResult, *Loaded) int { return 20 }},
+		{"declarations", ns.Run{Source: many("func f%d() {}\n", 20)}, func(l *ns.Limits) *int { return &l.Decls }, func(ns.RunResult, *Loaded) int { return 20 }},
+		{"value of a variable", ns.Run{Source: "x := make([]byte, 5000)"}, func(l *ns.Limits) *int { return &l.Value }, func(_ ns.RunResult, l *Loaded) int { return value(l) }},
+		{"delta", ns.Run{Source: "x, y := make([]byte, 3000), make([]byte, 3000)"}, func(l *ns.Limits) *int { return &l.Delta }, func(r ns.RunResult, _ *Loaded) int { return r.Delta.Size() }},
+		{"inputs", ns.Run{Source: "func f(n int) int { return n }", Call: "f", Inputs: []json.RawMessage{[]byte("1"), []byte("2")}}, func(l *ns.Limits) *int { return &l.Inputs }, func(ns.RunResult, *Loaded) int { return 2 }},
 	} {
 		t.Run(x.what, func(t *testing.T) {
 			x.run.Engine = engine
-			free := New(Options{})
+			free := New(LoadOptions{})
 			r, err := free.Run(t.Context(), x.run)
 			if err != nil {
 				t.Fatal(err)
@@ -54,7 +54,7 @@ func limitsAreExact(t *testing.T, engine string) {
 			for _, over := range []int{0, 1} {
 				var lim ns.Limits
 				*x.limit(&lim) = size - over
-				l := New(Options{Limits: lim})
+				l := New(LoadOptions{Limits: lim})
 				_, err := l.Run(t.Context(), x.run)
 				if over == 0 {
 					if err != nil {
@@ -76,7 +76,7 @@ func limitsAreExact(t *testing.T, engine string) {
 // TestMoreMethodsThanAProcessHas checks the error for a cell that needs more methods than
 // the process can have. Later cells must still work.
 func TestMoreMethodsThanAProcessHas(t *testing.T) {
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	defer l.Close()
 	var src strings.Builder
 	for i := range 49 {
@@ -94,7 +94,7 @@ func TestMoreMethodsThanAProcessHas(t *testing.T) {
 
 // TestWhereAStackOverflows checks that the error contains the position.
 func TestWhereAStackOverflows(t *testing.T) {
-	l := newOn(t, ns.EngineVM, Options{StackBytes: 1 << 20})
+	l := newOn(t, ns.EngineVM, LoadOptions{StackBytes: 1 << 20})
 	mustRun(t, l, "func f(n int) int {\n\treturn f(n+1) + 1\n}")
 	_, err := run(t, l, "f(0)")
 	e, ok := errors.AsType[*ns.LimitError](err)

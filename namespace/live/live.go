@@ -1,7 +1,7 @@
-// Package live runs cells in live namespaces. A [Namespace] is a namespace that is loaded
+// Package live runs cells in live namespaces. A [Loaded] is a namespace that is loaded
 // into an engine.
 //
-// A Namespace caches the items of a stored namespace. It can be discarded at any time,
+// A Loaded caches the items of a stored namespace. It can be discarded at any time,
 // because the items contain everything. Run it in a process whose loss is acceptable: a
 // cell can end the process (see package yaegi). The package uses neither network nor disk.
 // Of the task that runs a cell, it knows only the facts that the cell can ask for.
@@ -42,11 +42,11 @@ const (
 	minMethodsLeft = 2048     // free method entries in the process below which old instances are closed before a new one is made
 )
 
-// DefaultStackBytes is the default of Options.StackBytes.
+// DefaultStackBytes is the default of LoadOptions.StackBytes.
 const DefaultStackBytes = 64 << 20
 
-// Options configure a Namespace.
-type Options struct {
+// LoadOptions configure a Loaded.
+type LoadOptions struct {
 	Stdout, Stderr io.Writer // receive the output of cells; nil discards it
 	Limits         ns.Limits
 	// Progress, if set, is called for each farm.Progress of a cell, from any goroutine.
@@ -63,9 +63,9 @@ type Options struct {
 	Stuck func(error)
 }
 
-// Namespace is a live namespace. Its methods are not safe for concurrent use.
-type Namespace struct {
-	opt Options
+// Loaded is a live namespace. Its methods are not safe for concurrent use.
+type Loaded struct {
+	opt LoadOptions
 	lim ns.Limits
 
 	items       ns.Items
@@ -91,18 +91,18 @@ type engineCache struct {
 }
 
 // New returns an empty live namespace. It is cheap: engine instances are created on demand.
-func New(opt Options) *Namespace {
+func New(opt LoadOptions) *Loaded {
 	if opt.StackBytes <= 0 {
 		opt.StackBytes = DefaultStackBytes
 	}
 	opt.Stdout, opt.Stderr = orDiscard(opt.Stdout), orDiscard(opt.Stderr)
-	l := &Namespace{opt: opt, lim: opt.Limits.WithDefaults(), items: ns.Items{}, caches: map[string]*engineCache{}}
+	l := &Loaded{opt: opt, lim: opt.Limits.WithDefaults(), items: ns.Items{}, caches: map[string]*engineCache{}}
 	l.useEngine(ns.DefaultEngine)
 	return l
 }
 
 // useEngine makes engine the current engine.
-func (l *Namespace) useEngine(engine string) {
+func (l *Loaded) useEngine(engine string) {
 	if l.engineCache != nil && l.engineCache.engine == engine {
 		return
 	}
@@ -126,7 +126,7 @@ func (c *engineCache) reset() {
 // Restore replaces the content of the namespace by items. It keeps the values of the map
 // but not the map itself. If items are damaged, it returns ns.ErrCorrupt and leaves an
 // empty namespace.
-func (l *Namespace) Restore(items ns.Items) error {
+func (l *Loaded) Restore(items ns.Items) error {
 	l.items, l.fingerprint, l.env = maps.Clone(items), fingerprintOf(items), nil
 	if l.items == nil {
 		l.items = ns.Items{}
@@ -136,14 +136,14 @@ func (l *Namespace) Restore(items ns.Items) error {
 
 // Update applies a delta that another process made. If the result is damaged, it returns
 // ns.ErrCorrupt and leaves an empty namespace.
-func (l *Namespace) Update(d ns.Delta) error {
+func (l *Loaded) Update(d ns.Delta) error {
 	l.apply(d)
 	return l.resolveEnv()
 }
 
 // resolveEnv finds the environment (the declarations) of the current items. Variables are
 // decoded later, when code needs them.
-func (l *Namespace) resolveEnv() error {
+func (l *Loaded) resolveEnv() error {
 	engine, err := ns.EngineOf(l.items)
 	if err == nil {
 		err = l.resolveEnvFor(engine)
@@ -157,7 +157,7 @@ func (l *Namespace) resolveEnv() error {
 }
 
 // resolveEnvFor selects an engine and finds the environment of the items for it.
-func (l *Namespace) resolveEnvFor(engine string) error {
+func (l *Loaded) resolveEnvFor(engine string) error {
 	l.useEngine(engine)
 	if len(l.envs) > maxEnvs || len(l.units) > maxUnits || l.comp.Size() > maxParsed {
 		l.reset()
@@ -173,7 +173,7 @@ func (l *Namespace) resolveEnvFor(engine string) error {
 	return nil
 }
 
-func (l *Namespace) apply(d ns.Delta) {
+func (l *Loaded) apply(d ns.Delta) {
 	for k, v := range d.Put {
 		if old, ok := l.items[k]; ok {
 			l.fingerprint.remove(k, old)
@@ -192,22 +192,22 @@ func (l *Namespace) apply(d ns.Delta) {
 // Rollback discards all engine instances, so that the next run decodes every variable from
 // the items. A failed Run has already undone its changes. Call Rollback only if the memory
 // of the engines is suspect.
-func (l *Namespace) Rollback() error {
+func (l *Loaded) Rollback() error {
 	l.Close()
 	return l.resolveEnv()
 }
 
 // Items returns the current items. The caller must not modify the map. The next method call
 // can modify it.
-func (l *Namespace) Items() ns.Items { return l.items }
+func (l *Loaded) Items() ns.Items { return l.items }
 
 // Spent reports whether code of a failed run may still be running and cannot be stopped.
 // That code cannot change the namespace, but it uses CPU time and memory. Replace the
 // process soon.
-func (l *Namespace) Spent() bool { return l.spent }
+func (l *Loaded) Spent() bool { return l.spent }
 
 // Close closes the engine instances. The namespace remains usable.
-func (l *Namespace) Close() {
+func (l *Loaded) Close() {
 	for _, c := range l.caches {
 		c.closeInstances()
 	}
@@ -222,7 +222,7 @@ func (c *engineCache) closeInstances() {
 
 // selectEngine switches to the engine that the run requests. It returns an error if the
 // namespace already belongs to another engine.
-func (l *Namespace) selectEngine(r ns.Run) error {
+func (l *Loaded) selectEngine(r ns.Run) error {
 	if r.Engine == "" || r.Engine == l.engine {
 		return nil
 	}
@@ -236,31 +236,31 @@ func (l *Namespace) selectEngine(r ns.Run) error {
 // Run executes a cell, calls of a function, or both. The delta in the result is already
 // applied. If Run fails, the namespace is unchanged. The error is one of package namespace,
 // or the error of ctx.
-func (l *Namespace) Run(ctx context.Context, r ns.Run) (ns.Result, error) {
+func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	if err := l.checkRun(r); err != nil {
-		return ns.Result{}, err
+		return ns.RunResult{}, err
 	}
 	if err := l.resolveEnv(); err != nil {
-		return ns.Result{}, err
+		return ns.RunResult{}, err
 	}
 	if err := l.selectEngine(r); err != nil {
-		return ns.Result{}, err
+		return ns.RunResult{}, err
 	}
 	if err := ctx.Err(); err != nil {
-		return ns.Result{}, err
+		return ns.RunResult{}, err
 	}
 	main, call, err := l.compile(r)
 	if err != nil {
-		return ns.Result{}, err
+		return ns.RunResult{}, err
 	}
 	if main != nil && !r.Discard {
 		if err := ns.CheckStorable(main.Unit); err != nil {
-			return ns.Result{}, err
+			return ns.RunResult{}, err
 		}
 	}
 	inst, err := l.instanceFor(main, call)
 	if err != nil {
-		return ns.Result{}, err
+		return ns.RunResult{}, err
 	}
 	t := &tx{live: l, inst: inst, run: r, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim}}
 	res, err := t.do(ctx, main, call)
@@ -272,12 +272,12 @@ func (l *Namespace) Run(ctx context.Context, r ns.Run) (ns.Result, error) {
 		l.closeInstance(t.inst)
 	}
 	if err != nil {
-		return ns.Result{}, err
+		return ns.RunResult{}, err
 	}
 	return res, nil
 }
 
-func (l *Namespace) checkRun(r ns.Run) error {
+func (l *Loaded) checkRun(r ns.Run) error {
 	if len(r.Source) > l.lim.Source {
 		return &ns.LimitError{What: "source", Limit: int64(l.lim.Source), Got: int64(len(r.Source))}
 	}
@@ -289,7 +289,7 @@ func (l *Namespace) checkRun(r ns.Run) error {
 
 // compile checks the cell and the call of a run. main is nil without a cell, call is nil
 // without a call.
-func (l *Namespace) compile(r ns.Run) (main, call *unit, err error) {
+func (l *Loaded) compile(r ns.Run) (main, call *unit, err error) {
 	env := l.env
 	if r.Source != "" || r.Call == "" {
 		if main, err = l.unit(unitKey{env: env.Hash(), source: r.Source}, env); err != nil {
@@ -306,7 +306,7 @@ func (l *Namespace) compile(r ns.Run) (main, call *unit, err error) {
 // instanceFor returns an engine instance in which the units are loaded. A used instance can
 // fail to load a unit because of code that it loaded earlier. Only the refusal of a new
 // instance is an error.
-func (l *Namespace) instanceFor(units ...*unit) (*instance, error) {
+func (l *Loaded) instanceFor(units ...*unit) (*instance, error) {
 	for {
 		inst, err := l.compatibleInstance(units)
 		if err != nil {
@@ -325,7 +325,7 @@ func (l *Namespace) instanceFor(units ...*unit) (*instance, error) {
 
 // compatibleInstance returns an instance whose declarations do not contradict the units,
 // and moves it to the front of the list.
-func (l *Namespace) compatibleInstance(units []*unit) (*instance, error) {
+func (l *Loaded) compatibleInstance(units []*unit) (*instance, error) {
 	fits := func(inst *instance) bool {
 		for _, u := range units {
 			if u != nil && !inst.compatible(u.Unit) {

@@ -17,18 +17,18 @@ import (
 	"farm/namespace/internal/item"
 )
 
-func run(t *testing.T, l *Namespace, src string) (ns.Result, error) {
+func run(t *testing.T, l *Loaded, src string) (ns.RunResult, error) {
 	t.Helper()
 	return l.Run(t.Context(), ns.Run{Source: src})
 }
 
-func runOn(t *testing.T, l *Namespace, engine, src string) (ns.Result, error) {
+func runOn(t *testing.T, l *Loaded, engine, src string) (ns.RunResult, error) {
 	t.Helper()
 	return l.Run(t.Context(), ns.Run{Source: src, Engine: engine})
 }
 
 // newOn returns a live namespace that uses an engine.
-func newOn(t *testing.T, engine string, opt Options) *Namespace {
+func newOn(t *testing.T, engine string, opt LoadOptions) *Loaded {
 	t.Helper()
 	l := New(opt)
 	if _, err := runOn(t, l, engine, ""); err != nil {
@@ -45,7 +45,7 @@ func onEngines(t *testing.T, test func(t *testing.T, engine string)) {
 	}
 }
 
-func mustRun(t *testing.T, l *Namespace, src string) ns.Result {
+func mustRun(t *testing.T, l *Loaded, src string) ns.RunResult {
 	t.Helper()
 	r, err := run(t, l, src)
 	if err != nil {
@@ -74,7 +74,7 @@ func TestWarmEqualsRestored(t *testing.T) {
 func warmEqualsRestored(t *testing.T, engine string, o *processPool) {
 	for _, cs := range cases.For(engine) {
 		t.Run(cs.Name, func(t *testing.T) {
-			warm := New(Options{})
+			warm := New(LoadOptions{})
 			items := ns.Items{}
 			for i, src := range cs.Cells {
 				before := maps.Clone(warm.Items())
@@ -117,7 +117,7 @@ func mustKeep(c cases.Case) bool {
 
 // answer compares the result of a cell with the result of Go. Cells with a known error must
 // still have it.
-func answer(t *testing.T, engine string, cs cases.Case, i int, r ns.Result, err error) {
+func answer(t *testing.T, engine string, cs cases.Case, i int, r ns.RunResult, err error) {
 	t.Helper()
 	got := string(r.JSON)
 	if s, bad := strconv.Unquote(got); bad == nil {
@@ -149,7 +149,7 @@ func sameItems(t *testing.T, a, b map[string][]byte) {
 func TestResults(t *testing.T) { onEngines(t, results) }
 
 func results(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	for _, x := range []struct{ src, json, typ string }{
 		{"n := 20\nn", "20", "int"},
 		{"n + 1", "21", "int"},
@@ -180,7 +180,7 @@ func results(t *testing.T, engine string) {
 func TestDeltaShipsOnlyWhatChanged(t *testing.T) { onEngines(t, deltaShipsOnlyWhatChanged) }
 
 func deltaShipsOnlyWhatChanged(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, "a := 1\nb := []int{1, 2}\nfunc get() int { return a }")
 	r := mustRun(t, l, "a++\nget() + len(b)")
 	if len(r.Delta.Put) != 1 || r.Delta.Put["v/a"] == nil || len(r.Delta.Delete) != 0 {
@@ -215,7 +215,7 @@ func transaction(t *testing.T, engine string) {
 		{"source limit", "n = 11 //" + strings.Repeat("x", ns.DefaultMaxSource), func(err error) bool { _, ok := errors.AsType[*ns.LimitError](err); return ok }},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			l := newOn(t, engine, Options{Limits: ns.Limits{Value: 1 << 20}})
+			l := newOn(t, engine, LoadOptions{Limits: ns.Limits{Value: 1 << 20}})
 			mustRun(t, l, "n := 1\nxs := make([]int, 2, 10)")
 			before := maps.Clone(l.Items())
 			_, err := run(t, l, x.src)
@@ -236,7 +236,7 @@ func cancel(t *testing.T, engine string) {
 	if raceEnabled {
 		t.Skip("the interpreter has a data race on a result that is not used when the context ends")
 	}
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, "n := 1")
 	ctx, cancel := contextAfter(t, l)
 	defer cancel()
@@ -252,7 +252,7 @@ func cancel(t *testing.T, engine string) {
 func TestCall(t *testing.T) { onEngines(t, callHold) }
 
 func callHold(t *testing.T, engine string) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	prog := `
 import "errors"
 total := 0
@@ -314,7 +314,7 @@ func sum(xs ...int) (t int) { for _, x := range xs { t += x }; return }
 // TestCompiledOnce checks that the same cell is compiled only once, also in private
 // namespaces.
 func TestCompiledOnce(t *testing.T) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	src := "n := 5\nfunc f() int { return n * 2 }\nf()"
 	for range 3 {
 		if err := l.Restore(nil); err != nil {
@@ -341,11 +341,11 @@ func TestCompiledOnce(t *testing.T) {
 // TestSwitchNamespaces checks that two namespaces on the same engine instance are
 // independent, with equal and with different declarations.
 func TestSwitchNamespaces(t *testing.T) {
-	a, b, d := New(Options{}), New(Options{}), New(Options{})
+	a, b, d := New(LoadOptions{}), New(LoadOptions{}), New(LoadOptions{})
 	mustRun(t, a, "n := 1\nfunc f() int { return n }")
 	mustRun(t, b, "n := 50\nfunc f() int { return n }")
 	mustRun(t, d, "n := \"s\"\nfunc f() string { return n + n }")
-	l := New(Options{})
+	l := New(LoadOptions{})
 	state := map[string]ns.Items{"a": a.Items().Clone(), "b": b.Items().Clone(), "d": d.Items().Clone()}
 	want := map[string]string{"a": "1", "b": "50", "d": `"ss"`}
 	for range 3 {
@@ -380,7 +380,7 @@ func must(n int, err error) int { return n }
 func TestUpdateFromOutside(t *testing.T) { onEngines(t, updateFromOutside) }
 
 func updateFromOutside(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, "n := 1\nfunc f() int { return n * 10 }")
 	d, err := ns.SetJSON(l.Items(), "n", []byte("7"))
 	if err != nil {
@@ -408,9 +408,9 @@ func updateFromOutside(t *testing.T, engine string) {
 func TestSharedMemory(t *testing.T) { onEngines(t, sharedMemory) }
 
 func sharedMemory(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, "x := 5\np := &x\nxs := []int{1, 2, 3}\nys := xs[1:]")
-	cold := newOn(t, engine, Options{})
+	cold := newOn(t, engine, LoadOptions{})
 	if err := cold.Restore(l.Items()); err != nil {
 		t.Fatal(err)
 	}
@@ -434,7 +434,7 @@ func TestFarmPackage(t *testing.T) { onEngines(t, farmPackage) }
 func farmPackage(t *testing.T, engine string) {
 	var out, errOut strings.Builder
 	var progress []int
-	l := newOn(t, engine, Options{Stdout: &out, Stderr: &errOut, Progress: func(done, total int) { progress = append(progress, done, total) }})
+	l := newOn(t, engine, LoadOptions{Stdout: &out, Stderr: &errOut, Progress: func(done, total int) { progress = append(progress, done, total) }})
 	task := ns.TaskInfo{ID: "t1", Namespace: "lab", Attempt: 2, Args: map[string]string{"k": "v"}, Files: map[string][]byte{"b.csv": []byte("1,2"), "a.txt": nil}}
 	r, err := l.Run(t.Context(), ns.Run{Task: task, Source: `
 import ("farm"; "fmt")
@@ -487,7 +487,7 @@ fmt.Sprintln(a.N, a.L, ok, wrong != nil, failed, unknown, farm.ScheduledFor().Fo
 func TestInterfacesDoNotShare(t *testing.T) { onEngines(t, interfacesDoNotShare) }
 
 func interfacesDoNotShare(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, "type T struct{ N int }\nfunc (t T) Get() int { return t.N }\ntype G interface{ Get() int }\nt := T{1}\nvar g G\nxs := []any{nil}\nm := map[string]G{}")
 	mustRun(t, l, "g = t\nxs[0] = t\nm[\"k\"] = t")
 	mustRun(t, l, "t.N = 5")
@@ -501,7 +501,7 @@ func interfacesDoNotShare(t *testing.T, engine string) {
 func TestLoadedBefore(t *testing.T) { onEngines(t, loadedBefore) }
 
 func loadedBefore(t *testing.T, engine string) {
-	alone, l := newOn(t, engine, Options{}), newOn(t, engine, Options{})
+	alone, l := newOn(t, engine, LoadOptions{}), newOn(t, engine, LoadOptions{})
 	for _, src := range testcells.Declarations() {
 		mustRun(t, alone, src)
 	}
@@ -517,9 +517,9 @@ func loadedBefore(t *testing.T, engine string) {
 func TestUntouchedIsNotLookedAt(t *testing.T) { onEngines(t, untouchedIsNotLookedAt) }
 
 func untouchedIsNotLookedAt(t *testing.T, engine string) {
-	warm := newOn(t, engine, Options{Limits: ns.Limits{Value: 1 << 30, Delta: 1 << 30}})
+	warm := newOn(t, engine, LoadOptions{Limits: ns.Limits{Value: 1 << 30, Delta: 1 << 30}})
 	mustRun(t, warm, "n := 1\nbig := make([]byte, 20<<20)\nfunc touch() { big[0]++ }")
-	cold := newOn(t, engine, Options{Limits: ns.Limits{Value: 1000, Delta: 1000}})
+	cold := newOn(t, engine, LoadOptions{Limits: ns.Limits{Value: 1000, Delta: 1000}})
 	if err := cold.Restore(warm.Items()); err != nil {
 		t.Fatal(err)
 	}
@@ -540,7 +540,7 @@ func untouchedIsNotLookedAt(t *testing.T, engine string) {
 func TestEngineOfOld(t *testing.T) {
 	for source, want := range map[string]string{"func f() int { return 1 }": ns.EngineYaegi, `import "time"
 d := time.Second`: ns.EngineYaegi, "type T int": ns.EngineYaegi, "n := 1": "", "xs := []any{1, nil}": ""} {
-		l := New(Options{})
+		l := New(LoadOptions{})
 		if _, err := runOn(t, l, ns.EngineYaegi, source); err != nil {
 			t.Fatal(err)
 		}
@@ -571,7 +571,7 @@ d := time.Second`: ns.EngineYaegi, "type T int": ns.EngineYaegi, "n := 1": "", "
 // cell, also after a restore. A run on another engine is refused by name and changes
 // nothing.
 func TestEngineIsForGood(t *testing.T) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	if _, err := runOn(t, l, ns.EngineVM, "n := nope"); err == nil || len(l.Items()) != 0 {
 		t.Fatalf("a first cell that fails: %v, %v", err, l.Items())
 	}
@@ -584,11 +584,11 @@ func TestEngineIsForGood(t *testing.T) {
 	if _, err := runOn(t, l, ns.EngineVM, "type T func() T\nn := 1"); err != nil { // yaegi refuses this type
 		t.Fatal(err)
 	}
-	cold := New(Options{})
+	cold := New(LoadOptions{})
 	if err := cold.Restore(l.Items()); err != nil {
 		t.Fatal(err)
 	}
-	for _, x := range []*Namespace{l, cold} {
+	for _, x := range []*Loaded{l, cold} {
 		before := x.Items().Clone()
 		_, err := runOn(t, x, ns.EngineYaegi, "n = 2")
 		e, ok := errors.AsType[*ns.EngineError](err)
@@ -601,7 +601,7 @@ func TestEngineIsForGood(t *testing.T) {
 		}
 	}
 	for asked, want := range map[string]string{"": ns.DefaultEngine, ns.EngineYaegi: ns.EngineYaegi} {
-		if l := New(Options{}); true {
+		if l := New(LoadOptions{}); true {
 			if _, err := runOn(t, l, asked, "6 * 7"); err != nil {
 				t.Fatal(err)
 			}

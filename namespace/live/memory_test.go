@@ -76,7 +76,7 @@ func TestMemoryIsFlat(t *testing.T) {
 }
 
 func flat(t *testing.T, engine string, total int, first string, cell func(int) string, most uint64) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, first)
 	i := 0
 	upTo := func(n int) {
@@ -105,7 +105,7 @@ func flat(t *testing.T, engine string, total int, first string, cell func(int) s
 }
 
 // leftForGood returns the bytes in use after a live namespace has emptied its caches.
-func leftForGood(l *Namespace) uint64 {
+func leftForGood(l *Loaded) uint64 {
 	for _, c := range l.caches {
 		c.reset()
 	}
@@ -143,7 +143,7 @@ func TestManyMethods(t *testing.T) {
 		fmt.Fprintf(&src, "func (t T) M%d() int { return t.n + %d }\n", i, i)
 	}
 	src.WriteString("var v any = T{1}")
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	mustRun(t, l, src.String())
 	for i := range 2 * maxInstances {
 		r := mustRun(t, l, fmt.Sprintf("func f() int { return %d }\nv.(interface{ M%d() int }).M%d() + f()", i, methods-1, methods-1))

@@ -56,10 +56,10 @@ func serveCells(in io.Reader, out io.Writer) error {
 }
 
 func runCold(q cellAsked) (a cellGiven) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	defer l.Close()
 	err := l.Restore(q.Items)
-	var r ns.Result
+	var r ns.RunResult
 	if err == nil {
 		r, err = l.Run(context.Background(), ns.Run{Source: q.Source, Engine: q.Engine})
 	}

@@ -45,7 +45,7 @@ type hostPackages struct {
 	maxProcsValue int // the value of GOMAXPROCS, as the cell sees it
 }
 
-func (s *hostPackages) init(opt Options, exit func(code int), goroutines func() int) {
+func (s *hostPackages) init(opt LoadOptions, exit func(code int), goroutines func() int) {
 	s.progress, s.stdout, s.stderr = opt.Progress, opt.Stdout, opt.Stderr
 	s.files = value.Host{"os.Stdout": reflect.ValueOf(os.NewFile(s.stdout)), "os.Stderr": reflect.ValueOf(os.NewFile(s.stderr))}
 	s.log = log.New(opt.Stderr, "", log.LstdFlags)

@@ -83,7 +83,7 @@ order, err := topo.Sort(g)
 				continue
 			}
 			t.Run(x.name+" on "+engine, func(t *testing.T) {
-				l := newOn(t, engine, Options{})
+				l := newOn(t, engine, LoadOptions{})
 				defer l.Close()
 				var got, want any
 				if err := json.Unmarshal(mustRun(t, l, x.src).JSON, &got); err != nil {
@@ -114,11 +114,11 @@ func TestPackagesReachNothing(t *testing.T) {
 		"import \"os\"\nos.ErrNotExist = nil":                           "2:1: changing os.ErrNotExist is not allowed",
 		"import \"net/http\"":                                           "a cell has no network",
 	} {
-		if _, err := run(t, New(Options{}), src); err == nil || !strings.HasPrefix(strings.TrimPrefix(err.Error(), "1:8: package \"net/http\" is not allowed: "), want) {
+		if _, err := run(t, New(LoadOptions{}), src); err == nil || !strings.HasPrefix(strings.TrimPrefix(err.Error(), "1:8: package \"net/http\" is not allowed: "), want) {
 			t.Errorf("%s: %v, want %q", src, err, want)
 		}
 	}
-	l := New(Options{})
+	l := New(LoadOptions{})
 	if _, err := runOn(t, l, ns.EngineYaegi, "import \"encoding/xml\""); err == nil || !strings.Contains(err.Error(), "use --engine vm") {
 		t.Errorf("on the interpreter: %v", err)
 	}

@@ -48,7 +48,7 @@ func TestProgram(t *testing.T) { onEngines(t, programHold) }
 
 func programHold(t *testing.T, engine string) {
 	var out bytes.Buffer
-	l := newOn(t, engine, Options{Stdout: &out})
+	l := newOn(t, engine, LoadOptions{Stdout: &out})
 	if _, err := l.Run(t.Context(), ns.Run{Source: program}); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func programHold(t *testing.T, engine string) {
 		t.Errorf("later is %s after the second run, want 85", got)
 	}
 	// A later cell can use the variables of the program, also in another process.
-	other := newOn(t, engine, Options{Stdout: &out})
+	other := newOn(t, engine, LoadOptions{Stdout: &out})
 	if err := other.Restore(l.Items()); err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func programErrors(t *testing.T, engine string) {
 		{"no main", "package main\nvar n int = \"s\"\n", "2:13: cannot use"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ctx := New(Options{})
+			ctx := New(LoadOptions{})
 			_, err := ctx.Run(t.Context(), ns.Run{Source: c.src, Engine: engine})
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error %v, want %q", err, c.want)

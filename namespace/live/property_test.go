@@ -56,15 +56,15 @@ func failuresChangeNothing(t *testing.T, engine string) {
 	}
 	cells, changes := testcells.Cells(3, 60), testcells.Changes(4, 30)
 	var cancel func()
-	l := newOn(t, engine, Options{Progress: func(int, int) { cancel() }, Limits: ns.Limits{Value: 1 << 20, Delta: 1 << 20}})
-	alone := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{Progress: func(int, int) { cancel() }, Limits: ns.Limits{Value: 1 << 20, Delta: 1 << 20}})
+	alone := newOn(t, engine, LoadOptions{})
 	for _, src := range testcells.Declarations() {
 		mustRun(t, alone, src)
 	}
 	began := alone.Items().Clone()
 	seen, failed, succeeded := map[string]int{}, 0, 0
 	rapid.Check(t, func(r *rapid.T) {
-		for _, x := range []*Namespace{l, alone} {
+		for _, x := range []*Loaded{l, alone} {
 			if err := x.Restore(began); err != nil {
 				r.Fatal(err)
 			}

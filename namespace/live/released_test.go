@@ -20,7 +20,7 @@ func TestFirstRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := New(Options{})
+	l := New(LoadOptions{})
 	defer l.Close()
 	if err := l.Restore(e.Items); err != nil {
 		t.Fatal(err)

@@ -23,7 +23,7 @@ type result struct {
 }
 
 // setResult stores the value of the cell's last expression in res.
-func (t *tx) setResult(ctx context.Context, u *unit, res *ns.Result) error {
+func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 	res.Type = u.Result
 	if u.Result == "" || u.Opaque {
 		return nil
@@ -150,7 +150,7 @@ var jsonMethods = map[string]bool{"MarshalJSON": true, "MarshalText": true, "IsZ
 
 // jsonMethodsOf returns a function that reports whether a declared type has one of
 // jsonMethods. It returns nil if no type has one.
-func (l *Namespace) jsonMethodsOf(env *cell.Env) func(name, method string) bool {
+func (l *Loaded) jsonMethodsOf(env *cell.Env) func(name, method string) bool {
 	h := env.Hash()
 	has, known := l.methods[h]
 	if !known {

@@ -11,7 +11,7 @@ import (
 // TestMethodsMakeTheJSON checks that the JSON methods of declared types are called for the
 // inputs and results of a run, as in compiled Go.
 func TestMethodsMakeTheJSON(t *testing.T) {
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	mustRun(t, l, `import ("fmt"; "math"; "strings")
 type Day struct{ y, m int }
 func (d Day) MarshalText() ([]byte, error) { return []byte(fmt.Sprintf("%d-%02d", d.y, d.m)), nil }
@@ -65,7 +65,7 @@ _ = math.Pi`)
 func TestResultsThatAreNoJSON(t *testing.T) { onEngines(t, resultsThatAreNoJSON) }
 
 func resultsThatAreNoJSON(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{Limits: ns.Limits{Result: 1000}})
+	l := newOn(t, engine, LoadOptions{Limits: ns.Limits{Result: 1000}})
 	for _, x := range []struct{ src, missing, shown string }{
 		{"xs := make([]int, 600)\nxs", "more than 1000 bytes", "[0,0,"},
 		{"m := map[string]any{}\nm[\"self\"] = m\nm", `$["self"] leads back to $`, `{"self":{"$ref":"$"}}`},
@@ -108,7 +108,7 @@ func isPrivate(x struct{ a, B int }) bool { return x.a == 1 && x.B == 1 }
 func none(n int) []int { return nil }
 func isNone(x []int) bool { return x == nil }`
 	for _, f := range [][2]string{{"same", "isSame"}, {"ring", "isRing"}, {"rows", "isRow"}, {"count", "isInt"}, {"count", "isFloat"}, {"node", "isMap"}, {"private", "isPrivate"}, {"none", "isNone"}} {
-		from := newOn(t, ns.EngineVM, Options{})
+		from := newOn(t, ns.EngineVM, LoadOptions{})
 		r, err := from.Run(t.Context(), ns.Run{Source: program, Call: f[0], Inputs: []json.RawMessage{[]byte("1")}, Discard: true, Fold: true})
 		if err != nil {
 			t.Fatalf("%s: %v", f[0], err)
@@ -120,7 +120,7 @@ func isNone(x []int) bool { return x == nil }`
 		if f[0] == "count" && x.Encoded != nil {
 			t.Errorf("%s: encoded though its JSON has all of it", f[0])
 		}
-		to := newOn(t, ns.EngineVM, Options{})
+		to := newOn(t, ns.EngineVM, LoadOptions{})
 		r, err = to.Run(t.Context(), ns.Run{Source: program, Call: f[1], Inputs: []json.RawMessage{x.JSON}, Encoded: [][]byte{x.Encoded}, InputType: r.ResultType})
 		if err != nil || string(r.Results[0].JSON) != "true" {
 			t.Errorf("%s(%s): %v, %v", f[1], f[0], r.Results, err)
@@ -131,7 +131,7 @@ func isNone(x []int) bool { return x == nil }`
 // TestMethodsReadInputsWithNaN checks that UnmarshalText also runs for inputs that encoding/json
 // refuses because of another field.
 func TestMethodsReadInputsWithNaN(t *testing.T) {
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	mustRun(t, l, `import "strings"
 type Code string
 func (c *Code) UnmarshalText(b []byte) error { *c = Code(strings.ToUpper(string(b))); return nil }

@@ -15,7 +15,7 @@ import (
 
 // addRetyped adds variables to missing whose values have a type that the unit changes. The
 // run must convert them to the new form of the type.
-func (l *Namespace) addRetyped(u *unit, missing []string) ([]string, error) {
+func (l *Loaded) addRetyped(u *unit, missing []string) ([]string, error) {
 	if len(u.TypeChanges) == 0 {
 		return missing, nil
 	}

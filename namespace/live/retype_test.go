@@ -75,10 +75,10 @@ func typeChanges(t *testing.T, engine string) {
 			if engine == ns.EngineYaegi && x.name == "a value in an interface" {
 				t.Skip("the interpreter does not know the names of types without methods there")
 			}
-			warm, items := newOn(t, engine, Options{}), ns.Items{}
+			warm, items := newOn(t, engine, LoadOptions{}), ns.Items{}
 			defer warm.Close()
 			for i, src := range x.cells {
-				cold := New(Options{})
+				cold := New(LoadOptions{})
 				if err := cold.Restore(maps.Clone(items)); err != nil {
 					t.Fatal(err)
 				}

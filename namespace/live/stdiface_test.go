@@ -57,7 +57,7 @@ func typesInStandardInterfaces(t *testing.T, engine string) {
 		{"conflicting use", []string{"var e error = &Fault{Code: 1}\nvar s fmt.Stringer = Deg(1)\nes := []error{e, e}", "es[0] = Oops(\"q\")", "fmt.Sprint(es[0], es[1], s)"}, `"oops q fault 1 1 deg"`},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			warm := newOn(t, engine, Options{})
+			warm := newOn(t, engine, LoadOptions{})
 			items := warm.Items().Clone()
 			for i, src := range append([]string{stdTypes}, x.cells...) {
 				w := mustRun(t, warm, src)
@@ -97,7 +97,7 @@ func TestUntoldTypesInStandardInterfaces(t *testing.T) {
 		"type Val struct{ S []int }\nfunc (v Val) Error() string { return \"\" }\nvar e error = Val{}":                "a struct of type Val",
 		"type Val struct{ S string }\nfunc (v Val) Error() string { return \"\" }\nes := []error{nil, Val{}}":         "Oops or Val",
 	} {
-		l := newOn(t, ns.EngineYaegi, Options{})
+		l := newOn(t, ns.EngineYaegi, LoadOptions{})
 		mustRun(t, l, stdTypes)
 		before := l.Items().Clone()
 		_, err := run(t, l, src)

@@ -100,15 +100,15 @@ a, b := gzip.ErrHeader, bufio.ErrTooLong`, `a == gzip.ErrHeader && b == bufio.Er
 u, err := url.Parse("https://me:pw@example.org/a?b=c")`, `[]any{u.Host, u.User.Username(), u.Query().Get("b")}`, `["example.org","me","c"]`},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			l := New(Options{})
+			l := New(LoadOptions{})
 			defer l.Close()
 			mustRun(t, l, x.make)
-			cold := New(Options{})
+			cold := New(LoadOptions{})
 			defer cold.Close()
 			if err := cold.Restore(l.Items().Clone()); err != nil {
 				t.Fatal(err)
 			}
-			for n, l := range map[string]*Namespace{"warm": l, "restored": cold} {
+			for n, l := range map[string]*Loaded{"warm": l, "restored": cold} {
 				if r, err := run(t, l, x.use); err != nil || string(r.JSON) != x.want {
 					t.Errorf("%s: %s %v, want %s", n, r.JSON, err, x.want)
 				}
@@ -123,7 +123,7 @@ u, err := url.Parse("https://me:pw@example.org/a?b=c")`, `[]any{u.Host, u.User.U
 func TestStoredOutput(t *testing.T) { onEngines(t, storedOutput) }
 
 func storedOutput(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	defer l.Close()
 	mustRun(t, l, `import ("encoding/csv"; "os"; "io")
 w := csv.NewWriter(os.Stdout)
@@ -132,7 +132,7 @@ w.Flush()
 out := os.Stderr
 var plain io.Writer = os.Stdout`)
 	var stdout, stderr bytes.Buffer
-	cold := New(Options{Stdout: &stdout, Stderr: &stderr})
+	cold := New(LoadOptions{Stdout: &stdout, Stderr: &stderr})
 	defer cold.Close()
 	if err := cold.Restore(l.Items().Clone()); err != nil {
 		t.Fatal(err)
@@ -183,7 +183,7 @@ func TestUnkeepableBeforeTheCellRuns(t *testing.T) {
 			src = x.src
 		}
 		var out bytes.Buffer
-		l := New(Options{Stderr: &out})
+		l := New(LoadOptions{Stderr: &out})
 		_, err := run(t, l, src)
 		if text(err) != x.want {
 			t.Errorf("%s:\n got %v\nwant %s", x.src, err, x.want)

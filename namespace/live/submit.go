@@ -125,9 +125,9 @@ func checkHandlerTask(t *farm.Task) error {
 }
 
 // taskOptions returns the options of a task in the form that clients use too.
-func taskOptions(t *farm.Task) taskopts.Options {
-	return taskopts.Options{Timeout: t.Timeout, Delay: t.Delay, At: t.At, Deadline: t.Deadline, Within: t.Within, Retries: t.Retries,
-		Backoff: t.Backoff, BackoffMax: t.BackoffMax, Priority: t.Priority, Queue: t.Queue, Key: t.Key, Unique: taskopts.Unique(t.Unique),
+func taskOptions(t *farm.Task) taskopts.Values {
+	return taskopts.Values{Timeout: t.Timeout, Delay: t.Delay, At: t.At, Deadline: t.Deadline, Within: t.Within, Retries: t.Retries,
+		Backoff: t.Backoff, BackoffMax: t.BackoffMax, Priority: t.Priority, Queue: t.Queue, Key: t.Key, Unique: taskopts.UniqueKey(t.Unique),
 		After: slices.Clone(t.After), AfterWhen: t.AfterWhen, Keep: t.Keep, Labels: maps.Clone(t.Labels)}
 }
 

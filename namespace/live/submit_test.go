@@ -24,7 +24,7 @@ import (
 // submitter is the task that runs the cells of the tests.
 var submitter = ns.TaskInfo{ID: "t1", Namespace: "lab", Attempt: 1, Job: "j"}
 
-func submits(t *testing.T, l *Namespace, src string) (ns.Result, error) {
+func submits(t *testing.T, l *Loaded, src string) (ns.RunResult, error) {
 	t.Helper()
 	return l.Run(t.Context(), ns.Run{Task: submitter, Source: "import \"farm\"\n" + src})
 }
@@ -40,7 +40,7 @@ func ids(list []ns.Submission) (out []string) {
 func TestSubmit(t *testing.T) { onEngines(t, submitWorks) }
 
 func submitWorks(t *testing.T, engine string) {
-	r, err := submits(t, newOn(t, engine, Options{}), `import ("fmt"; "time")
+	r, err := submits(t, newOn(t, engine, LoadOptions{}), `import ("fmt"; "time")
 type P struct { X int; Name string }
 first := farm.Submit(farm.Task{Source: "1 + 1"})
 t := farm.Task{Namespace: "bank", Call: "Pay", Timeout: 3 * time.Second, Delay: time.Minute, Retries: 2, Priority: -1, InJob: true}
@@ -57,7 +57,7 @@ fmt.Sprintf("%s %s %s %T", first, second, named, t)`)
 	}
 	want := []ns.Submission{
 		{ID: "t1/1", Source: "1 + 1"},
-		{ID: "t1/2", Namespace: "bank", Job: "j", Call: "Pay", Args: map[string]string{"k": "v"}, Options: taskopts.Options{Timeout: 3 * time.Second, Delay: time.Minute, Retries: 2, Priority: -1},
+		{ID: "t1/2", Namespace: "bank", Job: "j", Call: "Pay", Args: map[string]string{"k": "v"}, Options: taskopts.Values{Timeout: 3 * time.Second, Delay: time.Minute, Retries: 2, Priority: -1},
 			Inputs: []json.RawMessage{[]byte(`["a",{"X":1,"Name":"x"}]`), []byte("5"), []byte("null")}},
 		{ID: "mine", Source: "x++", Namespace: "bank"},
 	}
@@ -71,7 +71,7 @@ func TestSameAgain(t *testing.T) { onEngines(t, sameAgain) }
 
 func sameAgain(t *testing.T, engine string) {
 	src := "import \"farm\"\nfunc F(n int) string {\n\tfarm.Submit(farm.Task{Source: farm.Source(), Call: \"F\", Inputs: []string{farm.Input(n + 1)}})\n\treturn farm.Job()\n}"
-	r, err := newOn(t, engine, Options{}).Run(t.Context(), ns.Run{Task: submitter, Source: src, Call: "F", Inputs: []json.RawMessage{[]byte("1")}, Discard: true})
+	r, err := newOn(t, engine, LoadOptions{}).Run(t.Context(), ns.Run{Task: submitter, Source: src, Call: "F", Inputs: []json.RawMessage{[]byte("1")}, Discard: true})
 	if err != nil || len(r.Submissions) != 1 || r.Submissions[0].Source != src || string(r.Submissions[0].Inputs[0]) != "2" || string(r.Results[0].JSON) != `"j"` {
 		t.Errorf("%+v, %v", r, err)
 	}
@@ -81,7 +81,7 @@ func sameAgain(t *testing.T, engine string) {
 func TestTaskIsKept(t *testing.T) { onEngines(t, taskIsKept) }
 
 func taskIsKept(t *testing.T, engine string) {
-	warm, cold := newOn(t, engine, Options{}), newOn(t, engine, Options{})
+	warm, cold := newOn(t, engine, LoadOptions{}), newOn(t, engine, LoadOptions{})
 	if _, err := submits(t, warm, `t := farm.Task{Call: "F", Inputs: []string{"1"}, Retries: 3}`); err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func submitRefused(t *testing.T, engine string) {
 		"a long source": {"import \"strings\"\nfarm.Submit(farm.Task{Source: strings.Repeat(\" \", 300<<10)})", "source: "},
 		"from a panic":  {private("1") + "\npanic(\"no\")", "panic: no"},
 	} {
-		c2 := newOn(t, engine, Options{})
+		c2 := newOn(t, engine, LoadOptions{})
 		began := len(c2.Items())
 		r, err := submits(t, c2, "n := 1\n"+c.src)
 		if err == nil || !strings.Contains(err.Error(), c.want) || len(r.Submissions) != 0 || len(c2.Items()) != began {
@@ -131,7 +131,7 @@ func submitRefused(t *testing.T, engine string) {
 			t.Errorf("%s: the error is a %T", name, err)
 		}
 	}
-	r, err := newOn(t, engine, Options{}).Run(t.Context(), ns.Run{Task: ns.TaskInfo{ID: "t2"}, Source: "import \"farm\"\nfarm.Submit(farm.Task{InJob: true})"})
+	r, err := newOn(t, engine, LoadOptions{}).Run(t.Context(), ns.Run{Task: ns.TaskInfo{ID: "t2"}, Source: "import \"farm\"\nfarm.Submit(farm.Task{InJob: true})"})
 	if err == nil || !strings.Contains(err.Error(), "does not belong to a job") {
 		t.Errorf("a job that there is not: %+v, %v", r, err)
 	}
@@ -142,7 +142,7 @@ func submitRefused(t *testing.T, engine string) {
 func TestNamespaceCellIsNotChecked(t *testing.T) { onEngines(t, namespaceCellIsNotChecked) }
 
 func namespaceCellIsNotChecked(t *testing.T, engine string) {
-	r, err := submits(t, newOn(t, engine, Options{}), `farm.Submit(farm.Task{Namespace: "x", Source: "declaredThere(thing)"})`)
+	r, err := submits(t, newOn(t, engine, LoadOptions{}), `farm.Submit(farm.Task{Namespace: "x", Source: "declaredThere(thing)"})`)
 	if err != nil || len(r.Submissions) != 1 {
 		t.Errorf("%+v, %v", r.Submissions, err)
 	}
@@ -167,7 +167,7 @@ func f(n int) int {
 	for n := range 4 {
 		inputs = append(inputs, json.RawMessage(fmt.Sprint(n)))
 	}
-	r, err := newOn(t, engine, Options{}).Run(t.Context(), ns.Run{Task: ns.TaskInfo{ID: "t1"}, Source: program, Call: "f", Inputs: inputs, Discard: true})
+	r, err := newOn(t, engine, LoadOptions{}).Run(t.Context(), ns.Run{Task: ns.TaskInfo{ID: "t1"}, Source: program, Call: "f", Inputs: inputs, Discard: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,7 +183,7 @@ func f(n int) int {
 func TestSubmitFromGoroutines(t *testing.T) { onEngines(t, submitFromGoroutines) }
 
 func submitFromGoroutines(t *testing.T, engine string) {
-	r, err := submits(t, newOn(t, engine, Options{}), `import "sync"
+	r, err := submits(t, newOn(t, engine, LoadOptions{}), `import "sync"
 var wg sync.WaitGroup
 for i := 0; i < 50; i++ {
 	wg.Add(1)
@@ -210,7 +210,7 @@ func TestSubmitStopped(t *testing.T) { onEngines(t, submitStopped) }
 func submitStopped(t *testing.T, engine string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	_, err := newOn(t, engine, Options{}).Run(ctx, ns.Run{Task: submitter, Source: "import \"farm\"\nfunc() {\n\tdefer func() { recover() }()\n\tfarm.Submit(farm.Task{})\n}()\nfor {\n}"})
+	_, err := newOn(t, engine, LoadOptions{}).Run(ctx, ns.Run{Task: submitter, Source: "import \"farm\"\nfunc() {\n\tdefer func() { recover() }()\n\tfarm.Submit(farm.Task{})\n}()\nfor {\n}"})
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%v", err)
 	}
@@ -221,7 +221,7 @@ func submitStopped(t *testing.T, engine string) {
 func TestExitKeepsSubmissions(t *testing.T) { onEngines(t, exitKeepsSubmissions) }
 
 func exitKeepsSubmissions(t *testing.T, engine string) {
-	r, err := submits(t, newOn(t, engine, Options{}), "import \"os\"\nfarm.Submit(farm.Task{Call: \"F\"})\nos.Exit(0)")
+	r, err := submits(t, newOn(t, engine, LoadOptions{}), "import \"os\"\nfarm.Submit(farm.Task{Call: \"F\"})\nos.Exit(0)")
 	if err != nil || len(r.Submissions) != 1 {
 		t.Errorf("%+v, %v", r.Submissions, err)
 	}
@@ -232,7 +232,7 @@ func exitKeepsSubmissions(t *testing.T, engine string) {
 func TestInputRefusesWhatItMisreads(t *testing.T) { onEngines(t, inputRefusesWhatItMisreads) }
 
 func inputRefusesWhatItMisreads(t *testing.T, engine string) {
-	_, err := submits(t, newOn(t, engine, Options{}), "type T struct{ a int }\nfarm.Input(1, T{1})")
+	_, err := submits(t, newOn(t, engine, LoadOptions{}), "type T struct{ a int }\nfarm.Input(1, T{1})")
 	if engine == ns.EngineVM { // encoding/json sees the real types
 		if err != nil {
 			t.Error(err)
@@ -277,7 +277,7 @@ func TestOldTask(t *testing.T) { onEngines(t, oldTask) }
 const oldTasks = "AQELW11mYXJtLlRhc2sAAQEIFAGVBGZhcm0EVGFzawsCSUQAAAIJTmFtZXNwYWNlAAACBlNvdXJjZQAAAgRDYWxsAAACBklucHV0cwAAAwRBcmdzAAAEBUluSm9iAAAFB1RpbWVvdXQAAAYFRGVsYXkAAAYHUmV0cmllcwAABwhQcmlvcml0eQAABxEUAhcCAgGGBHRpbWUIRHVyYXRpb24CAAABAQEBAQEBAQAAATEAAAAAAAAGCg=="
 
 func oldTask(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	src := "t := []farm.Task{{Source: \"1\", Retries: 3, Priority: 5}}"
 	if _, err := submits(t, l, src); err != nil {
 		t.Fatal(err)
@@ -288,7 +288,7 @@ func oldTask(t *testing.T, engine string) {
 		t.Fatalf("the type has not changed, %v", err)
 	}
 	old["v/t"] = item
-	again := newOn(t, engine, Options{})
+	again := newOn(t, engine, LoadOptions{})
 	if err := again.Restore(old); err != nil {
 		t.Fatal(err)
 	}
@@ -301,7 +301,7 @@ func oldTask(t *testing.T, engine string) {
 // TestSubmitNamesTheVM checks that both names of the vm select it.
 func TestSubmitNamesTheVM(t *testing.T) {
 	for _, name := range []string{"vm", "ssa"} {
-		r, err := submits(t, newOn(t, ns.EngineVM, Options{}), fmt.Sprintf(`farm.Submit(farm.Task{Source: "1", Engine: %q})`, name))
+		r, err := submits(t, newOn(t, ns.EngineVM, LoadOptions{}), fmt.Sprintf(`farm.Submit(farm.Task{Source: "1", Engine: %q})`, name))
 		if err != nil || len(r.Submissions) != 1 || r.Submissions[0].Engine != ns.EngineVM {
 			t.Errorf("%s: %+v, %v", name, r, err)
 		}

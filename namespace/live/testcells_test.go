@@ -13,11 +13,11 @@ import (
 func TestZoo(t *testing.T) { onEngines(t, generatedCells) }
 
 func generatedCells(t *testing.T, engine string) {
-	warm := newOn(t, engine, Options{})
-	var cold *Namespace
+	warm := newOn(t, engine, LoadOptions{})
+	var cold *Loaded
 	items := warm.Items().Clone()
 	for i, src := range append(append(testcells.Declarations(), testcells.Cells(1, 60)...), testcells.Check) {
-		cold = newOn(t, engine, Options{})
+		cold = newOn(t, engine, LoadOptions{})
 		if err := cold.Restore(maps.Clone(items)); err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestZooCellsSucceed(t *testing.T) { onEngines(t, generatedCellsSucceed) }
 
 func generatedCellsSucceed(t *testing.T, engine string) {
 	for seed := range uint64(3) {
-		l := newOn(t, engine, Options{})
+		l := newOn(t, engine, LoadOptions{})
 		for _, src := range append(append(testcells.Declarations(), testcells.Cells(seed, 100)...), testcells.Check) {
 			mustRun(t, l, src)
 		}

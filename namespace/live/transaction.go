@@ -18,7 +18,7 @@ import (
 // tx is one run: a cell, function calls, or both. It changes the namespace completely or
 // not at all.
 type tx struct {
-	live        *Namespace
+	live        *Loaded
 	inst        *instance
 	run         ns.Run
 	env         *cell.Env           // the declarations after the run
@@ -31,8 +31,8 @@ type tx struct {
 	failed   bool // a unit failed before its end
 }
 
-func (t *tx) do(ctx context.Context, main, call *unit) (ns.Result, error) {
-	var res ns.Result
+func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
+	var res ns.RunResult
 	if main != nil {
 		err := t.runUnit(ctx, main, nil)
 		exited := errors.Is(err, errExited)

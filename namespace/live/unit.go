@@ -69,7 +69,7 @@ type unit struct {
 
 // unit returns the compiled unit for key from the cache, or compiles it. If its variables
 // share memory with other variables, the unit is compiled again with those variables.
-func (l *Namespace) unit(key unitKey, env *cell.Env) (*unit, error) {
+func (l *Loaded) unit(key unitKey, env *cell.Env) (*unit, error) {
 	var extra []string
 	for {
 		key.extraVars = strings.Join(extra, ",")
@@ -99,7 +99,7 @@ func (l *Namespace) unit(key unitKey, env *cell.Env) (*unit, error) {
 	}
 }
 
-func (l *Namespace) compileUnit(key unitKey, env *cell.Env, extra []string) (*unit, error) {
+func (l *Loaded) compileUnit(key unitKey, env *cell.Env, extra []string) (*unit, error) {
 	var compiled *cell.Unit
 	var err error
 	if key.call != "" {
@@ -166,7 +166,7 @@ func declDeltaOf(u *cell.Unit) ns.Delta {
 // checkStoredFuncs returns an error if the unit changes a declaration while a variable
 // still holds a function with code from it. Variables that the cell overwrites do not
 // count.
-func (l *Namespace) checkStoredFuncs(u *unit) error {
+func (l *Loaded) checkStoredFuncs(u *unit) error {
 	changed := map[string]bool{}
 	for k := range u.declDelta.Put {
 		if d, ok := strings.CutPrefix(k, item.DeclPrefix); ok && l.items[k] != nil {
@@ -204,7 +204,7 @@ func (l *Namespace) checkStoredFuncs(u *unit) error {
 
 // missingVars returns the variables and declarations that the unit must load too: variables
 // that share memory with its own, and the declarations that stored functions use.
-func (l *Namespace) missingVars(u *unit) ([]string, error) {
+func (l *Loaded) missingVars(u *unit) ([]string, error) {
 	missing := map[string]bool{}
 	visit := func(n string, gone bool) error {
 		names, err := l.sharingVars(n)
@@ -245,7 +245,7 @@ func (l *Namespace) missingVars(u *unit) ([]string, error) {
 
 // addFuncNeeds adds the declarations to missing that functions in the variable use and the
 // unit lacks.
-func (l *Namespace) addFuncNeeds(name string, u *unit, missing map[string]bool) error {
+func (l *Loaded) addFuncNeeds(name string, u *unit, missing map[string]bool) error {
 	b := l.items[item.VarPrefix+name]
 	if !item.HoldsFuncs(b) || u.newVars[name] {
 		return nil
@@ -264,7 +264,7 @@ func (l *Namespace) addFuncNeeds(name string, u *unit, missing map[string]bool) 
 
 // sharingVars returns the names of all variables that share memory with a variable,
 // including itself, in their encoded order. It returns nil if the variable does not exist.
-func (l *Namespace) sharingVars(name string) ([]string, error) {
+func (l *Loaded) sharingVars(name string) ([]string, error) {
 	b, ok := l.items[item.VarPrefix+name]
 	if !ok {
 		return nil, nil

@@ -41,8 +41,8 @@ type vmEngine struct {
 	inCall    bool // whether that unit is a generated call
 	stuck     bool
 
-	stackBytes int                 // Options.StackBytes
-	onStuck    func(vm.CallResult) // calls Options.Stuck; nil if that is not set
+	stackBytes int                 // LoadOptions.StackBytes
+	onStuck    func(vm.CallResult) // calls LoadOptions.Stuck; nil if that is not set
 	env        *cell.Env           // the namespace in which types are looked up
 
 	literals       map[*ast.FuncLit]*cell.Literal // in loaded units
@@ -84,7 +84,7 @@ const (
 const overflowTrace = 10
 
 // newVMEngine creates an instance for units that comp compiles.
-func newVMEngine(comp *cell.Compiler, opt Options) (*vmEngine, error) {
+func newVMEngine(comp *cell.Compiler, opt LoadOptions) (*vmEngine, error) {
 	im, err := importer()
 	if err != nil {
 		return nil, err

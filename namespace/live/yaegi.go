@@ -31,7 +31,7 @@ type yaegiEngine struct {
 }
 
 // newYaegiEngine creates an instance. closeOutput stops its output.
-func newYaegiEngine(opt Options, silence func(), defs map[string]cell.Hash) (*yaegiEngine, error) {
+func newYaegiEngine(opt LoadOptions, silence func(), defs map[string]cell.Hash) (*yaegiEngine, error) {
 	h := newInterpreterHost(opt)
 	h.closeOutput = silence
 	e, err := yaegi.New(yaegi.InterpreterOptions{Stdout: opt.Stdout, Stderr: opt.Stderr, Host: h.allPackages()})

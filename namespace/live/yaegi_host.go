@@ -38,7 +38,7 @@ type interpreterHost struct {
 	cancelRun         func() // cancels the run
 }
 
-func newInterpreterHost(opt Options) *interpreterHost {
+func newInterpreterHost(opt LoadOptions) *interpreterHost {
 	h := &interpreterHost{closeOutput: func() {}, idle: make(chan struct{}, 1)}
 	h.hostPackages.init(opt, h.exitNow, func() int { return h.goroutinesLeft() + 1 })
 	return h

@@ -15,7 +15,7 @@ import (
 )
 
 func TestExitIsNoSuccess(t *testing.T) {
-	h := newInterpreterHost(Options{})
+	h := newInterpreterHost(LoadOptions{})
 	h.beginRun(&ns.TaskInfo{}, nil, func() {})
 	if _, ok := errors.AsType[*ns.ExitError](h.checkFinished()); !ok {
 		t.Error("a body that did not reach its end succeeded")
@@ -31,7 +31,7 @@ func TestExitIsNoSuccess(t *testing.T) {
 // output later.
 func TestAbandonedEngineIsSilent(t *testing.T) {
 	var out bytes.Buffer
-	inst, err := newInstance(ns.EngineYaegi, cell.NewCompiler(), Options{Stdout: &out, Stderr: &out})
+	inst, err := newInstance(ns.EngineYaegi, cell.NewCompiler(), LoadOptions{Stdout: &out, Stderr: &out})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestAbandonedEngineIsSilent(t *testing.T) {
 func TestRecycle(t *testing.T) { onEngines(t, recycle) }
 
 func recycle(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, "n := 0")
 	first := l.instances[0]
 	var b strings.Builder
@@ -70,7 +70,7 @@ func recycle(t *testing.T, engine string) {
 func TestPanicPosition(t *testing.T) { onEngines(t, panicPosition) }
 
 func panicPosition(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, "\n\nfunc f(x int) int {\n\treturn 10 / x\n}")
 	_, err := run(t, l, "x := 0\n\nf(x)")
 	e, ok := errors.AsType[*ns.PanicError](err)
@@ -95,7 +95,7 @@ func goroutinePanicEndsTheRun(t *testing.T, engine string) {
 		"nested":    "func f() { go func() { panic(\"boom\") }() }\n{ c := make(chan int); go f(); <-c }",
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newOn(t, engine, Options{})
+			l := newOn(t, engine, LoadOptions{})
 			mustRun(t, l, "n := 1")
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
@@ -117,7 +117,7 @@ func goroutinePanicEndsTheRun(t *testing.T, engine string) {
 func TestPanicLeavesNoGoroutine(t *testing.T) { onEngines(t, panicLeavesNoGoroutine) }
 
 func panicLeavesNoGoroutine(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	if _, err := run(t, l, "panic(1)"); err == nil || l.Spent() {
 		t.Errorf("error %v, spent %v", err, l.Spent())
 	}
@@ -139,7 +139,7 @@ func limitsHold(t *testing.T, engine string) {
 		"source":       {ns.Limits{Source: 3}, ns.Run{Source: "1 + 1"}},
 		"inputs":       {ns.Limits{Inputs: 1}, ns.Run{Source: "func f() {}", Call: "f", Inputs: []json.RawMessage{nil, nil}}},
 	} {
-		l := New(Options{Limits: x.lim})
+		l := New(LoadOptions{Limits: x.lim})
 		x.run.Engine = engine
 		_, err := l.Run(t.Context(), x.run)
 		if e, ok := errors.AsType[*ns.LimitError](err); !ok || e.What != what || e.Got <= e.Limit {
@@ -156,7 +156,7 @@ func limitsHold(t *testing.T, engine string) {
 func TestValuesAreDecodedWhenNeeded(t *testing.T) { onEngines(t, valuesAreDecodedWhenNeeded) }
 
 func valuesAreDecodedWhenNeeded(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	mustRun(t, l, "a := 1\nb := []int{1, 2, 3}")
 	items := l.Items().Clone()
 	items["v/b"] = append(append([]byte(nil), items["v/b"]...), 0xff, 0xff)
@@ -176,7 +176,7 @@ func valuesAreDecodedWhenNeeded(t *testing.T, engine string) {
 func TestVariablesStartAtZero(t *testing.T) { onEngines(t, variablesStartAtZero) }
 
 func variablesStartAtZero(t *testing.T, engine string) {
-	l := newOn(t, engine, Options{})
+	l := newOn(t, engine, LoadOptions{})
 	for range 2 {
 		if err := l.Restore(nil); err != nil {
 			t.Fatal(err)
@@ -189,7 +189,7 @@ func variablesStartAtZero(t *testing.T, engine string) {
 
 // TestCachesAreBounded checks that a live namespace works after it has emptied its caches.
 func TestCachesAreBounded(t *testing.T) {
-	l := New(Options{})
+	l := New(LoadOptions{})
 	mustRun(t, l, "n := 1\nfunc f() int { return n }")
 	for i := range maxUnits + 1 {
 		l.units[unitKey{source: fmt.Sprint(i)}] = nil
@@ -199,12 +199,12 @@ func TestCachesAreBounded(t *testing.T) {
 	}
 }
 
-// TestStuckOnTheCallersGoroutine checks a live namespace with Options.Stuck. If code
+// TestStuckOnTheCallersGoroutine checks a live namespace with LoadOptions.Stuck. If code
 // continues in compiled code after its end, Stuck receives the reason for that end.
 // Everything else works as without the option.
 func TestStuckOnTheCallersGoroutine(t *testing.T) {
 	told := make(chan error, 1)
-	l := New(Options{Stuck: func(err error) { told <- err }})
+	l := New(LoadOptions{Stuck: func(err error) { told <- err }})
 	mustRun(t, l, "n := 1")
 	if _, err := run(t, l, "import \"time\"\ngo func() { panic(\"soon\") }()\ntime.Sleep(time.Hour)"); err == nil || !strings.Contains(err.Error(), "soon") {
 		t.Errorf("what can be ended: %v", err)
@@ -250,16 +250,16 @@ func TestStuckOnTheCallersGoroutine(t *testing.T) {
 // relative to the literal, whether or not the cell that created it ran in the same live
 // namespace.
 func TestPanicInLiteral(t *testing.T) {
-	l := newOn(t, ns.EngineVM, Options{})
+	l := newOn(t, ns.EngineVM, LoadOptions{})
 	defer l.Close()
 	mustRun(t, l, "n := 0\nf := func(x int) int { return 1 / x }; g := func() int {\n\treturn f(n) }")
-	cold := New(Options{})
+	cold := New(LoadOptions{})
 	defer cold.Close()
 	if err := cold.Restore(l.Items().Clone()); err != nil {
 		t.Fatal(err)
 	}
 	const want = "panic: runtime error: integer divide by zero (at function literal:1:28, function literal:2:10, cell:2:2)"
-	for name, l := range map[string]*Namespace{"warm": l, "restored": cold} {
+	for name, l := range map[string]*Loaded{"warm": l, "restored": cold} {
 		if _, err := run(t, l, "\ng()"); text(err) != want {
 			t.Errorf("%s: %v", name, err)
 		}

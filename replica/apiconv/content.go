@@ -21,7 +21,7 @@ import (
 
 // OtherTask compares a submission with the existing task of the same ID. It returns an error
 // message if they describe different work, and "" otherwise.
-func OtherTask(t *scheduler.Task, c *scheduler.Submit) string {
+func OtherTask(t *scheduler.TaskRecord, c *scheduler.Submit) string {
 	switch {
 	case (t.Kind == scheduler.Run) != (c.Kind == scheduler.Run):
 		return fmt.Sprintf("task %s exists and does different work: use another ID", t.ID)

@@ -66,7 +66,7 @@ func (l *Jobs) Newest() []*api.Job {
 }
 
 // Work decodes the work of a task.
-func Work(t *scheduler.Task) (*api.Work, error) {
+func Work(t *scheduler.TaskRecord) (*api.Work, error) {
 	work := &api.Work{}
 	if err := proto.Unmarshal(t.Body, work); err != nil {
 		return nil, fmt.Errorf("cannot read the work of task %s: %w", t.ID, err)
@@ -77,7 +77,7 @@ func Work(t *scheduler.Task) (*api.Work, error) {
 // failures returns the inputs of a finished task that have no result. A failed task without
 // inputs counts as one failure. A successful task whose result still has to be folded has no
 // failures.
-func failures(t *scheduler.Task) []*api.Failure {
+func failures(t *scheduler.TaskRecord) []*api.Failure {
 	if t.State == scheduler.Succeeded {
 		return nil
 	}
@@ -128,7 +128,7 @@ func withoutRound(id string) string {
 
 // retryTasks returns the tasks that try a failed task again, one for each input without a
 // result. Their IDs contain the position of the input and the number of the round.
-func retryTasks(t *scheduler.Task, round uint64) ([]scheduler.Replacement, error) {
+func retryTasks(t *scheduler.TaskRecord, round uint64) ([]scheduler.Replacement, error) {
 	if t.State == scheduler.Succeeded {
 		return nil, nil // only the fold of its result is missing
 	}
@@ -165,7 +165,7 @@ const (
 )
 
 // ReplaceCommands returns the commands that replace a failed task by tasks that try its inputs again.
-func ReplaceCommands(q *api.RetryJob, t *scheduler.Task) (out []*scheduler.Replace, err error) {
+func ReplaceCommands(q *api.RetryJob, t *scheduler.TaskRecord) (out []*scheduler.Replace, err error) {
 	items, err := retryTasks(t, q.Round)
 	if err != nil {
 		return nil, err
@@ -186,7 +186,7 @@ func ReplaceCommands(q *api.RetryJob, t *scheduler.Task) (out []*scheduler.Repla
 
 // NextToReplace returns the next failed tasks that a retry of a job must replace. over reports that
 // no others remain, and known that the job exists. Expired tasks cannot be tried again.
-func NextToReplace(s *scheduler.State, q *api.RetryJob) (list []*scheduler.Task, over, known bool) {
+func NextToReplace(s *scheduler.State, q *api.RetryJob) (list []*scheduler.TaskRecord, over, known bool) {
 	j := s.Job(q.Id)
 	switch {
 	case j == nil:

@@ -62,7 +62,7 @@ func (l *lister) run(s *scheduler.State) (err error) {
 	if l.full() {
 		maxRead = 0
 	}
-	l.list.Next, err = s.FinishedFrom(from, maxRead, func(t *scheduler.Task) bool {
+	l.list.Next, err = s.FinishedFrom(from, maxRead, func(t *scheduler.TaskRecord) bool {
 		if l.matches(t) {
 			l.add(t)
 		}
@@ -83,7 +83,7 @@ func (l *lister) addLive(s *scheduler.State, position string) (all bool, err err
 			return false, errPosition
 		}
 	}
-	last, more := s.LiveFrom(after, maxLiveRead, func(t *scheduler.Task) bool {
+	last, more := s.LiveFrom(after, maxLiveRead, func(t *scheduler.TaskRecord) bool {
 		if l.matches(t) {
 			l.add(t)
 		}
@@ -98,7 +98,7 @@ func (l *lister) addLive(s *scheduler.State, position string) (all bool, err err
 func (l *lister) full() bool { return len(l.list.Tasks) >= l.limit || l.size >= maxListBytes }
 
 // matches reports whether a task matches the request.
-func (l *lister) matches(t *scheduler.Task) bool {
+func (l *lister) matches(t *scheduler.TaskRecord) bool {
 	q := l.q
 	switch {
 	case q.State != "" && q.State != t.State.String(), q.Namespace != "" && q.Namespace != t.Namespace, q.Job != "" && q.Job != t.Job,
@@ -119,7 +119,7 @@ func (l *lister) matches(t *scheduler.Task) bool {
 	return true
 }
 
-func (l *lister) add(t *scheduler.Task) {
+func (l *lister) add(t *scheduler.TaskRecord) {
 	v := Task(t)
 	if l.q.Brief {
 		v.Value, v.ValueShown, v.Results, v.Stdout, v.Stderr = nil, nil, nil, nil, nil

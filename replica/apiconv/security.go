@@ -108,7 +108,7 @@ func Security(s *scheduler.State, id string) *api.Security {
 // OnlyAccessesVariable reports whether a task only reads or sets a variable. Such a task can still
 // run the JSON methods of the variable's type. Their author must not gain the rights of the reader,
 // so the task must submit nothing.
-func OnlyAccessesVariable(t *scheduler.Task) bool {
+func OnlyAccessesVariable(t *scheduler.TaskRecord) bool {
 	if t == nil || t.By == "" || t.Namespace == "" {
 		return false
 	}

@@ -42,7 +42,7 @@ func AddSpan(c *scheduler.Submit, work *api.Work, j *scheduler.Job) {
 		return
 	}
 	if c.Options == nil {
-		c.Options = &scheduler.Options{}
+		c.Options = &scheduler.TaskOptions{}
 	}
 	c.Options.Span = scheduler.Span{First: work.First, Count: uint64(len(work.Inputs))}
 }
@@ -64,8 +64,8 @@ func checkHandler(s *api.Submit) error {
 }
 
 // optionsOf returns the options of a submission, or nil if it uses none.
-func optionsOf(s *api.Submit) *scheduler.Options {
-	o := &scheduler.Options{Needs: s.Needs, Key: s.Key, Timing: timingOf(s)}
+func optionsOf(s *api.Submit) *scheduler.TaskOptions {
+	o := &scheduler.TaskOptions{Needs: s.Needs, Key: s.Key, Timing: timingOf(s)}
 	if h := s.Work.Handler; h != "" { // only workers with this handler get the task
 		o.Needs = append(slices.Clone(o.Needs), scheduler.NeedHandler+h)
 		slices.Sort(o.Needs)
@@ -75,7 +75,7 @@ func optionsOf(s *api.Submit) *scheduler.Options {
 		o.Queue = s.Queue
 	}
 	if u := s.Unique; u != nil {
-		o.Unique = &scheduler.Unique{Key: u.Key, While: uniqueScopes[u.While], Period: u.Period}
+		o.Unique = &scheduler.UniqueKey{Key: u.Key, While: uniqueScopes[u.While], Period: u.Period}
 		if u.Period > 0 && u.While == "" {
 			o.Unique.While = scheduler.WhilePeriod
 		}
@@ -90,7 +90,7 @@ func optionsOf(s *api.Submit) *scheduler.Options {
 var uniqueScopes = map[string]scheduler.While{"queued": scheduler.WhileQueued, "running": scheduler.WhileRunning}
 
 // uniqueKey returns the unique key of a task as in its request.
-func uniqueKey(u *scheduler.Unique) *api.Unique {
+func uniqueKey(u *scheduler.UniqueKey) *api.Unique {
 	if u == nil {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // Task describes a task for clients.
-func Task(t *scheduler.Task) *api.Task {
+func Task(t *scheduler.TaskRecord) *api.Task {
 	v := &api.Task{Id: t.ID, Namespace: t.Namespace, Job: t.Job, State: t.State.String(), Attempt: t.Attempt, Worker: t.Worker,
 		Submitted: t.Submitted, Started: t.Started, Finished: t.Finished, Causes: causes(t), Order: t.Order, Parent: t.Parent, By: t.By}
 	showOptions(v, t)
@@ -39,7 +39,7 @@ func Task(t *scheduler.Task) *api.Task {
 
 // causes returns the causes of all failed attempts. The scheduler may have cut a cause in the
 // middle of a character.
-func causes(t *scheduler.Task) []string {
+func causes(t *scheduler.TaskRecord) []string {
 	out := slices.Clone(t.Causes)
 	for i, c := range out {
 		out[i] = strings.ToValidUTF8(c, "")
@@ -48,7 +48,7 @@ func causes(t *scheduler.Task) []string {
 }
 
 // impliedError returns the error of a task that ended without an error from its worker.
-func impliedError(t *scheduler.Task) *api.TaskError {
+func impliedError(t *scheduler.TaskRecord) *api.TaskError {
 	last := ""
 	if len(t.Causes) > 0 {
 		_, last, _ = strings.Cut(t.Causes[len(t.Causes)-1], ": ")
@@ -82,7 +82,7 @@ func impliedError(t *scheduler.Task) *api.TaskError {
 
 // schedulerError returns the error of a task that the scheduler itself ended, for example at
 // its deadline. It returns nil for other tasks.
-func schedulerError(t *scheduler.Task) *api.TaskError {
+func schedulerError(t *scheduler.TaskRecord) *api.TaskError {
 	kind, detail := t.Verdict()
 	switch {
 	case kind == "":
@@ -94,7 +94,7 @@ func schedulerError(t *scheduler.Task) *api.TaskError {
 }
 
 // earlier returns the output and errors of a task's attempts before the last.
-func earlier(t *scheduler.Task) (out []*api.AttemptLog) {
+func earlier(t *scheduler.TaskRecord) (out []*api.AttemptLog) {
 	for _, e := range t.Earlier {
 		var o api.Outcome
 		if proto.Unmarshal(e.Outcome, &o) == nil {
@@ -105,7 +105,7 @@ func earlier(t *scheduler.Task) (out []*api.AttemptLog) {
 }
 
 // queueOf returns the queue of a task, or "" if the task needs no worker.
-func queueOf(t *scheduler.Task) string {
+func queueOf(t *scheduler.TaskRecord) string {
 	switch {
 	case t.Kind != scheduler.Run:
 		return ""
@@ -116,7 +116,7 @@ func queueOf(t *scheduler.Task) string {
 }
 
 // showOptions copies a task's options into its description.
-func showOptions(v *api.Task, t *scheduler.Task) {
+func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 	v.Queue = queueOf(t)
 	o := t.Options
 	if t.State == scheduler.Queued {

@@ -29,7 +29,7 @@ func TestDependencies(t *testing.T) {
 		}
 		l.step(&scheduler.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, Outcome: outcome})
 	}
-	l.step(&scheduler.Submit{ID: "cell", Kind: scheduler.Run, Options: &scheduler.Options{Timing: scheduler.Timing{After: after, AfterWhen: scheduler.AllSucceeded}}})
+	l.step(&scheduler.Submit{ID: "cell", Kind: scheduler.Run, Options: &scheduler.TaskOptions{Timing: scheduler.Timing{After: after, AfterWhen: scheduler.AllSucceeded}}})
 	for i, d := range dependencies(l.s, l.s.Task("cell")) {
 		switch {
 		case d.Task != after[i]:

@@ -417,7 +417,7 @@ func (x *Session) stop(task string, attempt uint32) {
 }
 
 // assign sends a task to the worker, with all data that the worker needs and does not have.
-func (x *Session) assign(s *scheduler.State, t *scheduler.Task) {
+func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Namespace, Epoch: t.Epoch, Work: t.Body, Timeout: t.Timeout, Job: t.Job, Order: t.Order}
 	a.Last = t.Failures >= t.Retries
 	if d := t.Deadline(); d > 0 {
@@ -457,7 +457,7 @@ const (
 )
 
 // dependencies returns the results of a task's dependencies.
-func dependencies(s *scheduler.State, t *scheduler.Task) (out []*api.Dependency) {
+func dependencies(s *scheduler.State, t *scheduler.TaskRecord) (out []*api.Dependency) {
 	if t.Options == nil {
 		return nil
 	}

@@ -23,7 +23,7 @@ func (n *fakeNode) jobs(q *api.ListJobs) *api.Reply {
 // retryJob creates a new task for each failed input of a job.
 func (n *fakeNode) retryJob(q *api.RetryJob, reply func(*api.Reply)) {
 	for over := false; !over; {
-		var list []*scheduler.Task
+		var list []*scheduler.TaskRecord
 		list, over, _ = apiconv.NextToReplace(n.state, q) // if the job does not exist, the answer below reports it
 		for _, t := range list {
 			commands, err := apiconv.ReplaceCommands(q, t)
