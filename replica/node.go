@@ -52,6 +52,13 @@ var reconnectParams = grpc.ConnectParams{
 	MinConnectTimeout: time.Second,
 }
 
+// Windows of gRPC's flow control, in bytes. They are fixed, because gRPC would otherwise measure the
+// link with a ping after almost every message.
+const (
+	streamWindow     = 4 << 20
+	connectionWindow = 8 << 20
+)
+
 // Start starts a node. It returns when the node is a member of a cluster and serves calls. ctx
 // limits only the start. The error can be ErrConfig, ErrLimits, ErrDataInUse, ErrNodeID,
 // ErrJoin, ErrRemoved, ErrOutdated, ErrNewerFormat, or an error of the disk or network. After
@@ -139,6 +146,7 @@ func (n *Node) serve() {
 		grpc.MaxConcurrentStreams(MaxStreams),
 		grpc.ChainUnaryInterceptor(n.checkUnary),
 		grpc.ChainStreamInterceptor(n.checkStream),
+		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connectionWindow),
 		grpc.ConnectionTimeout(5*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: ConnectionIdle, Time: 10 * time.Second, Timeout: 5 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))

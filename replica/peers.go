@@ -32,6 +32,7 @@ func (p *peers) conn(addr string) (*credential.Channel, error) {
 	}
 	options := append(nameCluster(p.cluster),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)),
+		grpc.WithStaticStreamWindowSize(streamWindow), grpc.WithStaticConnWindowSize(connectionWindow),
 		grpc.WithConnectParams(reconnectParams),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}))
 	c, err := credential.Dial(addr, p.handshake, options...)
