@@ -131,7 +131,7 @@ func Open(ctx context.Context, dir string, o Options) (*Farm, error) {
 	}
 	starts.Wait()
 	if err = errors.Join(errs...); err == nil {
-		var client tasks.Options
+		client := tasks.Options{NoToken: token == nil}
 		if token != nil {
 			client.Token, f.withdraw = token.Text(), credential.Announce(*token, dir, f.Addrs())
 		}

@@ -12,6 +12,8 @@
 //	users         locked (shared) by commands that use the farm of another process
 //	nodes.json    the nodes and their addresses, which never change
 //	cluster.json  addresses and process IDs; exists only while the farm is ready
+//	secret        the token of the farm, unless it is open
+//	running/      copies of the token that clients find by address while the farm runs
 //	n<i>/         data of a node
 //	n<i>.log      log of a node
 package localfarm

@@ -140,6 +140,9 @@ func (n *replica) admit(ctx context.Context, p *gate.Peer) error {
 
 // leaderApplied returns an index that includes all acknowledged changes, or 0 if no leader confirms one.
 func (n *replica) leaderApplied(ctx context.Context) uint64 {
+	if n.leads() && n.raft.ReadBarrier(ctx) == nil {
+		return n.fsm.Applied()
+	}
 	addr := n.leaderAPI()
 	if addr == "" {
 		return 0

@@ -111,7 +111,7 @@ func (n *members) reconcileKeys(ctx context.Context) {
 		switch {
 		case !n.leads() || len(servers) == 0:
 			return
-		case !m.Joined && at >= 0 && instanceOf(servers[at]) == m.Instance:
+		case !m.Joined && at >= 0 && (instanceOf(servers[at]) == m.Instance || m.Key == n.keys.key): // Recover changes the instance
 			c.Change = scheduler.MemberJoined
 		case m.Joined && at < 0, !m.Joined && n.farmClock.logTime() > m.Enrolled+int64(enrolmentTime):
 			c.Change = scheduler.MemberLeft

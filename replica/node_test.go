@@ -13,9 +13,12 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/text"
 	"farm/worker"
 )
 
@@ -237,5 +240,14 @@ func TestBadNames(t *testing.T) {
 		if r := c.set("id", "c0", key, "1"); r.Error.GetCode() != api.Code_INVALID {
 			t.Errorf("key %q: %v", key, r)
 		}
+	}
+}
+
+// The waiter of a task would crash the node if the end of a job could reach it.
+func TestNoRequestContainsTheKeyOfAJob(t *testing.T) {
+	request := protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), jobKey("j"))
+	var wait api.Wait
+	if err := text.NewCodec(text.Repair).Unmarshal(mem.BufferSlice{mem.SliceBuffer(request)}, &wait); err == nil && wait.Id == jobKey("j") {
+		t.Errorf("a client can wait for the task %q", wait.Id)
 	}
 }

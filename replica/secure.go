@@ -66,8 +66,10 @@ func (n *members) leaveOpenStage(ctx context.Context, c *scheduler.Secure) error
 		return nil
 	}
 	for _, s := range n.raft.Servers() {
-		i := n.memberInfo(ctx, s)
+		i := n.describeMember(ctx, s)
 		switch {
+		case i == nil && n.keys.newcomer():
+			return conflict("node %s does not answer: start it, or start the others without --secret and remove it", s.ID)
 		case i == nil:
 			return conflict("node %s does not answer: start it or remove it first", s.ID)
 		case supportedLevel(i.Level) < scheduler.Security || len(i.Key) != len(scheduler.Fingerprint{}):
@@ -81,6 +83,15 @@ func (n *members) leaveOpenStage(ctx context.Context, c *scheduler.Secure) error
 	return n.commit(ctx, c)
 }
 
+// describeMember is like memberInfo, but this node need not reach its own advertised address.
+func (n *members) describeMember(ctx context.Context, s consensus.Server) *api.NodeInfo {
+	if s.ID != n.id {
+		return n.memberInfo(ctx, s)
+	}
+	info, _ := n.Info(ctx, &api.InfoRequest{}) // this request cannot fail
+	return info
+}
+
 // awaitSpread waits until the members use this node's Trust. It returns the ID of a member that
 // does not within spreadTimeout, or "". Unless all is true, it skips members that do not answer.
 func (n *members) awaitSpread(ctx context.Context, all bool) (late string) {
@@ -88,7 +99,7 @@ func (n *members) awaitSpread(ctx context.Context, all bool) (late string) {
 	defer cancel()
 	version := n.trust().Version
 	behind := func(s consensus.Server) bool {
-		i := n.memberInfo(ctx, s)
+		i := n.describeMember(ctx, s)
 		return (i != nil || all) && i.GetTrustVersion() < version
 	}
 	for _, s := range n.raft.Servers() {

@@ -33,9 +33,9 @@ func (e ending) final() bool {
 	return e.task != nil && e.task.State.Final() || e.job != nil && e.job.Finished != 0
 }
 
-// jobKey returns the key of a job in waiters. The key of a task is its ID, which cannot begin
-// with '/'.
-func jobKey(id string) string { return "/" + id }
+// jobKey returns the key of a job in waiters. The key of a task is its ID, which comes from a
+// client. Requests contain only valid UTF-8, so no ID looks like the key of a job.
+func jobKey(id string) string { return "\xff" + id }
 
 // add registers then for the end of the task or job with this key. then is called once, on the
 // apply path and while the state is locked, so it must neither block nor read the state.

@@ -109,12 +109,15 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 	case *Cancel:
 		return t.CoversTask(s.Task(c.ID))
 	case *Retry:
-		return t.CoversTask(s.Task(c.ID))
+		if x := s.Task(c.ID); x != nil {
+			return t.owns("task", c.ID, x.By)
+		}
+		return Result{Code: OK}
 	case *RemoveTask:
 		return t.CoversTask(s.Task(c.ID))
 	case *OpenJob:
 		if c.Fold != "" {
-			return firstRefusal(t.CoversNamespace(c.Fold), t.CoversJob(s.Job(c.ID)))
+			return firstRefusal(t.coversNames(scopeOf(t.ID, Run, c.Fold, nil)), t.CoversJob(s.Job(c.ID)))
 		}
 		return t.CoversJob(s.Job(c.ID))
 	case *SealJob:
@@ -126,6 +129,9 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 	case *PutSchedule:
 		return firstRefusal(t.CoversSchedule(s.Schedule(c.Name)), s.coversSubmit(t, c.Task))
 	case *ChangeSchedule:
+		if x := s.Schedule(c.Name); x != nil && (c.Change == RunNow || c.Change == Resume) {
+			return t.owns("schedule", c.Name, x.By)
+		}
 		return t.CoversSchedule(s.Schedule(c.Name))
 	case *SetQueue:
 		return t.CoversQueue(c.Name)
@@ -133,6 +139,15 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 		return Result{Code: OK}
 	}
 	return refuse(Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
+}
+
+// owns checks that a token has created a task or schedule. Only then may a token with patterns start
+// it, because it runs with the rights of the token by.
+func (t *Token) owns(kind, name, by string) Result {
+	if by != t.ID {
+		return refuse(Denied, "token %s is limited by patterns, so it cannot start %s %s of another token", t.ID, kind, name)
+	}
+	return Result{Code: OK}
 }
 
 // coversSubmit checks a new task, and all existing objects from which it could receive data.
@@ -161,6 +176,9 @@ func (s *State) coversWorker(t *Token, c *WorkerUp) Result {
 	if c.Node != "" || !namesHandler(c.Has) {
 		return refuse(Denied, "only nodes can run cells: a worker with a token needs handlers")
 	}
+	if !matchesAll(t.Queues) {
+		return refuse(Denied, "token %s is limited to some queues, but a worker serves its handlers in all queues", t.ID)
+	}
 	old := s.Worker(c.Worker)
 	if s.trust.HasNode(c.Worker) || old != nil && t.coversHandlers(old.Has).Code != OK {
 		return t.outside("worker", c.Worker)
@@ -178,14 +196,28 @@ func firstRefusal(a, b Result) Result {
 // FeedsHandlerOf reports whether a running task of the token's handlers depends on a task. The
 // handler may then read that task to get its result.
 func (s *State) FeedsHandlerOf(t *Token, id string) bool {
-	if t.May(MayWork).Code != OK {
+	if t.May(MayWork).Code != OK || !matchesAll(t.Queues) {
 		return false
 	}
 	for _, w := range s.placement.workers {
 		if namesHandler(w.Has) && t.coversHandlers(w.Has).Code == OK &&
-			slices.ContainsFunc(w.tasks, func(x *TaskRecord) bool { return x != nil && slices.Contains(x.timing().After, id) }) {
+			slices.ContainsFunc(w.tasks, func(x *TaskRecord) bool {
+				return x != nil && slices.Contains(x.timing().After, id) && s.InputOf(x, id) != nil
+			}) {
 			return true
 		}
 	}
 	return false
+}
+
+// InputOf returns the task whose result t needs as a dependency or for a fold. It returns nil if that
+// task is gone, also if its ID now belongs to a task that the token of t must not read.
+func (s *State) InputOf(t *TaskRecord, id string) *TaskRecord {
+	x := s.Task(id)
+	switch token := s.tokens.byID[t.By]; {
+	case x == nil || t.By == "" || x.By == t.By || t.Job != "" && x.Job == t.Job:
+	case token != nil && token.CoversTask(x).Code != OK, token == nil && x.Submitted > t.Submitted:
+		return nil
+	}
+	return x
 }

@@ -94,7 +94,7 @@ func TestPatternsLimitCommands(t *testing.T) {
 		return &WorkerUp{Worker: name, Incarnation: 1, Slots: 1, Has: has}
 	}
 	for _, c := range []Command{&Submit{ID: "other", Kind: Run, Namespace: "a", Options: unique}, &Submit{ID: "private", Kind: Run},
-		&Submit{ID: "shared", Kind: Run, Namespace: "b"}, &OpenJob{ID: "other"}, schedule("other", "a"), worker("other", "handler:a")} {
+		&Submit{ID: "shared", Kind: Run, Namespace: "b"}, &OpenJob{ID: "other"}, schedule("other", "a"), schedule("shared", "b"), worker("other", "handler:a")} {
 		s.want(OK, s.admin, c)
 	}
 	for _, c := range []Command{
@@ -112,20 +112,28 @@ func TestPatternsLimitCommands(t *testing.T) {
 		&OpenJob{ID: "x", Fold: "a"}, &OpenJob{ID: "other"}, &SealJob{ID: "other"}, &CancelJob{"other"}, &Replace{Job: "other"},
 		schedule("x", "a"), schedule("other", "b"), &ChangeSchedule{Name: "other", Change: Remove},
 		&SetQueue{Name: "mail"}, &DrainWorker{Worker: "other"},
-		worker("x"), worker("x", "handler:a"), worker("other", "handler:b"), worker("n1", "handler:b"),
+		worker("x", "handler:b"), &Retry{ID: "shared"}, &ChangeSchedule{Name: "shared", Change: RunNow, ID: "1"},
 		&CreateToken{Grant: adminGrant("x", testKey("x"))}, &RemoveToken{s.admin}, &Enroll{Node: "n2"}, &Rotate{2, testAuthority},
 		&WorkerLost{Worker: "other"}, &SetFull{"x"},
 	} {
 		s.want(Denied, bob, c)
 	}
-	for _, c := range []Command{&Submit{ID: "own", Kind: Run}, &Cancel{"own"}, &Cancel{"shared"}, &Retry{ID: "shared"}, &OpenJob{ID: "own", Fold: "b"},
-		schedule("own", "b"), &SetQueue{Name: DefaultQueue, Paused: new(true)}, worker("own", "handler:b")} {
+	for _, c := range []Command{&Submit{ID: "own", Kind: Run}, &Cancel{"own"}, &Cancel{"shared"}, &OpenJob{ID: "own", Fold: "b"},
+		schedule("own", "b"), &SetQueue{Name: DefaultQueue, Paused: new(true)}} {
 		s.want(OK, bob, c)
 	}
+	s.want(OK, s.admin, &Retry{ID: "own"})
 	got := []string{s.Task("own").By, s.Job("own").By, s.Schedule("own").By, s.Queue(DefaultQueue).By, s.Task("shared").By}
 	if want := []string{bob, bob, bob, bob, s.admin}; !slices.Equal(got, want) {
 		t.Errorf("the owners are %q, want %q", got, want)
 	}
+	server := s.create(Grant{Name: "server", Role: RoleWork, Queues: allNames, Handlers: []string{"b"}}, 0)
+	for _, c := range []Command{worker("x"), worker("x", "handler:a"), worker("other", "handler:b"), worker("n1", "handler:b")} {
+		s.want(Denied, server, c)
+	}
+	s.want(OK, server, worker("x", "handler:b"))
+	slow := s.create(Grant{Name: "slow", Role: RoleRun, Namespaces: allNames, Queues: []string{"slow"}}, 0)
+	s.want(Denied, slow, &OpenJob{ID: "x", Fold: "b"})
 	caller := s.create(Grant{Name: "caller", Role: RoleRun, Queues: allNames, Handlers: allNames}, 0)
 	s.want(Denied, caller, &Submit{ID: "x", Kind: Run})
 	s.want(OK, caller, &Submit{ID: "x", Kind: Run, Options: &TaskOptions{Needs: []string{"handler:a"}}})
@@ -248,5 +256,24 @@ func TestTokensAreDeterministic(t *testing.T) {
 		if !reflect.DeepEqual(running.settled(), s.settled()) {
 			t.Fatalf("seed %d: the records differ", seed)
 		}
+	}
+}
+
+func TestIDsGiveNoAccessToOtherTasks(t *testing.T) {
+	s := newSecuredState(t)
+	bob := s.create(Grant{Name: "bob", Role: RoleRun, Namespaces: []string{"b"}, Queues: allNames}, 0)
+	s.want(OK, s.admin, &PutSchedule{Name: "pay", CatchUp: CatchUpNone, Next: second, Task: &Submit{Kind: Run}})
+	id := TickID("pay", second)
+	s.want(OK, bob, &Submit{ID: id, Kind: Run})
+	s.want(OK, bob, &Submit{ID: "reader", Kind: Run, Options: &TaskOptions{Timing: Timing{After: []string{id}, AfterWhen: AllFinished}}})
+	s.want(OK, "", &FireSchedule{Name: "pay", Revision: s.Schedule("pay").Revision, From: second, Times: []int64{second}, Next: 2 * second})
+	if x := s.Schedule("pay"); x.Fired != 0 || x.Problem == "" || s.InputOf(s.Task("reader"), id) == nil {
+		t.Errorf("while bob has the ID, the schedule is %+v", x)
+	}
+	s.want(OK, bob, &Cancel{id})
+	s.want(OK, bob, &RemoveTask{id})
+	s.want(OK, s.admin, &Submit{ID: id, Kind: Run})
+	if s.InputOf(s.Task("reader"), id) != nil {
+		t.Error("the task of bob receives the result of the admin's task")
 	}
 }

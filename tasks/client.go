@@ -28,6 +28,9 @@ type Options struct {
 	// FARM_TOKEN and FARM_TOKEN_FILE, at this user's running local farms, and at the tokens of
 	// "farm login". A client with a token never connects to an open farm.
 	Token, TokenFile string
+	// NoToken keeps the client from looking for a token. Use it for an open farm if the environment
+	// may have the token of another one.
+	NoToken bool
 }
 
 // Client makes calls to a farm. It is safe for concurrent use. Close it after use.

@@ -35,6 +35,8 @@ func (o Options) newDialer(addrs []string) (*dialer, error) {
 			t, err = credential.Parse(o.Token)
 		case o.TokenFile != "":
 			t, err = credential.ReadFile(o.TokenFile)
+		case o.NoToken:
+			return nil, nil
 		default:
 			return credential.Find(addrs)
 		}

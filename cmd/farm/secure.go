@@ -33,6 +33,8 @@ func (a *app) runSecure(ctx context.Context, client *tasks.Client, mixed bool) e
 	case s.Security.Mode == tasks.ModeSecured:
 		a.io.message("the farm is already secured")
 		return nil
+	case s.Security.Mode == tasks.ModeMixed && s.Security.Token == nil:
+		return fmt.Errorf(`%w: the farm already has tokens: log in first. If nobody has received the first token, run "farm secret recover" on the machine of a node`, tasks.ErrDenied)
 	case s.Security.Mode == tasks.ModeOpen:
 		if s.Level == 1 && len(s.HeldBackBy) > 0 {
 			return fmt.Errorf("%w: the farm cannot be secured until %s", tasks.ErrConflict, levelWaits(s))

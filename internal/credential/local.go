@@ -23,7 +23,7 @@ func LocalSecret(dir string, open bool) (*Token, error) {
 	node := filepath.Join(dir, "n1")
 	_, notSecured := os.Stat(filepath.Join(node, TrustFile))
 	switch missing := errors.Is(err, fs.ErrNotExist); {
-	case open && notSecured == nil:
+	case open && notSecured == nil && !missing: // without a secret, "farm secure" has begun, and the user may need to finish it
 		return nil, fmt.Errorf("the farm in %s is secured, and cannot be opened again", dir)
 	case open:
 		return nil, nil

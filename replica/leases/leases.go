@@ -94,6 +94,12 @@ func (r *Roster) Lead(leads bool, now time.Time) {
 func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 	for i := range effects {
 		e := &effects[i]
+		if e.Kind == scheduler.JobEnded { // a later job can have the same ID and another program
+			for _, x := range r.sessions {
+				delete(x.knownJobs, e.Job.ID)
+			}
+			continue
+		}
 		if e.Kind == scheduler.NamespaceRemoved {
 			for _, x := range r.sessions {
 				x.forgetNamespace(e.Namespace)
@@ -430,7 +436,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	if t.FoldOf != "" {
 		a.Fold = true
 		var o api.Outcome
-		switch from := s.Task(t.FoldOf); {
+		switch from := s.InputOf(t, t.FoldOf); {
 		case from == nil:
 		case from.LargeResult != nil:
 			a.LargeResult = transfer.EncodeManifest(from.LargeResult)
@@ -464,7 +470,7 @@ func dependencies(s *scheduler.State, t *scheduler.TaskRecord) (out []*api.Depen
 	size, large := 0, uint64(0)
 	for _, id := range t.Options.After {
 		d := &api.Dependency{Task: id, Missing: "it has expired"}
-		if x := s.Task(id); x != nil {
+		if x := s.InputOf(t, id); x != nil {
 			v := apiconv.Task(x)
 			d.Value, d.Missing = v.Value, v.ValueMissing
 			size += len(v.Value)

@@ -61,7 +61,7 @@ func Start() (*Farm, error) {
 	f.stopped.Go(f.node.tick)
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	if f.client, err = tasks.Dial(ctx, f.addr); err != nil {
+	if f.client, err = (tasks.Options{NoToken: true}).Dial(ctx, f.addr); err != nil {
 		return nil, errors.Join(fmt.Errorf("taskstest: %w", err), f.Close())
 	}
 	return f, nil
