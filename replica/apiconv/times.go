@@ -7,8 +7,8 @@ import (
 	"farm/api"
 )
 
-// ShiftTimes converts the times in an answer from log time to calendar time. Schedules already
-// have calendar times.
+// ShiftTimes converts the times in an answer from log time to calendar time. Schedules, tokens
+// and audit events already have calendar times.
 func ShiftTimes(r *api.Reply, shift int64) {
 	if shift == 0 {
 		return
