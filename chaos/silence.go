@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -129,10 +131,12 @@ func (x *run) checkSilence(ctx context.Context, n *node, silence func() (string,
 		if err != nil {
 			return "", fmt.Errorf("task %s: %w", h.ID, err)
 		}
+		// A healthy worker can return a cell before it starts, and the silent node can then receive it.
+		otherCause := func(cause string) bool { return !strings.Contains(cause, "worker "+n.id+" was lost") }
 		switch {
 		case on[h.ID] == n.id && i.Attempt > 1:
 			again++
-		case on[h.ID] != "" && on[h.ID] != n.id && len(i.Causes) > 0:
+		case on[h.ID] != n.id && slices.ContainsFunc(i.Causes, otherCause):
 			x.violate(promiseBlame, "only %s was silent, but task %s on %s has attempt %d and causes %q", n.id, h.ID, on[h.ID], i.Attempt, i.Causes)
 		}
 	}
