@@ -139,7 +139,8 @@ func TestLargeMapSurvives(t *testing.T) {
 	for i := range largeMap {
 		fmt.Fprintln(&in, i)
 	}
-	program := "func square(n int) int { return n * n }\n"
+	// The last input takes long. Otherwise the job can end a moment after the client has sealed it.
+	program := fmt.Sprintf("import \"time\"\nfunc square(n int) int { if n == %d { time.Sleep(5 * time.Second) }; return n * n }\n", largeMap-1)
 	for name, b := range map[string][]byte{"in": in.Bytes(), "square.go": []byte(program)} {
 		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
 			t.Fatal(err)
@@ -200,7 +201,8 @@ func awaitJob(t *testing.T, farm *localfarm.Cluster, is func(*tasks.Job) bool) {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	t.Fatal("the job did not come so far in time")
+	j, err := c.Job(t.Context(), "large")
+	t.Fatalf("the job did not reach the expected state: %+v, %v", j, err)
 }
 
 var peak = regexp.MustCompile(`(?m)^VmHWM:\s*(\d+) kB`)
