@@ -106,6 +106,9 @@ func (n *members) awaitCluster(ctx context.Context) error {
 // checkAdvertised logs a warning if the advertised API address does not lead to this node.
 func (n *members) checkAdvertised(ctx context.Context) {
 	p := n.probe(ctx, []string{n.apiAddr})[0]
+	if p.err != nil && sleep(ctx, 2*reconnectParams.Backoff.MaxDelay) { // the error can be from before the node served
+		p = n.probe(ctx, []string{n.apiAddr})[0]
+	}
 	switch {
 	case ctx.Err() != nil:
 	case p.err != nil:
