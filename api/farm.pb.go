@@ -1556,8 +1556,9 @@ type Submit struct {
 	AfterWhen string `protobuf:"bytes,27,opt,name=after_when,json=afterWhen,proto3" json:"after_when,omitempty"`
 	// Longest time that the submission may wait while its queue or namespace is full. Then the reply
 	// is the error TIMEOUT. 0: a full queue or namespace refuses the task at once.
-	RoomWait      int64 `protobuf:"varint,170,opt,name=room_wait,json=roomWait,proto3" json:"room_wait,omitempty"`
-	RoomWaited    int64 `protobuf:"varint,171,opt,name=room_waited,json=roomWaited,proto3" json:"room_waited,omitempty"` // time that the submission has already waited, which determines its turn
+	RoomWait      int64  `protobuf:"varint,170,opt,name=room_wait,json=roomWait,proto3" json:"room_wait,omitempty"`
+	RoomWaited    int64  `protobuf:"varint,171,opt,name=room_waited,json=roomWaited,proto3" json:"room_waited,omitempty"` // time that the submission has already waited, which determines its turn
+	Trace         string `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                              // W3C traceparent of the submitter's span; empty without tracing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1751,6 +1752,13 @@ func (x *Submit) GetRoomWaited() int64 {
 		return x.RoomWaited
 	}
 	return 0
+}
+
+func (x *Submit) GetTrace() string {
+	if x != nil {
+		return x.Trace
+	}
+	return ""
 }
 
 // RetryTask makes a failed or cancelled task run again.
@@ -6067,12 +6075,13 @@ type Status struct {
 	Succeeded     uint64                 `protobuf:"varint,7,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	Failed        uint64                 `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`
 	Cancelled     uint64                 `protobuf:"varint,9,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	Cluster       string                 `protobuf:"bytes,10,opt,name=cluster,proto3" json:"cluster,omitempty"`    // ID of the cluster
-	Queues        []*Queue               `protobuf:"bytes,70,rep,name=queues,proto3" json:"queues,omitempty"`      // as in the reply to ListQueues
-	Level         uint64                 `protobuf:"varint,71,opt,name=level,proto3" json:"level,omitempty"`       // feature level of the farm; 0 means level 1 and comes from older nodes
-	Full          string                 `protobuf:"bytes,72,opt,name=full,proto3" json:"full,omitempty"`          // reason why the farm refuses new work; empty if it accepts work
-	Asked         string                 `protobuf:"bytes,73,opt,name=asked,proto3" json:"asked,omitempty"`        // if GetStatus.own is set: ID of the node that answered
-	Security      *Security              `protobuf:"bytes,180,opt,name=security,proto3" json:"security,omitempty"` // not set by older nodes, whose farms are open
+	Cluster       string                 `protobuf:"bytes,10,opt,name=cluster,proto3" json:"cluster,omitempty"`                                 // ID of the cluster
+	Queues        []*Queue               `protobuf:"bytes,70,rep,name=queues,proto3" json:"queues,omitempty"`                                   // as in the reply to ListQueues
+	Level         uint64                 `protobuf:"varint,71,opt,name=level,proto3" json:"level,omitempty"`                                    // feature level of the farm; 0 means level 1 and comes from older nodes
+	Full          string                 `protobuf:"bytes,72,opt,name=full,proto3" json:"full,omitempty"`                                       // reason why the farm refuses new work; empty if it accepts work
+	Asked         string                 `protobuf:"bytes,73,opt,name=asked,proto3" json:"asked,omitempty"`                                     // if GetStatus.own is set: ID of the node that answered
+	Security      *Security              `protobuf:"bytes,180,opt,name=security,proto3" json:"security,omitempty"`                              // not set by older nodes, whose farms are open
+	RestoredFrom  int64                  `protobuf:"varint,210,opt,name=restored_from,json=restoredFrom,proto3" json:"restored_from,omitempty"` // date of the backup from which the farm was created, in unix nanoseconds; 0 for other farms
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6210,6 +6219,13 @@ func (x *Status) GetSecurity() *Security {
 		return x.Security
 	}
 	return nil
+}
+
+func (x *Status) GetRestoredFrom() int64 {
+	if x != nil {
+		return x.RestoredFrom
+	}
+	return 0
 }
 
 type NodeInfo struct {
@@ -8151,6 +8167,7 @@ type Assign struct {
 	Last          bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                  // if this attempt fails, the task has failed for good
 	Left          int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                  // time from the assignment to the task's deadline; 0: no deadline
 	After         []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                // results of the tasks that a cell depends on
+	Trace         string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                // W3C traceparent of the attempt's span; empty without tracing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8309,6 +8326,13 @@ func (x *Assign) GetAfter() []*Dependency {
 		return x.After
 	}
 	return nil
+}
+
+func (x *Assign) GetTrace() string {
+	if x != nil {
+		return x.Trace
+	}
+	return ""
 }
 
 // Dependency contains the result of a task that another task depends on.
@@ -9645,6 +9669,88 @@ func (x *Enroll) GetKey() []byte {
 	return nil
 }
 
+// BackupRequest asks a node for a backup.
+type BackupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupRequest) Reset() {
+	*x = BackupRequest{}
+	mi := &file_farm_proto_msgTypes[114]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupRequest) ProtoMessage() {}
+
+func (x *BackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[114]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
+func (*BackupRequest) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{114}
+}
+
+// BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
+type BackupData struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupData) Reset() {
+	*x = BackupData{}
+	mi := &file_farm_proto_msgTypes[115]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupData) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupData) ProtoMessage() {}
+
+func (x *BackupData) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[115]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
+func (*BackupData) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{115}
+}
+
+func (x *BackupData) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 var File_farm_proto protoreflect.FileDescriptor
 
 const file_farm_proto_rawDesc = "" +
@@ -9757,7 +9863,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xd4\x04\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xeb\x04\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -9785,7 +9891,8 @@ const file_farm_proto_rawDesc = "" +
 	"after_when\x18\x1b \x01(\tR\tafterWhen\x12\x1c\n" +
 	"\troom_wait\x18\xaa\x01 \x01(\x03R\broomWait\x12 \n" +
 	"\vroom_waited\x18\xab\x01 \x01(\x03R\n" +
-	"roomWaited\"5\n" +
+	"roomWaited\x12\x15\n" +
+	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\"5\n" +
 	"\tRetryTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\arequest\x18\x02 \x01(\tR\arequest\"\x1a\n" +
@@ -10141,7 +10248,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aspawned\x18( \x01(\x04R\aspawned\x12\x0f\n" +
 	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"+\n" +
 	"\aJobList\x12 \n" +
-	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xc4\x03\n" +
+	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xea\x03\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12'\n" +
@@ -10158,7 +10265,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05level\x18G \x01(\x04R\x05level\x12\x12\n" +
 	"\x04full\x18H \x01(\tR\x04full\x12\x14\n" +
 	"\x05asked\x18I \x01(\tR\x05asked\x12.\n" +
-	"\bsecurity\x18\xb4\x01 \x01(\v2\x11.farm.v1.SecurityR\bsecurity\"\xd5\x05\n" +
+	"\bsecurity\x18\xb4\x01 \x01(\v2\x11.farm.v1.SecurityR\bsecurity\x12$\n" +
+	"\rrestored_from\x18\xd2\x01 \x01(\x03R\frestoredFrom\"\xd5\x05\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04raft\x18\x02 \x01(\tR\x04raft\x12\x10\n" +
@@ -10315,7 +10423,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xff\x03\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\x96\x04\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -10336,7 +10444,8 @@ const file_farm_proto_rawDesc = "" +
 	"\flarge_result\x18\x98\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12\x12\n" +
 	"\x04last\x18P \x01(\bR\x04last\x12\x12\n" +
 	"\x04left\x18Q \x01(\x03R\x04left\x12*\n" +
-	"\x05after\x18\xaa\x01 \x03(\v2\x13.farm.v1.DependencyR\x05after\"\x86\x01\n" +
+	"\x05after\x18\xaa\x01 \x03(\v2\x13.farm.v1.DependencyR\x05after\x12\x15\n" +
+	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\"\x86\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -10434,7 +10543,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x06Enroll\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\fR\x03key*\x8b\x01\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\"\x0f\n" +
+	"\rBackupRequest\" \n" +
+	"\n" +
+	"BackupData\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data*\x8b\x01\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINVALID\x10\x01\x12\r\n" +
@@ -10453,11 +10566,12 @@ const file_farm_proto_rawDesc = "" +
 	"\aFAILURE\x10\x02\x12\r\n" +
 	"\tPERMANENT\x10\x03\x12\v\n" +
 	"\aSTOPPED\x10\x04\x12\v\n" +
-	"\aSNOOZED\x10\x1e2\x8a\x01\n" +
+	"\aSNOOZED\x10\x1e2\xc3\x01\n" +
 	"\x04Farm\x12*\n" +
 	"\x02Do\x12\x0e.farm.v1.Calls\x1a\x10.farm.v1.Replies(\x010\x01\x12$\n" +
 	"\x03One\x12\r.farm.v1.Call\x1a\x0e.farm.v1.Reply\x120\n" +
-	"\x05Watch\x12\x15.farm.v1.WatchRequest\x1a\x0e.farm.v1.Event0\x012?\n" +
+	"\x05Watch\x12\x15.farm.v1.WatchRequest\x1a\x0e.farm.v1.Event0\x01\x127\n" +
+	"\x06Backup\x12\x16.farm.v1.BackupRequest\x1a\x13.farm.v1.BackupData0\x012?\n" +
 	"\aWorkers\x124\n" +
 	"\x06Attach\x12\x13.farm.v1.FromWorker\x1a\x11.farm.v1.ToWorker(\x010\x012\x98\x01\n" +
 	"\x05Parts\x122\n" +
@@ -10485,7 +10599,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 117)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 119)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                // 0: farm.v1.Code
 	(Ending)(0),              // 1: farm.v1.Ending
@@ -10603,9 +10717,11 @@ var file_farm_proto_goTypes = []any{
 	(*RequireTokens)(nil),    // 113: farm.v1.RequireTokens
 	(*RotateAuthority)(nil),  // 114: farm.v1.RotateAuthority
 	(*Enroll)(nil),           // 115: farm.v1.Enroll
-	nil,                      // 116: farm.v1.Work.ArgsEntry
-	nil,                      // 117: farm.v1.Work.FilesEntry
-	nil,                      // 118: farm.v1.JobSpec.FilesEntry
+	(*BackupRequest)(nil),    // 116: farm.v1.BackupRequest
+	(*BackupData)(nil),       // 117: farm.v1.BackupData
+	nil,                      // 118: farm.v1.Work.ArgsEntry
+	nil,                      // 119: farm.v1.Work.FilesEntry
+	nil,                      // 120: farm.v1.JobSpec.FilesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -10671,9 +10787,9 @@ var file_farm_proto_depIdxs = []int32{
 	107, // 60: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
 	110, // 61: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 62: farm.v1.Error.code:type_name -> farm.v1.Code
-	116, // 63: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	118, // 63: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	32,  // 64: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	117, // 65: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	119, // 65: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	7,   // 66: farm.v1.Submit.work:type_name -> farm.v1.Work
 	20,  // 67: farm.v1.Submit.unique:type_name -> farm.v1.Unique
 	13,  // 68: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
@@ -10690,7 +10806,7 @@ var file_farm_proto_depIdxs = []int32{
 	82,  // 79: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
 	81,  // 80: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	42,  // 81: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	118, // 82: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	120, // 82: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	53,  // 83: farm.v1.Task.error:type_name -> farm.v1.TaskError
 	55,  // 84: farm.v1.Task.failed:type_name -> farm.v1.InputError
 	55,  // 85: farm.v1.Task.missing:type_name -> farm.v1.InputError
@@ -10764,29 +10880,31 @@ var file_farm_proto_depIdxs = []int32{
 	2,   // 153: farm.v1.Farm.Do:input_type -> farm.v1.Calls
 	4,   // 154: farm.v1.Farm.One:input_type -> farm.v1.Call
 	72,  // 155: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	76,  // 156: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	83,  // 157: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	85,  // 158: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	87,  // 159: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	96,  // 160: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	97,  // 161: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	99,  // 162: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	98,  // 163: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	101, // 164: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 165: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 166: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	73,  // 167: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	89,  // 168: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	84,  // 169: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	86,  // 170: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	88,  // 171: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	69,  // 172: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	100, // 173: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	100, // 174: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	100, // 175: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	102, // 176: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	165, // [165:177] is the sub-list for method output_type
-	153, // [153:165] is the sub-list for method input_type
+	116, // 156: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	76,  // 157: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	83,  // 158: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	85,  // 159: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	87,  // 160: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	96,  // 161: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	97,  // 162: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	99,  // 163: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	98,  // 164: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	101, // 165: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 166: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 167: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	73,  // 168: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	117, // 169: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	89,  // 170: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	84,  // 171: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	86,  // 172: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	88,  // 173: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	69,  // 174: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	100, // 175: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	100, // 176: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	100, // 177: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	102, // 178: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	166, // [166:179] is the sub-list for method output_type
+	153, // [153:166] is the sub-list for method input_type
 	153, // [153:153] is the sub-list for extension type_name
 	153, // [153:153] is the sub-list for extension extendee
 	0,   // [0:153] is the sub-list for field type_name
@@ -10884,7 +11002,7 @@ func file_farm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   117,
+			NumMessages:   119,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

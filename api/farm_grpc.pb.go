@@ -26,9 +26,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Farm_Do_FullMethodName    = "/farm.v1.Farm/Do"
-	Farm_One_FullMethodName   = "/farm.v1.Farm/One"
-	Farm_Watch_FullMethodName = "/farm.v1.Farm/Watch"
+	Farm_Do_FullMethodName     = "/farm.v1.Farm/Do"
+	Farm_One_FullMethodName    = "/farm.v1.Farm/One"
+	Farm_Watch_FullMethodName  = "/farm.v1.Farm/Watch"
+	Farm_Backup_FullMethodName = "/farm.v1.Farm/Backup"
 )
 
 // FarmClient is the client API for Farm service.
@@ -47,6 +48,8 @@ type FarmClient interface {
 	// Watch reports the future events of a task: states, output and progress. The last event
 	// contains the finished task.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Event], error)
+	// Backup sends the whole state at one log index.
+	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupData], error)
 }
 
 type farmClient struct {
@@ -99,6 +102,25 @@ func (c *farmClient) Watch(ctx context.Context, in *WatchRequest, opts ...grpc.C
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Farm_WatchClient = grpc.ServerStreamingClient[Event]
 
+func (c *farmClient) Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupData], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Farm_ServiceDesc.Streams[2], Farm_Backup_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[BackupRequest, BackupData]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Farm_BackupClient = grpc.ServerStreamingClient[BackupData]
+
 // FarmServer is the server API for Farm service.
 // All implementations must embed UnimplementedFarmServer
 // for forward compatibility.
@@ -115,6 +137,8 @@ type FarmServer interface {
 	// Watch reports the future events of a task: states, output and progress. The last event
 	// contains the finished task.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[Event]) error
+	// Backup sends the whole state at one log index.
+	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupData]) error
 	mustEmbedUnimplementedFarmServer()
 }
 
@@ -133,6 +157,9 @@ func (UnimplementedFarmServer) One(context.Context, *Call) (*Reply, error) {
 }
 func (UnimplementedFarmServer) Watch(*WatchRequest, grpc.ServerStreamingServer[Event]) error {
 	return status.Error(codes.Unimplemented, "method Watch not implemented")
+}
+func (UnimplementedFarmServer) Backup(*BackupRequest, grpc.ServerStreamingServer[BackupData]) error {
+	return status.Error(codes.Unimplemented, "method Backup not implemented")
 }
 func (UnimplementedFarmServer) mustEmbedUnimplementedFarmServer() {}
 func (UnimplementedFarmServer) testEmbeddedByValue()              {}
@@ -191,6 +218,17 @@ func _Farm_Watch_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Farm_WatchServer = grpc.ServerStreamingServer[Event]
 
+func _Farm_Backup_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(BackupRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(FarmServer).Backup(m, &grpc.GenericServerStream[BackupRequest, BackupData]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Farm_BackupServer = grpc.ServerStreamingServer[BackupData]
+
 // Farm_ServiceDesc is the grpc.ServiceDesc for Farm service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -213,6 +251,11 @@ var Farm_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Watch",
 			Handler:       _Farm_Watch_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "Backup",
+			Handler:       _Farm_Backup_Handler,
 			ServerStreams: true,
 		},
 	},

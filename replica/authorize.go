@@ -39,6 +39,7 @@ var methodRules = map[string]rule{
 	api.Farm_Do_FullMethodName:        {right: anyRight}, // ruleOf has the rules of calls
 	api.Farm_One_FullMethodName:       {right: anyRight},
 	api.Farm_Watch_FullMethodName:     {right: scheduler.MayRead},
+	api.Farm_Backup_FullMethodName:    {right: scheduler.MayManage},
 	api.Workers_Attach_FullMethodName: {right: scheduler.MayWork},
 	api.Parts_Offer_FullMethodName:    {right: scheduler.MayRun | scheduler.MayWork},
 	api.Parts_Put_FullMethodName:      {right: scheduler.MayRun | scheduler.MayWork},

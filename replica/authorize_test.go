@@ -95,7 +95,7 @@ var permitted = map[string]string{
 		put_schedule change_schedule change_tasks`,
 	"work admin": "Workers/Attach",
 	"admin node": "enroll",
-	"admin": `Peers/Info Peers/Remove Peers/HandOver set_queue drain_worker create_token list_tokens remove_token read_audit secure
+	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver set_queue drain_worker create_token list_tokens remove_token read_audit secure
 		require_tokens rotate_authority`,
 	"": "Peers/Join Peers/GetTrust",
 }

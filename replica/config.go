@@ -1,9 +1,11 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"runtime"
 	"time"
 
@@ -69,6 +71,12 @@ type Config struct {
 	Heartbeat time.Duration
 	Logger    *slog.Logger
 	Version   string // version of the build, shown in the status
+	// Pages returns the handler for all paths of the HTTP listener except metrics and probes. The
+	// handler checks tokens itself. api is the address of the node's API, and ctx ends with the node.
+	Pages func(ctx context.Context, api string) http.Handler
+	// OnListen, if set, is called when the node has loaded its data and listens. The node may then
+	// still wait for its cluster.
+	OnListen func()
 
 	level uint64 // highest feature level that the node claims to support; tests lower it
 	// fileSystem returns the free space and the size of a folder's file system, in bytes. Tests

@@ -109,6 +109,9 @@ func (n *Node) becomeMember(ctx context.Context) error {
 	n.service.start()
 	n.members.start()
 	n.serve()
+	if n.cfg.OnListen != nil {
+		n.cfg.OnListen()
+	}
 	if err := n.members.joinOrFound(ctx); err != nil {
 		return err
 	}

@@ -166,6 +166,7 @@ func (a *app) cli(args []string) *cli.App {
 			a.setCommand(), a.getCommand(), a.delCommand(), a.scatterCommand(), a.gatherCommand(), a.nsCommand(),
 			a.taskCommand(), a.logsCommand(), a.jobCommand(), a.queueCommand(), a.cronCommand(), a.statusCommand(),
 			a.loginCommand(), a.logoutCommand(), a.tokenCommand(), a.auditCommand(), a.secretCommand(), a.secureCommand(), a.rotateCommand(),
+			a.dashboardCommand(), a.backupCommand(), a.restoreCommand(), a.exampleCommand(), a.manualCommand(),
 			a.benchCommand(), a.chaosCommand(), a.verifyCommand(), a.completionCommand(), a.completeCommand(), a.versionCommand(),
 		},
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "version", Usage: "print the version"}, commandTimeoutFlag()},

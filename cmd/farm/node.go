@@ -1,9 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,7 +22,8 @@ const stopTimeout = 10 * time.Second
 
 type nodeOptions struct {
 	replica.Config
-	logLevel string
+	monitorOptions
+	pageOptions
 }
 
 func (a *app) nodeCommand() *cli.Command {
@@ -36,7 +38,7 @@ func (a *app) nodeCommand() *cli.Command {
 			"changed find each other through --join.\n\n" +
 			"Give all nodes of a new farm the same --secret. Without it the farm is open: everybody who reaches its addresses can " +
 			"run code. Later nodes join with that secret, or with --token. A member no longer needs either flag.",
-		Flags: []cli.Flag{
+		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "data", Usage: "store the data of the node in `FOLDER`", Destination: &o.Data},
 			&cli.StringFlag{Name: "listen", Usage: "serve clients and other nodes at `ADDRESS`", Value: "127.0.0.1:7401", Destination: &o.Listen},
 			&cli.StringFlag{Name: "raft", Usage: "serve replication at `ADDRESS`", Value: "127.0.0.1:7400", Destination: &o.Raft},
@@ -52,8 +54,7 @@ func (a *app) nodeCommand() *cli.Command {
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb; fixed at the first start (default: wal)", Destination: &o.LogStore},
 			&cli.IntFlag{Name: "snapshot-entries", Usage: "cut the log after `N` new entries (default: 8192); the newest 10,240 always stay", Destination: &o.SnapshotEntries},
 			&cli.DurationFlag{Name: "snapshot-every", Usage: "check every `TIME` whether to cut the log (default: 20s)", Destination: &o.SnapshotEvery},
-			&cli.StringFlag{Name: "log-level", Usage: "log messages from `LEVEL` on: debug, info, warn or error", Value: "info", Destination: &o.logLevel},
-		},
+		}, o.monitorFlags(), o.pageFlags()),
 		Action: func(c *cli.Context) error {
 			if c.NArg() > 0 && !c.IsSet("data") {
 				return a.unknownVerb("node")(c)
@@ -82,11 +83,9 @@ func (a *app) nodeCommand() *cli.Command {
 }
 
 func (o *nodeOptions) validate(s streams) error {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
-		return usageErrorf("node: --log-level %q is not debug, info, warn or error", o.logLevel)
+	if err := cmp.Or(o.setUpMonitoring(s), o.setUpPages()); err != nil {
+		return err
 	}
-	o.Logger = slog.New(slog.NewTextHandler(s.err, &slog.HandlerOptions{Level: level}))
 	o.Version = versionText()
 	return o.Validate()
 }
