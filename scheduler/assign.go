@@ -9,6 +9,8 @@ func (s *State) enqueueNamespace(n *NamespaceRecord) {
 	switch {
 	case n.running > 0:
 		s.assignMore(n)
+	case n.tasks[0].IsTransaction():
+		s.enqueueIfFirst(n.tasks[0])
 	case s.delayNamespace(n):
 	case n.tasks[0].Kind != Run:
 		s.workerless = append(s.workerless, n)
@@ -20,16 +22,7 @@ func (s *State) enqueueNamespace(n *NamespaceRecord) {
 // assignReady carries out tasks that need no worker. Then it assigns candidates to workers, the
 // best ones first, until no worker has room for the rest.
 func (s *State) assignReady() {
-	for len(s.dependencies.ended)+len(s.workerless) > 0 {
-		if len(s.dependencies.ended) > 0 {
-			s.updateDependents()
-			continue
-		}
-		n := s.workerless[0]
-		s.workerless = s.workerless[1:]
-		if n.running == 0 && len(n.tasks) > 0 && n.tasks[0].Kind != Run {
-			s.carryOut(n)
-		}
+	for s.followUp() {
 	}
 	for s.full == "" {
 		c, w := s.placement.next(s.Level)
@@ -43,6 +36,33 @@ func (s *State) assignReady() {
 			w.load++
 		}
 	}
+}
+
+// followUp takes one step that needs no worker, and returns false if there is none.
+func (s *State) followUp() bool {
+	switch {
+	case len(s.blocked.changed) > 0:
+		s.wake(takeFirst(&s.blocked.changed))
+	case len(s.dependencies.ended) > 0:
+		s.updateDependents()
+	case len(s.workerless) > 0:
+		if n := takeFirst(&s.workerless); n.running == 0 && len(n.tasks) > 0 && n.tasks[0].Kind != Run && n.tasks[0].Kind != Commit {
+			s.carryOut(n, n.tasks[0])
+		}
+	case len(s.commits) > 0:
+		if t := takeFirst(&s.commits); t.State == Queued && t.behindIn() == nil {
+			s.carryOut(nil, t)
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+func takeFirst[T any](list *[]T) T {
+	first := (*list)[0]
+	*list = (*list)[1:]
+	return first
 }
 
 // placeNamespace assigns a namespace to a worker. A change of the worker begins a new epoch.
@@ -63,12 +83,26 @@ func (s *State) assignMore(n *NamespaceRecord) {
 	w := s.placement.worker(n.Worker)
 	for n.running < len(n.tasks) && n.running <= w.ahead() && n.tasks[n.running].Kind == Run {
 		t := n.tasks[n.running]
-		if n.running > 0 && (s.full != "" || w.Drain || w.suspect || !t.bucket.unlimited() || !t.bucket.subqueue.needs.group.has(w)) {
+		if n.running > 0 && (s.full != "" || w.Drain || w.suspect || !t.bucket.unlimited() || !t.bucket.subqueue.needs.group.has(w) || !s.canFollow(t, n.tasks[n.running-1])) {
 			return
 		}
 		n.running++
 		s.assign(t, w)
 	}
+}
+
+// maxInAdvance is the number of attempts after which a task is no longer assigned in advance. Each
+// task before it that lacks an import would otherwise revoke it again.
+const maxInAdvance = 4
+
+// canFollow reports whether a worker can get t while the task before it has not ended. Workers run
+// the tasks of a namespace by their Order.
+func (s *State) canFollow(t, before *TaskRecord) bool {
+	if s.Level < Transactions {
+		return true
+	}
+	woken := t.Options != nil && t.Options.Sharing != nil
+	return !t.IsTransaction() && t.Order > before.Order && !s.inBackoff(t) && (t.Attempt < maxInAdvance || woken)
 }
 
 func (s *State) assign(t *TaskRecord, w *Worker) {
@@ -78,7 +112,7 @@ func (s *State) assign(t *TaskRecord, w *Worker) {
 	t.Attempt++
 	t.Worker, t.Incarnation = w.ID, w.Incarnation
 	t.Started = s.Clock
-	if t.Namespace != "" {
+	if t.Home() != "" {
 		t.Epoch = s.namespaces[t.Namespace].Epoch
 	}
 	w.addTask(t)

@@ -5,7 +5,7 @@ func (s *State) complete(c *Complete) Result {
 	if t == nil || t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {
 		return refuse(Stale, "attempt %d of task %s is not the current one", c.Attempt, c.Task)
 	}
-	n := s.namespaces[t.Namespace]
+	n := s.namespaces[t.Home()]
 	if n != nil && (n.tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion) {
 		// The attempt is current, but it did not start from the current version of the
 		// namespace. The task runs again, and this attempt does not count as a failure.
@@ -15,9 +15,15 @@ func (s *State) complete(c *Complete) Result {
 	r := s.completeAllowed(c, n)
 	cause := r.Detail
 	var children []*Submit
-	if r.Code == OK && c.Status == Success {
-		children, r = s.submitsAllowed(t, c.Submits)
-		cause = r.Code.String() + refusalMark + r.Detail
+	var rerun bool
+	var rerunBy string
+	if r.Code == OK {
+		if rerun, rerunBy, r = s.checkSharing(t, c); r.Code == OK && c.Status == Success && !rerun {
+			children, r = s.submitsAllowed(t, c.Submits)
+		}
+		if r.Code != OK {
+			cause = r.Code.String() + refusalMark + r.Detail
+		}
 	}
 	if r.Code == Missing {
 		return r // the attempt stays current, and the worker reports it again
@@ -26,7 +32,7 @@ func (s *State) complete(c *Complete) Result {
 		c = &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
 	s.placement.measure(s.placement.worker(t.Worker), c.Duration)
-	e := Effect{Kind: ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Namespace}
+	e := Effect{Kind: ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
 	if n != nil {
 		if c.Status == Success {
 			s.change(n, t.ID, &c.Delta)
@@ -34,9 +40,22 @@ func (s *State) complete(c *Complete) Result {
 		e.Version = n.Version
 	}
 	s.emit(e)
+	if rerun && r.Code == OK {
+		s.rerun(t, c, rerunBy)
+	} else {
+		s.endAttempt(t, c, children)
+	}
+	return Result{Code: OK, Order: t.Order}
+}
+
+// endAttempt finishes a task after its report was accepted, or lets it try again.
+func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	t.inputsDone = c.InputsDone
 	switch c.Status {
 	case Success:
+		if c.Access != nil {
+			s.applyWrites(t, c.Access)
+		}
 		for _, child := range children { // before the task, and perhaps its job, becomes final
 			s.createTask(child, t, t.By)
 		}
@@ -59,14 +78,13 @@ func (s *State) complete(c *Complete) Result {
 			s.finish(t, Failed, c.Outcome)
 		}
 	}
-	return Result{Code: OK, Order: t.Order}
 }
 
 // completeAllowed checks the report of a current attempt. If it refuses the report, the attempt
 // fails for this reason.
 func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 	switch {
-	case !c.Status.known():
+	case !c.Status.known(s.Level):
 		return refuse(Invalid, "the worker reported an unknown status")
 	case c.Status == Snoozed && n != nil:
 		return refuse(Invalid, "a task in a namespace cannot be put off")
@@ -108,7 +126,7 @@ func (s *State) snooze(t *TaskRecord, wait int64) {
 		s.delay(t)
 		return
 	}
-	s.placement.enqueueCandidate(candidate{task: t})
+	s.enqueue(t)
 }
 
 func (s *State) returnAttempts(c *Return) Result {
@@ -158,7 +176,8 @@ func (s *State) cancelTask(t *TaskRecord) {
 	}
 }
 
-// unassign takes a running task from its worker. The task keeps its position in its namespace.
+// unassign takes a running task from its worker. The task keeps its position in its namespace,
+// unless it is a transaction.
 func (s *State) unassign(t *TaskRecord) {
 	w := s.placement.worker(t.Worker)
 	w.removeTask(t)
@@ -172,7 +191,8 @@ func (s *State) unassign(t *TaskRecord) {
 		served = s.Order
 	}
 	s.placement.countEnd(t, served)
-	if n := s.namespaces[t.Namespace]; n != nil {
+	s.leavePlaces(t)
+	if n := s.namespaces[t.Home()]; n != nil {
 		if n.running--; n.running > 0 {
 			return
 		}
@@ -187,21 +207,24 @@ func (s *State) requeue(t *TaskRecord) {
 	s.unassign(t)
 	t.State = Queued
 	s.touch(t)
+	if n := s.namespaces[t.Home()]; n != nil {
+		n.sortRequeued()
+	}
 }
 
 // requeueWithSuccessors queues a running task again. It also revokes the later tasks of the same
 // namespace, because they build on this one.
 func (s *State) requeueWithSuccessors(t *TaskRecord) {
-	if t.Namespace == "" {
+	if t.Home() == "" {
 		s.requeue(t)
 		if s.inBackoff(t) {
 			s.delay(t)
 			return
 		}
-		s.placement.enqueueCandidate(candidate{task: t})
+		s.enqueue(t)
 		return
 	}
-	n := s.namespaces[t.Namespace]
+	n := s.namespaces[t.Home()]
 	for n.running > 0 && n.tasks[n.running-1] != t {
 		s.revoke(n.tasks[n.running-1])
 	}
@@ -211,7 +234,7 @@ func (s *State) requeueWithSuccessors(t *TaskRecord) {
 
 // revoke takes a running task back from its worker, and tells the worker.
 func (s *State) revoke(t *TaskRecord) {
-	s.emit(Effect{Kind: Revoked, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Namespace})
+	s.emit(Effect{Kind: Revoked, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()})
 	s.requeue(t)
 }
 
@@ -268,11 +291,15 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 
 // dequeue removes a task from all queues.
 func (s *State) dequeue(t *TaskRecord) {
+	if t.Blocked() {
+		s.blocked.remove(t)
+		return
+	}
 	held := t.awaiting
 	if held {
 		s.stopWaiting(t)
 	}
-	if t.Namespace == "" {
+	if t.Home() == "" {
 		switch {
 		case t.heapIndex < 0:
 		case t.NotBefore > s.Clock:
@@ -280,9 +307,10 @@ func (s *State) dequeue(t *TaskRecord) {
 		default:
 			s.placement.dequeueCandidate(candidate{task: t})
 		}
+		s.leavePlaces(t)
 		return
 	}
-	n := s.namespaces[t.Namespace]
+	n := s.namespaces[t.Home()]
 	if t.heapIndex >= 0 {
 		s.delayed.remove(t)
 		if !s.inBackoff(t) {
@@ -294,18 +322,7 @@ func (s *State) dequeue(t *TaskRecord) {
 		return
 	}
 	s.placement.dequeueCandidate(candidate{namespace: n})
-	for i, x := range n.tasks {
-		if x != t {
-			continue
-		}
-		if i == 0 {
-			n.tasks[0] = nil
-			n.tasks = n.tasks[1:]
-		} else {
-			n.tasks = append(n.tasks[:i], n.tasks[i+1:]...)
-		}
-		break
-	}
+	n.remove(t)
 	s.enqueueNamespace(n)
 	s.removeIfUnused(n)
 }

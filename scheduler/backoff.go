@@ -7,7 +7,7 @@ package scheduler
 // wait.
 //
 // In a namespace, the tasks behind a waiting task also wait, because their order is guaranteed.
-// A private task keeps its position in its queue.
+// A private task keeps its position in its queue. A transaction leaves its lines meanwhile.
 
 // backoff returns the nanoseconds to wait after the last failure.
 func (t *TaskRecord) backoff() int64 {
@@ -38,6 +38,12 @@ func hashAttempt(id string, attempt uint32) uint64 {
 func (s *State) retryAfterBackoff(t *TaskRecord) {
 	if d := t.backoff(); d > 0 {
 		t.NotBefore = s.Clock + d
+	}
+	if t.FoldOf != "" && t.IsTransaction() { // it leaves only its imports, so that no later result overtakes it
+		s.requeue(t)
+		t.sharing().Imports = nil
+		s.enqueue(t)
+		return
 	}
 	s.requeueWithSuccessors(t)
 }

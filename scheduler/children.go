@@ -207,7 +207,7 @@ func (b *batch) add(c *Submit) Result {
 			return refuse(Limit, "there are %d namespaces, which is the limit", MaxNamespaces)
 		}
 	} else if len(n.tasks)+b.queued[c.Namespace] > MaxNamespaceQueue {
-		return refuse(Limit, "%d tasks wait in namespace %s, which is the limit", MaxNamespaceQueue, n.Name)
+		return refuse(Limit, "%s", b.s.fullLine(n.Name, MaxNamespaceQueue))
 	}
 	return Result{Code: OK}
 }
@@ -259,7 +259,7 @@ func readSubmits(r *wire.Reader) ([]*Submit, error) {
 	var out []*Submit
 	for range r.Count() {
 		b := r.Bytes()
-		if len(b) == 0 || b[0] == cmdCompleteSubmits { // would allow endless nesting
+		if len(b) == 0 || b[0] == cmdCompleteSubmits || b[0] == cmdAccessed { // would allow endless nesting
 			return nil, wire.ErrCorrupt
 		}
 		sub := wire.NewReader(b)

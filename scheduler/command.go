@@ -55,7 +55,8 @@ const (
 	cmdRotate          = 52
 	cmdEnroll          = 53
 	cmdChangeMember    = 54
-	cmdNewest          = cmdChangeMember
+	cmdAccessed        = 55 // Access, then the Complete to which it belongs
+	cmdNewest          = cmdAccessed
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -92,9 +93,16 @@ const (
 	// not count. A task in a namespace cannot snooze, because the tasks behind it would have to
 	// wait too.
 	Snoozed Status = 30
+	// Blocked means that a condition of the code was false, see blocked.go.
+	Blocked Status = 31
+	// Incomplete means that the code could not start. Access.Reads names a namespace that the
+	// task must import too, or one whose large values have been replaced.
+	Incomplete Status = 32
 )
 
-func (s Status) known() bool { return s >= Success && s <= Stopped || s == Snoozed }
+func (s Status) known(level uint64) bool {
+	return s >= Success && s <= Stopped || s == Snoozed || level >= Transactions && (s == Blocked || s == Incomplete)
+}
 
 // Complete reports the end of an attempt. Step accepts it only from the current attempt: task,
 // attempt, worker and incarnation must match, and in a namespace also the epoch and the version
@@ -119,6 +127,8 @@ type Complete struct {
 	// LargeResult is the manifest of the result if the result is too large for Outcome. It
 	// needs the level LargeResults.
 	LargeResult *chunk.Manifest
+	// Access has the reads and writes of a transaction, also those in its own namespace.
+	Access *Access
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -253,6 +263,9 @@ func (c *Cancel) AppendTo(b []byte) []byte { return wire.AppendString(append(b, 
 // AppendTo implements Command.
 func (c *Complete) AppendTo(b []byte) []byte {
 	b = appendLargeResult(appendCount(b, c.InputsDone), c.LargeResult)
+	if c.Access != nil {
+		b = c.Access.AppendTo(append(b, cmdAccessed))
+	}
 	submits := len(c.Submits) > 0
 	inParts := submits || c.Delta.HasChunks()
 	putOff := c.Status == Snoozed && c.Delta.Empty() && !submits
@@ -438,6 +451,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeCounted(r)
 	case cmdLargeResult:
 		return decodeLargeResult(r)
+	case cmdAccessed:
+		return decodeAccessed(r)
 	case cmdAs:
 		return readAs(r)
 	case cmdRaiseLevel:

@@ -276,7 +276,7 @@ func (s *State) countAwaiting(t *TaskRecord, by int) {
 	if t.bucket != nil {
 		t.bucket.subqueue.queue.awaiting += by
 	}
-	if n := s.namespaces[t.Namespace]; n != nil {
+	if n := s.namespaces[t.Home()]; n != nil {
 		n.delayed += by
 	}
 }

@@ -46,6 +46,7 @@
 //
 //	placement       workers, queues with their limits, and the tasks that can start (bucket.go)
 //	dependencies    the tasks that wait for others
+//	blockedTasks    the tasks that wait for a change of a namespace
 //	uniqueKeys      the holders of unique keys
 //	scheduleList    the schedules and their next times
 //	finishedList    finished tasks and jobs, in pages
@@ -67,6 +68,9 @@
 // Each version of a namespace has an undo record, and the state keeps the last
 // HistoryVersions of them. A Restore applies the undo records back to the requested version
 // as one change, which makes a new version.
+//
+// A task can also import other namespaces (transaction.go), or leave the queues until a
+// namespace changes (blocked.go).
 //
 // # Records
 //
@@ -90,6 +94,7 @@
 //	n/<namespace>             a namespace: version, epoch, holder, sizes
 //	i/<namespace>/<item>      an item: the version of its last change, and the value or manifest
 //	u/<namespace>/<version>   the undo record of a version
+//	X                         a time that keeps the stamps of dropped namespaces unique
 //	p/<hash>                  the bytes of a chunk
 //	c/<hash>                  the number of references to a chunk, and its size
 //	l/<hash>                  the lease of a chunk without references

@@ -61,6 +61,9 @@ const (
 	// Security is the level from which a farm can be secured. Tokens, owners and the audit log
 	// exist only after that, see trust.go.
 	Security = 2
+	// Transactions is the level from which tasks can import namespaces and wait for conditions, see
+	// transaction.go and blocked.go.
+	Transactions = 2
 )
 
 // RaiseLevel raises the feature level.

@@ -27,7 +27,7 @@ func TestSubmitLimits(t *testing.T) {
 			submitted(t, s, Submit{ID: "a", Namespace: id}, Invalid, "not a name")
 		}
 	}
-	submitted(t, s, Submit{ID: "a", Kind: PatchChunks + 1}, Invalid, "out of range")
+	submitted(t, s, Submit{ID: "a", Kind: Commit + 1}, Invalid, "out of range")
 	submitted(t, s, Submit{ID: "a", Timeout: -1}, Invalid, "out of range")
 	submitted(t, s, Submit{ID: "a", Delay: -1}, Invalid, "out of range")
 	submitted(t, s, Submit{ID: "a", Delay: 367 * 24 * 3600 * second}, Invalid, "out of range")

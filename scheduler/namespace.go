@@ -20,10 +20,10 @@ type NamespaceRecord struct {
 	Created      int64  // unix nanoseconds, also Changed
 	Changed      int64
 
-	tasks     []*TaskRecord // in the order of TaskRecord.Order: first the running ones, then the queued ones
-	running   int
-	delayed   int // tasks that wait for their time or for other tasks; they are not in tasks
-	heapIndex int // position in the heap of its bucket, -1 if it is in none
+	tasks     []*TaskRecord // the line, see line.go
+	running   int           // tasks that run on the holder, which excludes transactions
+	delayed   int           // tasks that wait for their time or for other tasks; they are not in tasks
+	heapIndex int           // position in the heap of its bucket, -1 if it is in none
 	bucket    *bucket
 	dirty     bool
 	gone      bool
@@ -134,7 +134,8 @@ func (s *State) change(n *NamespaceRecord, task string, c *Delta) {
 		return
 	}
 	n.Version++
-	n.Changed = s.Clock
+	n.Changed = s.changeTime()
+	s.blocked.noteChange(n.Name)
 	u := &undo{made: s.Clock, task: task, complete: true}
 	for _, k := range c.Delete {
 		if old, _, there := s.item(n.Name, k); there {
@@ -174,9 +175,8 @@ func (s *State) countItem(n *NamespaceRecord, it *Item, sign int64) {
 
 // ---- tasks that Step carries out ----
 
-// carryOut executes the first task of a namespace, which needs no worker.
-func (s *State) carryOut(n *NamespaceRecord) {
-	t := n.tasks[0]
+// carryOut executes a task that needs no worker. n is its namespace, or nil for a Commit.
+func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 	t.Attempt, t.Started = 1, s.Clock
 	r := Result{Code: OK}
 	switch t.Kind {
@@ -184,6 +184,8 @@ func (s *State) carryOut(n *NamespaceRecord) {
 		s.clearNamespace(n)
 	case Restore:
 		r = s.restore(n, t)
+	case Commit:
+		r = s.commit(t)
 	case Fork:
 		r = s.fork(n, t)
 	default:
@@ -213,22 +215,31 @@ func (s *State) patch(n *NamespaceRecord, t *TaskRecord) Result {
 	if c.At == 1 && n.Exists() {
 		return refuse(Conflict, "namespace %s exists", n.Name)
 	}
-	if c.At != 0 && c.At != n.Version+1 {
+	if !s.conditionsHold(n, &c) {
 		return refuse(Conflict, "the namespace was changed meanwhile")
-	}
-	for _, it := range c.Require {
-		is, _, there := s.item(n.Name, it.Key)
-		if there != (it.Value != nil) || there && !s.hasPrefix(&is, it.Value) {
-			return refuse(Conflict, "the namespace was changed meanwhile")
-		}
 	}
 	s.change(n, t.ID, &c)
 	return Result{Code: OK}
 }
 
+// conditionsHold reports whether a namespace is as a delta requires it.
+func (s *State) conditionsHold(n *NamespaceRecord, c *Delta) bool {
+	for _, it := range c.Require {
+		is, _, there := s.item(n.Name, it.Key)
+		if there != (it.Value != nil) || there && !s.hasPrefix(&is, it.Value) {
+			return false
+		}
+	}
+	return c.At == 0 || c.At == n.Version+1
+}
+
 // clearNamespace removes the items and the history of a namespace. The namespace itself is
 // removed when its last task ends.
 func (s *State) clearNamespace(n *NamespaceRecord) {
+	if n.Exists() {
+		s.noteDrop(n)
+		s.blocked.noteChange(n.Name)
+	}
 	var keys []string
 	var held []Item
 	s.rec.Scan(itemKey(n.Name, ""), "", func(k string, rec []byte) bool {

@@ -26,16 +26,19 @@ type TaskOptions struct {
 	Timing
 	// Span is the range of inputs of a task in an ordered job.
 	Span Span
+	// Sharing is nil unless the task imports namespaces or has waited for a condition.
+	Sharing *Sharing
 }
 
 // Tags of options. A tag is never used again for another option.
 const (
-	optNeeds  = 1
-	optQueue  = 2
-	optKey    = 3
-	optUnique = 4
-	optSpan   = 40
-	optNewest = optSpan
+	optNeeds   = 1
+	optQueue   = 2
+	optKey     = 3
+	optUnique  = 4
+	optSpan    = 40
+	optSharing = 50
+	optNewest  = optSharing
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -81,6 +84,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Span.Count > 0 {
 		w.put(optSpan, wire.AppendUint(wire.AppendUint(w.room[:0], o.Span.First), o.Span.Count))
 	}
+	if o.Sharing != nil {
+		w.put(optSharing, o.Sharing.append(w.room[:0]))
+	}
 }
 
 // set decodes the option with a tag.
@@ -94,6 +100,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Key = r.String()
 	case optUnique:
 		o.Unique = readUnique(r)
+	case optSharing:
+		o.Sharing = readSharing(r)
 	case optSpan:
 		o.Span = Span{r.Uint(), r.Uint()}
 	default:
@@ -112,7 +120,7 @@ func (o *TaskOptions) None() bool {
 	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
 		return false
 	}
-	return o.Unique == nil && o.Timing.none()
+	return o.Unique == nil && o.Sharing == nil && o.Timing.none()
 }
 
 func (o *TaskOptions) append(b []byte) []byte {
@@ -198,6 +206,9 @@ func (o *TaskOptions) clone() *TaskOptions {
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u
+	}
+	if list := o.imports(); len(list) > 0 {
+		c.Sharing = &Sharing{Imports: slices.Clone(list)}
 	}
 	return c
 }

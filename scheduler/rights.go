@@ -84,6 +84,18 @@ func (s *State) Permits(token string, c Command) Result {
 	return s.coversCommand(t, c)
 }
 
+// PermitsNamespace checks that the tasks of a token may use a namespace.
+func (s *State) PermitsNamespace(token, name string) Result {
+	if token == "" {
+		return Result{Code: OK}
+	}
+	t, r := s.ValidToken(token)
+	if r.Code != OK {
+		return r
+	}
+	return t.CoversNamespace(name)
+}
+
 // rightFor returns the right that a command needs, or 0 if no token may request it.
 func rightFor(c Command) Right {
 	switch c.(type) {

@@ -126,12 +126,13 @@ type Scope struct {
 	Namespace string
 	Queue     string // empty if the task needs no worker
 	Needs     []string
+	Imports   []string
 }
 
 func scopeOf(by string, kind Kind, namespace string, o *TaskOptions) Scope {
 	x := Scope{By: by, Namespace: namespace}
 	if o != nil {
-		x.Queue, x.Needs = o.Queue, o.Needs
+		x.Queue, x.Needs, x.Imports = o.Queue, o.Needs, o.ImportNames()
 	}
 	if kind == Run && x.Queue == "" {
 		x.Queue = DefaultQueue
@@ -142,11 +143,14 @@ func scopeOf(by string, kind Kind, namespace string, o *TaskOptions) Scope {
 // privateCell reports whether the task has neither a namespace nor a handler.
 func (x Scope) privateCell() bool { return x.Namespace == "" && !namesHandler(x.Needs) }
 
-// coversNames checks the namespace, queue and handler of a task.
+// coversNames checks the namespaces, queue and handler of a task.
 func (t *Token) coversNames(x Scope) Result {
 	r := t.coversHandlers(x.Needs)
 	if r.Code == OK && x.Namespace != "" {
 		r = t.CoversNamespace(x.Namespace)
+	}
+	for _, name := range x.Imports {
+		r = firstRefusal(r, t.CoversNamespace(name))
 	}
 	if r.Code == OK && x.Queue != "" {
 		r = t.CoversQueue(x.Queue)

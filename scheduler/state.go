@@ -81,6 +81,7 @@ type State struct {
 	chunks       chunkStore
 	schedules    scheduleList
 	dependencies dependencies
+	blocked      blockedTasks
 	finished     finishedList
 	kept         keptTasks
 	parked       parkedTasks
@@ -94,6 +95,8 @@ type State struct {
 	jobs       map[string]*Job
 	delayed    heap[*TaskRecord]
 	workerless []*NamespaceRecord // namespaces whose first task needs no worker
+	commits    []*TaskRecord      // tasks of the kind Commit that are first in their lines
+	dropped    int64              // see droppedKey
 	deadlines  heap[deadlineItem] // live tasks with a deadline
 	unfolded   map[string]bool    // finished tasks whose results wait to be folded in order
 	folding    map[string]bool    // ordered jobs that can create more fold tasks with the next entry
@@ -116,6 +119,7 @@ func Load(rec Records) (*State, error) {
 		chunks:       newChunkStore(rec),
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		dependencies: newDependencies(),
+		blocked:      blockedTasks{byNamespace: map[string][]*TaskRecord{}},
 		finished:     finishedList{rec: rec},
 		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
 		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
@@ -164,6 +168,7 @@ func Load(rec Records) (*State, error) {
 	each("w/", s.placement.loadWorker)
 	s.placement.rebuildGroups()
 	each("n/", s.loadNamespace)
+	each(droppedKey, s.loadDropped)
 	each("j/", s.loadJob)
 	each("l/", s.chunks.load)
 	each("k/", s.kept.load)
@@ -184,6 +189,7 @@ func Load(rec Records) (*State, error) {
 			return nil, fmt.Errorf("record %q: %w", "q/"+t.ID, err)
 		}
 	}
+	s.loadCandidates(live)
 	s.placement.loadLimiters()
 	s.loadFolding()
 	if err := s.parked.load(); err != nil {
@@ -210,19 +216,23 @@ func (s *State) loadTask(t *TaskRecord) error {
 		w.suspect = w.suspect || t.suspect(s.Level)
 		s.running++
 		s.placement.loadAttempt(t)
-		if t.Namespace == "" {
+		if t.Home() == "" {
 			w.load++
 		}
 	}
 	s.addDeadline(t)
-	n := s.namespaces[t.Namespace]
+	n := s.namespaces[t.Home()]
 	switch {
-	case t.Namespace != "" && n == nil:
+	case t.Home() != "" && n == nil:
 		return fmt.Errorf("belongs to unknown namespace %q", t.Namespace)
+	case t.Blocked():
+		s.blocked.add(t)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
 	case t.NotBefore > s.Clock && (n == nil || !s.inBackoff(t)):
 		s.delay(t)
+	case t.IsTransaction():
+		return s.loadPlaces(t)
 	case n == nil && t.State == Queued:
 		s.placement.enqueueCandidate(candidate{task: t})
 	case n != nil:
@@ -234,13 +244,38 @@ func (s *State) loadTask(t *TaskRecord) error {
 // loadIntoNamespace adds a task to its namespace while the state is loaded. Unlike enqueue it
 // assigns nothing.
 func (s *State) loadIntoNamespace(n *NamespaceRecord, t *TaskRecord) {
-	n.tasks = append(n.tasks, t)
+	n.insert(t)
 	if t.State == Running {
 		if n.running++; n.running == 1 {
 			s.placement.worker(t.Worker).load++
 		}
-	} else if len(n.tasks) == 1 {
-		s.enqueueNamespace(n)
+	}
+}
+
+// loadPlaces adds a transaction to its lines while the state is loaded.
+func (s *State) loadPlaces(t *TaskRecord) error {
+	for _, name := range t.placeNames() {
+		n := s.namespaces[name]
+		if n == nil {
+			return fmt.Errorf("has a place in unknown namespace %q", name)
+		}
+		n.insert(t)
+		t.places = append(t.places, n)
+	}
+	if len(t.places) == 0 {
+		s.enqueueIfFirst(t)
+	}
+	return nil
+}
+
+// loadCandidates queues the first tasks of the lines, once these are complete.
+func (s *State) loadCandidates(live []*TaskRecord) {
+	for _, t := range live {
+		if len(t.places) > 0 {
+			s.enqueueIfFirst(t)
+		} else if t.State == Queued && s.Head(t.Home()) == t {
+			s.enqueueNamespace(s.namespaces[t.Namespace])
+		}
 	}
 }
 

@@ -89,7 +89,7 @@ func (s *State) startDelayed() {
 		t := s.delayed.min()
 		s.delayed.remove(t)
 		first := t.Attempt == 0
-		if n := s.namespaces[t.Namespace]; n != nil && first {
+		if n := s.namespaces[t.Home()]; n != nil && first {
 			n.delayed--
 		}
 		switch {

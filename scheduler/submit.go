@@ -1,6 +1,9 @@
 package scheduler
 
-import "bytes"
+import (
+	"bytes"
+	"fmt"
+)
 
 // submit creates a task for the token by.
 func (s *State) submit(c *Submit, by string) Result {
@@ -58,9 +61,9 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 	switch {
 	case !ValidName(c.ID) && !derivedFrom(parent, c.ID) || (c.Namespace != "" && !ValidName(c.Namespace)):
 		return refuse(Invalid, "a task id or namespace is not a name: %q, %q", c.ID, c.Namespace)
-	case c.Kind < Run || c.Kind > PatchChunks || c.Timeout < 0 || c.Delay < 0 || c.Delay > maxDelay || c.Retries > MaxRetries:
+	case c.Kind < Run || c.Kind > Commit || c.Timeout < 0 || c.Delay < 0 || c.Delay > maxDelay || c.Retries > MaxRetries:
 		return refuse(Invalid, "a field of the task is out of range")
-	case c.Kind != Run && c.Namespace == "":
+	case c.Kind != Run && c.Kind != Commit && c.Namespace == "":
 		return refuse(Invalid, "this kind of task needs a namespace")
 	case len(c.Body) > MaxBodyBytes:
 		return refuse(Limit, "the task's body has %d bytes, the limit is %d", len(c.Body), MaxBodyBytes)
@@ -83,7 +86,7 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 			return refuse(Conflict, "job %s is cancelled", c.Job)
 		}
 	}
-	if r := s.optionsAllowed(c); r.Code != OK {
+	if r := firstRefusal(s.optionsAllowed(c), s.importsAllowed(c)); r.Code != OK {
 		return r
 	}
 	if r := s.timesAllowed(c, b); r.Code != OK {
@@ -146,9 +149,18 @@ func (s *State) roomFor(space string) Result {
 		return refuse(Limit, "there are %d namespaces, which is the limit", len(s.namespaces))
 	}
 	if n != nil && len(n.tasks) >= MaxNamespaceQueue {
-		return noRoom("%d tasks wait in namespace %s, which is the limit", len(n.tasks), n.Name)
+		return noRoom("%s", s.fullLine(n.Name, len(n.tasks)))
 	}
 	return Result{Code: OK}
+}
+
+// fullLine returns the reason why a namespace takes no more tasks.
+func (s *State) fullLine(name string, tasks int) string {
+	text := fmt.Sprintf("%d tasks wait in namespace %s, which is the limit", tasks, name)
+	if s.Level >= Transactions {
+		text += " for tasks and undelivered messages"
+	}
+	return text
 }
 
 // Room returns how many more tasks fit into a queue and a namespace. An empty name means no
@@ -180,10 +192,8 @@ func (s *State) makeLive(t *TaskRecord) {
 	s.dependencies.add(t, 1)
 	s.placement.joinBucket(t)
 	s.touch(t)
-	if t.Namespace != "" && s.namespaces[t.Namespace] == nil {
-		n := &NamespaceRecord{Name: t.Namespace, Created: s.Clock, heapIndex: -1}
-		s.namespaces[n.Name] = n
-		s.touchNamespace(n)
+	if t.Home() != "" {
+		s.openNamespace(t.Namespace)
 	}
 	s.addDeadline(t)
 	switch {
@@ -205,25 +215,28 @@ func (s *State) enqueueWhenDue(t *TaskRecord) {
 
 func (s *State) delay(t *TaskRecord) {
 	s.delayed.push(t)
-	if t.Namespace != "" {
+	if t.Home() != "" {
 		s.namespaces[t.Namespace].delayed++
 	}
 }
 
-// enqueue adds a task to the end of its queue, or to the end of its namespace.
+// enqueue adds a task to its queue, or to the lines of its namespaces.
 func (s *State) enqueue(t *TaskRecord) {
-	if t.Namespace == "" {
+	switch {
+	case t.IsTransaction():
+		s.takePlaces(t)
+	case t.Namespace == "":
 		s.placement.enqueueCandidate(candidate{task: t})
-		return
+	default:
+		n := s.openNamespace(t.Namespace)
+		s.joinLine(n, t)
+		s.enqueueNamespace(n)
 	}
-	n := s.namespaces[t.Namespace]
-	n.tasks = append(n.tasks, t)
-	s.enqueueNamespace(n)
 }
 
 // enqueueAgain queues a task that already has a position in its namespace.
 func (s *State) enqueueAgain(t *TaskRecord) {
-	if t.Namespace == "" {
+	if t.Home() == "" {
 		s.enqueue(t)
 		return
 	}

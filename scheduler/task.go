@@ -46,6 +46,7 @@ const (
 	Restore                     // restores an earlier version, see RestoreBody
 	Fork                        // copies another namespace, see ForkBody
 	PatchChunks                 // a Patch with items in chunks; the waiting task refers to the chunks
+	Commit                      // changes several namespaces, see Access.CommitTask
 )
 
 // TaskRecord is one piece of requested work. The fields up to Options are fixed when it is submitted.
@@ -93,6 +94,8 @@ type TaskRecord struct {
 	awaiting      bool    // waits for other tasks, so it is in no queue
 	heapIndex     int     // position in the heap of delayed tasks or of its bucket; -1 if it is in none
 	bucket        *bucket // bucket for its turn; nil if it needs no worker
+
+	places []*NamespaceRecord // namespaces in whose lines a transaction stands
 }
 
 // Limits of a task. Step refuses more.
@@ -267,7 +270,7 @@ func (t *TaskRecord) addCause(cause string) {
 // namespace. Its client has planned the change again as another task.
 func (t *TaskRecord) Outdated() bool {
 	code, _ := t.Refusal()
-	return code == Conflict && (t.Kind == Patch || t.Kind == PatchChunks)
+	return code == Conflict && (t.Kind == Patch || t.Kind == PatchChunks || t.Kind == Commit)
 }
 
 // refusalMark separates the code from the detail in the cause of a task that Step refused.

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -8,10 +9,12 @@ import (
 // WaitsFor describes for people why a queued task waits. It returns "" for other tasks. There
 // can be more reasons than the one that it returns.
 func (s *State) WaitsFor(t *TaskRecord) string {
-	n := s.namespaces[t.Namespace]
+	n := cmp.Or(t.behindIn(), s.namespaces[t.Home()])
 	switch {
 	case t.State != Queued:
 		return ""
+	case t.Blocked():
+		return s.describeBlocked(t)
 	case t.awaiting:
 		return describeAwaited(t.Awaits())
 	case s.inBackoff(t):

@@ -203,7 +203,7 @@ func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause stri
 		s.revokeNamespace(n)
 	}
 	for _, t := range tasks {
-		if t.Namespace == "" {
+		if t.Home() == "" {
 			s.requeueWithSuccessors(t)
 		}
 		switch {

@@ -1,0 +1,237 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/wire"
+)
+
+// Stamp identifies one content of a namespace. The version alone does not, because it begins again
+// after a Drop. Both numbers are 0 if the namespace does not exist.
+type Stamp struct {
+	Namespace string
+	Version   uint64
+	Changed   int64 // NamespaceRecord.Changed
+}
+
+// Stamp returns the stamp of the current content of a namespace.
+func (s *State) Stamp(name string) Stamp {
+	if n := s.namespaces[name]; n != nil && n.Exists() {
+		return Stamp{name, n.Version, n.Changed}
+	}
+	return Stamp{Namespace: name}
+}
+
+// droppedKey is the record with the greatest NamespaceRecord.Changed of a namespace that was dropped
+// while the clock stood still. Later changes get a greater value, so that no stamp occurs twice.
+const droppedKey = "X"
+
+func (s *State) noteDrop(n *NamespaceRecord) {
+	if s.Level >= Transactions && n.Changed >= s.changeTime() {
+		s.dropped = n.Changed
+		s.rec.Put(droppedKey, wire.AppendInt([]byte{recordVersion}, s.dropped))
+	}
+}
+
+func (s *State) loadDropped(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		return &VersionError{"drop record", v, recordVersion}
+	}
+	s.dropped = r.Int()
+	return r.Done()
+}
+
+// changeTime returns the value of NamespaceRecord.Changed for a change that happens now.
+func (s *State) changeTime() int64 {
+	if s.dropped == 0 {
+		return s.Clock
+	}
+	return max(s.Clock, s.dropped+1)
+}
+
+// Write is the change of one namespace in a transaction.
+type Write struct {
+	Namespace string
+	Delta     Delta
+}
+
+// Access lists the reads and writes of a transaction. It needs the level Transactions.
+type Access struct {
+	Reads  []Stamp
+	Writes []Write // sorted by namespace
+}
+
+// AppendTo appends the encoded access. That is also the Body of a Commit task.
+func (a *Access) AppendTo(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(len(a.Reads)))
+	for _, r := range a.Reads {
+		b = wire.AppendInt(wire.AppendUint(wire.AppendString(b, r.Namespace), r.Version), r.Changed)
+	}
+	b = wire.AppendUint(b, uint64(len(a.Writes)))
+	for i := range a.Writes {
+		w := &a.Writes[i]
+		b = w.Delta.appendParts(w.Delta.append(wire.AppendString(b, w.Namespace)))
+	}
+	return b
+}
+
+func readAccess(r *wire.Reader) *Access {
+	a := &Access{}
+	for range r.Count() {
+		a.Reads = append(a.Reads, Stamp{r.String(), r.Uint(), r.Int()})
+	}
+	for range r.Count() {
+		w := Write{r.String(), readChange(r)}
+		w.Delta.readParts(r)
+		a.Writes = append(a.Writes, w)
+	}
+	return a
+}
+
+// decodeAccessed decodes an Access and the Complete to which it belongs.
+func decodeAccessed(r *wire.Reader) (Command, error) {
+	a, t := readAccess(r), r.Byte()
+	if !slices.Contains([]byte{cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits}, t) {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := readComplete(t, r)
+	if err != nil {
+		return nil, err
+	}
+	c.Access = a
+	return c, r.Err()
+}
+
+// CommitTask returns the submission of a task that applies the writes if the reads are current.
+func (a *Access) CommitTask(id string) *Submit {
+	var t TaskRecord
+	t.addImports(a)
+	return &Submit{ID: id, Kind: Commit, Body: a.AppendTo(nil), Options: t.Options}
+}
+
+// newNames returns the namespaces of the access that a task does not use yet.
+func (a *Access) newNames(t *TaskRecord) (names []string) {
+	add := func(name string) {
+		if name == "" || !t.uses(name) {
+			names = append(names, name)
+		}
+	}
+	for _, r := range a.Reads {
+		add(r.Namespace)
+	}
+	for i := range a.Writes {
+		add(a.Writes[i].Namespace)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// accessAllowed checks that a task may use the namespaces of an access, and that the writes are valid.
+func (s *State) accessAllowed(t *TaskRecord, a *Access) Result {
+	names := a.newNames(t)
+	if n := len(t.Options.imports()) + len(names); n > MaxImports {
+		return tooManyImports(n)
+	}
+	for _, name := range names {
+		if !ValidName(name) {
+			return refuse(Invalid, "the task uses %q, which is not a valid name of a namespace", name)
+		}
+		if r := s.PermitsNamespace(t.By, name); r.Code != OK {
+			return r
+		}
+	}
+	size, total := 0, uint64(0)
+	for i := range a.Writes {
+		w := &a.Writes[i]
+		if i > 0 && a.Writes[i-1].Namespace >= w.Namespace {
+			return refuse(Invalid, "the changed namespaces are not sorted")
+		}
+		if r := w.Delta.check(MaxDeltaBytes); r.Code != OK {
+			return r
+		}
+		size, total = size+w.Delta.Size(), total+w.Delta.Total()
+	}
+	if size > MaxChangeBytes || total > MaxDeltaBytes {
+		return refuse(Limit, "the transaction changes %d bytes, of which %d are in small values; the limits are %d and %d", total, size, MaxDeltaBytes, MaxChangeBytes)
+	}
+	return Result{Code: OK}
+}
+
+// Outdated returns the first namespace that has changed since it was read, or "".
+func (s *State) Outdated(reads []Stamp) string {
+	for _, r := range reads {
+		if s.Stamp(r.Namespace) != r {
+			return r.Namespace
+		}
+	}
+	return ""
+}
+
+// conflict returns a namespace that keeps a task from committing, or "". A task can write to a
+// namespace without a place in its line if the line is empty.
+func (s *State) conflict(t *TaskRecord, a *Access) string {
+	for i := range a.Writes {
+		w := &a.Writes[i]
+		if first := s.Head(w.Namespace); first != nil && first != t || !s.conditionsHold(s.namespaceOrEmpty(w.Namespace), &w.Delta) {
+			return w.Namespace
+		}
+	}
+	return s.Outdated(a.Reads)
+}
+
+func (s *State) namespaceOrEmpty(name string) *NamespaceRecord {
+	if n := s.namespaces[name]; n != nil {
+		return n
+	}
+	return &NamespaceRecord{Name: name}
+}
+
+// writesFit checks that the state has room for the writes, and has their chunks.
+func (s *State) writesFit(a *Access) Result {
+	count := len(s.namespaces)
+	for i := range a.Writes {
+		w := &a.Writes[i]
+		if s.namespaces[w.Namespace] == nil {
+			count++
+		}
+		n := s.namespaceOrEmpty(w.Namespace)
+		if !n.Exists() && count > MaxNamespaces {
+			return refuse(Limit, "there are %d namespaces, which is the limit", MaxNamespaces)
+		}
+		if r := firstRefusal(s.changeFits(n, &w.Delta), s.chunks.deltaExists(&w.Delta)); r.Code != OK {
+			return r
+		}
+	}
+	return Result{Code: OK}
+}
+
+// applyWrites applies the writes of a task that is about to succeed.
+func (s *State) applyWrites(t *TaskRecord, a *Access) {
+	for i := range a.Writes {
+		if w := &a.Writes[i]; !w.Delta.Empty() {
+			s.change(s.openNamespace(w.Namespace), t.ID, &w.Delta)
+		}
+	}
+	t.addImports(a)
+}
+
+// commit carries out a task of the kind Commit.
+func (s *State) commit(t *TaskRecord) Result {
+	r := wire.NewReader(t.Body)
+	a := readAccess(r)
+	if r.Done() != nil {
+		return refuse(Invalid, "the transaction is malformed")
+	}
+	if r := s.accessAllowed(t, a); r.Code != OK {
+		return r
+	}
+	if name := s.conflict(t, a); name != "" {
+		return refuse(Conflict, "namespace %s was changed meanwhile", name)
+	}
+	if r := s.writesFit(a); r.Code != OK {
+		return r
+	}
+	s.applyWrites(t, a)
+	return Result{Code: OK}
+}

@@ -1,0 +1,146 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A task is blocked if its code has found a condition to be false. It is then in no line and has no
+// worker. The next change of one of its namespaces queues it again.
+
+// MaxBlocked is the number of tasks that can wait for changes of one namespace.
+const MaxBlocked = 10_000
+
+// Blocked reports whether the task waits for a change of one of its namespaces.
+func (t *TaskRecord) Blocked() bool {
+	return t.Options != nil && t.Options.Sharing != nil && t.Options.Sharing.Blocked
+}
+
+// blockedTasks knows which tasks wait for which namespaces.
+type blockedTasks struct {
+	byNamespace map[string][]*TaskRecord // each list by TaskRecord.Order
+	changed     []string                 // changed namespaces whose tasks are still blocked
+}
+
+// allows checks that a task can be blocked.
+func (b *blockedTasks) allows(t *TaskRecord) Result {
+	names := t.Namespaces()
+	switch {
+	case len(names) == 0:
+		return refuse(Invalid, "the task would wait forever, because it uses no namespace: run it in one, or import one")
+	case t.FoldOf != "":
+		return refuse(Invalid, "a fold cannot wait, because later results would overtake it")
+	}
+	for _, name := range names {
+		if len(b.byNamespace[name]) >= MaxBlocked {
+			return refuse(Limit, "%d tasks wait for a change of namespace %s, which is the limit", MaxBlocked, name)
+		}
+	}
+	return Result{Code: OK}
+}
+
+func (b *blockedTasks) add(t *TaskRecord) {
+	t.sharing().Blocked = true
+	t.bucket.subqueue.queue.awaiting++
+	for _, name := range t.Namespaces() {
+		i, _ := slices.BinarySearchFunc(b.byNamespace[name], t, compareInLine)
+		b.byNamespace[name] = slices.Insert(b.byNamespace[name], i, t)
+	}
+}
+
+func (b *blockedTasks) remove(t *TaskRecord) {
+	t.sharing().Blocked = false
+	t.bucket.subqueue.queue.awaiting--
+	for _, name := range t.Namespaces() {
+		list := b.byNamespace[name]
+		if i, found := slices.BinarySearchFunc(list, t, compareInLine); found && len(list) == 1 {
+			delete(b.byNamespace, name)
+		} else if found {
+			b.byNamespace[name] = slices.Delete(list, i, i+1)
+		}
+	}
+}
+
+// noteChange records that a namespace has changed.
+func (b *blockedTasks) noteChange(name string) {
+	if len(b.byNamespace[name]) > 0 {
+		b.changed = append(b.changed, name)
+	}
+}
+
+// take removes and returns the tasks that wait for a namespace.
+func (b *blockedTasks) take(name string) []*TaskRecord {
+	list := b.byNamespace[name]
+	delete(b.byNamespace, name)
+	for _, t := range list {
+		b.remove(t)
+	}
+	return list
+}
+
+// maxCycleSteps is the number of tasks and namespaces that the search for a cycle examines.
+const maxCycleSteps = 512
+
+// Cycle returns the IDs of blocked tasks that wait for each other, beginning with t, or nil. Each of
+// them imports a namespace that the next one would change, and in which no task is in line. A new
+// task can still end the cycle.
+func (s *State) Cycle(t *TaskRecord) []string {
+	if !t.Blocked() {
+		return nil
+	}
+	steps, seen := 0, map[*TaskRecord]bool{}
+	var search func(from *TaskRecord) []string
+	search = func(from *TaskRecord) []string {
+		seen[from] = true
+		for _, im := range from.Options.imports() {
+			if steps++; steps > maxCycleSteps || s.Head(im.Name) != nil {
+				return nil
+			}
+			for _, next := range s.blocked.byNamespace[im.Name] {
+				switch steps++; {
+				case steps > maxCycleSteps:
+					return nil
+				case !next.supplies(im):
+				case next == t:
+					return []string{from.ID}
+				case !seen[next]:
+					if rest := search(next); rest != nil {
+						return slices.Insert(rest, 0, from.ID)
+					}
+				}
+			}
+		}
+		return nil
+	}
+	return search(t)
+}
+
+// supplies reports whether t would change the import of another task. Two tasks that both write an
+// import, such as two readers of a mailbox, compete and do not supply each other.
+func (t *TaskRecord) supplies(im Import) bool {
+	i, found := t.findImport(im.Name)
+	return t.Namespace == im.Name || found && !im.Written && t.Options.imports()[i].Written
+}
+
+// describeBlocked describes for people why a blocked task waits.
+func (s *State) describeBlocked(t *TaskRecord) string {
+	text := "a change of namespace " + someOf(t.Namespaces(), " or ")
+	if ids := s.Cycle(t); ids != nil {
+		slices.Sort(ids)
+		text += "; tasks " + someOf(ids, " and ") + " wait for each other"
+	}
+	return text
+}
+
+// someOf lists the first names for people. last stands before the last part.
+func someOf(names []string, last string) string {
+	const named = 4
+	switch n := len(names); {
+	case n == 1:
+		return names[0]
+	case n <= named:
+		return strings.Join(names[:n-1], ", ") + last + names[n-1]
+	}
+	return fmt.Sprintf("%s%s%d more", strings.Join(names[:named], ", "), last, len(names)-named)
+}

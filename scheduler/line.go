@@ -1,0 +1,136 @@
+package scheduler
+
+import "slices"
+
+// The line of a namespace is NamespaceRecord.tasks: first the running tasks, then the queued ones by
+// TaskRecord.Order. A task that has left a line and returns keeps its Order, so it gets ahead of
+// younger tasks and cannot starve.
+//
+// Running tasks wait for nothing, and all lines order the others in the same way. So the oldest
+// queued task becomes the first in all of its lines, and a deadlock is impossible.
+
+// openNamespace returns a namespace, and creates it if necessary.
+func (s *State) openNamespace(name string) *NamespaceRecord {
+	n := s.namespaces[name]
+	if n == nil {
+		n = &NamespaceRecord{Name: name, Created: s.Clock, heapIndex: -1}
+		s.namespaces[name] = n
+		s.touchNamespace(n)
+	}
+	return n
+}
+
+// compareInLine orders the tasks of a line.
+func compareInLine(a, b *TaskRecord) int {
+	switch {
+	case a.State == b.State:
+		return compare(a.Order, b.Order)
+	case a.State == Running:
+		return -1
+	}
+	return 1
+}
+
+// insert adds a task to the line.
+func (n *NamespaceRecord) insert(t *TaskRecord) {
+	at := len(n.tasks)
+	if at > 0 && compareInLine(t, n.tasks[at-1]) < 0 {
+		at, _ = slices.BinarySearchFunc(n.tasks, t, compareInLine)
+	}
+	n.tasks = slices.Insert(n.tasks, at, t)
+}
+
+// remove removes a task from the line, if it is there.
+func (n *NamespaceRecord) remove(t *TaskRecord) {
+	switch i := slices.Index(n.tasks, t); {
+	case i == 0:
+		n.tasks[0] = nil
+		n.tasks = n.tasks[1:]
+	case i > 0:
+		n.tasks = slices.Delete(n.tasks, i, i+1)
+	}
+}
+
+// sortRequeued moves the first queued task, which has just been running, behind older ones.
+func (n *NamespaceRecord) sortRequeued() {
+	for i := n.running; i+1 < len(n.tasks) && n.tasks[i+1].Order < n.tasks[i].Order; i++ {
+		n.tasks[i], n.tasks[i+1] = n.tasks[i+1], n.tasks[i]
+	}
+}
+
+// joinLine adds a queued task to a line. A task that it overtakes is no longer a candidate.
+func (s *State) joinLine(n *NamespaceRecord, t *TaskRecord) {
+	if len(n.tasks) > 0 && compareInLine(t, n.tasks[0]) < 0 {
+		switch first := n.tasks[0]; {
+		case first.IsTransaction():
+			s.placement.dequeueCandidate(candidate{task: first})
+		case first.heapIndex >= 0: // see delayNamespace
+			s.delayed.remove(first)
+		default:
+			s.placement.dequeueCandidate(candidate{namespace: n})
+		}
+	}
+	n.insert(t)
+}
+
+// placeNames returns the namespaces in whose lines a transaction stands.
+func (t *TaskRecord) placeNames() (names []string) {
+	if t.Namespace != "" {
+		names = append(names, t.Namespace)
+	}
+	x := t.Options.Sharing
+	for _, im := range x.Imports {
+		if (im.Written || x.Conflicts >= MaxConflicts) && !im.absent {
+			names = append(names, im.Name)
+		}
+	}
+	return names
+}
+
+// takePlaces adds a queued transaction to its lines.
+func (s *State) takePlaces(t *TaskRecord) {
+	for i, im := range t.Options.imports() {
+		t.Options.Sharing.Imports[i].absent = s.namespaces[im.Name] == nil
+	}
+	s.touch(t)
+	for _, name := range t.placeNames() {
+		n := s.openNamespace(name)
+		s.joinLine(n, t)
+		t.places = append(t.places, n)
+	}
+	s.enqueueIfFirst(t)
+}
+
+// leavePlaces removes a transaction from its lines. It must not be a candidate.
+func (s *State) leavePlaces(t *TaskRecord) {
+	places := t.places
+	t.places = nil
+	for _, n := range places {
+		n.remove(t)
+	}
+	for _, n := range places {
+		s.enqueueNamespace(n)
+		s.removeIfUnused(n)
+	}
+}
+
+// behindIn returns a namespace in whose line a transaction is not first, or nil.
+func (t *TaskRecord) behindIn() *NamespaceRecord {
+	for _, n := range t.places {
+		if n.tasks[0] != t {
+			return n
+		}
+	}
+	return nil
+}
+
+// enqueueIfFirst lets a transaction start if it is first in all of its lines.
+func (s *State) enqueueIfFirst(t *TaskRecord) {
+	switch {
+	case t.State != Queued || t.heapIndex >= 0 || t.behindIn() != nil:
+	case t.Kind == Commit:
+		s.commits = append(s.commits, t)
+	default:
+		s.placement.enqueueCandidate(candidate{task: t})
+	}
+}

@@ -1,0 +1,84 @@
+package scheduler
+
+import "cmp"
+
+// A rerun follows an attempt that had no effect and did not fail: it lacked a namespace, its reads
+// were outdated, or its condition was false. A rerun uses no retry and has no backoff.
+
+// checkSharing checks the parts of a report that concern other namespaces and waiting. rerun reports
+// whether the attempt has no effect, and by names the namespace that is the reason, if there is one.
+func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string, r Result) {
+	a := c.Access
+	switch {
+	case a == nil && c.Status == Incomplete, a != nil && t.Home() != "" && c.Status != Incomplete:
+		return false, "", refuse(Invalid, "the report does not fit the imports of the task")
+	case a == nil && c.Status == Blocked:
+		return true, "", s.blocked.allows(t)
+	case a == nil:
+		return false, "", Result{Code: OK}
+	}
+	if r := s.accessAllowed(t, a); r.Code != OK {
+		return false, "", r
+	}
+	switch {
+	case c.Status == Blocked:
+		return true, s.Outdated(a.Reads), s.blocked.allows(t)
+	case c.Status == Incomplete:
+		if names := a.newNames(t); len(names) > 0 {
+			by = names[0]
+		}
+		if by = cmp.Or(by, s.Outdated(a.Reads)); by == "" {
+			return false, "", refuse(Invalid, "the worker lacks a namespace that it has received")
+		}
+	case c.Status != Success || len(a.Writes)+len(c.Submits) == 0:
+		// An attempt without effects has its place in the serial order where it has read.
+	default:
+		if by = s.conflict(t, a); by == "" {
+			return false, "", s.writesFit(a)
+		}
+	}
+	return by != "", by, Result{Code: OK}
+}
+
+// rerun ends an attempt without effect. The task is queued again, or blocked if no namespace is the
+// reason.
+func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
+	if t.Cancelling {
+		s.finish(t, Cancelled, nil)
+		return
+	}
+	if n := s.namespaces[t.Home()]; n != nil && c.Status == Incomplete { // the task stays first
+		for n.running > 1 {
+			s.revoke(n.tasks[n.running-1])
+		}
+	}
+	s.unassign(t)
+	s.dequeue(t)
+	t.State = Queued
+	s.touch(t)
+	x := t.sharing()
+	switch {
+	case c.Status == Blocked:
+		x.Conflicts = 0
+	case t.uses(by):
+		x.Conflicts++
+	}
+	if c.Access != nil {
+		t.addImports(c.Access)
+	}
+	if by == "" {
+		s.blocked.add(t)
+		return
+	}
+	x.RerunBy = by
+	s.enqueue(t)
+}
+
+// wake queues the blocked tasks of a namespace that has changed.
+func (s *State) wake(name string) {
+	for _, t := range s.blocked.take(name) {
+		t.sharing().RerunBy = name
+		s.touch(t)
+		s.enqueue(t)
+	}
+}
