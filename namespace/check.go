@@ -7,8 +7,8 @@ import (
 )
 
 // Check compiles cell src for the namespace without running it. It returns the errors that a run
-// would report before it starts: *CompileError, *NotAllowedError, *LimitError and *EngineError.
-// The result can change when the namespace changes.
+// would report before it starts: *CompileError, *NotAllowedError, *LimitError, *EngineError and
+// *MissingImportsError. The result can change when the namespace changes.
 //
 // The source may be hostile: it can make the compiler use much time and memory. Call Check in a
 // process that may fail.
@@ -17,19 +17,7 @@ func Check(items Items, src string) error { return CheckForEngine(items, "", src
 // CheckForEngine is Check for a run that requests an engine. An empty engine leaves the choice to the
 // namespace.
 func CheckForEngine(items Items, engine, src string) error {
-	if lim := (Limits{}).WithDefaults(); len(src) > lim.Source {
-		return &LimitError{What: "source", Limit: int64(lim.Source), Got: int64(len(src))}
-	}
-	engine, err := ChooseEngine(items, engine)
-	if err != nil {
-		return err
-	}
-	c := cell.NewCompilerFor(Target(engine))
-	env, err := Env(c, items)
-	if err != nil {
-		return err
-	}
-	_, err = c.Compile(env, src)
+	_, err := Imports(nil).Compile(items, engine, src)
 	return err
 }
 

@@ -10,17 +10,8 @@ import (
 // FunctionSignature returns the signature of a function that program src declares. Callers use it to
 // prepare the arguments. It returns the errors of CheckForEngine, and ErrNoVariable if src declares no
 // such function.
-func FunctionSignature(engine, src, name string) (*types.Signature, error) {
-	engine, err := ChooseEngine(nil, engine)
-	if err != nil {
-		return nil, err
-	}
-	c := cell.NewCompilerFor(Target(engine))
-	env, err := Env(c, nil)
-	if err != nil {
-		return nil, err
-	}
-	unit, err := c.Compile(env, src)
+func FunctionSignature(engine, src, name string, imports Imports) (*types.Signature, error) {
+	unit, err := imports.Compile(nil, engine, src)
 	if err != nil {
 		return nil, err
 	}

@@ -165,6 +165,11 @@ type Run struct {
 	Engine string `json:"engine,omitempty"`
 	// Discard restores the namespace to its state before the run.
 	Discard bool `json:"discard,omitempty"`
+	// Imports holds the other namespaces that the code can use. Discard does not apply to them.
+	Imports Imports `json:"imports,omitempty"`
+	// Omitted lists the variables of which the items contain only the beginning, because they are
+	// large. The beginning must include the types of the value.
+	Omitted []ItemName `json:"omitted,omitempty"`
 }
 
 // RunResult is the result of a successful run.
@@ -184,6 +189,8 @@ type RunResult struct {
 	Type string `json:"type,omitempty"`
 	// Delta is the change of the namespace. The live namespace already contains it.
 	Delta Delta `json:"delta"`
+	// Imported has the changes of imported namespaces, by name.
+	Imported map[string]Delta `json:"imported,omitempty"`
 	// Results has one entry for each input of a Call. ResultType is the Go type of the results if
 	// the function returns a single result.
 	Results    []CallResult `json:"results,omitempty"`

@@ -69,6 +69,10 @@ type Unit struct {
 	Program bool              // whether the cell is a whole program
 	// Literals holds the outermost function literals in Trees.
 	Literals map[*ast.FuncLit]*Literal
+	// GuestMembers lists the members of imported namespaces that the code may use, by Guest.Alias.
+	GuestMembers map[string][]string
+	// Unkeepable is the reason why the cell can only run in a private namespace, or nil.
+	Unkeepable error
 
 	// Vars lists the variables that the code may use, including the new ones. New lists the names
 	// of the new ones.
@@ -102,8 +106,8 @@ type Var struct {
 }
 
 // Compile compiles a cell against env and does not modify env. The variables in alsoTouched count
-// as used by the cell even if it does not mention them. Errors have the type *SourceError or
-// *NotAllowedError.
+// as used by the cell even if it does not mention them. Errors have the type *SourceError,
+// *NotAllowedError or *MissingImportsError.
 func (c *Compiler) Compile(env *Env, src string, alsoTouched ...string) (u *Unit, err error) {
 	// Source is hostile. A bug in this package or in the type checker must not end the process.
 	defer func() {
@@ -126,6 +130,10 @@ func (c *Compiler) Compile(env *Env, src string, alsoTouched ...string) (u *Unit
 	if err := checked.checkAllowed(); err != nil {
 		return nil, err
 	}
+	unkeepable, err := checked.checkGuestRules()
+	if err != nil {
+		return nil, err
+	}
 	// Lowering modifies the statements, so analyze them before.
 	finalValues := checked.finalValues()
 	retyped, typeChanges := checked.retypedVars()
@@ -137,6 +145,7 @@ func (c *Compiler) Compile(env *Env, src string, alsoTouched ...string) (u *Unit
 		return nil, err
 	}
 	u.FinalValues, u.TypeChanges, u.Retyped, u.Overwritten = finalValues, typeChanges, retyped, overwritten
+	u.Unkeepable = unkeepable
 	return u, nil
 }
 
@@ -210,16 +219,21 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 
 // Types returns a type-checked package with the variables and with the declarations without
 // function bodies.
-func (e *Env) Types() (*types.Package, error) {
+func (e *Env) Types() (_ *types.Package, err error) {
 	if e.types == nil {
-		e.compiler.startUnit()
-		pkg, _, list := e.compiler.typecheck(e.compiler.buildFile(e, func(*Decl) bool { return false }, nil))
-		if len(list) > 0 {
-			return nil, e.compiler.typeErrors(list)
-		}
-		e.types = pkg
+		e.types, err = e.checkSignatures()
 	}
-	return e.types, nil
+	return e.types, err
+}
+
+// checkSignatures is Types with a new package for each call.
+func (e *Env) checkSignatures() (*types.Package, error) {
+	e.compiler.startUnit()
+	pkg, _, list := e.compiler.typecheck(e.compiler.buildFile(e, func(*Decl) bool { return false }, nil))
+	if len(list) > 0 {
+		return nil, e.compiler.typeErrors(list)
+	}
+	return pkg, nil
 }
 
 func (pc *parsedCell) errorAt(pos token.Pos, format string, a ...any) error {

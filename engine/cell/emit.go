@@ -199,12 +199,15 @@ func (cc *checkedCell) addResult(u *Unit) {
 		return p.Name()
 	}
 	var names []string
+	imports := maps.Clone(cc.after.Imports)
+	if len(cc.c.importer.guests) > 0 { // their variables can have types of any package
+		cc.resultImports = imports
+	}
 	for i, t := range ts {
 		t = types.Default(t)
 		names = append(names, typeString(t, show))
-		imports := maps.Clone(cc.after.Imports)
 		expr, err := typeExpr(t, cc.pkg, cc.after, imports)
-		if err != nil || len(imports) != len(cc.after.Imports) {
+		if err != nil || cc.resultImports == nil && len(imports) != len(cc.after.Imports) {
 			u.Opaque = true
 		}
 		u.Out = append(u.Out, Var{Name: fmt.Sprintf("__out%d_%d", u.Number, i), Type: t, Expr: expr})

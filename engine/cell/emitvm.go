@@ -1,10 +1,13 @@
 package cell
 
 import (
+	"cmp"
 	"go/ast"
 	"go/token"
 	"maps"
 	"slices"
+
+	"farm/internal/nsimport"
 )
 
 // emitTrees adds the syntax trees for the vm to the unit.
@@ -23,6 +26,7 @@ func (cc *checkedCell) emitTrees(u *Unit) {
 	}
 	u.Defs = cc.treeDefs(slices.Concat(u.Vars, u.Out))
 	u.Literals = cc.findLiterals()
+	u.GuestMembers = cc.guestMembers()
 	cc.markChecked()
 }
 
@@ -31,7 +35,7 @@ func (cc *checkedCell) emitTrees(u *Unit) {
 func (cc *checkedCell) markChecked() {
 	same := len(cc.replaced)+len(cc.changedVars) == 0
 	for _, d := range cc.after.Decls {
-		if cc.bodyChecked(d) {
+		if cc.bodyChecked(d) && !cc.after.mentionsGuest(d) {
 			cc.after.lowered[d.Key] = &engineDecl{}
 		}
 		if same && cc.after.lowered[d.Key] != nil && cc.before.Find(d.names[0]) == d {
@@ -59,11 +63,14 @@ func assignTreeResult(list []ast.Stmt, results []Var) []ast.Stmt {
 	return append(slices.Clone(list[:len(list)-1]), &ast.AssignStmt{Lhs: out, Tok: token.ASSIGN, TokPos: value.Pos(), Rhs: []ast.Expr{value}})
 }
 
-// usedImports returns the imports of the namespace that occur in names.
+// usedImports returns the imports that occur in names. The path of an imported namespace ends with
+// its alias, so that the code does not depend on its name.
 func (cc *checkedCell) usedImports(names map[string]bool) map[string]string {
 	out := map[string]string{}
-	for n, p := range cc.after.Imports {
-		if names[n] {
+	for n := range names {
+		if p := cmp.Or(cc.after.Imports[n], cc.resultImports[n]); isGuestPath(p) {
+			out[n] = nsimport.Prefix + n
+		} else if p != "" {
 			out[n] = p
 		}
 	}

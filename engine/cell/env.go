@@ -27,8 +27,9 @@ type Env struct {
 	methods  map[string][]*Decl  // by type name
 	varTypes map[string]ast.Expr // parsed types of Vars, filled on demand
 	hash     Hash
-	types    *types.Package         // see Types
-	lowered  map[string]*engineDecl // declarations that have been checked and lowered, by key
+	types    *types.Package            // see Types
+	asGuest  map[string]*types.Package // its types for cells that import it, by alias
+	lowered  map[string]*engineDecl    // declarations that have been checked and lowered, by key
 }
 
 // Hash identifies an Env or a definition by its content.

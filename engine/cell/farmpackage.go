@@ -132,6 +132,14 @@ type Unique struct {
 // current task fail.
 func Submit(t Task) string
 
+// Send calls a function of a namespace when the current task succeeds, and returns the ID of the task that
+// makes the call. The arguments travel as JSON. Messages from one namespace to another start in the order of sending.
+func Send(namespace, function string, args ...any) string
+
+// Wait returns if cond is true. Otherwise it ends the attempt without any effect. The task starts again from
+// its beginning when its namespace, or one that it imports, has changed.
+func Wait(cond bool)
+
 // Input returns the arguments of one call as JSON.
 func Input(args ...any) string
 `

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"farm/engine/typeinfo"
+	"farm/internal/nsimport"
 )
 
 // parsedCell is a cell after parsing.
@@ -111,7 +112,11 @@ func (pc *parsedCell) parseImport(p piece) error {
 		if err != nil {
 			return err
 		}
-		path, name := pkg.Path(), pkg.Name()
+		path, _ := strconv.Unquote(is.Path.Value)
+		name, guest := strings.CutPrefix(path, nsimport.Prefix)
+		if !guest {
+			name = pkg.Name()
+		}
 		if is.Name != nil {
 			name = is.Name.Name
 		}
@@ -120,6 +125,11 @@ func (pc *parsedCell) parseImport(p piece) error {
 		}
 		if name == "." || strings.HasPrefix(name, Reserved) {
 			return pc.errorAt(is.Pos(), "import %q as %s is not supported in a cell", path, name)
+		}
+		if guest {
+			if err := pc.checkGuestImport(is, name, path); err != nil {
+				return err
+			}
 		}
 		if old, ok := pc.imports[name]; ok && old != path {
 			return pc.errorAt(is.Pos(), "%s already names package %q in this namespace", name, old)

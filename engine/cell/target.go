@@ -42,7 +42,7 @@ func (t Target) whyMemberForbidden(name string) string {
 // whyPackageForbidden explains why cells cannot import a package.
 func (t Target) whyPackageForbidden(path string) string {
 	switch {
-	case t == Yaegi && slices.Contains(packages.VMOnly, path):
+	case t == Yaegi && needsVM(path):
 		return "the engine yaegi does not support it: use --engine vm in the first cell of a namespace"
 	case !packages.IsGonum(path) || !slices.Contains(packages.Gonum, path):
 	case t == Yaegi:

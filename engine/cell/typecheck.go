@@ -1,6 +1,7 @@
 package cell
 
 import (
+	"cmp"
 	"errors"
 	"go/ast"
 	"go/token"
@@ -23,6 +24,7 @@ type checkedCell struct {
 	pkg            *types.Package
 	info           *types.Info
 	structFieldSet map[*ast.Field]bool // see structFields
+	resultImports  map[string]string   // imports that only the type of the result needs
 }
 
 // check is the third pass of the compiler. It type-checks the package as it will be after the cell. It checks the bodies of new
@@ -57,7 +59,7 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 	emitted := func(d *Decl) bool {
 		return slices.Contains(cc.added, d) || cc.reachable.decls[d] && cc.after.lowered[d.Key] == nil
 	}
-	withBody := func(d *Decl) bool { return redefined || emitted(d) }
+	withBody := func(d *Decl) bool { return redefined && !cc.after.mentionsGuest(d) || emitted(d) }
 	cc.bodyChecked = withBody
 	node := func(d *Decl) ast.Decl {
 		if !emitted(d) || cc.c.target == VM {
@@ -153,7 +155,7 @@ func (c *Compiler) typecheckWith(conf types.Config, f *ast.File) (*types.Package
 	}
 	info := newInfo()
 	pkg, _ := conf.Check("main", c.fset, []*ast.File{f}, info)
-	return pkg, info, list
+	return pkg, info, allowUnexported(list, info)
 }
 
 func newInfo() *types.Info {
@@ -167,7 +169,7 @@ func newInfo() *types.Info {
 // checkError returns the error for a file that does not type-check. If the cause is a member that
 // cells may not use, the error explains that.
 func (c *Compiler) checkError(list []types.Error, info *types.Info, f *ast.File) error {
-	if err := c.hiddenMember(info, f); err != nil {
+	if err := cmp.Or(c.hiddenMember(info, f), missingImports(info)); err != nil {
 		return err
 	}
 	return c.typeErrors(list)

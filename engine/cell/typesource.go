@@ -23,6 +23,9 @@ func typeExpr(t types.Type, self *types.Package, env *Env, imports map[string]st
 		if p == self {
 			return ""
 		}
+		if isGuest(p) {
+			return p.Name()
+		}
 		return importName(p, env, imports)
 	}), nil
 }
@@ -69,7 +72,7 @@ func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) 
 		if o.Pkg() != nil && o.Parent() != o.Pkg().Scope() {
 			return fmt.Errorf("its type %s is declared inside a function: declare it at top level", o.Name())
 		}
-		if o.Pkg() != nil && o.Pkg() != self && !o.Exported() {
+		if o.Pkg() != nil && o.Pkg() != self && !isGuest(o.Pkg()) && !o.Exported() {
 			return fmt.Errorf("its type %s is not exported by its package: convert the value to another type", t)
 		}
 		return each(slices.Collect(t.TypeArgs().Types())...)
@@ -93,7 +96,7 @@ func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) 
 		}
 	case *types.Struct:
 		for f := range t.Fields() {
-			if !f.Exported() && f.Pkg() != self {
+			if !f.Exported() && f.Pkg() != self && !isGuest(f.Pkg()) {
 				return fmt.Errorf("its type has the unexported field %s of another package", f.Name())
 			}
 			if err := each(f.Type()); err != nil {

@@ -292,7 +292,10 @@ func (p *Incremental) ParseType(text string, scope []types.Object) (types.Type, 
 
 // loadSnippet loads a declaration in which types have complete import paths.
 func (p *Incremental) loadSnippet(decl string, scope []types.Object) (*types.Scope, error) {
-	key := decl
+	key := snippetKey{decl: decl}
+	if len(scope) > 0 {
+		key.scope = scope[0]
+	}
 	if s := p.snippets[key]; s != nil {
 		return s, nil
 	}
@@ -307,10 +310,17 @@ func (p *Incremental) loadSnippet(decl string, scope []types.Object) (*types.Sco
 		return nil, err
 	}
 	if p.snippets == nil || len(p.snippets) >= maxSnippets {
-		p.snippets = map[string]*types.Scope{}
+		p.snippets = map[snippetKey]*types.Scope{}
 	}
 	p.snippets[key] = s
 	return s, nil
+}
+
+// snippetKey identifies a declaration in a scope. Scopes in which a name has different meanings have
+// no object in common.
+type snippetKey struct {
+	decl  string
+	scope types.Object
 }
 
 // maxSnippets is the greatest number of results that loadSnippet caches.

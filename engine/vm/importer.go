@@ -80,6 +80,14 @@ func (im *Importer) Provide(p *types.Package) {
 	im.provided[p.Path()] = p
 }
 
+// AddSource adds a package that the VM compiles from source when a program imports it.
+func (im *Importer) AddSource(path string, files map[string]string) {
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	im.sources = maps.Clone(im.sources)
+	im.sources[path] = files
+}
+
 // Import returns the package with the given path.
 func (im *Importer) Import(path string) (*types.Package, error) {
 	im.mu.Lock()

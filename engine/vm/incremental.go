@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"go/types"
 	"reflect"
+	"slices"
 	"strings"
 
 	"golang.org/x/tools/go/ssa"
@@ -27,7 +28,7 @@ type Incremental struct {
 	linked      map[*types.Package]bool // packages that have been added to the program
 	typeContext *types.Context
 
-	snippets map[string]*types.Scope // results of loadSnippet by source text
+	snippets map[snippetKey]*types.Scope // results of loadSnippet
 }
 
 // NewIncremental returns a machine without any code. opt.Fset must contain the positions of all
@@ -45,16 +46,22 @@ func NewIncremental(im *Importer, opt MachineOptions) (*Incremental, error) {
 // objects of earlier files that the new file can use. Load does not execute initial values: package
 // variables begin as zero. If the code is invalid, or the VM cannot run it, Load returns an error
 // and changes nothing.
-func (p *Incremental) Load(file *ast.File, scope []types.Object) (made *types.Scope, err error) {
+func (p *Incremental) Load(file *ast.File, scope []types.Object) (*types.Scope, error) {
+	return p.LoadWithViews(file, scope, nil)
+}
+
+// LoadWithViews is Load for a file that imports views. A view is a list of objects from earlier files
+// under an import path. The file can use all of them, also the unexported ones.
+func (p *Incremental) LoadWithViews(file *ast.File, scope []types.Object, views map[string][]types.Object) (made *types.Scope, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			made, err = nil, &LoadError{Msg: fmt.Sprint(r)}
 		}
 	}()
-	pkg, info, err := p.check(file, scope)
+	pkg, info, err := p.check(file, scope, views)
 	if err != nil && strings.Contains(err.Error(), unexportedLiteral) {
 		addFieldNames(file, info)
-		pkg, info, err = p.check(file, scope)
+		pkg, info, err = p.check(file, scope, views)
 	}
 	if err != nil {
 		return nil, &LoadError{Msg: err.Error()}
@@ -74,20 +81,42 @@ func (p *Incremental) Load(file *ast.File, scope []types.Object) (made *types.Sc
 	return made, nil
 }
 
-func (p *Incremental) check(file *ast.File, scope []types.Object) (*types.Package, *types.Info, error) {
+func (p *Incremental) check(file *ast.File, scope []types.Object, views map[string][]types.Object) (*types.Package, *types.Info, error) {
 	pkg := types.NewPackage(MainPath, MainPath)
 	for _, o := range scope {
 		pkg.Scope().Insert(o)
 	}
 	info := NewInfo()
 	var first error
-	conf := types.Config{Importer: p.importer, DisableUnusedImportCheck: true, GoVersion: GoVersion, Sizes: sizes, Context: p.typeContext, Error: func(err error) {
+	conf := types.Config{Importer: p.importerWith(views), DisableUnusedImportCheck: true, GoVersion: GoVersion, Sizes: sizes, Context: p.typeContext, Error: func(err error) {
+		if strings.HasSuffix(err.Error(), "not exported by package "+viewName) {
+			return
+		}
 		if first == nil || strings.Contains(err.Error(), unexportedLiteral) {
 			first = err
 		}
 	}}
 	_ = types.NewChecker(&conf, p.fset, pkg, info).Files([]*ast.File{file}) // conf.Error has recorded the first error
+	pkg.SetImports(slices.DeleteFunc(pkg.Imports(), func(q *types.Package) bool { return q.Name() == viewName }))
 	return pkg, info, first
+}
+
+// viewName is the package name of all views.
+const viewName = ReservedPrefix + "view"
+
+func (p *Incremental) importerWith(views map[string][]types.Object) importerFunc {
+	return func(path string) (*types.Package, error) {
+		objects, ok := views[path]
+		if !ok {
+			return p.importer.Import(path)
+		}
+		view := types.NewPackage(path, viewName)
+		for _, o := range objects {
+			view.Scope().Insert(o)
+		}
+		view.MarkComplete()
+		return view, nil
+	}
 }
 
 // unexportedLiteral is part of the type checker's error for a literal T{1} if T has an unexported

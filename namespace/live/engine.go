@@ -78,6 +78,15 @@ type instance struct {
 	defs  map[string]cell.Hash
 	vars  map[string]*engineVar
 	units map[int]bool
+
+	guests     map[string]*instance // imported namespaces, by their main alias
+	mainAlias  map[string]string    // as in guestList, for all runs so far
+	guestLoads int                  // units that the guests have loaded
+}
+
+func emptyInstance(g *outputGate) *instance {
+	return &instance{gate: g, defs: map[string]cell.Hash{}, vars: map[string]*engineVar{}, units: map[int]bool{},
+		guests: map[string]*instance{}, mainAlias: map[string]string{}}
 }
 
 // newInstance creates an instance of the named engine for units that comp compiles.
@@ -93,7 +102,7 @@ func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, 
 			}
 		}
 	}
-	inst := &instance{gate: g, defs: map[string]cell.Hash{}, vars: map[string]*engineVar{}, units: map[int]bool{}}
+	inst := emptyInstance(g)
 	var err error
 	if name == ns.EngineVM {
 		inst.eng, err = newVMEngine(comp, opt)

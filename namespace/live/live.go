@@ -19,6 +19,7 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,6 +74,7 @@ type Loaded struct {
 	env         *cell.Env
 	spent       bool          // see Spent
 	sources     sourceChecker // checks the source of submitted tasks
+	guests      guestList     // namespaces that the current run imports
 
 	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
 
@@ -162,15 +164,21 @@ func (l *Loaded) resolveEnvFor(engine string) error {
 	if len(l.envs) > maxEnvs || len(l.units) > maxUnits || l.comp.Size() > maxParsed {
 		l.reset()
 	}
-	if l.env = l.envs[l.fingerprint]; l.env != nil {
-		return nil
+	var err error
+	l.env, err = l.envOf(l.items, l.fingerprint)
+	return err
+}
+
+// envOf returns the environment of items with the given fingerprint.
+func (c *engineCache) envOf(items ns.Items, f fingerprint) (*cell.Env, error) {
+	if env := c.envs[f]; env != nil {
+		return env, nil
 	}
-	env, err := ns.Env(l.comp, l.items)
-	if err != nil {
-		return err
+	env, err := ns.Env(c.comp, items)
+	if err == nil {
+		c.envs[f] = env
 	}
-	l.env, l.envs[l.fingerprint] = env, env
-	return nil
+	return env, err
 }
 
 func (l *Loaded) apply(d ns.Delta) {
@@ -249,14 +257,10 @@ func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	if err := ctx.Err(); err != nil {
 		return ns.RunResult{}, err
 	}
-	main, call, err := l.compile(r)
+	defer func() { l.guests = guestList{} }()
+	main, call, err := l.prepare(r)
 	if err != nil {
 		return ns.RunResult{}, err
-	}
-	if main != nil && !r.Discard {
-		if err := ns.CheckStorable(main.Unit); err != nil {
-			return ns.RunResult{}, err
-		}
 	}
 	inst, err := l.instanceFor(main, call)
 	if err != nil {
@@ -265,7 +269,8 @@ func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	t := &tx{live: l, inst: inst, run: r, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim}}
 	res, err := t.do(ctx, main, call)
 	res.Submissions = t.submissions.close()
-	if err != nil || r.Discard {
+	l.guests.clearVars()
+	if err != nil || r.Discard || len(l.guests.used) > 0 {
 		t.invalidateVars()
 	}
 	if err != nil && t.broken || t.inst.eng.Broken() {
@@ -285,6 +290,25 @@ func (l *Loaded) checkRun(r ns.Run) error {
 		return &ns.LimitError{What: "inputs", Limit: int64(l.lim.Inputs), Got: int64(len(r.Inputs))}
 	}
 	return nil
+}
+
+// prepare compiles a run with its guests, and checks that it can start.
+func (l *Loaded) prepare(r ns.Run) (main, call *unit, err error) {
+	if l.guests, err = l.findGuests(r); err != nil {
+		return nil, nil, err
+	}
+	if main, call, err = l.compile(r); err != nil {
+		return nil, nil, err
+	}
+	if main != nil && !r.Discard {
+		if err := cmp.Or(main.Unkeepable, ns.CheckStorable(main.Unit)); err != nil {
+			return nil, nil, err
+		}
+	}
+	if err := l.compileGuests(r, main, call); err != nil {
+		return nil, nil, err
+	}
+	return main, call, l.checkOmitted(r, main, call)
 }
 
 // compile checks the cell and the call of a run. main is nil without a cell, call is nil
@@ -313,7 +337,10 @@ func (l *Loaded) instanceFor(units ...*unit) (*instance, error) {
 			return nil, err
 		}
 		fresh := inst.eng.LoadCount() == 0
-		if err = inst.loadAll(units); err == nil {
+		if err = inst.loadGuests(&l.guests); err == nil {
+			err = inst.loadAll(units)
+		}
+		if err == nil {
 			return inst, nil
 		}
 		l.closeInstance(inst)
@@ -332,7 +359,7 @@ func (l *Loaded) compatibleInstance(units []*unit) (*instance, error) {
 				return false
 			}
 		}
-		return inst.eng.LoadCount() < maxLoads
+		return inst.eng.LoadCount() < maxLoads && inst.fitsGuests(&l.guests)
 	}
 	at := slices.IndexFunc(l.instances, fits)
 	if at < 0 {

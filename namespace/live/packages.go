@@ -87,6 +87,8 @@ func (s *hostPackages) farmMembers() map[string]any {
 		"Task":      (*farm.Task)(nil),
 		"Unique":    (*farm.Unique)(nil),
 		"Submit":    func(t farm.Task) string { return s.submissions.Load().submit(t) },
+		"Send":      s.send,
+		"Wait":      s.wait,
 		"Input":     encodeInput,
 		"Result":    s.result,
 		"ScheduledFor": func() time.Time {
@@ -114,6 +116,26 @@ func (s *hostPackages) farmMembers() map[string]any {
 			}
 		},
 		"Logf": func(format string, args ...any) { fmt.Fprintf(s.stderr, format+"\n", args...) },
+	}
+}
+
+// send is farm.Send.
+func (s *hostPackages) send(namespace, function string, args ...any) string {
+	if namespace == "" || function == "" {
+		panic("farm.Send: a message needs a namespace and a function")
+	}
+	t := farm.Task{Namespace: namespace, Call: function}
+	if len(args) > 0 {
+		t.Inputs = []string{encodeInput(args...)}
+	}
+	return s.submissions.Load().submit(t)
+}
+
+// wait is farm.Wait. Like os.Exit, it runs no deferred calls, so the code cannot recover from it.
+func (s *hostPackages) wait(cond bool) {
+	if !cond {
+		s.submissions.Load().waits.Store(true)
+		s.exit(0)
 	}
 }
 

@@ -70,6 +70,13 @@ func jsonArray(list []json.RawMessage) json.RawMessage {
 // for it, noJSON holds the reason, and err is nil.
 func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 	at := t.inst.vars[v.Name].v
+	if len(t.live.guests.used) > 0 && cell.HasGuestType(v.Type) { // the codec knows types only by their names
+		j, err := t.marshalWithMethods(ctx, at)
+		if err != nil {
+			return result{noJSON: err.Error()}, ctx.Err()
+		}
+		return result{json: j}, nil
+	}
 	units, err := t.codec(t.env, t.live.lim.Value).Encode([]value.Root{{Name: "result", Type: v.Type, Value: at}})
 	if e, ok := errors.AsType[*value.LimitError](err); ok {
 		return result{noJSON: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}, nil

@@ -33,6 +33,9 @@ type tx struct {
 
 func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	var res ns.RunResult
+	if err := t.live.guests.loadVars(); err != nil {
+		return res, err
+	}
 	if main != nil {
 		err := t.runUnit(ctx, main, nil)
 		exited := errors.Is(err, errExited)
@@ -60,8 +63,8 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	if err := t.submissions.firstError(); err != nil { // from a call that failed alone, or from a panic that the code recovered
 		return res, err
 	}
-	if t.run.Discard {
-		return res, nil
+	if err := t.addImported(&res); err != nil || t.run.Discard {
+		return res, err
 	}
 	if err := t.encodeChanges(); err != nil {
 		return res, err
@@ -71,6 +74,20 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	}
 	res.Delta = t.delta
 	return res, nil
+}
+
+// addImported adds the changes of the guests to a result. They cannot be told apart by input, so one
+// failed call fails the whole run.
+func (t *tx) addImported(res *ns.RunResult) (err error) {
+	if res.Imported, err = t.live.guests.changes(); len(res.Imported) == 0 {
+		return err
+	}
+	for i, r := range res.Results {
+		if r.Error != "" {
+			return &ns.CallError{Func: t.run.Call, Input: i, Err: errors.New(r.Error)}
+		}
+	}
+	return nil
 }
 
 // runUnit brings the variables of a unit up to date, calls args to set the parameters, and
@@ -92,6 +109,9 @@ func (t *tx) runUnit(ctx context.Context, u *unit, args func() error) error {
 		if _, exited := errors.AsType[*ns.ExitError](end.err); !exited && !errors.Is(end.err, errExited) {
 			end.err = e
 		}
+	}
+	if t.submissions.waits.Load() && ctx.Err() == nil {
+		end.err = ns.ErrWait
 	}
 	if end.err == nil || errors.Is(end.err, errExited) {
 		t.env = u.Env
@@ -293,6 +313,22 @@ func (t *tx) put(key string, b []byte) {
 	t.delta.Put[key] = b
 }
 
+// finishDelta removes unused function literals, and checks the limits of the delta.
+func (t *tx) finishDelta() error {
+	if err := t.removeUnusedLiterals(); err != nil {
+		return err
+	}
+	slices.Sort(t.delta.Delete)
+	t.delta.Delete = slices.Compact(t.delta.Delete)
+	if err := t.checkDeclLimit(); err != nil {
+		return err
+	}
+	if n, lim := t.delta.Size(), t.live.lim.Delta; n > lim {
+		return &ns.LimitError{What: "delta", Limit: int64(lim), Got: int64(n)}
+	}
+	return nil
+}
+
 // commit applies the complete delta to the live namespace.
 func (t *tx) commit(units ...*unit) error {
 	for _, u := range units {
@@ -307,16 +343,8 @@ func (t *tx) commit(units ...*unit) error {
 	if _, named := t.live.items[item.EngineKey]; !named {
 		t.put(item.EngineKey, item.Engine(t.live.engine))
 	}
-	if err := t.removeUnusedLiterals(); err != nil {
+	if err := t.finishDelta(); err != nil {
 		return err
-	}
-	slices.Sort(t.delta.Delete)
-	t.delta.Delete = slices.Compact(t.delta.Delete)
-	if err := t.checkDeclLimit(); err != nil {
-		return err
-	}
-	if n, lim := t.delta.Size(), t.live.lim.Delta; n > lim {
-		return &ns.LimitError{What: "delta", Limit: int64(lim), Got: int64(n)}
 	}
 	t.live.apply(t.delta)
 	if t.literals { // env does not contain the changed literals
@@ -351,7 +379,7 @@ func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
 		case err == nil:
 			out = append(out, r)
 			continue
-		case !t.run.Discard || ctx.Err() != nil:
+		case !t.run.Discard || ctx.Err() != nil || errors.Is(err, ns.ErrWait) || t.broken && len(t.live.guests.used) > 0:
 			return nil, &ns.CallError{Func: t.run.Call, Input: i, Err: err}
 		}
 		out = append(out, ns.CallResult{Error: err.Error()})
@@ -378,8 +406,12 @@ func (t *tx) rerunCell(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if t.inst, err = l.instanceFor(main, call); err != nil {
-		return err
+	if len(l.guests.used) == 0 { // guests must stay in their instance
+		inst, err := l.instanceFor(main, call)
+		if err != nil {
+			return err
+		}
+		t.inst = inst
 	}
 	t.broken, t.failed, t.touched = false, false, map[string]cell.Var{}
 	if main == nil {

@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
 	"maps"
@@ -56,6 +57,7 @@ type unitKey struct {
 	source    string
 	call      string
 	extraVars string // further variables that the unit must load, separated by commas
+	guests    string // guestList.key
 }
 
 // unit is a compiled cell or call, with the changes of declarations that it always makes.
@@ -68,15 +70,17 @@ type unit struct {
 }
 
 // unit returns the compiled unit for key from the cache, or compiles it. If its variables
-// share memory with other variables, the unit is compiled again with those variables.
-func (l *Loaded) unit(key unitKey, env *cell.Env) (*unit, error) {
-	var extra []string
+// share memory with other variables, the unit is compiled again with those variables. extra lists
+// names that the unit must load in any case.
+func (l *Loaded) unit(key unitKey, env *cell.Env, extra ...string) (*unit, error) {
+	code := key
+	key.guests, key.source = l.guests.key, cmp.Or(l.guests.nameless, key.source)
 	for {
 		key.extraVars = strings.Join(extra, ",")
 		u := l.units[key]
 		if u == nil {
 			var err error
-			if u, err = l.compileUnit(key, env, extra); err != nil {
+			if u, err = l.compileUnit(code, env, extra); err != nil {
 				return nil, err
 			}
 			l.units[key] = u
@@ -100,8 +104,11 @@ func (l *Loaded) unit(key unitKey, env *cell.Env) (*unit, error) {
 }
 
 func (l *Loaded) compileUnit(key unitKey, env *cell.Env, extra []string) (*unit, error) {
+	err := l.comp.SetGuests(l.guests.byName)
+	if err != nil {
+		return nil, err
+	}
 	var compiled *cell.Unit
-	var err error
 	if key.call != "" {
 		compiled, err = l.comp.CompileCall(env, key.call, extra...)
 	} else {

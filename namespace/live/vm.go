@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"farm/engine/vm"
 	"farm/engine/vm/gonum"
 	"farm/engine/vm/stdlib"
+	"farm/internal/nsimport"
 	ns "farm/namespace"
 	"farm/namespace/internal/os"
 	"farm/namespace/value"
@@ -47,6 +49,14 @@ type vmEngine struct {
 
 	literals       map[*ast.FuncLit]*cell.Literal // in loaded units
 	storedLiterals map[string]*cell.Literal       // literals in values that were encoded since the last call of Codec, by name
+
+	guests      map[string]*vmEngine    // imported namespaces, by alias
+	ownPackages map[*types.Package]bool // packages of the loaded units, without those of guests
+}
+
+func emptyVMEngine(comp *cell.Compiler) *vmEngine {
+	return &vmEngine{comp: comp, declared: map[string][]types.Object{}, unitFuncs: map[int]*types.Func{}, literals: map[*ast.FuncLit]*cell.Literal{},
+		guests: map[string]*vmEngine{}, ownPackages: map[*types.Package]bool{}}
 }
 
 // sourceBase is the first position of packages that are compiled from source. Positions of
@@ -65,6 +75,7 @@ var importer = sync.OnceValues(func() (*vm.Importer, error) {
 	im, err := vm.NewImporter(fset, typeinfo.Export, sources, cell.HostPackages()...)
 	if err == nil {
 		im.Provide(cell.FarmPackage(im))
+		im.AddSource(nsimport.Library, cell.LibraryFiles())
 	}
 	return im, err
 })
@@ -89,7 +100,7 @@ func newVMEngine(comp *cell.Compiler, opt LoadOptions) (*vmEngine, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &vmEngine{comp: comp, declared: map[string][]types.Object{}, unitFuncs: map[int]*types.Func{}, literals: map[*ast.FuncLit]*cell.Literal{}}
+	m := emptyVMEngine(comp)
 	if opt.Stuck != nil {
 		m.onStuck = func(e vm.CallResult) { opt.Stuck(exitError(m.TranslateError(e.Err))) }
 	}
@@ -175,7 +186,8 @@ func (m *vmEngine) Load(u *cell.Unit, defs []cell.Def) error {
 			scope = append(scope, m.declared[d.Key]...)
 		}
 	}
-	made, err := m.parts.Load(m.comp.File(u, defs), scope)
+	file := m.comp.File(u, defs)
+	made, err := m.parts.LoadWithViews(file, scope, m.guestMembers(file))
 	if err != nil {
 		return err
 	}
@@ -190,7 +202,7 @@ func (m *vmEngine) Load(u *cell.Unit, defs []cell.Def) error {
 	if !ok {
 		return bug("no function %s", u.Func)
 	}
-	m.unitFuncs[u.Number] = fn
+	m.unitFuncs[u.Number], m.ownPackages[fn.Pkg()] = fn, true
 	maps.Copy(m.literals, u.Literals)
 	return nil
 }
@@ -333,7 +345,7 @@ func (m *vmEngine) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Val
 	if err != nil || !own {
 		return nil, v, err
 	}
-	return t, v, nil
+	return t, v, m.checkOwnType(t)
 }
 
 // onlyVMFinds reports whether only a vm instance can find type t again. This is true for
@@ -358,7 +370,7 @@ func onlyVMFinds(t types.Type) (own bool, err error) {
 		if o.Parent() != nil && o.Parent() != o.Pkg().Scope() && o.Pkg().Path() == vm.MainPath && declaredInFunc(o) {
 			return true, fmt.Errorf("of type %s, which is declared inside a function", o.Name())
 		}
-		own = o.Pkg().Path() == vm.MainPath || packages.IsGonum(o.Pkg().Path()) ||
+		own = o.Pkg().Path() == vm.MainPath || o.Pkg().Path() == nsimport.Library || packages.IsGonum(o.Pkg().Path()) ||
 			o.Exported() && !value.FindsType(o.Pkg().Path(), o.Name()) && slices.Contains(packages.Allowed, o.Pkg().Path())
 		for a := range t.TypeArgs().Types() {
 			own = true
@@ -405,7 +417,7 @@ func (m *vmEngine) Func(word unsafe.Pointer) (value.Func, error) {
 	if f.Literal != nil {
 		lit := m.literals[f.Literal]
 		if lit == nil {
-			return out, errors.New("an unknown function literal")
+			return out, errors.New("a function literal of another namespace")
 		}
 		if lit.Refused != "" {
 			return out, errors.New("a function literal: " + lit.Refused)
@@ -414,14 +426,21 @@ func (m *vmEngine) Func(word unsafe.Pointer) (value.Func, error) {
 		needs[lit.Name], m.storedLiterals[lit.Name] = true, lit
 	}
 	if f.Declared != nil {
+		if !m.ownPackages[f.Declared.Pkg()] {
+			return out, errors.New("a function of another namespace")
+		}
 		needs[vm.DeclarationKey(f.Declared)] = true
 	}
 	for _, t := range f.Types {
+		if err := m.checkOwnType(t); err != nil {
+			return out, fmt.Errorf("a function %w", err)
+		}
 		addNamespaceTypes(needs, t)
 	}
 	for _, c := range f.Captured {
 		addNamespaceTypes(needs, c.Type)
-		if _, err := onlyVMFinds(c.Type); err != nil {
+		_, err := onlyVMFinds(c.Type)
+		if err := cmp.Or(err, m.checkOwnType(c.Type)); err != nil {
 			return out, fmt.Errorf("a function that captured %s, %w", c.Name, err)
 		}
 		out.Captured = append(out.Captured, value.Captured(c))
@@ -432,34 +451,7 @@ func (m *vmEngine) Func(word unsafe.Pointer) (value.Func, error) {
 
 // addNamespaceTypes adds the names of all types of the namespace that t mentions.
 func addNamespaceTypes(names map[string]bool, t types.Type) {
-	switch t := types.Unalias(t).(type) {
-	case *types.Named:
-		if o := t.Obj(); o.Pkg() != nil && o.Pkg().Path() == vm.MainPath {
-			names[o.Name()] = true
-		}
-		for a := range t.TypeArgs().Types() {
-			addNamespaceTypes(names, a)
-		}
-	case *types.Map:
-		addNamespaceTypes(names, t.Key())
-		addNamespaceTypes(names, t.Elem())
-	case interface{ Elem() types.Type }:
-		addNamespaceTypes(names, t.Elem())
-	case *types.Signature:
-		for _, list := range []*types.Tuple{t.Params(), t.Results()} {
-			for v := range list.Variables() {
-				addNamespaceTypes(names, v.Type())
-			}
-		}
-	case *types.Struct:
-		for f := range t.Fields() {
-			addNamespaceTypes(names, f.Type())
-		}
-	case *types.Interface:
-		for f := range t.Methods() {
-			addNamespaceTypes(names, f.Type())
-		}
-	}
+	cell.DeclaredTypes(t, func(o *types.TypeName) { names[o.Name()] = true })
 }
 
 // MakeFunc implements value.FuncEngine.

@@ -280,7 +280,7 @@ func (b *planBuilder) fillNamed(p *plan, n *types.Named) *plan {
 		return b.refuse(p, p.id, "of type "+obj.Name()+", which is declared inside a function")
 	}
 	base, _, _ := strings.Cut(p.rt.Name(), "[")
-	if p.rt.PkgPath() == p.pkg && base == obj.Name() && p.pkg != declaredPath {
+	if p.rt.PkgPath() == p.pkg && base == obj.Name() && p.pkg != declaredPath && p.pkg != libraryPath {
 		q := b.ofReflect(p.rt)
 		*p = plan{kind: q.kind, id: p.id, pkg: p.pkg, name: p.name, rt: q.rt, typ: n, size: q.size, len: q.len,
 			key: q.key, elem: q.elem, fields: q.fields, opaque: q.opaque, reason: q.reason}
@@ -292,6 +292,9 @@ func (b *planBuilder) fillNamed(p *plan, n *types.Named) *plan {
 // declaredPath is the import path of the types that a namespace declares. An engine can make Go
 // types with this path, but their static types have more information.
 const declaredPath = "main"
+
+// libraryPath is the import path of the library whose types the engine makes in the same way.
+const libraryPath = "farm/coord"
 
 // isLocal reports whether a type is declared inside a function.
 func isLocal(o *types.TypeName) bool {

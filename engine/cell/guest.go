@@ -1,0 +1,163 @@
+package cell
+
+import (
+	"fmt"
+	"go/ast"
+	"go/token"
+	"go/types"
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/internal/nsimport"
+)
+
+// A guest is a namespace that a cell imports. For the type checker it is another package with the
+// path main. So its types differ from those of the cell, but their unexported fields are accessible.
+
+// Guest describes an imported namespace.
+type Guest struct {
+	Alias string // name in the cell; the first in sorted order if there are several
+	Env   *Env
+}
+
+// MissingImportsError reports that a cell uses namespaces which SetGuests has not provided.
+type MissingImportsError struct{ Namespaces []string }
+
+func (e *MissingImportsError) Error() string {
+	return "the code uses namespace " + strings.Join(e.Namespaces, ", ")
+}
+
+// SetGuests sets the namespaces that the following cells can use, by name.
+func (c *Compiler) SetGuests(guests map[string]Guest) error {
+	c.importer.guests = nil
+	packages := map[string]*types.Package{}
+	for name, g := range guests {
+		if g.Env.asGuest[g.Alias] == nil {
+			pkg, err := g.Env.checkSignatures()
+			if err != nil {
+				return fmt.Errorf("namespace %s: %w", name, err)
+			}
+			pkg.SetName(g.Alias)
+			if g.Env.asGuest == nil || len(g.Env.asGuest) > maxAliases {
+				g.Env.asGuest = map[string]*types.Package{}
+			}
+			g.Env.asGuest[g.Alias] = pkg
+		}
+		packages[name] = g.Env.asGuest[g.Alias]
+	}
+	c.importer.guests = packages
+	return nil
+}
+
+// maxAliases is the number of names under which an Env caches its types.
+const maxAliases = 2048
+
+// guest returns the package of a namespace. It is empty if SetGuests has not provided it.
+func (im *cellImporter) guest(name string) *types.Package {
+	if p := im.guests[name]; p != nil {
+		return p
+	}
+	p := types.NewPackage(nsimport.Prefix+name, name)
+	p.MarkComplete()
+	return p
+}
+
+func isGuest(p *types.Package) bool { return p != nil && p.Path() == "main" && p.Name() != "main" }
+
+func isGuestPath(path string) bool { return strings.HasPrefix(path, nsimport.Prefix) }
+
+// isGuestMember reports whether an imported namespace declares o at top level.
+func isGuestMember(o types.Object) bool {
+	return o != nil && isGuest(o.Pkg()) && o.Parent() == o.Pkg().Scope()
+}
+
+// Aliases returns the namespaces that a cell of e can name, by their names in the cell. imports are
+// those in the cell's source.
+func (e *Env) Aliases(imports []nsimport.Spec) map[string]string {
+	aliases := map[string]string{}
+	for alias, path := range e.Imports {
+		if name, ok := strings.CutPrefix(path, nsimport.Prefix); ok {
+			aliases[alias] = name
+		}
+	}
+	for _, im := range imports {
+		aliases[im.Alias] = im.Namespace
+	}
+	delete(aliases, "_")
+	return aliases
+}
+
+// mentionsGuest reports whether a declaration may use an imported namespace. The check of its body
+// then does not remain valid, because that namespace can change.
+func (e *Env) mentionsGuest(d *Decl) bool {
+	for name := range d.mentioned {
+		if isGuestPath(e.Imports[name]) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkGuestImport checks the import of a namespace under a name. The name can stand for another
+// namespace than in earlier cells, unless a declaration uses it.
+func (pc *parsedCell) checkGuestImport(is *ast.ImportSpec, name, path string) error {
+	if !token.IsIdentifier(name) || name == "main" || name == "init" {
+		return pc.errorAt(is.Pos(), "%s cannot be a name in Go code: write import other %q", name, path)
+	}
+	old := pc.imports[name]
+	if old == path || !isGuestPath(old) || old != pc.before.Imports[name] {
+		return nil
+	}
+	for _, d := range pc.before.Decls {
+		if d.mentioned[name] {
+			return pc.errorAt(is.Pos(), "%s names %q in %s: choose another name", name, old, d.Key)
+		}
+	}
+	delete(pc.imports, name)
+	return nil
+}
+
+// allowUnexported removes the errors about unexported members of imported namespaces. The type
+// checker has recorded these members all the same.
+func allowUnexported(list []types.Error, info *types.Info) []types.Error {
+	if len(list) == 0 {
+		return nil
+	}
+	members := map[token.Pos]bool{}
+	for id, o := range info.Uses {
+		if isGuestMember(o) {
+			members[id.Pos()] = true
+		}
+	}
+	return slices.DeleteFunc(list, func(e types.Error) bool { return members[e.Pos] && strings.Contains(e.Msg, "not exported by package") })
+}
+
+// missingImports returns an error if the checked code uses namespaces that were not provided.
+func missingImports(info *types.Info) error {
+	names := map[string]bool{}
+	for _, o := range info.Uses {
+		if p, ok := o.(*types.PkgName); ok && isGuestPath(p.Imported().Path()) {
+			names[p.Imported().Name()] = true
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return &MissingImportsError{slices.Sorted(maps.Keys(names))}
+}
+
+// guestMembers returns the value of Unit.GuestMembers.
+func (cc *checkedCell) guestMembers() map[string][]string {
+	members := map[string][]string{}
+	for _, o := range cc.info.Uses {
+		if isGuestMember(o) {
+			members[o.Pkg().Name()] = append(members[o.Pkg().Name()], o.Name())
+		}
+	}
+	for alias, list := range members {
+		slices.Sort(list)
+		members[alias] = slices.Compact(list)
+	}
+	return members
+}
