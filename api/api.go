@@ -20,3 +20,6 @@ const MaxMessage = 8 << 20
 // MaxWorkerMessage is the size of the largest message to a worker, in bytes. Such a message can
 // contain a whole namespace.
 const MaxWorkerMessage = 48 << 20
+
+// MaxReadVariables is the number of keys in one ReadVariables.
+const MaxReadVariables = 10_000

@@ -106,6 +106,8 @@ const (
 	Ending_PERMANENT          Ending = 3
 	Ending_STOPPED            Ending = 4
 	Ending_SNOOZED            Ending = 30 // postponed: this attempt does not count
+	Ending_BLOCKED            Ending = 31 // the condition of farm.Wait was false
+	Ending_INCOMPLETE         Ending = 32 // the attempt lacked a namespace that its access names, or a version that is gone
 )
 
 // Enum value maps for Ending.
@@ -117,6 +119,8 @@ var (
 		3:  "PERMANENT",
 		4:  "STOPPED",
 		30: "SNOOZED",
+		31: "BLOCKED",
+		32: "INCOMPLETE",
 	}
 	Ending_value = map[string]int32{
 		"ENDING_UNSPECIFIED": 0,
@@ -125,6 +129,8 @@ var (
 		"PERMANENT":          3,
 		"STOPPED":            4,
 		"SNOOZED":            30,
+		"BLOCKED":            31,
+		"INCOMPLETE":         32,
 	}
 )
 
@@ -269,6 +275,8 @@ type Call struct {
 	//	*Call_Restore
 	//	*Call_Fork
 	//	*Call_Import
+	//	*Call_ReadVariables
+	//	*Call_Commit
 	//	*Call_OpenJob
 	//	*Call_SealJob
 	//	*Call_GetJob
@@ -502,6 +510,24 @@ func (x *Call) GetImport() *ImportNamespace {
 	if x != nil {
 		if x, ok := x.Op.(*Call_Import); ok {
 			return x.Import
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetReadVariables() *ReadVariables {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ReadVariables); ok {
+			return x.ReadVariables
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetCommit() *Commit {
+	if x != nil {
+		if x, ok := x.Op.(*Call_Commit); ok {
+			return x.Commit
 		}
 	}
 	return nil
@@ -805,6 +831,14 @@ type Call_Import struct {
 	Import *ImportNamespace `protobuf:"bytes,29,opt,name=import,proto3,oneof"`
 }
 
+type Call_ReadVariables struct {
+	ReadVariables *ReadVariables `protobuf:"bytes,260,opt,name=read_variables,json=readVariables,proto3,oneof"`
+}
+
+type Call_Commit struct {
+	Commit *Commit `protobuf:"bytes,261,opt,name=commit,proto3,oneof"`
+}
+
 type Call_OpenJob struct {
 	OpenJob *OpenJob `protobuf:"bytes,30,opt,name=open_job,json=openJob,proto3,oneof"`
 }
@@ -939,6 +973,10 @@ func (*Call_Fork) isCall_Op() {}
 
 func (*Call_Import) isCall_Op() {}
 
+func (*Call_ReadVariables) isCall_Op() {}
+
+func (*Call_Commit) isCall_Op() {}
+
 func (*Call_OpenJob) isCall_Op() {}
 
 func (*Call_SealJob) isCall_Op() {}
@@ -1001,6 +1039,7 @@ type Reply struct {
 	//	*Reply_Task
 	//	*Reply_Tasks
 	//	*Reply_Variable
+	//	*Reply_Variables
 	//	*Reply_Namespaces
 	//	*Reply_Namespace
 	//	*Reply_History
@@ -1101,6 +1140,15 @@ func (x *Reply) GetVariable() *Variable {
 	if x != nil {
 		if x, ok := x.Result.(*Reply_Variable); ok {
 			return x.Variable
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetVariables() *VariableList {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Variables); ok {
+			return x.Variables
 		}
 	}
 	return nil
@@ -1259,6 +1307,10 @@ type Reply_Variable struct {
 	Variable *Variable `protobuf:"bytes,20,opt,name=variable,proto3,oneof"`
 }
 
+type Reply_Variables struct {
+	Variables *VariableList `protobuf:"bytes,260,opt,name=variables,proto3,oneof"` // for ReadVariables
+}
+
 type Reply_Namespaces struct {
 	Namespaces *NamespaceList `protobuf:"bytes,23,opt,name=namespaces,proto3,oneof"`
 }
@@ -1324,6 +1376,8 @@ func (*Reply_Task) isReply_Result() {}
 func (*Reply_Tasks) isReply_Result() {}
 
 func (*Reply_Variable) isReply_Result() {}
+
+func (*Reply_Variables) isReply_Result() {}
 
 func (*Reply_Namespaces) isReply_Result() {}
 
@@ -4383,9 +4437,12 @@ type Task struct {
 	// If value, results and missing are large, they are not in this message but in an Outcome that
 	// consists of these chunks. The farm keeps the chunks as long as the task.
 	LargeResult   *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
-	Progress      *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"` // last progress of the running attempt
-	Parent        string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`     // task that submitted this one; empty if a client did
-	Queue         string        `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`      // only for tasks that a worker executes
+	Progress      *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`               // last progress of the running attempt
+	Parent        string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                   // task that submitted this one; empty if a client did
+	Imports       []string      `protobuf:"bytes,260,rep,name=imports,proto3" json:"imports,omitempty"`                // namespaces that the task uses besides its own
+	RerunBy       string        `protobuf:"bytes,261,opt,name=rerun_by,json=rerunBy,proto3" json:"rerun_by,omitempty"` // namespace that caused the newest rerun
+	Blocked       bool          `protobuf:"varint,262,opt,name=blocked,proto3" json:"blocked,omitempty"`               // the task waits for a change of one of its namespaces
+	Queue         string        `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                    // only for tasks that a worker executes
 	Key           string        `protobuf:"bytes,111,opt,name=key,proto3" json:"key,omitempty"`
 	Needs         []string      `protobuf:"bytes,112,rep,name=needs,proto3" json:"needs,omitempty"`
 	Unique        string        `protobuf:"bytes,113,opt,name=unique,proto3" json:"unique,omitempty"`   // unique key
@@ -4647,6 +4704,27 @@ func (x *Task) GetParent() string {
 		return x.Parent
 	}
 	return ""
+}
+
+func (x *Task) GetImports() []string {
+	if x != nil {
+		return x.Imports
+	}
+	return nil
+}
+
+func (x *Task) GetRerunBy() string {
+	if x != nil {
+		return x.RerunBy
+	}
+	return ""
+}
+
+func (x *Task) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
 }
 
 func (x *Task) GetQueue() string {
@@ -7320,6 +7398,7 @@ type Complete struct {
 	// not at all. Their field wait is ignored. Their IDs can be derived from the ID of this task
 	// (docs/develop/format.md).
 	Submits       []*Submit `protobuf:"bytes,40,rep,name=submits,proto3" json:"submits,omitempty"`
+	Access        *Access   `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
 	LargeResult   *Manifest `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7442,6 +7521,13 @@ func (x *Complete) GetWait() int64 {
 func (x *Complete) GetSubmits() []*Submit {
 	if x != nil {
 		return x.Submits
+	}
+	return nil
+}
+
+func (x *Complete) GetAccess() *Access {
+	if x != nil {
+		return x.Access
 	}
 	return nil
 }
@@ -8160,6 +8246,7 @@ type Assign struct {
 	Fold          bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
 	Results       [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
 	Load          *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
+	Shared        *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
 	Order         uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
 	Encoded       [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
 	ResultType    string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
@@ -8275,6 +8362,13 @@ func (x *Assign) GetResults() [][]byte {
 func (x *Assign) GetLoad() *Load {
 	if x != nil {
 		return x.Load
+	}
+	return nil
+}
+
+func (x *Assign) GetShared() *Shared {
+	if x != nil {
+		return x.Shared
 	}
 	return nil
 }
@@ -8467,6 +8561,524 @@ func (x *Load) GetItems() []*Item {
 	return nil
 }
 
+// Shared contains the namespaces of a transaction at one log index.
+type Shared struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Own           string                 `protobuf:"bytes,1,opt,name=own,proto3" json:"own,omitempty"` // namespace of the task; empty if it is private
+	Namespaces    []*SharedNamespace     `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	Refusal       string                 `protobuf:"bytes,3,opt,name=refusal,proto3" json:"refusal,omitempty"` // reason why the namespaces are missing and the attempt must fail
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Shared) Reset() {
+	*x = Shared{}
+	mi := &file_farm_proto_msgTypes[93]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Shared) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Shared) ProtoMessage() {}
+
+func (x *Shared) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[93]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Shared.ProtoReflect.Descriptor instead.
+func (*Shared) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{93}
+}
+
+func (x *Shared) GetOwn() string {
+	if x != nil {
+		return x.Own
+	}
+	return ""
+}
+
+func (x *Shared) GetNamespaces() []*SharedNamespace {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+func (x *Shared) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
+// SharedNamespace is the content of one namespace of a transaction.
+type SharedNamespace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stamp         *Stamp                 `protobuf:"bytes,1,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	Items         []*Item                `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SharedNamespace) Reset() {
+	*x = SharedNamespace{}
+	mi := &file_farm_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SharedNamespace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SharedNamespace) ProtoMessage() {}
+
+func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
+func (*SharedNamespace) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{94}
+}
+
+func (x *SharedNamespace) GetStamp() *Stamp {
+	if x != nil {
+		return x.Stamp
+	}
+	return nil
+}
+
+func (x *SharedNamespace) GetItems() []*Item {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+// Stamp identifies one content of a namespace. Both numbers are 0 if the namespace does not exist.
+type Stamp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Changed       uint64                 `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"` // differs between namespaces that had the same name and version
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stamp) Reset() {
+	*x = Stamp{}
+	mi := &file_farm_proto_msgTypes[95]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stamp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stamp) ProtoMessage() {}
+
+func (x *Stamp) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[95]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
+func (*Stamp) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{95}
+}
+
+func (x *Stamp) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Stamp) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Stamp) GetChanged() uint64 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+// Access lists the reads and writes of a transaction.
+type Access struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Reads         []*Stamp               `protobuf:"bytes,1,rep,name=reads,proto3" json:"reads,omitempty"`
+	Writes        []*NamespaceDelta      `protobuf:"bytes,2,rep,name=writes,proto3" json:"writes,omitempty"` // of a cell, sorted by namespace
+	Sets          []*SetKey              `protobuf:"bytes,3,rep,name=sets,proto3" json:"sets,omitempty"`     // of a client or handler; without id and parts
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Access) Reset() {
+	*x = Access{}
+	mi := &file_farm_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Access) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Access) ProtoMessage() {}
+
+func (x *Access) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Access.ProtoReflect.Descriptor instead.
+func (*Access) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *Access) GetReads() []*Stamp {
+	if x != nil {
+		return x.Reads
+	}
+	return nil
+}
+
+func (x *Access) GetWrites() []*NamespaceDelta {
+	if x != nil {
+		return x.Writes
+	}
+	return nil
+}
+
+func (x *Access) GetSets() []*SetKey {
+	if x != nil {
+		return x.Sets
+	}
+	return nil
+}
+
+// NamespaceDelta has the changed and the removed items of a namespace, sorted by key.
+type NamespaceDelta struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Put           []*Item                `protobuf:"bytes,2,rep,name=put,proto3" json:"put,omitempty"`
+	Delete        []string               `protobuf:"bytes,3,rep,name=delete,proto3" json:"delete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NamespaceDelta) Reset() {
+	*x = NamespaceDelta{}
+	mi := &file_farm_proto_msgTypes[97]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NamespaceDelta) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NamespaceDelta) ProtoMessage() {}
+
+func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[97]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
+func (*NamespaceDelta) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{97}
+}
+
+func (x *NamespaceDelta) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *NamespaceDelta) GetPut() []*Item {
+	if x != nil {
+		return x.Put
+	}
+	return nil
+}
+
+func (x *NamespaceDelta) GetDelete() []string {
+	if x != nil {
+		return x.Delete
+	}
+	return nil
+}
+
+// Commit sets variables of several namespaces if the reads are current. The answer is the finished
+// task, or the error CONFLICT. A task that fails with a conflict has changed nothing either.
+type Commit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ID of the task
+	Access        *Access                `protobuf:"bytes,2,opt,name=access,proto3" json:"access,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Commit) Reset() {
+	*x = Commit{}
+	mi := &file_farm_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Commit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Commit) ProtoMessage() {}
+
+func (x *Commit) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Commit.ProtoReflect.Descriptor instead.
+func (*Commit) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *Commit) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Commit) GetAccess() *Access {
+	if x != nil {
+		return x.Access
+	}
+	return nil
+}
+
+// ReadVariables reads encoded variables at one log index.
+type ReadVariables struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Keys          []*GetKey              `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	Unchanged     []*Stamp               `protobuf:"bytes,2,rep,name=unchanged,proto3" json:"unchanged,omitempty"` // the answer is the error CONFLICT unless these are current
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadVariables) Reset() {
+	*x = ReadVariables{}
+	mi := &file_farm_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadVariables) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadVariables) ProtoMessage() {}
+
+func (x *ReadVariables) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
+func (*ReadVariables) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *ReadVariables) GetKeys() []*GetKey {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *ReadVariables) GetUnchanged() []*Stamp {
+	if x != nil {
+		return x.Unchanged
+	}
+	return nil
+}
+
+// VariableList is the answer to ReadVariables.
+type VariableList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Stamps        []*Stamp               `protobuf:"bytes,2,rep,name=stamps,proto3" json:"stamps,omitempty"` // one for each key; empty if the caller cannot read the namespace
+	Values        []*VariableOrError     `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"` // for the first keys, as many as fit
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VariableList) Reset() {
+	*x = VariableList{}
+	mi := &file_farm_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VariableList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VariableList) ProtoMessage() {}
+
+func (x *VariableList) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
+func (*VariableList) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *VariableList) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *VariableList) GetStamps() []*Stamp {
+	if x != nil {
+		return x.Stamps
+	}
+	return nil
+}
+
+func (x *VariableList) GetValues() []*VariableOrError {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+// VariableOrError is one element of a VariableList.
+type VariableOrError struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Variable      *Variable              `protobuf:"bytes,1,opt,name=variable,proto3" json:"variable,omitempty"`
+	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VariableOrError) Reset() {
+	*x = VariableOrError{}
+	mi := &file_farm_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VariableOrError) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VariableOrError) ProtoMessage() {}
+
+func (x *VariableOrError) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
+func (*VariableOrError) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *VariableOrError) GetVariable() *Variable {
+	if x != nil {
+		return x.Variable
+	}
+	return nil
+}
+
+func (x *VariableOrError) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
 // NodeStart identifies one start of a node with its data folder.
 type NodeStart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8478,7 +9090,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8490,7 +9102,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8503,7 +9115,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -8536,7 +9148,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8548,7 +9160,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8561,7 +9173,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -8620,7 +9232,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8632,7 +9244,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8645,7 +9257,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -8699,7 +9311,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8711,7 +9323,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8724,7 +9336,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 type RemoveRequest struct {
@@ -8736,7 +9348,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8748,7 +9360,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8761,7 +9373,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -8782,7 +9394,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8794,7 +9406,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8807,7 +9419,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -8839,7 +9451,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8851,7 +9463,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8864,7 +9476,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 type TrustReply struct {
@@ -8876,7 +9488,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8888,7 +9500,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8901,7 +9513,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -8925,7 +9537,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8937,7 +9549,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8950,7 +9562,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Security) GetMode() string {
@@ -9002,7 +9614,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9014,7 +9626,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9027,7 +9639,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Token) GetId() string {
@@ -9126,7 +9738,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9138,7 +9750,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9151,7 +9763,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -9185,7 +9797,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9197,7 +9809,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9210,7 +9822,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -9229,7 +9841,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9241,7 +9853,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9254,7 +9866,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -9273,7 +9885,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9285,7 +9897,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9298,7 +9910,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -9318,7 +9930,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9330,7 +9942,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9343,7 +9955,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -9362,7 +9974,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9374,7 +9986,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9387,7 +9999,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -9411,7 +10023,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9423,7 +10035,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9436,7 +10048,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -9491,7 +10103,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9503,7 +10115,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9516,7 +10128,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -9535,7 +10147,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9547,7 +10159,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9560,7 +10172,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -9573,7 +10185,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9585,7 +10197,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9598,7 +10210,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -9620,7 +10232,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9632,7 +10244,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9645,7 +10257,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Enroll) GetNode() string {
@@ -9678,7 +10290,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9690,7 +10302,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9703,7 +10315,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -9716,7 +10328,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9728,7 +10340,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9741,7 +10353,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -9760,7 +10372,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x80\x12\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xee\x12\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -9784,7 +10396,9 @@ const file_farm_proto_rawDesc = "" +
 	"getHistory\x125\n" +
 	"\arestore\x18\x1b \x01(\v2\x19.farm.v1.RestoreNamespaceH\x00R\arestore\x12,\n" +
 	"\x04fork\x18\x1c \x01(\v2\x16.farm.v1.ForkNamespaceH\x00R\x04fork\x122\n" +
-	"\x06import\x18\x1d \x01(\v2\x18.farm.v1.ImportNamespaceH\x00R\x06import\x12-\n" +
+	"\x06import\x18\x1d \x01(\v2\x18.farm.v1.ImportNamespaceH\x00R\x06import\x12@\n" +
+	"\x0eread_variables\x18\x84\x02 \x01(\v2\x16.farm.v1.ReadVariablesH\x00R\rreadVariables\x12*\n" +
+	"\x06commit\x18\x85\x02 \x01(\v2\x0f.farm.v1.CommitH\x00R\x06commit\x12-\n" +
 	"\bopen_job\x18\x1e \x01(\v2\x10.farm.v1.OpenJobH\x00R\aopenJob\x12-\n" +
 	"\bseal_job\x18\x1f \x01(\v2\x10.farm.v1.SealJobH\x00R\asealJob\x12*\n" +
 	"\aget_job\x18  \x01(\v2\x0f.farm.v1.GetJobH\x00R\x06getJob\x123\n" +
@@ -9816,7 +10430,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x0erequire_tokens\x18\xb9\x01 \x01(\v2\x16.farm.v1.RequireTokensH\x00R\rrequireTokens\x12F\n" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
 	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enrollB\x04\n" +
-	"\x02op\"\xa7\a\n" +
+	"\x02op\"\xdf\a\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x10\n" +
@@ -9824,7 +10438,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04task\x18\n" +
 	" \x01(\v2\r.farm.v1.TaskH\x00R\x04task\x12)\n" +
 	"\x05tasks\x18\x0e \x01(\v2\x11.farm.v1.TaskListH\x00R\x05tasks\x12/\n" +
-	"\bvariable\x18\x14 \x01(\v2\x11.farm.v1.VariableH\x00R\bvariable\x128\n" +
+	"\bvariable\x18\x14 \x01(\v2\x11.farm.v1.VariableH\x00R\bvariable\x126\n" +
+	"\tvariables\x18\x84\x02 \x01(\v2\x15.farm.v1.VariableListH\x00R\tvariables\x128\n" +
 	"\n" +
 	"namespaces\x18\x17 \x01(\v2\x16.farm.v1.NamespaceListH\x00R\n" +
 	"namespaces\x122\n" +
@@ -10076,7 +10691,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x03own\x18< \x01(\bR\x03own\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xfb\t\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xcd\n" +
+	"\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -10112,7 +10728,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\x125\n" +
 	"\flarge_result\x18\x9f\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12-\n" +
 	"\bprogress\x18\x1e \x01(\v2\x11.farm.v1.ProgressR\bprogress\x12\x16\n" +
-	"\x06parent\x18( \x01(\tR\x06parent\x12\x14\n" +
+	"\x06parent\x18( \x01(\tR\x06parent\x12\x19\n" +
+	"\aimports\x18\x84\x02 \x03(\tR\aimports\x12\x1a\n" +
+	"\brerun_by\x18\x85\x02 \x01(\tR\arerunBy\x12\x19\n" +
+	"\ablocked\x18\x86\x02 \x01(\bR\ablocked\x12\x14\n" +
 	"\x05queue\x18n \x01(\tR\x05queue\x12\x10\n" +
 	"\x03key\x18o \x01(\tR\x03key\x12\x14\n" +
 	"\x05needs\x18p \x03(\tR\x05needs\x12\x16\n" +
@@ -10365,7 +10984,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xa4\x03\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xce\x03\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -10380,7 +10999,8 @@ const file_farm_proto_rawDesc = "" +
 	" \x01(\x03R\x04took\x12\x12\n" +
 	"\x04done\x182 \x01(\x04R\x04done\x12\x12\n" +
 	"\x04wait\x18\x1e \x01(\x03R\x04wait\x12)\n" +
-	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x125\n" +
+	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x12(\n" +
+	"\x06access\x18\x84\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x125\n" +
 	"\flarge_result\x18\x96\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\"q\n" +
 	"\x04Item\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -10423,7 +11043,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\x96\x04\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xc0\x04\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -10436,7 +11056,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04fold\x18\t \x01(\bR\x04fold\x12\x18\n" +
 	"\aresults\x18\n" +
 	" \x03(\fR\aresults\x12!\n" +
-	"\x04load\x18\v \x01(\v2\r.farm.v1.LoadR\x04load\x12\x14\n" +
+	"\x04load\x18\v \x01(\v2\r.farm.v1.LoadR\x04load\x12(\n" +
+	"\x06shared\x18\x84\x02 \x01(\v2\x0f.farm.v1.SharedR\x06shared\x12\x14\n" +
 	"\x05order\x18\f \x01(\x04R\x05order\x12\x19\n" +
 	"\aencoded\x18\x96\x01 \x03(\fR\aencoded\x12 \n" +
 	"\vresult_type\x18\x97\x01 \x01(\tR\n" +
@@ -10455,7 +11076,41 @@ const file_farm_proto_rawDesc = "" +
 	"\x04Load\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12#\n" +
-	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"7\n" +
+	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"n\n" +
+	"\x06Shared\x12\x10\n" +
+	"\x03own\x18\x01 \x01(\tR\x03own\x128\n" +
+	"\n" +
+	"namespaces\x18\x02 \x03(\v2\x18.farm.v1.SharedNamespaceR\n" +
+	"namespaces\x12\x18\n" +
+	"\arefusal\x18\x03 \x01(\tR\arefusal\"\\\n" +
+	"\x0fSharedNamespace\x12$\n" +
+	"\x05stamp\x18\x01 \x01(\v2\x0e.farm.v1.StampR\x05stamp\x12#\n" +
+	"\x05items\x18\x02 \x03(\v2\r.farm.v1.ItemR\x05items\"Y\n" +
+	"\x05Stamp\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\x04R\achanged\"\x84\x01\n" +
+	"\x06Access\x12$\n" +
+	"\x05reads\x18\x01 \x03(\v2\x0e.farm.v1.StampR\x05reads\x12/\n" +
+	"\x06writes\x18\x02 \x03(\v2\x17.farm.v1.NamespaceDeltaR\x06writes\x12#\n" +
+	"\x04sets\x18\x03 \x03(\v2\x0f.farm.v1.SetKeyR\x04sets\"g\n" +
+	"\x0eNamespaceDelta\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1f\n" +
+	"\x03put\x18\x02 \x03(\v2\r.farm.v1.ItemR\x03put\x12\x16\n" +
+	"\x06delete\x18\x03 \x03(\tR\x06delete\"A\n" +
+	"\x06Commit\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12'\n" +
+	"\x06access\x18\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\"b\n" +
+	"\rReadVariables\x12#\n" +
+	"\x04keys\x18\x01 \x03(\v2\x0f.farm.v1.GetKeyR\x04keys\x12,\n" +
+	"\tunchanged\x18\x02 \x03(\v2\x0e.farm.v1.StampR\tunchanged\"~\n" +
+	"\fVariableList\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12&\n" +
+	"\x06stamps\x18\x02 \x03(\v2\x0e.farm.v1.StampR\x06stamps\x120\n" +
+	"\x06values\x18\x03 \x03(\v2\x18.farm.v1.VariableOrErrorR\x06values\"f\n" +
+	"\x0fVariableOrError\x12-\n" +
+	"\bvariable\x18\x01 \x01(\v2\x11.farm.v1.VariableR\bvariable\x12$\n" +
+	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"7\n" +
 	"\tNodeStart\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04mark\x18\x02 \x01(\tR\x04mark\"\xbd\x01\n" +
@@ -10559,14 +11214,17 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"NOT_LEADER\x10\a\x12\n" +
 	"\n" +
-	"\x06DENIED\x10\b*c\n" +
+	"\x06DENIED\x10\b*\x80\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
 	"\aFAILURE\x10\x02\x12\r\n" +
 	"\tPERMANENT\x10\x03\x12\v\n" +
 	"\aSTOPPED\x10\x04\x12\v\n" +
-	"\aSNOOZED\x10\x1e2\xc3\x01\n" +
+	"\aSNOOZED\x10\x1e\x12\v\n" +
+	"\aBLOCKED\x10\x1f\x12\x0e\n" +
+	"\n" +
+	"INCOMPLETE\x10 2\xc3\x01\n" +
 	"\x04Farm\x12*\n" +
 	"\x02Do\x12\x0e.farm.v1.Calls\x1a\x10.farm.v1.Replies(\x010\x01\x12$\n" +
 	"\x03One\x12\r.farm.v1.Call\x1a\x0e.farm.v1.Reply\x120\n" +
@@ -10599,7 +11257,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 119)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 128)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                // 0: farm.v1.Code
 	(Ending)(0),              // 1: farm.v1.Ending
@@ -10696,32 +11354,41 @@ var file_farm_proto_goTypes = []any{
 	(*Assign)(nil),           // 92: farm.v1.Assign
 	(*Dependency)(nil),       // 93: farm.v1.Dependency
 	(*Load)(nil),             // 94: farm.v1.Load
-	(*NodeStart)(nil),        // 95: farm.v1.NodeStart
-	(*InfoRequest)(nil),      // 96: farm.v1.InfoRequest
-	(*JoinRequest)(nil),      // 97: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),  // 98: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),    // 99: farm.v1.RemoveRequest
-	(*JoinReply)(nil),        // 100: farm.v1.JoinReply
-	(*TrustRequest)(nil),     // 101: farm.v1.TrustRequest
-	(*TrustReply)(nil),       // 102: farm.v1.TrustReply
-	(*Security)(nil),         // 103: farm.v1.Security
-	(*Token)(nil),            // 104: farm.v1.Token
-	(*CreateToken)(nil),      // 105: farm.v1.CreateToken
-	(*ListTokens)(nil),       // 106: farm.v1.ListTokens
-	(*TokenList)(nil),        // 107: farm.v1.TokenList
-	(*RemoveToken)(nil),      // 108: farm.v1.RemoveToken
-	(*ReadAudit)(nil),        // 109: farm.v1.ReadAudit
-	(*AuditList)(nil),        // 110: farm.v1.AuditList
-	(*AuditEvent)(nil),       // 111: farm.v1.AuditEvent
-	(*SecureFarm)(nil),       // 112: farm.v1.SecureFarm
-	(*RequireTokens)(nil),    // 113: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),  // 114: farm.v1.RotateAuthority
-	(*Enroll)(nil),           // 115: farm.v1.Enroll
-	(*BackupRequest)(nil),    // 116: farm.v1.BackupRequest
-	(*BackupData)(nil),       // 117: farm.v1.BackupData
-	nil,                      // 118: farm.v1.Work.ArgsEntry
-	nil,                      // 119: farm.v1.Work.FilesEntry
-	nil,                      // 120: farm.v1.JobSpec.FilesEntry
+	(*Shared)(nil),           // 95: farm.v1.Shared
+	(*SharedNamespace)(nil),  // 96: farm.v1.SharedNamespace
+	(*Stamp)(nil),            // 97: farm.v1.Stamp
+	(*Access)(nil),           // 98: farm.v1.Access
+	(*NamespaceDelta)(nil),   // 99: farm.v1.NamespaceDelta
+	(*Commit)(nil),           // 100: farm.v1.Commit
+	(*ReadVariables)(nil),    // 101: farm.v1.ReadVariables
+	(*VariableList)(nil),     // 102: farm.v1.VariableList
+	(*VariableOrError)(nil),  // 103: farm.v1.VariableOrError
+	(*NodeStart)(nil),        // 104: farm.v1.NodeStart
+	(*InfoRequest)(nil),      // 105: farm.v1.InfoRequest
+	(*JoinRequest)(nil),      // 106: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),  // 107: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),    // 108: farm.v1.RemoveRequest
+	(*JoinReply)(nil),        // 109: farm.v1.JoinReply
+	(*TrustRequest)(nil),     // 110: farm.v1.TrustRequest
+	(*TrustReply)(nil),       // 111: farm.v1.TrustReply
+	(*Security)(nil),         // 112: farm.v1.Security
+	(*Token)(nil),            // 113: farm.v1.Token
+	(*CreateToken)(nil),      // 114: farm.v1.CreateToken
+	(*ListTokens)(nil),       // 115: farm.v1.ListTokens
+	(*TokenList)(nil),        // 116: farm.v1.TokenList
+	(*RemoveToken)(nil),      // 117: farm.v1.RemoveToken
+	(*ReadAudit)(nil),        // 118: farm.v1.ReadAudit
+	(*AuditList)(nil),        // 119: farm.v1.AuditList
+	(*AuditEvent)(nil),       // 120: farm.v1.AuditEvent
+	(*SecureFarm)(nil),       // 121: farm.v1.SecureFarm
+	(*RequireTokens)(nil),    // 122: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),  // 123: farm.v1.RotateAuthority
+	(*Enroll)(nil),           // 124: farm.v1.Enroll
+	(*BackupRequest)(nil),    // 125: farm.v1.BackupRequest
+	(*BackupData)(nil),       // 126: farm.v1.BackupData
+	nil,                      // 127: farm.v1.Work.ArgsEntry
+	nil,                      // 128: farm.v1.Work.FilesEntry
+	nil,                      // 129: farm.v1.JobSpec.FilesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -10741,173 +11408,192 @@ var file_farm_proto_depIdxs = []int32{
 	38,  // 14: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	39,  // 15: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	40,  // 16: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	41,  // 17: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	43,  // 18: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	44,  // 19: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	45,  // 20: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	48,  // 21: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	46,  // 22: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	47,  // 23: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	49,  // 24: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	21,  // 25: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	22,  // 26: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	9,   // 27: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	10,  // 28: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	16,  // 29: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	17,  // 30: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	18,  // 31: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	19,  // 32: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	50,  // 33: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	11,  // 34: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	105, // 35: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	106, // 36: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	108, // 37: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	109, // 38: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	112, // 39: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	113, // 40: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	114, // 41: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	115, // 42: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	6,   // 43: farm.v1.Reply.error:type_name -> farm.v1.Error
-	51,  // 44: farm.v1.Reply.task:type_name -> farm.v1.Task
-	58,  // 45: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	59,  // 46: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	60,  // 47: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	61,  // 48: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	62,  // 49: farm.v1.Reply.history:type_name -> farm.v1.History
-	66,  // 50: farm.v1.Reply.job:type_name -> farm.v1.Job
-	67,  // 51: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	56,  // 52: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	68,  // 53: farm.v1.Reply.status:type_name -> farm.v1.Status
-	24,  // 54: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	14,  // 55: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	15,  // 56: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	71,  // 57: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	12,  // 58: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	103, // 59: farm.v1.Reply.security:type_name -> farm.v1.Security
-	107, // 60: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	110, // 61: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 62: farm.v1.Error.code:type_name -> farm.v1.Code
-	118, // 63: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	32,  // 64: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	119, // 65: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	7,   // 66: farm.v1.Submit.work:type_name -> farm.v1.Work
-	20,  // 67: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	13,  // 68: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	6,   // 69: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	8,   // 70: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	14,  // 71: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	14,  // 72: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	23,  // 73: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	23,  // 74: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	25,  // 75: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	23,  // 76: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	23,  // 77: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	26,  // 78: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	82,  // 79: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	81,  // 80: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	42,  // 81: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	120, // 82: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	53,  // 83: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	55,  // 84: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	55,  // 85: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	82,  // 86: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	82,  // 87: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	75,  // 88: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	52,  // 89: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	53,  // 90: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	53,  // 91: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	55,  // 92: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	55,  // 93: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	82,  // 94: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	53,  // 95: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	57,  // 96: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	53,  // 97: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	51,  // 98: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	82,  // 99: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	61,  // 100: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	64,  // 101: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	65,  // 102: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	81,  // 103: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	63,  // 104: farm.v1.History.versions:type_name -> farm.v1.Version
-	66,  // 105: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	69,  // 106: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	71,  // 107: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 108: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	103, // 109: farm.v1.Status.security:type_name -> farm.v1.Security
-	70,  // 110: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	95,  // 111: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	74,  // 112: farm.v1.Event.output:type_name -> farm.v1.Output
-	75,  // 113: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 114: farm.v1.Event.task:type_name -> farm.v1.Task
-	78,  // 115: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	80,  // 116: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	79,  // 117: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	79,  // 118: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	74,  // 119: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	75,  // 120: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	77,  // 121: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	79,  // 122: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	79,  // 123: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	1,   // 124: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	81,  // 125: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 126: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 127: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	82,  // 128: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	82,  // 129: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 130: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 131: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 132: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	90,  // 133: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	91,  // 134: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	92,  // 135: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	79,  // 136: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	79,  // 137: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	79,  // 138: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	79,  // 139: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	42,  // 140: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	94,  // 141: farm.v1.Assign.load:type_name -> farm.v1.Load
-	82,  // 142: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	93,  // 143: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	82,  // 144: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	81,  // 145: farm.v1.Load.items:type_name -> farm.v1.Item
-	95,  // 146: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	95,  // 147: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 148: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	104, // 149: farm.v1.Security.token:type_name -> farm.v1.Token
-	104, // 150: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	104, // 151: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	111, // 152: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 153: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 154: farm.v1.Farm.One:input_type -> farm.v1.Call
-	72,  // 155: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	116, // 156: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	76,  // 157: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	83,  // 158: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	85,  // 159: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	87,  // 160: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	96,  // 161: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	97,  // 162: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	99,  // 163: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	98,  // 164: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	101, // 165: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 166: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 167: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	73,  // 168: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	117, // 169: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	89,  // 170: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	84,  // 171: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	86,  // 172: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	88,  // 173: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	69,  // 174: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	100, // 175: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	100, // 176: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	100, // 177: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	102, // 178: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	166, // [166:179] is the sub-list for method output_type
-	153, // [153:166] is the sub-list for method input_type
-	153, // [153:153] is the sub-list for extension type_name
-	153, // [153:153] is the sub-list for extension extendee
-	0,   // [0:153] is the sub-list for field type_name
+	101, // 17: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	100, // 18: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	41,  // 19: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	43,  // 20: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	44,  // 21: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	45,  // 22: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	48,  // 23: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	46,  // 24: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	47,  // 25: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	49,  // 26: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	21,  // 27: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	22,  // 28: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	9,   // 29: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	10,  // 30: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	16,  // 31: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	17,  // 32: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	18,  // 33: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	19,  // 34: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	50,  // 35: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	11,  // 36: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	114, // 37: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	115, // 38: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	117, // 39: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	118, // 40: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	121, // 41: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	122, // 42: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	123, // 43: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	124, // 44: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	6,   // 45: farm.v1.Reply.error:type_name -> farm.v1.Error
+	51,  // 46: farm.v1.Reply.task:type_name -> farm.v1.Task
+	58,  // 47: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	59,  // 48: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	102, // 49: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	60,  // 50: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	61,  // 51: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	62,  // 52: farm.v1.Reply.history:type_name -> farm.v1.History
+	66,  // 53: farm.v1.Reply.job:type_name -> farm.v1.Job
+	67,  // 54: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	56,  // 55: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	68,  // 56: farm.v1.Reply.status:type_name -> farm.v1.Status
+	24,  // 57: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	14,  // 58: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	15,  // 59: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	71,  // 60: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	12,  // 61: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	112, // 62: farm.v1.Reply.security:type_name -> farm.v1.Security
+	116, // 63: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	119, // 64: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 65: farm.v1.Error.code:type_name -> farm.v1.Code
+	127, // 66: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	32,  // 67: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	128, // 68: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	7,   // 69: farm.v1.Submit.work:type_name -> farm.v1.Work
+	20,  // 70: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	13,  // 71: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	6,   // 72: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	8,   // 73: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	14,  // 74: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	14,  // 75: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	23,  // 76: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	23,  // 77: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	25,  // 78: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	23,  // 79: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	23,  // 80: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	26,  // 81: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	82,  // 82: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	81,  // 83: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	42,  // 84: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	129, // 85: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	53,  // 86: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	55,  // 87: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	55,  // 88: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	82,  // 89: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	82,  // 90: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	75,  // 91: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	52,  // 92: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	53,  // 93: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	53,  // 94: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	55,  // 95: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	55,  // 96: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	82,  // 97: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	53,  // 98: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	57,  // 99: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	53,  // 100: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	51,  // 101: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	82,  // 102: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	61,  // 103: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	64,  // 104: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	65,  // 105: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	81,  // 106: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	63,  // 107: farm.v1.History.versions:type_name -> farm.v1.Version
+	66,  // 108: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	69,  // 109: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	71,  // 110: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	25,  // 111: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	112, // 112: farm.v1.Status.security:type_name -> farm.v1.Security
+	70,  // 113: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	104, // 114: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	74,  // 115: farm.v1.Event.output:type_name -> farm.v1.Output
+	75,  // 116: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	51,  // 117: farm.v1.Event.task:type_name -> farm.v1.Task
+	78,  // 118: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	80,  // 119: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	79,  // 120: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	79,  // 121: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	74,  // 122: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	75,  // 123: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	77,  // 124: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	79,  // 125: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	79,  // 126: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	1,   // 127: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	81,  // 128: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 129: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 130: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	98,  // 131: farm.v1.Complete.access:type_name -> farm.v1.Access
+	82,  // 132: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	82,  // 133: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 134: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 135: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 136: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	90,  // 137: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	91,  // 138: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	92,  // 139: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	79,  // 140: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	79,  // 141: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	79,  // 142: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	79,  // 143: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	42,  // 144: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	94,  // 145: farm.v1.Assign.load:type_name -> farm.v1.Load
+	95,  // 146: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	82,  // 147: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	93,  // 148: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	82,  // 149: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	81,  // 150: farm.v1.Load.items:type_name -> farm.v1.Item
+	96,  // 151: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	97,  // 152: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	81,  // 153: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	97,  // 154: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	99,  // 155: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 156: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	81,  // 157: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	98,  // 158: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 159: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	97,  // 160: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	97,  // 161: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	103, // 162: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	59,  // 163: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 164: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	104, // 165: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	104, // 166: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 167: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	113, // 168: farm.v1.Security.token:type_name -> farm.v1.Token
+	113, // 169: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	113, // 170: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	120, // 171: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 172: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 173: farm.v1.Farm.One:input_type -> farm.v1.Call
+	72,  // 174: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	125, // 175: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	76,  // 176: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	83,  // 177: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	85,  // 178: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	87,  // 179: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	105, // 180: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	106, // 181: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	108, // 182: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	107, // 183: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	110, // 184: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 185: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 186: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	73,  // 187: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	126, // 188: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	89,  // 189: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	84,  // 190: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	86,  // 191: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	88,  // 192: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	69,  // 193: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	109, // 194: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	109, // 195: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	109, // 196: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	111, // 197: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	185, // [185:198] is the sub-list for method output_type
+	172, // [172:185] is the sub-list for method input_type
+	172, // [172:172] is the sub-list for extension type_name
+	172, // [172:172] is the sub-list for extension extendee
+	0,   // [0:172] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -10931,6 +11617,8 @@ func file_farm_proto_init() {
 		(*Call_Restore)(nil),
 		(*Call_Fork)(nil),
 		(*Call_Import)(nil),
+		(*Call_ReadVariables)(nil),
+		(*Call_Commit)(nil),
 		(*Call_OpenJob)(nil),
 		(*Call_SealJob)(nil),
 		(*Call_GetJob)(nil),
@@ -10962,6 +11650,7 @@ func file_farm_proto_init() {
 		(*Reply_Task)(nil),
 		(*Reply_Tasks)(nil),
 		(*Reply_Variable)(nil),
+		(*Reply_Variables)(nil),
 		(*Reply_Namespaces)(nil),
 		(*Reply_Namespace)(nil),
 		(*Reply_History)(nil),
@@ -10995,14 +11684,14 @@ func file_farm_proto_init() {
 		(*Instruction_Forget)(nil),
 		(*Instruction_Missing)(nil),
 	}
-	file_farm_proto_msgTypes[94].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[103].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   119,
+			NumMessages:   128,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

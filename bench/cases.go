@@ -25,13 +25,15 @@ var cases = []benchCase{
 	{"count-1", counting(1)},
 	{"count-10", counting(10)},
 	{"count-1000", counting(1000)},
+	{"transfer-2", transfers(2)},
+	{"transfer-1000", transfers(1000)},
 	{"set", set},
 	{"get", get},
 }
 
 // Cases returns the names of the cases: a cell without effect in private namespaces; a
-// handler in a worker in this process; n++ in 1, 10 and 1000 namespaces; setting and
-// reading one variable.
+// handler in a worker in this process; n++ in 1, 10 and 1000 namespaces; transactions over
+// two of 2 and 1000 namespaces; setting and reading one variable.
 func Cases() []string {
 	out := make([]string, len(cases))
 	for i, c := range cases {

@@ -240,6 +240,11 @@ func (m *Machine) View(fn func(*scheduler.State)) {
 	}
 }
 
+// ViewAt is View that also passes the log index of the state.
+func (m *Machine) ViewAt(fn func(s *scheduler.State, index uint64)) {
+	m.View(func(s *scheduler.State) { fn(s, m.pos.Applied) })
+}
+
 // Applied returns the index of the last command or configuration entry that the machine has
 // applied.
 func (m *Machine) Applied() uint64 {

@@ -1,6 +1,7 @@
 package namespace
 
 import (
+	"errors"
 	"fmt"
 	"go/types"
 
@@ -10,13 +11,15 @@ import (
 // FunctionSignature returns the signature of a function that program src declares. Callers use it to
 // prepare the arguments. It returns the errors of CheckForEngine, and ErrNoVariable if src declares no
 // such function.
-func FunctionSignature(engine, src, name string, imports Imports) (*types.Signature, error) {
-	unit, err := imports.Compile(nil, engine, src)
-	if err != nil {
-		return nil, err
+func FunctionSignature(engine, src, name string) (*types.Signature, error) {
+	var pkg *types.Package
+	unit, err := Imports(nil).Compile(nil, engine, src)
+	if err == nil {
+		pkg, err = unit.Env.Types()
+	} else if _, imports := errors.AsType[*MissingImportsError](err); imports {
+		pkg, _ = cell.NewCompilerFor(cell.VM).Signatures(src) // fails if signatures need the imports too
 	}
-	pkg, err := unit.Env.Types()
-	if err != nil {
+	if pkg == nil {
 		return nil, err
 	}
 	f, ok := pkg.Scope().Lookup(name).(*types.Func)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/replica/apiconv"
 	"farm/scheduler"
 )
 
@@ -70,6 +71,8 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read, job: cmp.Or(c.GetGetJob().GetId(), c.GetListFailures().GetJob())}
 	case *api.Call_Get, *api.Call_GetNamespace, *api.Call_GetHistory:
 		return rule{right: read, namespace: cmp.Or(c.GetGet().GetNamespace(), c.GetGetNamespace().GetName(), c.GetGetHistory().GetNamespace())}
+	case *api.Call_ReadVariables: // readVariables checks each namespace
+		return rule{right: read}
 	case *api.Call_GetSchedule:
 		return rule{right: read, schedule: op.GetSchedule.GetName()}
 
@@ -80,7 +83,7 @@ func ruleOf(c *api.Call) rule {
 	case *api.Call_PutSchedule, *api.Call_ChangeSchedule:
 		return rule{right: run, schedule: cmp.Or(c.GetPutSchedule().GetSchedule().GetName(), c.GetChangeSchedule().GetName())}
 	case *api.Call_Submit, *api.Call_Cancel, *api.Call_RetryTask, *api.Call_DropTask, *api.Call_ChangeTasks,
-		*api.Call_Drop, *api.Call_Restore, *api.Call_Fork, *api.Call_OpenJob, *api.Call_SealJob:
+		*api.Call_Drop, *api.Call_Restore, *api.Call_Fork, *api.Call_OpenJob, *api.Call_SealJob, *api.Call_Commit:
 		return rule{right: run}
 
 	case *api.Call_SetQueue:
@@ -226,10 +229,11 @@ func (c *call) conceal(r *api.Reply) bool {
 	}
 	hiddenTask := func(x *api.Task) bool {
 		// Acknowledgements have no time, and contain nothing that the caller has not sent.
-		return x.Submitted != 0 && !t.Sees(scheduler.Scope{By: x.By, Namespace: x.Namespace, Queue: x.Queue, Needs: x.Needs})
+		return x.Submitted != 0 && !t.Sees(scheduler.Scope{By: x.By, Namespace: x.Namespace, Queue: x.Queue, Needs: x.Needs, Imports: x.Imports})
 	}
 	hiddenSchedule := func(x *api.Schedule) bool {
-		return x.Task != nil && !t.Sees(scheduler.Scope{By: x.By, Namespace: x.Task.Namespace, Queue: cmp.Or(x.Task.Queue, scheduler.DefaultQueue), Needs: x.Task.Needs})
+		return x.Task != nil && !t.Sees(scheduler.Scope{By: x.By, Namespace: x.Task.Namespace, Queue: cmp.Or(x.Task.Queue, scheduler.DefaultQueue), Needs: x.Task.Needs,
+			Imports: apiconv.ImportsOf(x.Task)})
 	}
 	hiddenQueue := func(x *api.Queue) bool { return t.CoversQueue(x.Name).Code != scheduler.OK }
 	switch x := r.Result.(type) {

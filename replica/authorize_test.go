@@ -88,11 +88,11 @@ func invoke(t testing.TB, ch *credential.Channel, method string) codes.Code {
 // permitted lists the calls and methods by the roles that may use them.
 var permitted = map[string]string{
 	"read run work admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
-	"read run work admin": `Farm/Watch Parts/Get ServerReflection/ServerReflectionInfo wait get_task list_tasks get list_namespaces
+	"read run work admin": `Farm/Watch Parts/Get ServerReflection/ServerReflectionInfo wait get_task list_tasks get read_variables list_namespaces
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules`,
 	"run work admin": "Parts/Offer Parts/Put",
 	"run admin": `submit cancel set delete drop restore fork import open_job seal_job cancel_job retry_job retry_task drop_task
-		put_schedule change_schedule change_tasks`,
+		put_schedule change_schedule change_tasks commit`,
 	"work admin": "Workers/Attach",
 	"admin node": "enroll",
 	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver set_queue drain_worker create_token list_tokens remove_token read_audit secure

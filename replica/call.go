@@ -59,6 +59,7 @@ func (c *call) task(t *api.Task) {
 func (n *service) handle(calls []*call) {
 	var reads []*call
 	leads := n.leads()
+	outdated := leads && n.level() < scheduler.Transactions
 	for _, c := range n.authorize(calls, leads) {
 		switch {
 		case c.Stale && isRead(c.Call):
@@ -67,6 +68,8 @@ func (n *service) handle(calls []*call) {
 			n.forward(c)
 		case isRead(c.Call):
 			reads = append(reads, c)
+		case outdated && apiconv.Communicates(c.Call):
+			c.fail(api.Code_CONFLICT, "%v", apiconv.ErrNoTransactions)
 		default:
 			n.handleWrite(c)
 		}
@@ -101,6 +104,8 @@ func (n *service) handleWrite(c *call) {
 		n.changeItem(c, op.Set, false)
 	case *api.Call_Delete:
 		n.changeItem(c, &api.SetKey{Id: op.Delete.GetId(), Namespace: op.Delete.GetNamespace(), Key: op.Delete.GetKey()}, true)
+	case *api.Call_Commit:
+		n.goroutines.Go(func() { n.commitSets(c, op.Commit) })
 	case *api.Call_Drop:
 		n.submitNamespaceTask(c, op.Drop, scheduler.Drop, nil)
 	case *api.Call_Restore:

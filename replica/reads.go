@@ -12,7 +12,7 @@ import (
 // isRead reports whether a call only reads.
 func isRead(c *api.Call) bool {
 	switch c.Op.(type) {
-	case *api.Call_Wait, *api.Call_Get, *api.Call_ListNamespaces, *api.Call_GetNamespace, *api.Call_GetHistory, *api.Call_GetJob, *api.Call_ListJobs, *api.Call_Status:
+	case *api.Call_Wait, *api.Call_Get, *api.Call_ReadVariables, *api.Call_ListNamespaces, *api.Call_GetNamespace, *api.Call_GetHistory, *api.Call_GetJob, *api.Call_ListJobs, *api.Call_Status:
 		return true
 	}
 	o := apiconv.OperationOf(c)
@@ -27,6 +27,8 @@ func (n *service) answerRead(c *call) {
 		n.wait(c, op.Wait)
 	case *api.Call_Get:
 		n.getVariable(c, op.Get)
+	case *api.Call_ReadVariables:
+		n.readVariables(c, op.ReadVariables)
 	case *api.Call_ListNamespaces:
 		n.listNamespaces(c, op.ListNamespaces)
 	case *api.Call_GetNamespace:

@@ -16,36 +16,38 @@ const maxAnswer = api.MaxMessage - 64<<10
 // getVariable answers with an encoded variable, which the client converts to JSON or Go values.
 // Old clients do not know the encoding and get JSON.
 func (n *service) getVariable(c *call, q *api.GetKey) {
+	if q.Encoded {
+		n.show(c, func(s *scheduler.State) *api.Reply {
+			v, e := encodedVariable(s, q)
+			if e != nil {
+				return &api.Reply{Error: e}
+			}
+			return &api.Reply{Result: &api.Reply_Variable{Variable: v}}
+		})
+		return
+	}
 	var list itemList
 	var version uint64
 	n.fsm.View(func(s *scheduler.State) { list, version = variableItems(s, q.Namespace, q.Key) })
-	answer := n.sendJSON
-	if q.Encoded {
-		answer = n.sendEncoded
-	}
 	if list.chunkedBytes() == 0 {
-		answer(c, q, list, version)
+		n.sendJSON(c, q, list, version)
 		return
 	}
-	n.goroutines.Go(func() { answer(c, q, list, version) })
+	n.goroutines.Go(func() { n.sendJSON(c, q, list, version) })
 }
 
-// sendEncoded answers with the encoded value. The client fetches the chunks of a large value
-// itself.
-func (n *service) sendEncoded(c *call, q *api.GetKey, list itemList, version uint64) {
+// encodedVariable returns an encoded variable. The client fetches the chunks of a large value itself.
+func encodedVariable(s *scheduler.State, q *api.GetKey) (*api.Variable, *api.Error) {
+	list, version := variableItems(s, q.Namespace, q.Key)
 	items := namespace.Items{}
 	for _, it := range list {
-		b, err := n.loadHead(it)
-		if err != nil {
-			n.retry(c, err) // the variable changed meanwhile
-			return
+		if items[it.Key] = it.Value; it.Manifest != nil {
+			items[it.Key] = s.Part(it.Manifest.Chunks[0])
 		}
-		items[it.Key] = b
 	}
 	u, err := namespace.LocateValue(items, q.Key)
 	if err != nil {
-		c.namespaceError(q.Namespace, q.Key, err)
-		return
+		return nil, namespaceError(q.Namespace, q.Key, err)
 	}
 	v := &api.Variable{Type: u.Type, Version: version, Unit: u.Data, Root: uint64(u.Root)}
 	for _, it := range list {
@@ -54,9 +56,9 @@ func (n *service) sendEncoded(c *call, q *api.GetKey, list itemList, version uin
 		}
 	}
 	if !isBasicType(u.Type) {
-		n.fsm.View(func(s *scheduler.State) { v.Methods = jsonMethods(s, q.Namespace) })
+		v.Methods = jsonMethods(s, q.Namespace)
 	}
-	c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Variable{Variable: v}})
+	return v, nil
 }
 
 // isBasicType reports whether a Go type consists only of basic types, and so has no methods.

@@ -159,6 +159,13 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 	for _, p := range m.Progress {
 		d.n.hub.addProgress(p)
 	}
+	for i, c := range m.Completes {
+		prepared, err := x.prepareReport(c)
+		if err != nil {
+			return err
+		}
+		m.Completes[i] = prepared
+	}
 	cmds, err := x.Commands(m)
 	if err != nil {
 		return err

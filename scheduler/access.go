@@ -53,7 +53,7 @@ func (s *State) changeTime() int64 {
 // Write is the change of one namespace in a transaction.
 type Write struct {
 	Namespace string
-	Delta     Delta
+	Delta     Delta // without conditions
 }
 
 // Access lists the reads and writes of a transaction. It needs the level Transactions.
@@ -173,7 +173,7 @@ func (s *State) Outdated(reads []Stamp) string {
 func (s *State) conflict(t *TaskRecord, a *Access) string {
 	for i := range a.Writes {
 		w := &a.Writes[i]
-		if first := s.Head(w.Namespace); first != nil && first != t || !s.conditionsHold(s.namespaceOrEmpty(w.Namespace), &w.Delta) {
+		if first := s.Head(w.Namespace); first != nil && first != t {
 			return w.Namespace
 		}
 	}

@@ -28,7 +28,7 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 			by = names[0]
 		}
 		if by = cmp.Or(by, s.Outdated(a.Reads)); by == "" {
-			return false, "", refuse(Invalid, "the worker lacks a namespace that it has received")
+			return false, "", refuse(Invalid, "the attempt could not start: %s", c.Cause)
 		}
 	case c.Status != Success || len(a.Writes)+len(c.Submits) == 0:
 		// An attempt without effects has its place in the serial order where it has read.

@@ -87,6 +87,7 @@ type liveAttempt struct {
 	progress     *api.Progress // newest progress that was not sent; nil if none
 	submits      []*api.Submit // tasks that the handler has submitted
 	submitBytes  int           // size of submits in bytes
+	tx           *Tx           // nil before the first call of Attempt.Tx
 	over         bool          // the attempt has been reported, so it can submit nothing more
 }
 

@@ -222,7 +222,10 @@ type Info struct {
 	// are missing.
 	Earlier   []EarlierAttempt
 	Progress  *Progress // newest progress of a running attempt; nil if it has sent none
-	Waiting   string    // reason why a queued task waits, in words; only Client.Get returns it
+	Waiting   string    // reason why a queued task waits, in words
+	Imports   []string  // namespaces that the task uses besides its own
+	RerunBy   string    // namespace that made the task run again: it woke the task, changed meanwhile, or was missing
+	Blocked   bool      // the task waits in farm.Wait
 	Labels    map[string]string
 	Queue     string // empty for changes of a namespace, such as Set
 	Key       string
@@ -288,6 +291,7 @@ func newInfo(t *api.Task) *Info {
 		i.Missing = fmt.Sprintf("it is too large for a list: farm task show %s prints it", i.ID)
 	}
 	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())
+	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.readTimes(t)
 	labels, handlers := label.SplitCapabilities(t.GetNeeds())

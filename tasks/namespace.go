@@ -19,9 +19,10 @@ import (
 //	err := n.Set(ctx, "prices", []float64{2.5, 4})
 //	info, err := n.Exec(ctx, "prices[0] * 3") // info.Value is 7.5
 type Namespace struct {
-	c     *Client
-	name  string
-	stale bool
+	c        *Client
+	name     string
+	stale    bool
+	snapshot *snapshot // if set, it has the variables to read
 }
 
 // Namespace returns the namespace with the given name.
@@ -61,20 +62,25 @@ func (n *Namespace) Exec(ctx context.Context, source string) (*Info, error) {
 // values in interfaces, and pointers or maps that refer to the same value, even in a cycle. This
 // needs feature level 2, and does not apply if a type in v has its own JSON methods.
 func (n *Namespace) Set(ctx context.Context, key string, v any) error {
+	value, unit, err := n.encode(ctx, v)
+	if err != nil {
+		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
+	}
+	return n.setValue(ctx, key, value, &api.SetKey{Unit: unit})
+}
+
+// encode returns a value as JSON or, if that could lose something, as an encoded unit.
+func (n *Namespace) encode(ctx context.Context, v any) (value []byte, unit bool, err error) {
 	j, err := json.Marshal(v)
 	if err != nil || mayExceedJSON(reflect.TypeOf(v)) {
-		unit, more := n.encodeValue(ctx, v)
-		if more != nil {
-			return fmt.Errorf("set %s in %s: %w", key, n.name, more)
-		}
-		if unit != nil {
-			return n.setValue(ctx, key, unit, &api.SetKey{Unit: true})
+		if value, err := n.encodeValue(ctx, v); err != nil || value != nil {
+			return value, true, err
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrInvalid, err)
+		return nil, false, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	return n.SetJSON(ctx, key, j)
+	return j, false, nil
 }
 
 // SetJSON sets a variable to a JSON value of at most MaxSetBytes. It waits for its turn among the

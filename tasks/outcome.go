@@ -108,6 +108,9 @@ func (o outcome) report(a *assignment) *api.Complete {
 		out.Error = e
 		c.Ending, c.Cause = o.ending(a), text.Clip(e.Kind+": "+e.Message, maxCause)
 	}
+	if o.waited == 0 {
+		live.addAccess(c)
+	}
 	return c
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/nsimport"
 	"farm/namespace/value"
 )
 
@@ -27,6 +28,7 @@ type Variable struct {
 	Type    string          // Go type of the variable
 	Version uint64          // version of the namespace that last changed it
 	Age     time.Duration   // for Stale reads: time since the node last heard from a leader
+	Index   uint64          // for View.Pull: the log index of all its values, or 0 if they have none in common
 }
 
 // Variable reads a variable. If a type in it has its own JSON methods, such as MarshalJSON, a task
@@ -82,6 +84,9 @@ func (n *Namespace) Get(ctx context.Context, key string, v any) error {
 // readVariable passes the answer to a read to use. If the variable changed before use had fetched
 // its chunks, it reads again.
 func (n *Namespace) readVariable(ctx context.Context, key string, use func(*api.Reply) error) error {
+	if n.snapshot != nil {
+		return n.snapshot.use(variableName{n.name, key}, use)
+	}
 	for try := 1; ; try++ {
 		r, err := n.read(ctx, n.getCall(key))
 		if err != nil {
@@ -104,6 +109,9 @@ func (n *Namespace) getCall(key string) *api.Call {
 func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (*Variable, error) {
 	a := r.GetVariable()
 	v := &Variable{JSON: a.GetJson(), Type: a.GetType(), Version: a.GetVersion(), Age: time.Duration(r.Age)}
+	if n.snapshot != nil {
+		v.Index = n.snapshot.index
+	}
 	if v.JSON != nil {
 		return v, checkWhole(v.JSON)
 	}
@@ -136,7 +144,14 @@ func (n *Namespace) encodedValue(ctx context.Context, a *api.Variable) ([]byte, 
 
 // evaluate returns the JSON of a variable. A task in the namespace computes it.
 func (n *Namespace) evaluate(ctx context.Context, key string) (json.RawMessage, error) {
-	info, err := n.c.Run(ctx, Task{Namespace: n.name, Source: key, Keep: readKeep})
+	task := Task{Namespace: n.name, Source: key, Keep: readKeep}
+	if n.snapshot != nil && n.snapshot.mayHold { // a task in the namespace would wait for the handler
+		task.Namespace, task.Source = "", fmt.Sprintf("import n %q; n.%s", nsimport.Prefix+n.name, key)
+	}
+	info, err := n.c.Run(ctx, task)
+	if err == nil && n.snapshot != nil {
+		err = n.snapshot.checkCurrent(ctx, n.name)
+	}
 	if err != nil {
 		return nil, err
 	}

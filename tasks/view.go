@@ -18,7 +18,7 @@ import (
 const viewParallel = 64
 
 // View is an ordered list of namespaces to use together. A method of a view acts on each of its
-// namespaces, on several at the same time. This is not one transaction: if some fail, the others
+// namespaces, on several at the same time. A change is not one transaction: if some fail, the others
 // have still changed, and the error is a *ViewError that lists the failures.
 type View struct {
 	c     *Client
@@ -155,9 +155,13 @@ func (v *View) Delete(ctx context.Context, key string) error {
 
 // Pull reads a variable from each namespace. The values are in the order of the view; an element is
 // nil if its read failed. The function Pull returns Go values.
+//
+// All values belong to one log index, here and in Gather. There are two exceptions, in which
+// Variable.Index is 0: the node runs release bd744d1, or the values need several requests and change
+// during each of five tries. Client.Read has no exceptions.
 func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 	out := make([]*Variable, len(v.names))
-	err := v.each(func(i int, n *Namespace) (err error) {
+	err := v.eachValue(ctx, key, func(i int, n *Namespace) (err error) {
 		out[i], err = n.Variable(ctx, key)
 		return err
 	})
@@ -168,7 +172,10 @@ func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 // order of the view. After an error there are none.
 func Pull[T any](ctx context.Context, v *View, key string) ([]T, error) {
 	out := make([]T, len(v.names))
-	err := v.each(func(i int, n *Namespace) error { return n.Get(ctx, key, &out[i]) })
+	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
+		clear(out[i : i+1]) // an earlier try may have filled it
+		return n.Get(ctx, key, &out[i])
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -297,7 +304,7 @@ func exampleOf(values []json.RawMessage) string {
 // not a slice or array.
 func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, error) {
 	runs := make([][]json.RawMessage, len(v.names))
-	err := v.each(func(i int, n *Namespace) error {
+	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
 		x, err := n.Variable(ctx, key)
 		if err != nil {
 			return err

@@ -18,3 +18,9 @@ const (
 	kindInvalid        = "invalid"
 	kindInternal       = "internal"
 )
+
+// Reasons why an attempt has no effect without being a failure. Users do not see them.
+const (
+	kindWait       = "wait"
+	kindIncomplete = "incomplete"
+)

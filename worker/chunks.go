@@ -50,15 +50,15 @@ func waitAndDouble(ctx context.Context, delay *time.Duration) bool {
 // chunkLargeItems replaces the large items of a report with manifests, and returns their
 // chunks. smallBytes is the total size of the items in the namespace that are not in
 // chunks.
-func chunkLargeItems(r *api.Complete, smallBytes int64) (chunks []chunk.Chunk) {
-	sizes := make([]int, len(r.Put))
-	for i, it := range r.Put {
+func chunkLargeItems(items []*api.Item, smallBytes int64) (chunks []chunk.Chunk) {
+	sizes := make([]int, len(items))
+	for i, it := range items {
 		sizes[i] = len(it.Value)
 	}
 	for i, large := range chunk.SelectChunked(sizes, uint64(max(smallBytes, 0))) {
 		if large {
-			m, p := chunk.Split(r.Put[i].Value)
-			r.Put[i] = &api.Item{Key: r.Put[i].Key, Parts: transfer.EncodeManifest(&m)}
+			m, p := chunk.Split(items[i].Value)
+			items[i].Value, items[i].Parts = nil, transfer.EncodeManifest(&m)
 			chunks = append(chunks, p...)
 		}
 	}

@@ -98,6 +98,8 @@ func declarationsHash(a *attempts.Attempt) uint64 {
 	switch {
 	case a.Namespace != nil:
 		return a.Namespace.DeclarationsHash
+	case a.Assign.Shared != nil: // sources that differ only in the names of namespaces share their code
+		return uint64(len(a.Assign.Shared.Namespaces))
 	case a.JobSpec != nil:
 		return maphash.String(sourceHashSeed, a.JobSpec.Source)
 	case a.Work != nil:
@@ -167,6 +169,9 @@ func newRequest(a *attempts.Attempt) *request {
 	req := &request{task: a.Task, attempt: a.Number, job: a.Assign.Job}
 	if a.Namespace != nil {
 		req.namespace = a.Namespace.Name
+	}
+	if a.Assign.Shared != nil {
+		req.addShared(a.Assign.Shared)
 	}
 	wk := a.Work
 	if wk == nil {

@@ -78,12 +78,17 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 		Engine:  req.engine,
 		Discard: req.namespace == "",
 		Encoded: req.encoded, InputType: req.inputType, Fold: req.forFold, Last: req.fold, Strict: req.strict,
+		Imports: req.imports, Omitted: req.omitted,
 	}
 	for _, in := range req.inputs {
 		r.Inputs = append(r.Inputs, in)
 	}
 	if req.fold {
-		r.Source = e.missingSource(req)
+		p, err := e.analyse(req)
+		if err != nil {
+			return failureResponse(ctx, req, err)
+		}
+		r.Source = e.missingSource(req, p)
 		if len(e.namespace.Items()) > 0 {
 			r.Engine = "" // the namespace already has one
 		}
@@ -131,7 +136,7 @@ func (req *request) taskResults() map[string]namespace.TaskResult {
 
 func successResponse(req *request, res namespace.RunResult) *response {
 	resp := &response{value: res.JSON, valueType: res.Type, valueMissing: res.Missing, valueShown: res.Shown, resultType: res.ResultType,
-		delta: delta(res.Delta)}
+		delta: delta(res.Delta), imported: res.Imported}
 	for i, r := range res.Results {
 		if r.Encoded != nil {
 			resp.encoded = append(resp.encoded, make([][]byte, i+1-len(resp.encoded))...)
@@ -205,9 +210,32 @@ func inputMessage(req *request, i int, why string) string {
 	return fmt.Sprintf("input %d: %s", req.first+uint64(i), why)
 }
 
+// rerunResponse returns the response for an error after which the task runs again without a
+// failure, and nil for other errors.
+func rerunResponse(req *request, err error) *response {
+	if errors.Is(err, namespace.ErrWait) {
+		return &response{failure: &failure{kind: kindWait}}
+	}
+	f := &failure{kind: kindIncomplete, message: err.Error()}
+	if e, ok := errors.AsType[*namespace.MissingValuesError](err); ok {
+		return &response{failure: f, neededValues: e.Items}
+	}
+	e, ok := errors.AsType[*namespace.MissingImportsError](err)
+	if !ok {
+		return nil
+	}
+	if slices.Contains(e.Namespaces, req.namespace) {
+		f = &failure{kind: kindCompile, permanent: true, message: fmt.Sprintf("the code runs in namespace %q, so it cannot import it", req.namespace)}
+	}
+	return &response{failure: f, neededImports: e.Namespaces}
+}
+
 // failureResponse converts an error of package live into a response. If the engine stopped
 // in the middle of something, the child is not used again.
 func failureResponse(ctx context.Context, req *request, err error) *response {
+	if resp := rerunResponse(req, err); resp != nil && ctx.Err() == nil {
+		return resp
+	}
 	f := &failure{kind: kindInternal, message: err.Error()}
 	resp := &response{failure: f}
 	var (
@@ -293,9 +321,10 @@ func (e *liveEngine) setWithEngine(ctx context.Context, req *request, typ string
 	}
 	e.loadedFold = ""
 	res, err := e.namespace.Run(ctx, namespace.Run{
-		Task:   namespace.TaskInfo{ID: req.task, Namespace: req.namespace, Attempt: int(req.attempt)},
-		Source: fmt.Sprintf("func %s(v %s) { %s = v }", fn, typ, req.set),
-		Call:   fn,
+		Task:    namespace.TaskInfo{ID: req.task, Namespace: req.namespace, Attempt: int(req.attempt)},
+		Source:  fmt.Sprintf("func %s(v %s) { %s = v }", fn, typ, req.set),
+		Call:    fn,
+		Imports: req.imports, Omitted: req.omitted,
 		Inputs: []json.RawMessage{req.value},
 		Strict: req.strict,
 	})
@@ -337,11 +366,10 @@ type program struct {
 // called. This is nothing if the namespace already contains the program, and the whole
 // program if the namespace has none of its variables. Otherwise it is only the
 // declarations, so that existing variables keep their values.
-func (e *liveEngine) missingSource(req *request) string {
+func (e *liveEngine) missingSource(req *request, p *program) string {
 	if e.loadedFold == req.source {
 		return ""
 	}
-	p := e.analyse(req)
 	if p == nil { // the program needs the namespace, which then reports its errors
 		if e.isDeclared(req.call) {
 			return ""
@@ -393,28 +421,28 @@ func (p *program) declarations() string {
 }
 
 // analyse returns the declarations of the fold program. It returns nil if the program does
-// not compile without the namespace.
-func (e *liveEngine) analyse(req *request) *program {
+// not compile without the namespace, and an error if it needs other namespaces first.
+func (e *liveEngine) analyse(req *request) (*program, error) {
 	source := req.source
 	if p, ok := e.programs[source]; ok {
-		return p
+		return p, nil
 	}
 	if len(e.programs) >= maxPrograms {
 		clear(e.programs)
 	}
-	e.programs[source] = nil
 	engine, err := namespace.ChooseEngine(e.namespace.Items(), req.engine)
-	if err != nil {
-		return nil
+	var u *cell.Unit
+	if err == nil {
+		u, err = req.imports.Compile(nil, engine, source)
 	}
-	c := cell.NewCompilerFor(namespace.Target(engine))
-	env, err := namespace.Env(c, nil)
-	if err != nil {
-		return nil
+	if _, ok := errors.AsType[*namespace.MissingImportsError](err); ok {
+		return nil, err
 	}
-	u, err := c.Compile(env, source)
-	if err != nil {
-		return nil
+	if u == nil {
+		if len(req.imports) == 0 { // otherwise the result can change
+			e.programs[source] = nil
+		}
+		return nil, nil
 	}
 	p := &program{imports: u.Env.Imports, decls: map[string]string{}, vars: slices.Sorted(maps.Keys(u.Env.Vars))}
 	for _, d := range u.Env.Decls {
@@ -422,5 +450,5 @@ func (e *liveEngine) analyse(req *request) *program {
 		p.order = append(p.order, d.Key)
 	}
 	e.programs[source] = p
-	return p
+	return p, nil
 }

@@ -170,11 +170,16 @@ func (w *Worker) runAttempts(c *child) {
 		c.process.output.begin(func(stderr bool, at int64, data []byte) {
 			w.outbox.Output(&api.Output{Task: a.Task, Attempt: a.Number, Stderr: stderr, At: uint64(at) + 1, Data: bytes.Clone(data)})
 		})
-		res, ready := w.fetchInputs(c.process, cr)
-		if ready {
-			res = c.process.exchange(cr.request, cr.timeout, func(done, total int64) {
+		exchange := func() result {
+			return c.process.exchange(cr.request, cr.timeout, func(done, total int64) {
 				w.outbox.Progress(&api.Progress{Task: a.Task, Attempt: a.Number, Done: done, Total: total})
 			})
+		}
+		res, ready := w.fetchInputs(c.process, cr)
+		if ready && a.Assign.Shared != nil {
+			res = w.runShared(cr, exchange)
+		} else if ready {
+			res = exchange()
 		}
 		var out attemptOutput
 		out.stdout, out.stderr = c.process.output.end(res.death != nil)

@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/attempts"
 	"farm/internal/wire"
+	"farm/namespace"
 )
 
 // The worker and a child exchange frames. A frame consists of its length without this field
@@ -109,17 +110,35 @@ func appendItems(b []byte, items map[string][]byte) []byte {
 	return b
 }
 
-func readItems(r *wire.Reader) map[string][]byte {
+func readItems(r *wire.Reader) map[string][]byte { return readMap(r, r.Bytes) }
+
+// readMap reads a number of keys with their values. It returns nil if there are none.
+func readMap[V any](r *wire.Reader, value func() V) map[string]V {
 	n := r.Count()
 	if n == 0 {
 		return nil
 	}
-	m := make(map[string][]byte, n)
+	m := make(map[string]V, n)
 	for range n {
 		k := r.String()
-		m[k] = r.Bytes()
+		m[k] = value()
 	}
 	return m
+}
+
+func appendItemNames(b []byte, list []namespace.ItemName) []byte {
+	b = wire.AppendUint(b, uint64(len(list)))
+	for _, x := range list {
+		b = wire.AppendString(wire.AppendString(b, x.Namespace), x.Key)
+	}
+	return b
+}
+
+func readItemNames(r *wire.Reader) (list []namespace.ItemName) {
+	for range r.Count() {
+		list = append(list, namespace.ItemName{Namespace: r.String(), Key: r.String()})
+	}
+	return list
 }
 
 func appendStrings(b []byte, list []string) []byte {
@@ -171,6 +190,9 @@ type request struct {
 	items map[string][]byte
 	delta delta
 
+	imports namespace.Imports
+	omitted []namespace.ItemName // large variables of which items and imports have only the beginning
+
 	task      string
 	namespace string // empty if the namespace is private
 	attempt   uint32
@@ -205,6 +227,10 @@ func (req *request) append(b []byte) []byte {
 	case loadDelta:
 		b = req.delta.append(b)
 	}
+	b = wire.AppendUint(appendItemNames(b, req.omitted), uint64(len(req.imports)))
+	for name, items := range req.imports {
+		b = appendItems(wire.AppendString(b, name), items)
+	}
 	b = wire.AppendString(b, req.task)
 	b = wire.AppendString(b, req.namespace)
 	b = wire.AppendUint(b, uint64(req.attempt))
@@ -236,14 +262,10 @@ func readRequest(body []byte) (*request, error) {
 	case loadDelta:
 		req.delta = readDelta(r)
 	}
+	req.omitted = readItemNames(r)
+	req.imports = readMap(r, func() namespace.Items { return readItems(r) })
 	req.task, req.namespace, req.attempt, req.job = r.String(), r.String(), uint32(r.Uint()), r.String()
-	if n := r.Count(); n > 0 {
-		req.args = make(map[string]string, n)
-		for range n {
-			k := r.String()
-			req.args[k] = r.String()
-		}
-	}
+	req.args = readMap(r, r.String)
 	req.files = readItems(r)
 	req.source, req.call, req.inputs, req.first = r.String(), r.String(), readBlobs(r), r.Uint()
 	req.fold, req.set, req.value = r.Bool(), r.String(), r.Bytes()
@@ -273,6 +295,9 @@ type response struct {
 	failure     *failure
 	failed      []inputError // errors of single inputs; results has the results of the others
 	retireChild bool         // the child must not be used again
+	// The code has not started because it lacks these namespaces or large values.
+	neededImports []string
+	neededValues  []namespace.ItemName
 
 	value          []byte // JSON
 	valueMissing   string // reason why the value is omitted
@@ -283,7 +308,8 @@ type response struct {
 	encoded        [][]byte     // results for a fold in farm's own encoding, if JSON cannot represent all of them
 	resultType     string       // type of the results for a fold
 	delta          delta
-	submitted      [][]byte // submitted tasks, as encoded api.Submit messages
+	imported       map[string]namespace.Delta // changes of imported namespaces
+	submitted      [][]byte                   // submitted tasks, as encoded api.Submit messages
 
 	reservedBytes int64 // bytes of the worker's responseMemory that the response uses; not sent
 }
@@ -296,6 +322,7 @@ func (resp *response) append(b []byte) []byte {
 		b = wire.AppendString(b, f.message)
 		b = appendStrings(b, f.stack)
 		b = wire.AppendBool(b, f.permanent)
+		b = appendItemNames(appendStrings(b, resp.neededImports), resp.neededValues)
 		return appendBlobs(appendInputErrors(b, resp.failed), resp.results)
 	}
 	b = wire.AppendBytes(b, resp.value)
@@ -305,7 +332,11 @@ func (resp *response) append(b []byte) []byte {
 	b = wire.AppendBytes(wire.AppendString(b, resp.valueMissing), resp.valueShown)
 	b = appendInputErrors(b, resp.missingResults)
 	b = wire.AppendString(appendBlobs(b, resp.encoded), resp.resultType)
-	return resp.delta.append(b)
+	b = wire.AppendUint(resp.delta.append(b), uint64(len(resp.imported)))
+	for name, d := range resp.imported {
+		b = delta(d).append(wire.AppendString(b, name))
+	}
+	return b
 }
 
 func readResponse(body []byte) (*response, error) {
@@ -313,11 +344,13 @@ func readResponse(body []byte) (*response, error) {
 	resp := &response{retireChild: r.Bool()}
 	if r.Bool() {
 		resp.failure = &failure{kind: r.String(), message: r.String(), stack: readStrings(r), permanent: r.Bool()}
+		resp.neededImports, resp.neededValues = readStrings(r), readItemNames(r)
 		resp.failed, resp.results = readInputErrors(r), readBlobs(r)
 	} else {
 		resp.value, resp.valueType, resp.results, resp.submitted = r.Bytes(), r.String(), readBlobs(r), readBlobs(r)
 		resp.valueMissing, resp.valueShown, resp.missingResults = r.String(), r.Bytes(), readInputErrors(r)
 		resp.encoded, resp.resultType, resp.delta = readBlobs(r), r.String(), readDelta(r)
+		resp.imported = readMap(r, func() namespace.Delta { return namespace.Delta(readDelta(r)) })
 	}
 	return resp, r.Done()
 }

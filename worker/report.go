@@ -64,7 +64,7 @@ func (w *Worker) finish(c *child, a *attempts.Attempt, res result, out attemptOu
 func (w *Worker) report(c *child, a *attempts.Attempt, r attempts.Report, res result) {
 	succeeded := r.Ending == api.Ending_SUCCESS
 	switch {
-	case a.State == attempts.Removed:
+	case a.State == attempts.Removed, r.Ending == api.Ending_BLOCKED, r.Ending == api.Ending_INCOMPLETE:
 	case succeeded:
 		w.stats.Succeeded++
 	default:
@@ -102,6 +102,7 @@ func (w *Worker) buildReport(a *attempts.Attempt, res result, out attemptOutput)
 		r.Put, r.Delete, r.Submits, r.Done, r.Outcome = nil, nil, nil, 0, &api.Outcome{}
 		setEnding(r, &failure{kind: kindInternal, message: "the result cannot be stored: " + err.Error(), permanent: true})
 	}
+	chunks = append(chunks, w.addAccess(r, a.Assign.Shared, res.response)...)
 	report := attempts.Report{Complete: r, Chunks: chunks}
 	if res.response != nil && res.response.reservedBytes > 0 {
 		n := res.response.reservedBytes
@@ -116,7 +117,7 @@ func (w *Worker) buildReport(a *attempts.Attempt, res result, out attemptOutput)
 			w.mu.Lock()
 			smallBytes := a.Namespace.SmallBytes
 			w.mu.Unlock()
-			report.Chunks = append(chunks, chunkLargeItems(r, smallBytes)...)
+			report.Chunks = append(chunks, chunkLargeItems(r.Put, smallBytes)...)
 		}
 	}
 	return report
@@ -130,6 +131,10 @@ func setEnding(r *api.Complete, f *failure) {
 	}
 	r.Ending = endingOf(f)
 	r.Cause = text.Clip(text.Valid(f.kind+": "+f.message), maxCause)
+	if f.kind == kindWait || f.kind == kindIncomplete { // the task runs again, or the scheduler has the reason
+		r.Outcome = &api.Outcome{}
+		return
+	}
 	r.Outcome.Error = text.TaskError(f.kind, text.Clip(f.message, maxErrorLen), stackLines(f.stack))
 }
 
@@ -176,6 +181,10 @@ func endingOf(f *failure) api.Ending {
 	switch {
 	case f.kind == kindCancelled:
 		return api.Ending_STOPPED
+	case f.kind == kindWait:
+		return api.Ending_BLOCKED
+	case f.kind == kindIncomplete:
+		return api.Ending_INCOMPLETE
 	case f.permanent:
 		return api.Ending_PERMANENT
 	}
@@ -229,6 +238,9 @@ func (w *Worker) fillSuccess(r *api.Complete, resp *response) *failure {
 	}
 	slices.SortFunc(r.Put, func(a, b *api.Item) int { return strings.Compare(a.Key, b.Key) })
 	r.Delete = resp.delta.Delete
+	for _, d := range resp.imported {
+		n += d.Size()
+	}
 	if limit := w.cfg.Limits.DeltaBytes; int64(n) > limit {
 		r.Put, r.Delete, r.Submits = nil, nil, nil
 		return &failure{kind: kindLimit, message: fmt.Sprintf("changes to the namespace: %d bytes is over the limit of %d", n, limit)}

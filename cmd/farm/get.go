@@ -2,14 +2,17 @@ package main
 
 import (
 	"context"
+	"errors"
 
 	"github.com/urfave/cli/v2"
+
+	"farm/tasks"
 )
 
 func (a *app) getCommand() *cli.Command {
 	return &cli.Command{
 		Name: "get", Usage: "print a variable of a namespace as JSON", UsageText: "farm get [flags] NS KEY",
-		Description: "KEY is the name of the variable. " + nsHelp + " Each line of output then begins with the namespace. The JSON is complete, and equals the output of Go's " +
+		Description: "KEY is the name of the variable. " + nsHelp + " Each line of output then begins with the namespace, and all values belong to one moment. The JSON is complete, and equals the output of Go's " +
 			"encoding/json. NaN, infinities and complex numbers are strings. A terminal shows only the beginning of a long " +
 			"value.",
 		Flags: a.clientFlags(
@@ -35,14 +38,29 @@ func (a *app) runGet(ctx context.Context, conn *connection, o *getOptions) error
 	if err != nil {
 		return err
 	}
-	return a.forEach(ctx, names, func(ctx context.Context, ns string) (func() error, error) {
-		n := conn.Namespace(ns)
-		if o.stale {
-			n = n.Stale()
+	view := conn.View(names...)
+	if o.stale {
+		view = view.Stale()
+	}
+	list, err := view.Pull(ctx, o.key)
+	values, errs := map[string]*tasks.Variable{}, map[string]error{}
+	if failed, ok := errors.AsType[*tasks.ViewError](err); ok {
+		for _, f := range failed.Failed {
+			errs[f.Namespace] = f.Err
 		}
-		v, err := n.Variable(ctx, o.key)
+	} else if err != nil {
+		return err
+	}
+	for i, name := range names {
+		values[name] = list[i]
+	}
+	if len(list) > 1 && list[0] != nil && list[0].Index == 0 {
+		a.warnOfMixedValues(ctx, conn)
+	}
+	return a.forEach(ctx, names, func(ctx context.Context, ns string) (func() error, error) {
+		v, err := values[ns], errs[ns]
 		if err != nil && (v == nil || !o.showType) {
-			return nil, missingNamespace(ctx, n, err)
+			return nil, missingNamespace(ctx, conn.Namespace(ns), err)
 		}
 		text := string(v.JSON)
 		if o.showType {
@@ -51,7 +69,7 @@ func (a *app) runGet(ctx context.Context, conn *connection, o *getOptions) error
 		return func() error {
 			switch {
 			case o.json:
-				return a.printJSON(variableJSON{ns, o.key, v.JSON, v.Type, v.Version})
+				return a.printJSON(variableJSON{ns, o.key, v.JSON, v.Type, v.Version, v.Index})
 			case many:
 				a.printValue(ns+": ", text)
 			default:
@@ -60,4 +78,11 @@ func (a *app) runGet(ctx context.Context, conn *connection, o *getOptions) error
 			return nil
 		}, nil
 	})
+}
+
+// warnOfMixedValues reports values without a common log index, unless the farm is too old to have one.
+func (a *app) warnOfMixedValues(ctx context.Context, conn *connection) {
+	if s, err := conn.Status(ctx); err == nil && s.Level > 1 {
+		a.io.message("the values kept changing while they were read, so they belong to different moments")
+	}
 }

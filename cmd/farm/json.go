@@ -28,6 +28,9 @@ type taskJSON struct {
 	Namespace string            `json:"namespace,omitempty" about:"its namespace; none for a private task"`
 	Job       string            `json:"job,omitempty" about:"its job"`
 	Parent    string            `json:"parent,omitempty" about:"task that submitted it; none if a client did"`
+	Imports   []string          `json:"imports,omitempty" about:"namespaces that it uses besides its own"`
+	RerunBy   string            `json:"rerun_by,omitempty" about:"namespace that caused its newest rerun"`
+	Blocked   bool              `json:"blocked,omitempty" about:"whether it waits in farm.Wait"`
 	By        string            `json:"by,omitempty" about:"token whose rights it has; none in an open farm"`
 	Handler   string            `json:"handler,omitempty" about:"handler that it calls; none for a cell"`
 	State     tasks.State       `json:"state" about:"queued, running, succeeded, failed, cancelled"`
@@ -59,7 +62,7 @@ type taskJSON struct {
 	Queue     string            `json:"queue,omitempty" about:"its queue"`
 	Key       string            `json:"key,omitempty" about:"its key for the limits per key of the queue"`
 	Unique    string            `json:"unique,omitempty" about:"its unique key"`
-	Waiting   string            `json:"waiting,omitempty" about:"reason why a queued task waits; only in task show"`
+	Waiting   string            `json:"waiting,omitempty" about:"reason why a queued task waits"`
 }
 
 type progressJSON struct {
@@ -77,7 +80,7 @@ type errorJSON struct {
 func jsonTask(i *tasks.Info) taskJSON {
 	t := taskJSON{ID: i.ID, Namespace: i.Namespace, Job: i.Job, Parent: i.Parent, By: i.By, Handler: i.Handler, State: i.State, Attempt: i.Attempt, Worker: i.Worker, Value: i.Value, Type: i.Type,
 		Results: i.Results, Causes: i.Causes, Submitted: jsonTime(i.Submitted), Started: jsonTime(i.Started), Finished: jsonTime(i.Finished),
-		Labels: nilIfEmpty(i.Labels), Waiting: i.Waiting, Queue: i.Queue, Key: i.Key, Unique: i.UniqueKey}
+		Labels: nilIfEmpty(i.Labels), Waiting: i.Waiting, Queue: i.Queue, Key: i.Key, Unique: i.UniqueKey, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked}
 	t.NotBefore, t.Deadline, t.After, t.AfterWhen, t.Awaits = jsonTime(i.NotBefore), jsonTime(i.Deadline), i.After, i.AfterWhen, i.Awaits
 	if i.Keep > 0 {
 		t.Keep = i.Keep.String()
@@ -122,6 +125,7 @@ type variableJSON struct {
 	Value     json.RawMessage `json:"value" about:"its value"`
 	Type      string          `json:"type" about:"its Go type"`
 	Version   uint64          `json:"version" about:"version of the namespace that changed it last"`
+	Index     uint64          `json:"index,omitempty" about:"log index to which all printed values belong"`
 }
 
 type namespaceJSON struct {

@@ -174,7 +174,7 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 		return err
 	}
 	if o.detach {
-		conn, err := a.connect(ctx, o.addr)
+		conn, err := a.connectFor(ctx, o.addr, src)
 		if err != nil {
 			return err
 		}
@@ -188,7 +188,7 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 		}
 	}
 	defer results.discard()
-	conn, err := a.connect(ctx, o.addr)
+	conn, err := a.connectFor(ctx, o.addr, src)
 	if err != nil {
 		return err
 	}
@@ -297,6 +297,19 @@ func failedInputsError(job string, n int) error {
 	return fmt.Errorf("%d %s failed: \"farm job failures %s\" lists the reasons, and \"farm job retry %s\" runs failed inputs again", n, plural(n, "input"), job, job)
 }
 
+// connectFor connects to the farm, and checks a program against the namespaces that it imports.
+func (a *app) connectFor(ctx context.Context, addr string, src source) (*connection, error) {
+	conn, err := a.connect(ctx, addr)
+	if err != nil || !src.importsNamespaces() {
+		return conn, err
+	}
+	if err := src.checkIn(ctx, conn, ""); err != nil {
+		conn.close()
+		return nil, a.taskEnd(src, nil, err, "")
+	}
+	return conn, nil
+}
+
 // checkProgram checks a program before anything is submitted. The program must declare the
 // functions call and fold. checkProgram returns the type of the inputs of call.
 func (s source) checkProgram(call, fold string) (*records.Type, error) {
@@ -309,6 +322,9 @@ func (s source) checkProgram(call, fold string) (*records.Type, error) {
 			continue
 		}
 		sig, err := namespace.FunctionSignature(s.engine, s.text, fn)
+		if _, imports := errors.AsType[*namespace.MissingImportsError](err); imports {
+			return nil, nil // the inputs keep the types that they have in their file
+		}
 		if err != nil {
 			return nil, usageErrorf("%s declares no function %s that can be called", s.name, fn)
 		}

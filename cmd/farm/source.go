@@ -7,10 +7,12 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"farm/internal/nsimport"
 	"farm/internal/records"
 	"farm/namespace"
 	"farm/tasks"
@@ -62,7 +64,10 @@ func (s source) addName(msg string) string {
 // check checks the source as the farm would, before anything is submitted. It returns the
 // *tasks.TaskError that the task would have.
 func (s source) check(items map[string][]byte) error {
-	err := namespace.CheckForEngine(items, s.engine, s.text)
+	return checkError(namespace.CheckForEngine(items, s.engine, s.text))
+}
+
+func checkError(err error) error {
 	var compile *namespace.CompileError
 	var notAllowed *namespace.NotAllowedError
 	var limit *namespace.LimitError
@@ -102,34 +107,58 @@ func engineSetter(to *string) setter {
 	}
 }
 
-// checkIn checks the source against the current content of a namespace. Unfinished tasks in
-// the namespace can change this content; in this case the farm decides.
+func (s source) importsNamespaces() bool { return len(nsimport.List(s.text)) > 0 }
+
+// maxCheckedNamespaces is the number of namespaces that a command reads to check a cell.
+const maxCheckedNamespaces = 8
+
+// checkIn checks the source against the current content of a namespace and of its imports. ns is
+// empty for a private namespace. The farm decides instead if the namespaces are too large to read, or
+// if unfinished tasks can change them.
 func (s source) checkIn(ctx context.Context, conn *connection, ns string) error {
-	if ns == "" {
-		return s.check(nil)
+	var names []string
+	for _, im := range nsimport.List(s.text) {
+		names = append(names, im.Namespace)
+	}
+	if len(names) > maxCheckedNamespaces || slices.Contains(names, ns) {
+		return nil
+	}
+	if ns != "" {
+		names = append(names, ns)
 	}
 	for again := false; ; again = true {
-		items, err := conn.Namespace(ns).Items(ctx)
-		if errors.Is(err, tasks.ErrLimit) {
-			return nil // the namespace is too large to read, so the farm decides
+		stored := namespace.Imports{}
+		for _, name := range names {
+			items, err := conn.Namespace(name).Items(ctx)
+			if errors.Is(err, tasks.ErrLimit) {
+				return nil
+			}
+			if err != nil && !errors.Is(err, tasks.ErrNotFound) {
+				return err
+			}
+			stored[name] = items
 		}
-		if err != nil && !errors.Is(err, tasks.ErrNotFound) {
-			return err
-		}
-		bad := s.check(items)
-		if bad == nil || again {
+		own := stored[ns]
+		delete(stored, ns)
+		_, err := stored.Compile(own, s.engine, s.text)
+		if bad := checkError(err); bad == nil || again {
 			return bad
 		}
 		// A task that finished after the read can have declared the missing name. If no
 		// task is unfinished now, the second check is final.
+		if busy, err := haveUnfinishedTasks(ctx, conn, names); busy || err != nil {
+			return err
+		}
+	}
+}
+
+func haveUnfinishedTasks(ctx context.Context, conn *connection, namespaces []string) (bool, error) {
+	for _, name := range namespaces {
 		for _, state := range []tasks.State{tasks.Queued, tasks.Running} {
-			live, err := conn.List(ctx, tasks.Filter{Namespace: ns, State: state, Limit: 1})
-			if err != nil {
-				return err
-			}
-			if len(live) > 0 {
-				return nil
+			if live, err := conn.List(ctx, tasks.Filter{Namespace: name, State: state, Limit: 1}); err != nil || len(live) > 0 {
+				return len(live) > 0, err
 			}
 		}
 	}
+	return false, nil
 }

@@ -125,7 +125,7 @@ func (a *app) runSubmit(ctx context.Context, o *submitOptions) error {
 	defer conn.close()
 	t := &o.task
 	startsLater := t.Delay > 0 || !t.At.IsZero() || len(t.After) > 0 // then the namespace can change before the start
-	if t.Namespace != "" && !startsLater {
+	if (t.Namespace != "" || src.importsNamespaces()) && !startsLater {
 		if err := src.checkIn(ctx, conn, t.Namespace); err != nil {
 			return a.taskEnd(src, nil, err, "")
 		}

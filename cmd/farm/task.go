@@ -115,6 +115,10 @@ func (a *app) showTask(i *tasks.Info) {
 	line("namespace", i.Namespace)
 	line("job", i.Job)
 	line("parent", i.Parent)
+	line("imports", strings.Join(i.Imports, ", "))
+	if i.RerunBy != "" {
+		line("rerun", "because of namespace "+i.RerunBy)
+	}
 	line("by", i.By)
 	line("attempt", i.Attempt)
 	line("worker", i.Worker)

@@ -100,22 +100,43 @@ func (e *Env) mentionsGuest(d *Decl) bool {
 }
 
 // checkGuestImport checks the import of a namespace under a name. The name can stand for another
-// namespace than in earlier cells, unless a declaration uses it.
+// namespace than in earlier cells.
 func (pc *parsedCell) checkGuestImport(is *ast.ImportSpec, name, path string) error {
 	if !token.IsIdentifier(name) || name == "main" || name == "init" {
 		return pc.errorAt(is.Pos(), "%s cannot be a name in Go code: write import other %q", name, path)
 	}
-	old := pc.imports[name]
-	if old == path || !isGuestPath(old) || old != pc.before.Imports[name] {
-		return nil
+	if old := pc.imports[name]; isGuestPath(old) && pc.guestImports[name] == nil {
+		delete(pc.imports, name)
 	}
-	for _, d := range pc.before.Decls {
-		if d.mentioned[name] {
-			return pc.errorAt(is.Pos(), "%s names %q in %s: choose another name", name, old, d.Key)
+	pc.guestImports[name] = is
+	return nil
+}
+
+// checkRenamedGuests returns an error if an import would redirect a declaration of an earlier cell
+// to another namespace.
+func (pc *parsedCell) checkRenamedGuests() error {
+	for _, name := range slices.Sorted(maps.Keys(pc.guestImports)) {
+		old := pc.before.Imports[name]
+		if old == "" || old == pc.imports[name] {
+			continue
+		}
+		for _, d := range pc.kept {
+			if _, again := pc.c.declaredAt[d.Key+"/"+BaseFile]; d.mentioned[name] && !again {
+				return pc.errorAt(pc.guestImports[name].Pos(), "%s names %q in %s: choose another name, or declare %[3]s again", name, old, d.Key)
+			}
 		}
 	}
-	delete(pc.imports, name)
 	return nil
+}
+
+// Signatures returns the declarations of a cell without its statements and function bodies, which
+// may use namespaces that the compiler does not have.
+func (c *Compiler) Signatures(src string) (*types.Package, error) {
+	pc, err := c.parseCell(c.newEnv(nil, nil, nil), src, nil)
+	if err != nil {
+		return nil, err
+	}
+	return c.newEnv(pc.imports, pc.added, nil).Types()
 }
 
 // allowUnexported removes the errors about unexported members of imported namespaces. The type

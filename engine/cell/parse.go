@@ -1,6 +1,7 @@
 package cell
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"go/ast"
@@ -30,6 +31,8 @@ type parsedCell struct {
 	added    []*Decl           // new or changed declarations of the cell
 	replaced map[string]bool   // names that declarations of the cell redefine
 
+	guestImports map[string]*ast.ImportSpec // the cell's imports of namespaces, by local name
+
 	stmts        []ast.Stmt            // top-level statements
 	trailing     ast.Expr              // final expression, or nil
 	topVars      []string              // variables that top-level statements define, in order
@@ -43,7 +46,7 @@ type parsedCell struct {
 func (c *Compiler) newParsedCell(env *Env, alsoTouched []string) *parsedCell {
 	return &parsedCell{c: c, number: c.startUnit(), before: env, alsoTouched: alsoTouched,
 		imports: maps.Clone(env.Imports), vars: maps.Clone(env.Vars),
-		replaced: map[string]bool{}, topVarIdents: map[string]*ast.Ident{}}
+		replaced: map[string]bool{}, topVarIdents: map[string]*ast.Ident{}, guestImports: map[string]*ast.ImportSpec{}}
 }
 
 // parseCell is the first pass of the compiler.
@@ -52,7 +55,7 @@ func (c *Compiler) parseCell(env *Env, src string, alsoTouched []string) (*parse
 	if err := pc.parse(src); err != nil {
 		return nil, err
 	}
-	if err := pc.findTopVars(); err != nil {
+	if err := cmp.Or(pc.checkRenamedGuests(), pc.findTopVars()); err != nil {
 		return nil, err
 	}
 	return pc, nil

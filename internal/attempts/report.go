@@ -40,7 +40,7 @@ func (t *Tracker) applyReport(a *Attempt) {
 	ns, r := a.Namespace, &a.report
 	ns.unsettled = append(ns.unsettled, a)
 	switch {
-	case r.Ending == api.Ending_FAILURE:
+	case r.Ending == api.Ending_FAILURE || r.Ending == api.Ending_INCOMPLETE:
 		ns.blockedBy = a
 	case r.Ending == api.Ending_SUCCESS && len(r.Put)+len(r.Delete) > 0:
 		undo := ns.apply(r.Changes)

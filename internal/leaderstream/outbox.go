@@ -249,6 +249,9 @@ func reportSize(c *api.Complete) int {
 	for _, s := range c.Submits {
 		n += proto.Size(s) + 4
 	}
+	if c.Access != nil {
+		n += proto.Size(c.Access)
+	}
 	return n + OutcomeSize(c.Outcome)
 }
 

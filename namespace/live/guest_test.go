@@ -123,7 +123,8 @@ var importScripts = map[string]string{
 		d> import to "ns/c"; to.n => "text"
 		d> func Show() any { return to.n }; Show() => "text"
 		c> n := 1.5
-		d> Show() => 1.5`,
+		d> Show() => 1.5
+		d> import to "ns/a"; func Show() any { return to.n }; Show() => 5`,
 	"wait": `
 		a> import "farm"; n := 0
 		a> n++; func() { defer func() { recover() }(); farm.Wait(n > 1) }() => !farm.Wait is false

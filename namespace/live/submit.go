@@ -3,6 +3,7 @@ package live
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -248,6 +249,9 @@ func (k *sourceChecker) once(key sourceKey, check func(*cell.Compiler) error) er
 		k.compilers[key.engine] = cell.NewCompilerFor(ns.Target(key.engine))
 	}
 	err := check(k.compilers[key.engine])
+	if _, ok := errors.AsType[*ns.MissingImportsError](err); ok { // only the new task can read them
+		err = nil
+	}
 	k.results[key] = err
 	return err
 }

@@ -71,6 +71,7 @@ func optionsOf(s *api.Submit) *scheduler.TaskOptions {
 		slices.Sort(o.Needs)
 		o.Needs = slices.Compact(o.Needs)
 	}
+	o.Sharing = sharingOf(s.Work.Source)
 	if s.Queue != scheduler.DefaultQueue {
 		o.Queue = s.Queue
 	}

@@ -126,6 +126,9 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 		return
 	}
 	v.Needs, v.Key = o.Needs, o.Key
+	if o.Sharing != nil {
+		v.Imports, v.RerunBy, v.Blocked = o.ImportNames(), o.Sharing.RerunBy, o.Sharing.Blocked
+	}
 	if o.Unique != nil {
 		v.Unique = o.Unique.Key
 	}

@@ -244,6 +244,9 @@ type Session struct {
 // Worker returns the worker's ID.
 func (x *Session) Worker() string { return x.worker }
 
+// HasHandlers reports whether the worker runs handlers instead of cells.
+func (x *Session) HasHandlers() bool { return x.hasHandlers }
+
 // StreamBroke records that the stream has ended. The worker can connect again within Times.Grace.
 func (x *Session) StreamBroke(now time.Time) { x.brokenSince = now }
 
@@ -282,7 +285,7 @@ func (x *Session) Commands(m *api.FromWorker) ([]scheduler.Command, error) {
 	for _, c := range m.Completes {
 		cmd, err := x.completeCommand(c)
 		if err != nil { // the worker would repeat the report on each new stream
-			cmd, err = x.completeCommand(failedReport(c, err))
+			cmd, err = x.completeCommand(FailedReport(c, "invalid", err))
 		}
 		if err != nil {
 			return nil, err
@@ -315,16 +318,17 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 		return nil, err
 	}
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
-		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, InputsDone: c.Done, Delta: scheduler.Delta{Delete: c.Delete}}
+		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, InputsDone: c.Done}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}
-	for _, it := range c.Put {
-		m, err := transfer.DecodeManifest(it.Parts)
-		if err != nil {
+	if cmd.Delta, err = apiconv.Delta(c.Put, c.Delete); err != nil {
+		return nil, err
+	}
+	if c.Access != nil {
+		if cmd.Access, err = apiconv.Access(c.Access); err != nil {
 			return nil, err
 		}
-		cmd.Delta.Put = append(cmd.Delta.Put, scheduler.Item{Key: it.Key, Value: it.Value, Manifest: m})
 	}
 	cmd.Submits = submits
 	return cmd, nil
@@ -344,12 +348,12 @@ func submitCommands(c *api.Complete) (out []*scheduler.Submit, err error) {
 	return out, nil
 }
 
-// failedReport converts an invalid report into a failure.
+// FailedReport converts a report into a failure of the given kind.
 // The worker then learns which version of the namespace is valid.
-func failedReport(c *api.Complete, why error) *api.Complete {
+func FailedReport(c *api.Complete, kind string, why error) *api.Complete {
 	o := &api.Outcome{Stdout: c.GetOutcome().GetStdout(), Stderr: c.GetOutcome().GetStderr(), StdoutCut: c.GetOutcome().GetStdoutCut(),
-		StderrCut: c.GetOutcome().GetStderrCut(), Error: &api.TaskError{Kind: "invalid", Message: why.Error()}}
-	return &api.Complete{Task: c.Task, Attempt: c.Attempt, Epoch: c.Epoch, Base: c.Base, Ending: api.Ending_PERMANENT, Cause: "invalid: " + why.Error(),
+		StderrCut: c.GetOutcome().GetStderrCut(), Error: &api.TaskError{Kind: kind, Message: why.Error()}}
+	return &api.Complete{Task: c.Task, Attempt: c.Attempt, Epoch: c.Epoch, Base: c.Base, Ending: api.Ending_PERMANENT, Cause: kind + ": " + why.Error(),
 		Outcome: o, Took: c.Took}
 }
 
@@ -424,7 +428,7 @@ func (x *Session) stop(task string, attempt uint32) {
 
 // assign sends a task to the worker, with all data that the worker needs and does not have.
 func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
-	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Namespace, Epoch: t.Epoch, Work: t.Body, Timeout: t.Timeout, Job: t.Job, Order: t.Order}
+	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Home(), Epoch: t.Epoch, Work: t.Body, Timeout: t.Timeout, Job: t.Job, Order: t.Order}
 	a.Last = t.Failures >= t.Retries
 	if d := t.Deadline(); d > 0 {
 		a.Left = max(d-s.Clock, 1)
@@ -444,10 +448,13 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 			transfer.FoldInputs(a, &o)
 		}
 	}
-	if !x.hasHandlers { // handlers read results through the API
+	if !x.hasHandlers { // handlers read results and variables through the API
 		a.After = dependencies(s, t)
+		if t.IsTransaction() {
+			a.Shared = sharedNamespaces(s, t)
+		}
 	}
-	if t.Namespace != "" && s.Head(t.Namespace) == t {
+	if t.Home() != "" && s.Head(t.Namespace) == t {
 		a.Load = x.namespaceUpdate(s, t.Namespace)
 	}
 	x.assigned[t.ID] = t.Attempt
@@ -525,9 +532,7 @@ func (x *Session) namespaceUpdate(s *scheduler.State, space string) *api.Load {
 	if ok && have < n.Version && have >= n.Cleared && have > 0 {
 		l.Since = have
 	}
-	s.StoredItems(space, l.Since, func(it scheduler.Item, v uint64) {
-		l.Items = append(l.Items, &api.Item{Key: it.Key, Value: it.Value, Version: v, Parts: transfer.EncodeManifest(it.Manifest)})
-	})
+	l.Items = itemsSince(s, space, l.Since)
 	return l
 }
 
@@ -549,7 +554,7 @@ func (x *Session) resync(s *scheduler.State, hello *api.Hello) {
 		}
 		delete(held, t.ID)
 		x.assigned[t.ID] = t.Attempt
-		if t.Namespace != "" && s.Head(t.Namespace) == t {
+		if t.Home() != "" && s.Head(t.Namespace) == t {
 			x.versions[t.Namespace] = s.Namespace(t.Namespace).Version
 		}
 	}

@@ -1,0 +1,96 @@
+package apiconv
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/internal/nsimport"
+	"farm/scheduler"
+)
+
+// ErrNoTransactions is the reason why a farm below the level scheduler.Transactions refuses a request.
+var ErrNoTransactions = fmt.Errorf("transactions, farm.Wait and farm.Send need feature level %d, which the farm reaches when all of its nodes are upgraded",
+	scheduler.Transactions)
+
+// Communicates reports whether a call needs the level scheduler.Transactions.
+func Communicates(c *api.Call) bool {
+	return c.GetCommit() != nil || nsimport.Communicates(c.GetSubmit().GetWork().GetSource()) ||
+		nsimport.Communicates(c.GetOpenJob().GetSpec().GetSource()) ||
+		nsimport.Communicates(c.GetPutSchedule().GetSchedule().GetTask().GetWork().GetSource())
+}
+
+// ReportCommunicates reports whether the report of an attempt needs the level scheduler.Transactions.
+func ReportCommunicates(c *api.Complete) bool {
+	return c.Access != nil || c.Ending == api.Ending_BLOCKED || c.Ending == api.Ending_INCOMPLETE ||
+		slices.ContainsFunc(c.Submits, func(s *api.Submit) bool { return nsimport.Communicates(s.GetWork().GetSource()) })
+}
+
+// sharingOf returns the namespaces that a cell imports, or nil.
+func sharingOf(source string) *scheduler.Sharing {
+	specs := nsimport.ListWithWrites(source)
+	if len(specs) == 0 {
+		return nil
+	}
+	written := map[string]bool{}
+	for _, im := range specs {
+		written[im.Namespace] = written[im.Namespace] || im.Written
+	}
+	x := &scheduler.Sharing{}
+	for _, name := range slices.Sorted(maps.Keys(written)) {
+		x.Imports = append(x.Imports, scheduler.Import{Name: name, Written: written[name]})
+	}
+	return x
+}
+
+// ImportsOf returns the namespaces that a submission imports.
+func ImportsOf(s *api.Submit) []string {
+	return (&scheduler.TaskOptions{Sharing: sharingOf(s.GetWork().GetSource())}).ImportNames()
+}
+
+// Stamp returns the stamp of the current content of a namespace.
+func Stamp(s *scheduler.State, name string) *api.Stamp {
+	x := s.Stamp(name)
+	return &api.Stamp{Namespace: name, Version: x.Version, Changed: uint64(x.Changed)}
+}
+
+// Stamps converts stamps for the scheduler.
+func Stamps(list []*api.Stamp) []scheduler.Stamp {
+	out := make([]scheduler.Stamp, len(list))
+	for i, x := range list {
+		out[i] = scheduler.Stamp{Namespace: x.GetNamespace(), Version: x.GetVersion(), Changed: int64(x.GetChanged())}
+	}
+	return out
+}
+
+// Access converts the reads and writes of a transaction. A node must have turned its sets into writes.
+func Access(a *api.Access) (*scheduler.Access, error) {
+	if len(a.Sets) > 0 {
+		return nil, errors.New("this farm has no namespaces")
+	}
+	out := &scheduler.Access{Reads: Stamps(a.Reads)}
+	for _, w := range a.Writes {
+		d, err := Delta(w.GetPut(), w.GetDelete())
+		if err != nil {
+			return nil, err
+		}
+		out.Writes = append(out.Writes, scheduler.Write{Namespace: w.GetNamespace(), Delta: d})
+	}
+	return out, nil
+}
+
+// Delta converts the changed and the removed items of a namespace.
+func Delta(put []*api.Item, removed []string) (scheduler.Delta, error) {
+	d := scheduler.Delta{Delete: removed}
+	for _, it := range put {
+		m, err := transfer.DecodeManifest(it.Parts)
+		if err != nil {
+			return d, err
+		}
+		d.Put = append(d.Put, scheduler.Item{Key: it.Key, Value: it.Value, Manifest: m})
+	}
+	return d, nil
+}

@@ -1,0 +1,220 @@
+package tasks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"farm/api"
+	"farm/internal/text"
+	"farm/namespace/value"
+)
+
+const (
+	// MaxTxBytes is the greatest size of the values that one Tx sets, with their names.
+	MaxTxBytes = 512 << 10
+	// transactionLevel is the feature level from which a farm has transactions.
+	transactionLevel = 2
+	// maxRerunPause is the longest pause before a function of Update or Read runs again.
+	maxRerunPause = 100 * time.Millisecond
+)
+
+// Tx is a transaction over the variables of several namespaces. All its reads see one state of the
+// farm, and all its writes take effect together. It is safe for concurrent use.
+type Tx struct {
+	ctx      context.Context
+	readOnly bool
+
+	mu       sync.Mutex
+	snapshot *snapshot
+	sets     map[variableName]*api.SetKey
+	setBytes int
+	closed   bool
+}
+
+func newTx(ctx context.Context, c *Client) *Tx {
+	return &Tx{ctx: ctx, snapshot: newSnapshot(c, false), sets: map[variableName]*api.SetKey{}}
+}
+
+// Update calls fn, and commits its writes if no namespace that it has used has changed meanwhile.
+// Otherwise it calls fn again, until ctx ends. If fn returns an error, Update writes nothing and
+// returns that error.
+//
+// Update holds no namespace while fn runs, so a namespace that changes all the time can keep it
+// from committing. A cell or a handler (Attempt.Tx) always gets its turn.
+func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error) error {
+	return c.transact(ctx, false, fn)
+}
+
+// Read is Update for a function that only reads. If one call of Tx.Load covers its reads, it
+// usually runs only once, however often the namespaces change.
+func (c *Client) Read(ctx context.Context, fn func(tx *Tx) error) error {
+	return c.transact(ctx, true, fn)
+}
+
+func (c *Client) transact(ctx context.Context, readOnly bool, fn func(*Tx) error) error {
+	for pause := time.Millisecond; ; pause = min(2*pause, maxRerunPause) {
+		tx := newTx(ctx, c)
+		tx.readOnly = readOnly
+		err := fn(tx)
+		switch access, outdated := tx.close(); {
+		case outdated:
+		case err != nil || len(access.Sets) == 0:
+			return err
+		default:
+			if err := c.commit(ctx, access); !errors.Is(err, ErrConflict) {
+				return err
+			}
+		}
+		select {
+		case <-time.After(rand.N(pause)):
+		case <-ctx.Done():
+			return fmt.Errorf("the namespaces kept changing: %w", contextError(ctx))
+		}
+	}
+}
+
+func (c *Client) commit(ctx context.Context, a *api.Access) error {
+	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: NewID(), Access: a}}}, true)
+	if err == nil {
+		_, err = c.awaitFinal(ctx, r.GetTask())
+	}
+	if err != nil {
+		return fmt.Errorf("commit: %w", err)
+	}
+	return nil
+}
+
+// close ends the transaction. outdated reports whether a read has failed because of a change.
+func (tx *Tx) close() (a *api.Access, outdated bool) {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	tx.closed = true
+	return &api.Access{Reads: tx.snapshot.reads(), Sets: slices.Collect(maps.Values(tx.sets))}, tx.snapshot.outdated.Load()
+}
+
+// do calls fn with mu held, if the transaction can be used.
+func (tx *Tx) do(fn func() error) error {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	if tx.closed {
+		return fmt.Errorf("%w: the transaction is over", ErrClosed)
+	}
+	switch ok, err := tx.snapshot.c.conn.atLevel(tx.ctx, transactionLevel); {
+	case err != nil:
+		return err
+	case !ok:
+		return fmt.Errorf("%w: transactions need feature level %d, which the farm reaches when all of its nodes are upgraded", ErrInvalid, transactionLevel)
+	}
+	return fn()
+}
+
+// Load reads a variable of several namespaces with one request, so that Get needs none for them.
+func (tx *Tx) Load(key string, namespaces ...string) error {
+	return tx.do(func() error { return tx.snapshot.load(tx.ctx, key, namespaces) })
+}
+
+// Index returns a log index at which all reads so far were current, or 0 before the first read.
+func (tx *Tx) Index() uint64 {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	return tx.snapshot.index
+}
+
+// TxNamespace is a namespace as a transaction sees it.
+type TxNamespace struct {
+	tx   *Tx
+	name string
+}
+
+// Namespace returns the namespace with the given name.
+func (tx *Tx) Namespace(name string) TxNamespace { return TxNamespace{tx, name} }
+
+// Get is Namespace.Get in the transaction, whose own writes it sees. It returns ErrConflict if an
+// earlier read is outdated. Return that error: the function or handler then runs again.
+func (n TxNamespace) Get(key string, v any) error {
+	tx := n.tx
+	return tx.do(func() error {
+		if q := tx.sets[variableName{n.name, key}]; q.GetUnit() {
+			return valueError(value.ToGo(q.Json, 0, v, value.MarshalOptions{}))
+		} else if q != nil {
+			return json.Unmarshal(q.Json, v)
+		}
+		if err := tx.snapshot.load(tx.ctx, key, []string{n.name}); err != nil {
+			return err
+		}
+		return (&Namespace{c: tx.snapshot.c, name: n.name, snapshot: tx.snapshot}).Get(tx.ctx, key, v)
+	})
+}
+
+// Set is Namespace.Set in the transaction. If the value does not fit the variable, or if a method of
+// the variable's type must decode it, the commit fails with ErrInvalid.
+func (n TxNamespace) Set(key string, v any) error {
+	tx := n.tx
+	err := tx.do(func() (err error) {
+		if tx.readOnly {
+			return fmt.Errorf("%w: the transaction can only read: use Update", ErrInvalid)
+		}
+		q, name := &api.SetKey{Namespace: n.name, Key: key}, variableName{n.name, key}
+		if err := text.Check(q); err != nil {
+			return fmt.Errorf("%w: %w", ErrInvalid, err)
+		}
+		if q.Json, q.Unit, err = tx.snapshot.c.Namespace(n.name).encode(tx.ctx, v); err != nil {
+			return err
+		}
+		size := tx.setBytes + setBytes(q) - setBytes(tx.sets[name])
+		if size > MaxTxBytes {
+			return fmt.Errorf("%w: one transaction can set %d bytes: use a cell for more", ErrLimit, MaxTxBytes)
+		}
+		tx.sets[name], tx.setBytes = q, size
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
+	}
+	return nil
+}
+
+func setBytes(q *api.SetKey) int { return len(q.GetNamespace()) + len(q.GetKey()) + len(q.GetJson()) }
+
+// Tx returns the transaction of the attempt. Its writes commit in the same log entry as the handler's
+// result, and not at all if the handler fails. ctx of the first call applies to its reads.
+//
+// If another task gets in between, the handler runs again without using a retry. It then holds the
+// namespaces, so it must not wait for other tasks or calls of Namespace.Set in them. Outside a
+// worker, the methods of the transaction return ErrClosed.
+func (a *Attempt) Tx(ctx context.Context) *Tx {
+	l := a.live
+	if l == nil {
+		l = &liveAttempt{over: true}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.tx == nil {
+		l.tx = newTx(ctx, l.client)
+		l.tx.closed, l.tx.snapshot.mayHold = l.over, true
+	}
+	return l.tx
+}
+
+// addAccess adds the transaction of a handler that has returned to its report.
+func (l *liveAttempt) addAccess(c *api.Complete) {
+	l.mu.Lock()
+	tx := l.tx
+	l.mu.Unlock()
+	if tx == nil {
+		return
+	}
+	switch a, outdated := tx.close(); {
+	case outdated && c.Ending != api.Ending_STOPPED:
+		c.Ending, c.Access, c.Submits, c.Outcome = api.Ending_INCOMPLETE, a, nil, &api.Outcome{}
+	case c.Ending == api.Ending_SUCCESS && len(a.Reads)+len(a.Sets) > 0:
+		c.Access = a
+	}
+}

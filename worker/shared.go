@@ -1,0 +1,155 @@
+package worker
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/namespace"
+)
+
+// The leader sends a transaction with the items of all its namespaces, and the worker keeps none of
+// them. Of a large variable, the child first gets only the beginning, which has the types. It asks for
+// the values that its code can reach before it runs anything.
+
+// headBytes is the size of the beginning of a large value, after the header of its item.
+const headBytes = 16 << 10
+
+// sharedTries is the number of tries to fetch a large value of a transaction. The value can have
+// disappeared if the transaction only reads its namespace.
+const sharedTries = 6
+
+// addShared adds the small items of a transaction to its request.
+func (req *request) addShared(shared *api.Shared) {
+	req.namespace, req.imports = shared.Own, make(namespace.Imports, len(shared.Namespaces))
+	for _, n := range shared.Namespaces {
+		items := make(map[string][]byte, len(n.Items))
+		for _, it := range n.Items {
+			items[it.Key] = it.Value
+		}
+		if name := n.Stamp.GetNamespace(); name == shared.Own {
+			req.items = items
+		} else {
+			req.imports[name] = items
+		}
+	}
+}
+
+// runShared runs a transaction. exchange sends its request to the child.
+func (w *Worker) runShared(cr *childRequest, exchange func() result) result {
+	if why := cr.attempt.Assign.Shared.Refusal; why != "" {
+		return result{response: &response{failure: &failure{kind: kindLimit, message: why, permanent: true}}}
+	}
+	var needed []namespace.ItemName
+	for {
+		if f := w.fetchShared(cr, needed); f != nil {
+			return result{response: &response{failure: f}}
+		}
+		res := exchange()
+		if needed != nil || res.interruption != notInterrupted || res.response == nil || len(res.response.neededValues) == 0 {
+			return res
+		}
+		w.responseMemory.release(res.response.reservedBytes)
+		needed = res.response.neededValues
+	}
+}
+
+// fetchShared adds the large items to a request: those in needed, and the beginning of the others.
+func (w *Worker) fetchShared(cr *childRequest, needed []namespace.ItemName) *failure {
+	req, size := cr.request, uint64(0)
+	req.omitted = nil
+	for _, n := range cr.attempt.Assign.Shared.Namespaces {
+		items, imported := req.imports[n.Stamp.GetNamespace()]
+		if !imported {
+			items = req.items
+		}
+		for _, it := range n.Items {
+			if it.Parts == nil {
+				continue
+			}
+			name := namespace.ItemName{Namespace: n.Stamp.GetNamespace(), Key: it.Key}
+			whole := !namespace.IsVariable(it.Key) || slices.Contains(needed, name)
+			if whole {
+				size += it.Parts.Size
+			} else if req.omitted = append(req.omitted, name); items[it.Key] != nil {
+				continue
+			}
+			if limit := uint64(w.cfg.Limits.DeltaBytes); size > limit {
+				return &failure{kind: kindLimit, message: fmt.Sprintf("the transaction uses more than %d bytes of large values", limit), permanent: true}
+			}
+			var err error
+			if items[it.Key], err = w.fetchSharedItem(cr, it.Parts, whole); err != nil {
+				return &failure{kind: kindIncomplete, message: fmt.Sprintf("cannot fetch %s of namespace %s: %v", it.Key, name.Namespace, err)}
+			}
+		}
+	}
+	return nil
+}
+
+// fetchSharedItem returns a large item, or only its beginning.
+func (w *Worker) fetchSharedItem(cr *childRequest, parts *api.Manifest, whole bool) (b []byte, err error) {
+	m, err := transfer.DecodeManifest(parts)
+	if err != nil || w.cfg.Parts == nil || len(m.Chunks) == 0 {
+		return nil, chunk.ErrMismatch
+	}
+	ctx, cancel := context.WithTimeout(w.runContext, cr.timeout)
+	defer cancel()
+	get := func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+		return w.cfg.Parts.Get(ctx, hashes, have)
+	}
+	for try, delay := 1, transferDelayMin; ; try++ {
+		if whole {
+			b, err = transfer.Assemble(*m, m.Size, get)
+		} else if err = get(m.Chunks[:1], func(_ chunk.Hash, first []byte) {
+			b = bytes.Clone(first[:min(len(first), len(namespace.VariableHead(first))+headBytes)])
+		}); err == nil && b == nil {
+			err = chunk.ErrMismatch
+		}
+		if err == nil || try == sharedTries || !waitAndDouble(ctx, &delay) {
+			return b, err
+		}
+	}
+}
+
+// addAccess adds the reads and writes of an attempt to its report, and returns the chunks of the
+// writes. shared is nil unless the task is a transaction.
+func (w *Worker) addAccess(r *api.Complete, shared *api.Shared, resp *response) []chunk.Chunk {
+	if r.Ending != api.Ending_INCOMPLETE && (shared == nil || r.Ending != api.Ending_SUCCESS && r.Ending != api.Ending_BLOCKED) {
+		return nil
+	}
+	r.Access = &api.Access{}
+	for _, name := range resp.neededImports {
+		r.Access.Reads = append(r.Access.Reads, &api.Stamp{Namespace: name})
+	}
+	var changed []*api.Item
+	var smallBytes int64
+	for _, n := range shared.GetNamespaces() {
+		r.Access.Reads = append(r.Access.Reads, n.Stamp)
+		d := resp.imported[n.Stamp.GetNamespace()]
+		if n.Stamp.GetNamespace() == shared.Own {
+			d = namespace.Delta(resp.delta)
+		}
+		if d.Empty() {
+			continue
+		}
+		write := &api.NamespaceDelta{Namespace: n.Stamp.GetNamespace(), Delete: d.Delete}
+		for _, key := range slices.Sorted(maps.Keys(d.Put)) {
+			write.Put = append(write.Put, &api.Item{Key: key, Value: d.Put[key]})
+		}
+		r.Access.Writes, changed = append(r.Access.Writes, write), append(changed, write.Put...)
+		for _, it := range n.Items {
+			smallBytes += int64(len(it.Value))
+		}
+	}
+	slices.SortFunc(r.Access.Writes, func(a, b *api.NamespaceDelta) int { return strings.Compare(a.Namespace, b.Namespace) })
+	if w.cfg.Parts == nil {
+		return nil
+	}
+	return chunkLargeItems(changed, smallBytes)
+}
