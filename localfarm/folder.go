@@ -38,6 +38,7 @@ type NodeAddresses struct {
 type clusterFile struct {
 	Addrs []string `json:"addrs"`
 	PIDs  []int    `json:"pids"`
+	HTTP  []string `json:"http"`
 }
 
 // The first farm on a machine gets two ports for each node, from firstPort on. Other farms
@@ -98,6 +99,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 // Attachment allows this process to use a farm that another process runs.
 type Attachment struct {
 	Addrs []string
+	HTTP  []string // see Cluster.HTTPAddrs; empty if an older release runs the farm
 	users *os.File
 }
 
@@ -128,7 +130,7 @@ func Attach(ctx context.Context, dir string) (*Attachment, error) {
 		}
 		var r clusterFile
 		if err := readJSON(filepath.Join(dir, "cluster.json"), &r); err == nil && len(r.Addrs) > 0 {
-			return &Attachment{Addrs: r.Addrs, users: users}, nil
+			return &Attachment{Addrs: r.Addrs, HTTP: r.HTTP, users: users}, nil
 		}
 		unlock(users)
 		if err := sleep(ctx, pollInterval); err != nil {
@@ -175,19 +177,25 @@ func (c portClaim) release() {
 // claimPorts reserves the ports of all nodes. If one is in use, it returns that address in
 // taken. If the reservations cannot be stored, it only checks which ports are open.
 func claimPorts(list []NodeAddresses) (ports portClaim, taken string) {
+	var addrs []string
+	for _, node := range list {
+		addrs = append(addrs, node.Raft, node.API)
+	}
+	return claimAddrs(addrs)
+}
+
+func claimAddrs(addrs []string) (ports portClaim, taken string) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("farm-ports-%d", os.Getuid()))
 	_ = os.MkdirAll(dir, 0o700)
-	for _, node := range list {
-		for _, a := range []string{node.Raft, node.API} {
-			_, port, _ := net.SplitHostPort(a)
-			f, err := lockFile(filepath.Join(dir, port), unix.LOCK_EX)
-			if err == nil {
-				ports = append(ports, f)
-			}
-			if errors.Is(err, ErrInUse) || !isFree(a) {
-				ports.release()
-				return nil, a
-			}
+	for _, a := range addrs {
+		_, port, _ := net.SplitHostPort(a)
+		f, err := lockFile(filepath.Join(dir, port), unix.LOCK_EX)
+		if err == nil {
+			ports = append(ports, f)
+		}
+		if errors.Is(err, ErrInUse) || !isFree(a) {
+			ports.release()
+			return nil, a
 		}
 	}
 	return ports, ""

@@ -61,6 +61,7 @@ type Cluster struct {
 	opt   ClusterOptions
 	lock  *os.File
 	nodes []NodeAddresses
+	http  []string // HTTP address of each node
 	ports portClaim
 	grace time.Duration // StopTimeout, except in tests
 
@@ -140,6 +141,9 @@ func (c *Cluster) openFolder() error {
 func (c *Cluster) path(name string) string { return filepath.Join(c.opt.Dir, name) }
 
 func (c *Cluster) startAll(ctx context.Context) (err error) {
+	if err := c.chooseHTTP(); err != nil {
+		return err
+	}
 	if c.token, err = credential.LocalSecret(c.opt.Dir, c.opt.Open); err != nil {
 		return err
 	}
@@ -165,7 +169,7 @@ func (c *Cluster) startAll(ctx context.Context) (err error) {
 func (c *Cluster) writeReady() error {
 	c.writing.Lock() // several nodes can restart at the same time
 	defer c.writing.Unlock()
-	r := clusterFile{Addrs: c.Addrs()}
+	r := clusterFile{Addrs: c.Addrs(), HTTP: c.http}
 	for i := range c.nodes {
 		r.PIDs = append(r.PIDs, c.PID(i))
 	}
@@ -188,7 +192,7 @@ func (c *Cluster) startProcess(i int) error {
 		args = append(args, "--secret", credential.SecretPath(c.opt.Dir))
 	}
 	cmd := exec.Command(c.binary(i), append(args, c.opt.Args...)...)
-	cmd.Env = append(os.Environ(), c.opt.Env...)
+	cmd.Env = slices.Concat(os.Environ(), []string{"FARM_NODE_HTTP=" + c.http[i]}, c.opt.Env) // older releases would refuse a flag
 	cmd.Stdout, cmd.Stderr = log, log
 	// The node gets its own process group, so that Ctrl-C in a terminal reaches only the
 	// process that runs the farm. The kernel kills the node when that process ends. (The

@@ -49,7 +49,11 @@ func (n *replica) identify(p *gate.Peer) (who caller, err error) {
 	case n.keys.newcomer():
 		return who, errFounding
 	}
-	key := credential.KeyOf(p.Chain[0])
+	return n.identifyKey(credential.KeyOf(p.Chain[0]))
+}
+
+// identifyKey returns the caller that holds a key.
+func (n *replica) identifyKey(key credential.Fingerprint) (who caller, err error) {
 	if m := n.keys.trust.Load().Member(key); m != nil {
 		return caller{true, scheduler.NodePrefix + m.Node}, nil
 	}
@@ -97,7 +101,7 @@ func (n *Node) guardAPI() *gate.Gate {
 			return err == nil
 		},
 		Admit: func(ctx context.Context, p *gate.Peer) error {
-			err := n.admit(ctx, p)
+			_, err := n.admit(ctx, func() (caller, error) { return n.identify(p) })
 			now, next := clock.Elapsed(), logged.Load()
 			if status.Code(err) == codes.Unauthenticated && now >= next && logged.CompareAndSwap(next, now+int64(refusalLogEvery)) {
 				n.log.Info("refused a connection", "from", p.String(), "because", reason(err))
@@ -115,25 +119,25 @@ const (
 
 // admit decides on a new connection. A key can be so new that this node does not know it yet. So
 // admit refuses a key for good only when the node has caught up with the leader.
-func (n *replica) admit(ctx context.Context, p *gate.Peer) error {
+func (n *replica) admit(ctx context.Context, identify func() (caller, error)) (caller, error) {
 	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
 	defer cancel()
 	var goal uint64 // index that the leader has applied; 0 until it answers
 	for {
 		current := goal > 0 && n.fsm.Applied() >= goal
 		n.keys.learn(n.trust())
-		_, err := n.identify(p)
+		who, err := identify()
 		switch {
 		case !errors.Is(err, errFounding) && (current || !errors.Is(err, errUnknownKey)):
-			return err
+			return who, err
 		case goal == 0 && errors.Is(err, errUnknownKey):
 			goal = n.leaderApplied(ctx)
 		}
 		if !sleep(ctx, admitPause) {
 			if n.keys.newcomer() {
-				return errFounding
+				return who, errFounding
 			}
-			return errUndecided
+			return who, errUndecided
 		}
 	}
 }

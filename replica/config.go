@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,6 +72,7 @@ type Config struct {
 	Heartbeat time.Duration
 	Logger    *slog.Logger
 	Version   string // version of the build, shown in the status
+	HTTP      WebConfig
 	// Pages returns the handler for all paths of the HTTP listener except metrics and probes. The
 	// handler checks tokens itself. api is the address of the node's API, and ctx ends with the node.
 	Pages func(ctx context.Context, api string) http.Handler
@@ -111,7 +113,7 @@ func (c *Config) Validate() error {
 	if c.Data == "" {
 		return bad("the path of the data folder is missing")
 	}
-	if err := c.checkAddresses(); err != nil {
+	if err := cmp.Or(c.checkAddresses(), c.HTTP.validate()); err != nil {
 		return bad("%v", err)
 	}
 	if c.Heartbeat < 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
 	"sync"
 	"time"
 
@@ -79,6 +80,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, errors.Join(err, n.Stop(context.WithoutCancel(ctx)))
 	}
 	n.health.SetServingStatus("", healthpb.HealthCheckResponse_SERVING)
+	n.web.serving.Store(true)
 	return n, nil
 }
 
@@ -109,6 +111,7 @@ func (n *Node) becomeMember(ctx context.Context) error {
 	n.service.start()
 	n.members.start()
 	n.serve()
+	n.web.open(http.NotFoundHandler)
 	if n.cfg.OnListen != nil {
 		n.cfg.OnListen()
 	}
@@ -238,6 +241,7 @@ func (n *Node) stopFor(ctx context.Context, reason error) error {
 }
 
 func (n *Node) stop(ctx context.Context) error {
+	n.web.serving.Store(false)
 	if n.health != nil {
 		n.health.Shutdown()
 	}

@@ -32,6 +32,7 @@ type replica struct {
 	fsm       *fsm.Machine
 	raft      *consensus.Raft
 	keys      *keyring
+	web       webServer
 	peers     peers
 	farmClock farmClock
 	leading   atomic.Bool // true while this node leads
@@ -49,6 +50,7 @@ type replica struct {
 func newReplica(cfg Config) *replica {
 	n := &replica{cfg: cfg}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.web.replica = n
 	n.peers.cluster = n.cluster
 	return n
 }
@@ -76,6 +78,9 @@ func (n *replica) openData(applied func(fsm.Applied)) error {
 		return err
 	}
 	n.peers.handshake = n.keys.Handshake
+	if err := n.web.listen(); err != nil { // before the state loads, which can take long
+		return err
+	}
 	if n.fsm, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: applied, Logger: n.log}); err != nil {
 		return err
 	}
@@ -152,6 +157,7 @@ func entryResults(response any) []consensus.Result {
 // close closes the log, the state and the data folder, and waits until all goroutines have ended. The
 // caller must first cancel the context and stop the API.
 func (n *replica) close() error {
+	n.web.stop()
 	n.peers.close()
 	var errs []error
 	if n.raft != nil {

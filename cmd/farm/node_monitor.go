@@ -2,16 +2,32 @@ package main
 
 import (
 	"log/slog"
+	"net"
+	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 )
 
+const (
+	defaultHTTPPort = ":7402"
+	defaultHTTP     = "127.0.0.1" + defaultHTTPPort
+)
+
 // monitorOptions are the settings of logs, metrics and traces.
-type monitorOptions struct{ logLevel string }
+type monitorOptions struct {
+	logLevel, logFormat, httpAddr string
+	defaultAddrs                  bool // the user has set neither --listen nor --raft
+}
 
 func (o *nodeOptions) monitorFlags() []cli.Flag {
 	return []cli.Flag{
+		&cli.StringFlag{Name: "http", Destination: &o.httpAddr,
+			Usage: "serve probes, metrics and the dashboard at `ADDRESS`, or \"off\" (default: " + defaultHTTP + "; a free port if you set --listen or --raft to loopback)"},
+		&cli.StringFlag{Name: "http-cert", Usage: "use the certificate in the PEM `FILE` for HTTPS (default: one from the farm's authority)", Destination: &o.HTTP.CertFile},
+		&cli.StringFlag{Name: "http-key", Usage: "read the key for --http-cert from the PEM `FILE`", Destination: &o.HTTP.KeyFile},
 		&cli.StringFlag{Name: "log-level", Usage: "log messages from `LEVEL` on: debug, info, warn or error", Value: "info", Destination: &o.logLevel},
+		&cli.StringFlag{Name: "log-format", Usage: "write the log as `FORMAT`, text or json", Value: "text", Destination: &o.logFormat},
 	}
 }
 
@@ -21,6 +37,36 @@ func (o *nodeOptions) setUpMonitoring(s streams) error {
 	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
 		return usageErrorf("node: --log-level %q is not debug, info, warn or error", o.logLevel)
 	}
-	o.Logger = slog.New(slog.NewTextHandler(s.err, &slog.HandlerOptions{Level: level}))
+	switch options := (&slog.HandlerOptions{Level: level}); o.logFormat {
+	case "text":
+		o.Logger = slog.New(slog.NewTextHandler(s.err, options))
+	case "json":
+		o.Logger = slog.New(slog.NewJSONHandler(s.err, options))
+	default:
+		return usageErrorf("node: --log-format %q is not text or json", o.logFormat)
+	}
+	switch {
+	case o.httpAddr == "off":
+	case o.httpAddr != "":
+		o.HTTP.Address = o.httpAddr
+	case o.mayNeedHTTPPort():
+		o.HTTP.Address, o.HTTP.Optional = "127.0.0.1:0", true
+	default:
+		o.HTTP.Address, o.HTTP.Optional = defaultHTTP, true
+	}
 	return nil
+}
+
+// mayNeedHTTPPort reports whether a node may need the default HTTP port for its API or for raft.
+// Scripts that start several nodes on one machine often count their ports up from 7400.
+func (o *nodeOptions) mayNeedHTTPPort() bool {
+	loopback := func(addr string) bool {
+		host, _, _ := net.SplitHostPort(addr)
+		return host == "localhost" || net.ParseIP(host).IsLoopback()
+	}
+	own := []string{o.Listen, o.Raft, o.Advertise, o.AdvertiseRaft}
+	return !o.defaultAddrs && slices.ContainsFunc(own, loopback) || slices.ContainsFunc(o.Join, loopback) ||
+		slices.ContainsFunc(slices.Concat(own, o.Join), func(addr string) bool {
+			return strings.HasSuffix(addr, defaultHTTPPort) || strings.HasSuffix(addr, ":7403") // raft usually has the port below the API
+		})
 }

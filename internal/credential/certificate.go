@@ -9,6 +9,7 @@ import (
 	"crypto/x509/pkix"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 )
 
@@ -55,15 +56,24 @@ func (a *Authority) Fingerprints() []Fingerprint {
 	return out
 }
 
-// Issue returns a certificate for the holder of a secret. If a is nil, the holder signs it.
-func (a *Authority) Issue(name string, holder Secret, now time.Time) (*tls.Certificate, error) {
+// Issue returns a certificate for the holder of a secret. If a is nil, the holder signs it. hosts
+// are names and IP addresses for clients that check them.
+func (a *Authority) Issue(name string, holder Secret, now time.Time, hosts ...string) (*tls.Certificate, error) {
 	key := holder.holderKey()
-	chain, err := a.sign(key, &x509.Certificate{
+	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: name},
 		NotBefore: now.Add(-Backdating), NotAfter: now.Add(Lifetime),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	})
+	}
+	for _, host := range hosts {
+		if ip := net.ParseIP(host); ip != nil {
+			template.IPAddresses = append(template.IPAddresses, ip)
+		} else {
+			template.DNSNames = append(template.DNSNames, host)
+		}
+	}
+	chain, err := a.sign(key, template)
 	return &tls.Certificate{Certificate: chain, PrivateKey: key}, err
 }
 

@@ -53,6 +53,7 @@ type Settings struct {
 type Gate struct {
 	inner             net.Listener
 	config            Settings
+	maxStrangers      int
 	admitted, refused chan net.Conn
 	ctx               context.Context
 	cancel            context.CancelFunc
@@ -64,9 +65,14 @@ type Gate struct {
 
 // New returns a gate that accepts the connections of l until it is closed.
 func New(l net.Listener, c Settings) *Gate {
-	g := &Gate{inner: l, config: c, admitted: make(chan net.Conn), refused: make(chan net.Conn)}
+	g := newGate(l, c, MaxStrangers)
+	g.goroutines.Go(func() { g.run(g.examine) })
+	return g
+}
+
+func newGate(l net.Listener, c Settings, maxStrangers int) *Gate {
+	g := &Gate{inner: l, config: c, maxStrangers: maxStrangers, admitted: make(chan net.Conn), refused: make(chan net.Conn)}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
-	g.goroutines.Go(g.run)
 	return g
 }
 
@@ -101,7 +107,8 @@ func (g *Gate) next(from <-chan net.Conn) (net.Conn, error) {
 	}
 }
 
-func (g *Gate) run() {
+// run accepts connections. Each one is a stranger until handle returns.
+func (g *Gate) run(handle func(context.Context, *socket)) {
 	for g.ctx.Err() == nil {
 		raw, err := g.inner.Accept()
 		if err != nil {
@@ -111,18 +118,22 @@ func (g *Gate) run() {
 			}
 			continue
 		}
-		ctx, cancel := context.WithTimeout(g.ctx, StrangerTime)
+		ctx, cancel := context.WithCancel(g.ctx)
 		s := &socket{Conn: raw, cancel: cancel}
 		s.host, _, _ = net.SplitHostPort(raw.RemoteAddr().String())
 		g.addStranger(s)
-		g.goroutines.Go(func() { g.examine(ctx, s) })
+		g.goroutines.Go(func() {
+			defer g.removeStranger(s)
+			defer cancel()
+			handle(ctx, s)
+		})
 	}
 }
 
 // examine decides on a stranger. It returns when the stranger is admitted or closed.
 func (g *Gate) examine(ctx context.Context, s *socket) {
-	defer g.removeStranger(s)
-	defer s.cancel()
+	ctx, cancel := context.WithTimeout(ctx, StrangerTime)
+	defer cancel()
 	keep := context.AfterFunc(ctx, func() { s.Conn.Close() })
 	c, err := g.handshake(s)
 	if err != nil {
@@ -148,16 +159,16 @@ func (g *Gate) pass(ctx context.Context, to chan<- net.Conn, c net.Conn) {
 }
 
 func (g *Gate) handshake(s *socket) (*peerConn, error) {
-	s.unread = make([]byte, 1)
-	if _, err := io.ReadFull(s.Conn, s.unread); err != nil {
+	withTLS, err := s.beginsWithTLS()
+	if err != nil {
 		return nil, err
 	}
 	c := &peerConn{s, s, &Peer{Addr: s.RemoteAddr()}}
-	if s.unread[0] != tlsHandshake {
+	if !withTLS {
 		return c, nil
 	}
 	secured := tls.Server(s, g.config.TLS)
-	err := secured.Handshake()
+	err = secured.Handshake()
 	c.Conn, c.peer.Chain = secured, secured.ConnectionState().PeerCertificates
 	return c, err
 }
@@ -165,7 +176,7 @@ func (g *Gate) handshake(s *socket) (*peerConn, error) {
 func (g *Gate) addStranger(s *socket) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.strangers = append(g.strangers, s); len(g.strangers) <= MaxStrangers {
+	if g.strangers = append(g.strangers, s); len(g.strangers) <= g.maxStrangers {
 		return
 	}
 	counts, most := map[string]int{}, 0
@@ -197,6 +208,13 @@ type socket struct {
 	unread   []byte             // the first byte, until Read returns it
 	received int                // bytes before the admission
 	admitted atomic.Bool
+}
+
+// beginsWithTLS waits for the first byte, and reports whether it begins a TLS handshake.
+func (s *socket) beginsWithTLS() (bool, error) {
+	s.unread = make([]byte, 1)
+	_, err := io.ReadFull(s.Conn, s.unread)
+	return s.unread[0] == tlsHandshake, err
 }
 
 var errTooManyBytes = errors.New("the connection has sent too much without being admitted")
