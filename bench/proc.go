@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/platform"
 )
 
 // ticksPerSecond is the unit of times in /proc. It is the same on every Linux system that
@@ -187,7 +189,7 @@ func measureFsync(ctx context.Context, dir string, d time.Duration) (Fsync, erro
 		if _, err := f.Write(page); err != nil {
 			return Fsync{}, err
 		}
-		if err := unix.Fdatasync(int(f.Fd())); err != nil {
+		if err := platform.SyncData(f); err != nil {
 			return Fsync{}, err
 		}
 		took = append(took, time.Since(one))

@@ -1,0 +1,3 @@
+// Package platform hides the system calls that only Linux has, so that the farm command also
+// compiles for macOS.
+package platform
