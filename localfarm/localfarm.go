@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/credential"
+	"farm/internal/platform"
 	"farm/tasks"
 )
 
@@ -198,7 +199,7 @@ func (c *Cluster) startProcess(i int) error {
 	// process that runs the farm. The kernel kills the node when that process ends. (The
 	// kernel sends the signal when the thread ends that started the node. Go does not end
 	// its threads.)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = platform.ChildAttr()
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
