@@ -88,6 +88,12 @@ type Options struct {
 	// Open makes the farm accept clients without a token, so that every user of this machine can
 	// run code in it. A farm that has run without this option cannot be opened again.
 	Open bool
+	// HTTP contains the addresses at which the replicas serve /metrics, /livez and /readyz, one for
+	// each replica. Without them, the farm has no HTTP listener.
+	HTTP []string
+	// TraceEndpoint is the URL of a collector for OTLP over HTTP. With it, tasks continue the traces
+	// of their submitters.
+	TraceEndpoint string
 }
 
 // Farm is a farm in this process. Its methods are safe for concurrent use.
@@ -116,6 +122,9 @@ func Open(ctx context.Context, dir string, o Options) (*Farm, error) {
 	places, err := loadAddrs(dir, o.Replicas)
 	if err != nil {
 		return nil, err
+	}
+	if len(o.HTTP) > 0 && len(o.HTTP) != len(places) {
+		return nil, fmt.Errorf("%w: %d HTTP addresses for %d replicas", ErrReplicas, len(o.HTTP), len(places))
 	}
 	token, err := credential.LocalSecret(dir, o.Open)
 	if err != nil {
@@ -152,6 +161,10 @@ func replicaConfig(dir string, places []nodeAddrs, i int, o Options) replica.Con
 	c := replica.Config{ID: fmt.Sprintf("n%d", i+1), Data: filepath.Join(dir, fmt.Sprintf("n%d", i+1)),
 		Listen: places[i].API, Raft: places[i].Raft, Slots: (slots + len(places) - 1) / len(places),
 		BootstrapExpect: len(places), Heartbeat: singleHeartbeat, Logger: o.Logger, Version: "embedded"}
+	c.Traces.Endpoint = o.TraceEndpoint
+	if len(o.HTTP) > 0 {
+		c.HTTP.Address = o.HTTP[i]
+	}
 	if len(places) > 1 {
 		c.Heartbeat = clusterHeartbeat
 		for _, p := range places {

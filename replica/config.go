@@ -13,6 +13,7 @@ import (
 	"farm/fsm"
 	"farm/internal/credential"
 	"farm/internal/label"
+	"farm/replica/monitor"
 	"farm/scheduler"
 )
 
@@ -73,6 +74,7 @@ type Config struct {
 	Logger    *slog.Logger
 	Version   string // version of the build, shown in the status
 	HTTP      WebConfig
+	Traces    monitor.TraceConfig
 	// Pages returns the handler for all paths of the HTTP listener except metrics and probes. The
 	// handler checks tokens itself. api is the address of the node's API, and ctx ends with the node.
 	Pages func(ctx context.Context, api string) http.Handler
@@ -113,7 +115,7 @@ func (c *Config) Validate() error {
 	if c.Data == "" {
 		return bad("the path of the data folder is missing")
 	}
-	if err := cmp.Or(c.checkAddresses(), c.HTTP.validate()); err != nil {
+	if err := cmp.Or(c.checkAddresses(), c.HTTP.validate(), c.Traces.Validate()); err != nil {
 		return bad("%v", err)
 	}
 	if c.Heartbeat < 0 {

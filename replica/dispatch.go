@@ -31,6 +31,7 @@ type dispatcher struct {
 func newDispatcher(n *service) *dispatcher {
 	d := &dispatcher{n: n, roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)
+	d.roster.TraceOf = func(s *scheduler.State, t *scheduler.TaskRecord) string { return n.observer.Tracer.RunSpan(s, t) }
 	return d
 }
 

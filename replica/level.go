@@ -69,7 +69,7 @@ func (n *members) raiseLevel(ctx context.Context) {
 		n.log.Debug("the feature level was not raised", "error", err) // the next check tries again
 		return
 	}
-	n.log.Info("feature level raised: older builds of farm cannot run nodes of this farm", "level", level)
+	n.log.Info("feature level raised: older builds of farm cannot run nodes of this farm", "feature_level", level)
 }
 
 // commonLevel returns the highest level that all members support, or 0 if a member does not

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/netutil"
@@ -22,6 +22,7 @@ import (
 	"farm/internal/slowlink"
 	"farm/internal/text"
 	"farm/replica/consensus"
+	"farm/replica/monitor"
 	"farm/scheduler"
 	"farm/worker"
 )
@@ -38,6 +39,8 @@ type Node struct {
 	refusals *grpc.Server // explains why connections are refused
 	health   *health.Server
 	worker   *worker.Worker
+
+	connections atomic.Int64 // open connections of listener
 
 	stopWorker context.CancelFunc
 	workerDone chan struct{}
@@ -89,6 +92,9 @@ func newNode(cfg Config) *Node {
 	n := &Node{replica: r, done: make(chan struct{}), workerDone: make(chan struct{})}
 	n.members = &members{replica: r, stopNode: n.stopFor}
 	n.service = newService(r, n.members)
+	if cfg.HTTP.Address != "" {
+		n.observer.Metrics = monitor.NewMetrics((&figures{Node: n}).collect)
+	}
 	return n
 }
 
@@ -111,7 +117,7 @@ func (n *Node) becomeMember(ctx context.Context) error {
 	n.service.start()
 	n.members.start()
 	n.serve()
-	n.web.open(http.NotFoundHandler)
+	n.web.open()
 	if n.cfg.OnListen != nil {
 		n.cfg.OnListen()
 	}
@@ -136,7 +142,7 @@ func (n *Node) listen() error {
 	if n.listener, err = net.Listen("tcp", n.cfg.Listen); err != nil {
 		return err
 	}
-	n.listener = netutil.LimitListener(slowlink.Listener(n.listener), MaxConnections)
+	n.listener = netutil.LimitListener(countingListener{slowlink.Listener(n.listener), &n.connections}, MaxConnections)
 	n.apiAddr = n.cfg.Advertise
 	if n.apiAddr == "" {
 		n.apiAddr = n.listener.Addr().String()

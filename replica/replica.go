@@ -14,6 +14,7 @@ import (
 	"farm/fsm"
 	"farm/internal/durable"
 	"farm/replica/consensus"
+	"farm/replica/monitor"
 	"farm/scheduler"
 )
 
@@ -33,10 +34,12 @@ type replica struct {
 	raft      *consensus.Raft
 	keys      *keyring
 	web       webServer
+	observer  monitor.Observer
 	peers     peers
 	farmClock farmClock
 	leading   atomic.Bool // true while this node leads
 
+	commits atomic.Uint64 // entries that were applied since the process started
 	refused atomic.Uint64 // late reports that were refused since the process started
 	// withdrawn counts the attempts that workers held when they connected, although the
 	// attempts were no longer theirs.
@@ -81,7 +84,15 @@ func (n *replica) openData(applied func(fsm.Applied)) error {
 	if err := n.web.listen(); err != nil { // before the state loads, which can take long
 		return err
 	}
-	if n.fsm, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: applied, Logger: n.log}); err != nil {
+	if err := n.startObserver(); err != nil {
+		return err
+	}
+	onApply := func(a fsm.Applied) {
+		applied(a)
+		n.commits.Add(1)
+		n.observer.Observe(a, n.leads())
+	}
+	if n.fsm, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: onApply, Logger: n.log}); err != nil {
 		return err
 	}
 	n.fsm.View(n.farmClock.followState)
@@ -122,6 +133,7 @@ func (n *replica) openRaft() error {
 
 		MaxEntryBytes: maxEntry,
 		NewEntry:      fsm.NewEntry,
+		OnWrite:       n.observer.Metrics.LogWritten,
 		Results:       entryResults,
 		Logger:        n.log,
 	})
@@ -164,6 +176,7 @@ func (n *replica) close() error {
 		errs = append(errs, n.raft.Shutdown())
 	}
 	n.goroutines.Wait()
+	n.observer.Tracer.Close()
 	if n.fsm != nil {
 		errs = append(errs, n.fsm.Close())
 	}

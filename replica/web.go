@@ -103,11 +103,11 @@ func (n *webServer) listen() error {
 }
 
 // open begins to serve metrics and pages.
-func (n *webServer) open(metrics func() http.Handler) {
+func (n *webServer) open() {
 	if n.server == nil {
 		return
 	}
-	r := &webRoutes{metrics(), http.NotFoundHandler()}
+	r := &webRoutes{n.observer.Metrics.Handler(), http.NotFoundHandler()}
 	if n.cfg.Pages != nil {
 		r.pages = n.cfg.Pages(n.ctx, n.apiAddr)
 	}

@@ -173,6 +173,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 						c.Submits = nil
 					}
 					apiconv.ReuseBodies(s, c.Submits)
+					d.n.traceChildren(s, c)
 				})
 			}
 			cmd = scheduler.WithToken(x.token, c)

@@ -39,6 +39,7 @@ func (s *State) retryAfterBackoff(t *TaskRecord) {
 	if d := t.backoff(); d > 0 {
 		t.NotBefore = s.Clock + d
 	}
+	t.ready = s.Clock
 	s.requeueWithSuccessors(t)
 }
 

@@ -26,6 +26,8 @@ type TaskOptions struct {
 	Timing
 	// Span is the range of inputs of a task in an ordered job.
 	Span Span
+	// Trace is the W3C traceparent of the span that submitted the task, see SetTrace.
+	Trace string
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -35,7 +37,8 @@ const (
 	optKey    = 3
 	optUnique = 4
 	optSpan   = 40
-	optNewest = optSpan
+	optTrace  = 60
+	optNewest = optTrace
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -81,6 +84,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Span.Count > 0 {
 		w.put(optSpan, wire.AppendUint(wire.AppendUint(w.room[:0], o.Span.First), o.Span.Count))
 	}
+	if o.Trace != "" {
+		w.put(optTrace, wire.AppendString(w.room[:0], o.Trace))
+	}
 }
 
 // set decodes the option with a tag.
@@ -96,6 +102,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Unique = readUnique(r)
 	case optSpan:
 		o.Span = Span{r.Uint(), r.Uint()}
+	case optTrace:
+		o.Trace = r.String()
 	default:
 		if !o.Timing.set(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
@@ -112,7 +120,7 @@ func (o *TaskOptions) None() bool {
 	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
 		return false
 	}
-	return o.Unique == nil && o.Timing.none()
+	return o.Unique == nil && o.Trace == "" && o.Timing.none()
 }
 
 func (o *TaskOptions) append(b []byte) []byte {
@@ -153,6 +161,8 @@ func (o *TaskOptions) allowed() Result {
 		return refuse(Invalid, "the task has inputs %d to %d of its job, which cannot be", o.Span.First, o.Span.First+o.Span.Count)
 	case len(o.Key) > MaxKeyBytes:
 		return refuse(Limit, "the task's key has %d bytes, the limit is %d", len(o.Key), MaxKeyBytes)
+	case len(o.Trace) > MaxTraceBytes:
+		return refuse(Limit, "the task's trace has %d bytes, the limit is %d", len(o.Trace), MaxTraceBytes)
 	case o.Unique != nil:
 		if r := o.Unique.allowed(); r.Code != OK {
 			return r
@@ -194,7 +204,7 @@ func propertiesAllowed(what string, things []string, most int) Result {
 
 // clone copies the options of a command. The bytes of a command belong to the log.
 func (o *TaskOptions) clone() *TaskOptions {
-	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span}
+	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace}
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u

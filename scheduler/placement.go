@@ -30,6 +30,8 @@ type placement struct {
 	needsSets     map[string]*needsSet // by needsKey
 	needsList     []*needsSet          // the same in the order of creation
 
+	lost []LostAttempt // see TakeLost
+
 	dirtyWorkers []*Worker
 	dirtyQueues  []*queue
 	dirtyKeys    []*key

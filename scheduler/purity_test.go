@@ -21,6 +21,9 @@ var allowedImports = []string{"bytes", "cmp", "encoding/binary", "errors", "fmt"
 // sortedMark is the comment that allows to range over a map, because the code sorts the result.
 const sortedMark = "// sorted below"
 
+// maximaMark allows it for a loop that only computes maxima, which do not depend on the order.
+const maximaMark = "// only maxima"
+
 // TestPurity checks that the package is a pure function of the log.
 func TestPurity(t *testing.T) {
 	for _, problem := range parse(t, ".", isSource).impurities(t) {
@@ -131,12 +134,12 @@ func (s *sources) impurities(t *testing.T) (found []string) {
 	return found
 }
 
-// marks returns the lines with sortedMark.
+// marks returns the lines with sortedMark or maximaMark.
 func (s *sources) marks(f *ast.File) map[int]bool {
 	lines := map[int]bool{}
 	for _, g := range f.Comments {
 		for _, c := range g.List {
-			if strings.HasPrefix(c.Text, sortedMark) {
+			if strings.HasPrefix(c.Text, sortedMark) || c.Text == maximaMark {
 				lines[s.set.Position(c.Pos()).Line] = true
 			}
 		}

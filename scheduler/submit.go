@@ -212,6 +212,7 @@ func (s *State) delay(t *TaskRecord) {
 
 // enqueue adds a task to the end of its queue, or to the end of its namespace.
 func (s *State) enqueue(t *TaskRecord) {
+	t.ready = s.Clock
 	if t.Namespace == "" {
 		s.placement.enqueueCandidate(candidate{task: t})
 		return

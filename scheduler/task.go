@@ -86,6 +86,7 @@ type TaskRecord struct {
 	dirty         bool    // the record is not up to date
 	stored        bool    // the task has a record q/<task>
 	seq           uint64  // number of its assignment; orders the tasks of a worker
+	ready         int64   // log time at which it began to wait, or 0; only for WaitingSince
 	inputsDone    uint64  // inputs that have a result according to the last report
 	workerIndex   int     // index in the tasks of its worker
 	liveIndex     int     // index in State.live

@@ -194,6 +194,7 @@ func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause stri
 			begun = append(begun, t)
 		}
 	}
+	s.placement.noteLost(begun)
 	for _, t := range blamed(begun, s.Level) {
 		t.Losses++
 		t.addCause("worker " + w.ID + " was lost: " + cause)

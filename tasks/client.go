@@ -140,7 +140,7 @@ func (c *Client) Submit(ctx context.Context, t Task) (*Submitted, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_Submit{Submit: msg}}, false)
+	r, err := c.conn.do(ctx, submitCall(ctx, msg), false)
 	if err != nil {
 		return nil, fmt.Errorf("submit %s: %w", t.ID, err)
 	}
@@ -168,7 +168,7 @@ func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, err
 		if err != nil {
 			return nil, fmt.Errorf("task %d: %w", i, err)
 		}
-		calls[i] = &api.Call{Op: &api.Call_Submit{Submit: msg}}
+		calls[i] = submitCall(ctx, msg)
 	}
 	out := make([]*Submitted, len(list))
 	err := c.conn.doAll(ctx, calls, func(i int, r *api.Reply) { out[i] = submitted(c, list[i], r) })
@@ -185,7 +185,7 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_Submit{Submit: msg}}, true)
+	r, err := c.conn.do(ctx, submitCall(ctx, msg), true)
 	if err != nil {
 		return nil, fmt.Errorf("run %s: %w", t.ID, err)
 	}
@@ -200,7 +200,7 @@ func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) 
 	if err != nil {
 		return err
 	}
-	_, err = c.conn.start(ctx, &api.Call{Op: &api.Call_Submit{Submit: msg}}, true, func(r *api.Reply, err error) {
+	_, err = c.conn.start(ctx, submitCall(ctx, msg), true, func(r *api.Reply, err error) {
 		if err != nil {
 			done(nil, fmt.Errorf("run %s: %w", msg.Id, err))
 			return

@@ -513,7 +513,7 @@ func (m *mapper) submitBatch(ctx context.Context) error {
 		task.acked = make(chan error, 1)
 		then = func(_ *api.Reply, err error) { task.acked <- err }
 	}
-	call, err := m.c.conn.start(ctx, &api.Call{Op: &api.Call_Submit{Submit: msg}}, now, then)
+	call, err := m.c.conn.start(ctx, submitCall(ctx, msg), now, then)
 	if err != nil {
 		return err
 	}
@@ -907,7 +907,7 @@ func (m *mapper) handOverBatch(ctx context.Context, tokens chan error) error {
 		return err
 	}
 	n := int64(len(m.batch))
-	_, err = m.c.conn.start(ctx, &api.Call{Op: &api.Call_Submit{Submit: msg}}, false, func(_ *api.Reply, err error) {
+	_, err = m.c.conn.start(ctx, submitCall(ctx, msg), false, func(_ *api.Reply, err error) {
 		if err == nil {
 			m.completed.Add(n)
 		}

@@ -14,6 +14,7 @@ import (
 	"farm/internal/attempts"
 	"farm/internal/label"
 	"farm/internal/leaderstream"
+	"farm/internal/traceparent"
 )
 
 // Times and limits of a worker with handlers.
@@ -191,7 +192,7 @@ func (r *runner) start(e *executor, next *attempts.Attempt) *assignment {
 	}
 	a.input = a.Work.GetInput()
 	var ctx context.Context
-	ctx, a.cancel = context.WithCancelCause(r.baseContext)
+	ctx, a.cancel = context.WithCancelCause(traceparent.Into(r.baseContext, a.Assign.Trace))
 	timeout := time.Duration(a.Assign.Timeout)
 	if timeout <= 0 {
 		timeout = r.options.Timeout

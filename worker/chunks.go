@@ -109,7 +109,7 @@ func (w *Worker) upload(ctx context.Context, a *attempts.Attempt) {
 		if err == nil {
 			break
 		}
-		w.log.Warn("cannot upload the large values of a task; retrying", "task", a.Task, "error", err, "retry_in", delay)
+		w.log.Warn("cannot upload the large values of a task; retrying", "task", a.Task, "namespace", a.Assign.GetNamespace(), "error", err, "retry_in", delay)
 		if !waitAndDouble(ctx, &delay) {
 			return
 		}

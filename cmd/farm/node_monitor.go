@@ -1,8 +1,11 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"slices"
 	"strings"
 
@@ -26,6 +29,8 @@ func (o *nodeOptions) monitorFlags() []cli.Flag {
 			Usage: "serve probes, metrics and the dashboard at `ADDRESS`, or \"off\" (default: " + defaultHTTP + "; a free port if you set --listen or --raft to loopback)"},
 		&cli.StringFlag{Name: "http-cert", Usage: "use the certificate in the PEM `FILE` for HTTPS (default: one from the farm's authority)", Destination: &o.HTTP.CertFile},
 		&cli.StringFlag{Name: "http-key", Usage: "read the key for --http-cert from the PEM `FILE`", Destination: &o.HTTP.KeyFile},
+		&cli.StringFlag{Name: "otlp-endpoint", Usage: "send traces to the collector at `URL`, with OTLP over HTTP (default: OTEL_EXPORTER_OTLP_ENDPOINT, or no traces)", Destination: &o.Traces.Endpoint},
+		&cli.Float64Flag{Name: "trace-sample", Usage: "begin a trace for this `SHARE` of the tasks whose submitter has none, from 0 to 1", Value: 1, Destination: &o.Traces.Sample},
 		&cli.StringFlag{Name: "log-level", Usage: "log messages from `LEVEL` on: debug, info, warn or error", Value: "info", Destination: &o.logLevel},
 		&cli.StringFlag{Name: "log-format", Usage: "write the log as `FORMAT`, text or json", Value: "text", Destination: &o.logFormat},
 	}
@@ -45,6 +50,7 @@ func (o *nodeOptions) setUpMonitoring(s streams) error {
 	default:
 		return usageErrorf("node: --log-format %q is not text or json", o.logFormat)
 	}
+	o.Traces.Endpoint = cmp.Or(o.Traces.Endpoint, endpointFromEnvironment())
 	switch {
 	case o.httpAddr == "off":
 	case o.httpAddr != "":
@@ -55,6 +61,33 @@ func (o *nodeOptions) setUpMonitoring(s streams) error {
 		o.HTTP.Address, o.HTTP.Optional = defaultHTTP, true
 	}
 	return nil
+}
+
+// endpointFromEnvironment returns the URL for traces in OpenTelemetry's standard variables, or "".
+// It ignores them if they are meant for another protocol.
+func endpointFromEnvironment() string {
+	protocol := cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), os.Getenv("OTEL_EXPORTER_OTLP_PROTOCOL"))
+	if strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || os.Getenv("OTEL_TRACES_EXPORTER") == "none" || protocol == "grpc" {
+		return ""
+	}
+	endpoint := os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
+	if base := os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT"); endpoint == "" && base != "" {
+		endpoint = strings.TrimSuffix(base, "/") + "/v1/traces"
+	}
+	if !strings.HasPrefix(endpoint, "http://") && !strings.HasPrefix(endpoint, "https://") {
+		return ""
+	}
+	return endpoint
+}
+
+// logFailure writes the error that ends a node to a JSON log, in which the usual message would be
+// an invalid line. It returns an error with the same exit code.
+func (o *nodeOptions) logFailure(err error) error {
+	if err == nil || o.logFormat != "json" {
+		return err
+	}
+	o.Logger.Error("this node ends", "error", err)
+	return fmt.Errorf("%w: %w", errSilent, err)
 }
 
 // mayNeedHTTPPort reports whether a node may need the default HTTP port for its API or for raft.

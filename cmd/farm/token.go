@@ -16,7 +16,7 @@ import (
 func (a *app) tokenCommand() *cli.Command {
 	return &cli.Command{
 		Name: "token", Usage: "create, list and revoke tokens", UsageText: "farm token VERB [flags] [args]",
-		Subcommands: []*cli.Command{a.tokenCreateCommand(), a.tokenListCommand(), a.tokenRemoveCommand()},
+		Subcommands: []*cli.Command{a.tokenCreateCommand(), a.tokenListCommand(), a.tokenRemoveCommand(), a.tokenAuthorityCommand()},
 	}
 }
 

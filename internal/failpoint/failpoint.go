@@ -10,8 +10,9 @@
 //	error   return ErrInjected, if the failpoint can return an error
 //	full    return ENOSPC, if the failpoint can return an error
 //	stall   block the goroutine forever
+//	slow    block the goroutine for 150 ms
 //
-// The actions error and full also apply to every later pass, as if a disk had failed.
+// The actions error, full and slow also apply to every later pass, as if a disk had failed.
 package failpoint
 
 import (
@@ -22,10 +23,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 // Variable is the name of the environment variable that activates a failpoint.
 const Variable = "FARM_CRASH"
+
+const slowPass = 150 * time.Millisecond
 
 // ErrInjected is the error that the action error returns.
 var ErrInjected = errors.New("injected failure")
@@ -57,11 +61,11 @@ func parseVariable(s string) *point {
 	}
 	if len(f) == 4 {
 		n, err := strconv.ParseInt(f[1], 10, 64)
-		if err == nil && n > 0 && (f[2] == "kill" || f[2] == "error" || f[2] == "full" || f[2] == "stall") {
+		if err == nil && n > 0 && (f[2] == "kill" || f[2] == "error" || f[2] == "full" || f[2] == "stall" || f[2] == "slow") {
 			return &point{name: f[0], after: n, action: f[2], file: f[3]}
 		}
 	}
-	fmt.Fprintf(os.Stderr, "%s=%q must have the form NAME:N[:kill|error|full|stall[:FILE]]\n", Variable, s)
+	fmt.Fprintf(os.Stderr, "%s=%q must have the form NAME:N[:kill|error|full|stall|slow[:FILE]]\n", Variable, s)
 	os.Exit(2)
 	return nil
 }
@@ -100,6 +104,9 @@ func (p *point) pass() error {
 		return ErrInjected
 	case "full":
 		return syscall.ENOSPC
+	case "slow":
+		time.Sleep(slowPass)
+		return nil
 	case "stall":
 		select {}
 	}

@@ -112,6 +112,8 @@ type Config struct {
 	// not return. If it does, all later writes fail. The default logs the error and exits with
 	// status 71.
 	Fatal func(error)
+	// OnWrite, if set, receives the time of each write of entries, including the sync.
+	OnWrite func(time.Duration)
 	// Logger receives the messages of raft and of this package. The default is slog.Default().
 	Logger *slog.Logger
 	// LogLevel is the lowest level of raft's own messages that are logged. The default is
@@ -167,6 +169,12 @@ type Stats struct {
 	LogStore          string
 }
 
+// Defaults of Config.
+const (
+	DefaultMaxWaiting      = 1 << 16
+	DefaultMaxWaitingBytes = 64 << 20
+)
+
 func setDefault[T comparable](field *T, value T) {
 	var zero T
 	if *field == zero {
@@ -184,8 +192,8 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.TrailingLogs, MinTrailingLogs)
 	setDefault(&c.MaxInFlight, 2)
 	setDefault(&c.MaxEntryBytes, 512<<10)
-	setDefault(&c.MaxWaiting, 1<<16)
-	setDefault(&c.MaxWaitingBytes, 64<<20)
+	setDefault(&c.MaxWaiting, DefaultMaxWaiting)
+	setDefault(&c.MaxWaitingBytes, DefaultMaxWaitingBytes)
 	setDefault(&c.Logger, slog.Default())
 	setDefault(&c.hooks.stallLimit, StallLimit)
 	if c.LogLevel == nil {

@@ -59,7 +59,8 @@ type store interface {
 // A guard is safe for concurrent use.
 type guard struct {
 	store
-	limit time.Duration
+	limit   time.Duration
+	onWrite func(time.Duration) // see Config.OnWrite
 
 	mu     sync.Mutex
 	fatal  func(error) // nil until arm is called: Start returns errors instead
@@ -158,6 +159,9 @@ func (g *guard) StoreLogs(logs []*raft.Log) error {
 		copies[i].Extensions = sealEntry(l)
 		sealed[i] = &copies[i]
 		bytes += len(l.Data)
+	}
+	if g.onWrite != nil {
+		defer func(start time.Time) { g.onWrite(time.Since(start)) }(time.Now())
 	}
 	return g.write(watchdog.WriteAllowance(bytes), func() error {
 		if err := failpoint.Err("log.before-write"); err != nil {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // newLogger returns an hclog logger that passes messages of at least the given level on to log.
@@ -27,8 +28,17 @@ func (s sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 		return
 	}
 	for i, a := range args {
-		if f, ok := a.(hclog.Format); ok && len(f) > 0 { // a format string and its arguments
-			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
+		switch a := a.(type) {
+		case hclog.Format: // a format string and its arguments
+			if len(a) > 0 {
+				args[i] = fmt.Sprintf(fmt.Sprint(a[0]), a[1:]...)
+			}
+		case fmt.Stringer, raft.Server: // JSON would have an object where other lines have a text
+			args[i] = fmt.Sprintf("%+v", a)
+		case string:
+			if i%2 == 0 && a == slog.TimeKey { // each line has this key already
+				args[i] = "duration"
+			}
 		}
 	}
 	s.log.Log(context.Background(), to, "raft: "+msg, args...)

@@ -145,6 +145,7 @@ func (r *Raft) launch(log hclog.Logger) (err error) {
 		disk = hook(disk)
 	}
 	r.guard = newGuard(disk, r.config.hooks.stallLimit)
+	r.guard.onWrite = r.config.OnWrite
 	if err := prepareStart(r.guard, r.config.Snapshots); err != nil {
 		return err
 	}

@@ -52,8 +52,13 @@ type Link interface {
 	End(why error)           // ends the stream
 }
 
+// TraceFunc returns the traceparent that a handler gets for the current attempt of a task.
+type TraceFunc func(*scheduler.State, *scheduler.TaskRecord) string
+
 // Roster holds the workers as the leader knows them. Use New.
 type Roster struct {
+	TraceOf TraceFunc // set it before the first session; can be nil
+
 	times        Times
 	leading      bool
 	leadingSince time.Time // start of this leadership
@@ -200,7 +205,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	if old := r.sessions[h.Worker]; old != nil {
 		old.link.End(ErrReplaced)
 	}
-	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now,
+	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf,
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{}}
 	link.Push(&api.Instruction{Do: &api.Instruction_Welcome{Welcome: &api.Welcome{Lease: int64(r.times.Lease), Beat: int64(r.times.Beat)}}})
 	x.hasHandlers = slices.ContainsFunc(h.Has, func(thing string) bool { return strings.HasPrefix(thing, scheduler.NeedHandler) })
@@ -229,6 +234,7 @@ type Session struct {
 	link           Link
 	worker         string
 	incarnation    uint64
+	traceOf        TraceFunc         // can be nil
 	versions       map[string]uint64 // version of each namespace that the worker has
 	knownJobs      map[string]bool   // jobs whose description the worker has
 	assigned       map[string]uint32 // newest attempt of each task that was assigned to the worker
@@ -446,6 +452,8 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	}
 	if !x.hasHandlers { // handlers read results through the API
 		a.After = dependencies(s, t)
+	} else if x.traceOf != nil {
+		a.Trace = x.traceOf(s, t)
 	}
 	if t.Namespace != "" && s.Head(t.Namespace) == t {
 		a.Load = x.namespaceUpdate(s, t.Namespace)

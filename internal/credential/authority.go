@@ -1,0 +1,26 @@
+package credential
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"net"
+	"slices"
+)
+
+// FetchAuthority asks the node at addr for the certificate of the token's authority, and returns it
+// as PEM. With it, standard clients trust the same nodes as the holder of the token.
+func (t *Token) FetchAuthority(ctx context.Context, addr string) ([]byte, error) {
+	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	defer raw.Close()
+	c, err := t.Handshake(ctx, raw)
+	if err != nil {
+		return nil, err
+	}
+	chain := c.(abruptConn).ConnectionState().PeerCertificates
+	i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return KeyOf(c) == t.Authority }) // the handshake has found it
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[i].Raw}), nil
+}

@@ -1,0 +1,119 @@
+package replica
+
+import (
+	"context"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/fsm"
+	"farm/replica/consensus"
+	"farm/replica/monitor"
+	"farm/scheduler"
+)
+
+// figures reads the present figures of a node for its metrics.
+type figures struct {
+	*Node
+	applied sync.Map // newest index that each member has reported, by its ID
+}
+
+func (n *figures) collect(s monitor.Scrape) {
+	s.Gauge("farm_node_info", "Always 1. The labels describe the node.", 1, "id", n.id, "version", n.cfg.Version)
+	s.Gauge("farm_feature_level", "Feature level of the farm.", float64(n.level()))
+	n.collectRaft(s)
+	n.collectResources(s)
+	if n.web.serving.Load() { // the worker exists
+		w := n.worker.Stats()
+		for state, count := range map[string]int{"busy": w.Children - w.IdleChildren, "idle": w.IdleChildren} {
+			s.Gauge("farm_child_processes", "Processes that run cells: busy or idle.", float64(count), "state", state)
+		}
+		s.Counter("farm_child_starts_total", "Processes that the node has started for cells.", w.Started)
+		s.Gauge("farm_child_resident_bytes", "Sum of the resident memory of the processes that run cells.", float64(n.worker.ChildMemory()))
+	}
+	if n.leads() {
+		s.Farm(n.fsm.View, n.farmClock.logTime())
+		n.collectMembers(s)
+	}
+}
+
+func (n *figures) collectRaft(s monitor.Scrape) {
+	r := n.raft.Stats()
+	s.Flag("farm_raft_has_leader", "1 if the node knows a leader.", n.leaderAPI() != "")
+	s.Flag("farm_raft_is_leader", "1 if the node leads.", n.leads())
+	s.Gauge("farm_raft_term", "Term of the node. It rises with each election.", float64(r.Term))
+	s.Gauge("farm_raft_commit_index", "Newest log entry that the node knows to be committed.", float64(r.CommitIndex))
+	s.Gauge("farm_raft_applied_index", "Newest log entry in the state of the node.", float64(n.fsm.Applied()))
+	s.Counter("farm_raft_commits_total", "Committed entries that the node has applied since its start.", n.commits.Load())
+	s.Counter("farm_raft_proposals_total", "Commands that the node has proposed.", r.Commands)
+	s.Limits(scheduler.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting), scheduler.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes))
+}
+
+func (n *figures) collectResources(s monitor.Scrape) {
+	if d := n.members.readDisk(); d.needed > 0 {
+		s.Gauge("farm_disk_free_bytes", "Space that the node can still use.", float64(d.free))
+		s.Gauge("farm_disk_needed_bytes", "Free space that the node needs to take new work.", float64(d.needed))
+	}
+	if file, err := os.Stat(filepath.Join(n.cfg.Data, "state.db")); err == nil {
+		s.Limits(scheduler.Usage("state_bytes", file.Size(), fsm.MaxStateBytes))
+	}
+	f := n.service.forwarder
+	f.mu.Lock()
+	held := len(f.calls)
+	f.mu.Unlock()
+	s.Limits(scheduler.Usage("held_calls", held, MaxHeld), scheduler.Usage("connections", n.connections.Load(), MaxConnections),
+		scheduler.Usage("watches", n.service.hub.openWatches.Load(), MaxWatchers))
+}
+
+// collectMembers adds the leader's view of the members. A silent member keeps its last known index.
+func (n *figures) collectMembers(s monitor.Scrape) {
+	ctx, cancel := context.WithTimeout(n.ctx, ownViewTimeout)
+	defer cancel()
+	own := n.fsm.Applied()
+	var wg sync.WaitGroup
+	for _, member := range n.raft.Servers() {
+		wg.Go(func() {
+			up := member.ID == n.id || time.Since(n.raft.LastAnswer(member.ID)) < LeaseTime
+			s.Flag("farm_raft_member_up", "1 if the member answers the heartbeats of the leader.", up, "member", member.ID)
+			if member.ID == n.id {
+				n.applied.Store(n.id, own)
+			} else if up {
+				if info := n.members.memberInfo(ctx, member); info != nil {
+					n.applied.Store(member.ID, info.Applied)
+				}
+			}
+			if index, known := n.applied.Load(member.ID); known {
+				s.Gauge("farm_raft_member_lag_entries", "Entries that the leader has applied and the member has not.", float64(own-min(own, index.(uint64))), "member", member.ID)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// countingListener counts its open connections.
+type countingListener struct {
+	net.Listener
+	open *atomic.Int64
+}
+
+func (l countingListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	l.open.Add(1)
+	return &countedConn{c, sync.OnceFunc(func() { l.open.Add(-1) })}, nil
+}
+
+type countedConn struct {
+	net.Conn
+	closed func()
+}
+
+func (c *countedConn) Close() error {
+	c.closed()
+	return c.Conn.Close()
+}

@@ -1,0 +1,189 @@
+// Package monitor turns the work of a node into Prometheus metrics, OpenTelemetry spans and log
+// lines. It never influences a decision, and never makes the log wait for a collector or a terminal.
+//
+// All nodes apply all entries, and apply some again after a restart. So only the leader reports the
+// events of tasks, and a sum over all nodes counts each event at most once.
+package monitor
+
+import (
+	"slices"
+	"strings"
+
+	"farm/fsm"
+	"farm/scheduler"
+)
+
+type eventKind uint8
+
+const (
+	attemptAssigned eventKind = iota
+	attemptEnded
+	taskEnded
+)
+
+// Results of attempts. The first three are also the results of tasks.
+const (
+	succeeded = "succeeded"
+	failed    = "failed"
+	cancelled = "cancelled"
+	retried   = "retried" // failed with retries left
+	postponed = "postponed"
+	lost      = "lost"
+)
+
+// taskEvent is a step in the life of a task that needs a worker.
+type taskEvent struct {
+	kind     eventKind
+	task     *scheduler.TaskRecord // as it is after the entry
+	attempt  uint32
+	worker   string
+	since    int64 // log time at which the wait or the attempt began
+	reported bool  // the worker has reported the end of the attempt
+	took     int64 // nanoseconds in that report
+	result   string
+	cause    string // kind of the error, or empty
+}
+
+// Observer receives the entries that a node applies. Each part can be nil.
+type Observer struct {
+	Metrics *Metrics
+	Tracer  *Tracer
+	Log     *TaskLog
+
+	order  uint64      // State.Order after the previous entry
+	events []taskEvent // reused memory
+}
+
+// Observe reports the events in an entry. Call it from fsm.MachineOptions.OnApply.
+func (o *Observer) Observe(a fsm.Applied, leads bool) {
+	lostAttempts, before := a.State.TakeLost(), o.order
+	if o.order = a.State.Order; !leads {
+		return
+	}
+	events := o.events[:0]
+	for _, l := range lostAttempts {
+		events = append(events, taskEvent{kind: attemptEnded, task: l.Task, attempt: l.Number, worker: l.Worker, since: l.Started, result: lost, cause: lost})
+	}
+	events = appendEvents(events, a)
+	if o.Metrics != nil {
+		o.Metrics.tasks.count(a.State.Clock, events)
+	}
+	if o.Tracer != nil {
+		o.Tracer.record(a.State, before, events)
+	}
+	if o.Log != nil {
+		o.Log.add(a.State.Clock, events)
+	}
+	clear(events) // the tasks may be freed
+	if cap(events) <= maxReusedEvents {
+		o.events = events
+	}
+}
+
+// maxReusedEvents limits the memory that stays in use after an entry has ended a large job.
+const maxReusedEvents = 1 << 14
+
+func appendEvents(events []taskEvent, a fsm.Applied) []taskEvent {
+	next := 0 // the effects of reports have the order of their commands
+	for i := range a.Effects {
+		effect := &a.Effects[i]
+		t := effect.Task
+		if t == nil || t.Kind != scheduler.Run {
+			continue
+		}
+		e := taskEvent{task: t, attempt: effect.Attempt, worker: effect.Worker}
+		switch effect.Kind {
+		case scheduler.Assigned:
+			e.kind, e.since = attemptAssigned, min(t.WaitingSince(), a.State.Clock)
+		case scheduler.ReportAccepted:
+			var c *scheduler.Complete
+			if c, next = findReport(a, next, effect); c == nil {
+				continue
+			}
+			e.describeReport(c, a.State.Clock)
+		case scheduler.Revoked:
+			if e.cause, _ = t.Verdict(); e.cause == "" {
+				continue
+			}
+			e.kind, e.since, e.result = attemptEnded, t.Started, failed // its deadline has come
+		case scheduler.TaskEnded:
+			if !t.State.Final() {
+				continue
+			}
+			e.kind, e.attempt, e.worker, e.result = taskEnded, t.Attempt, t.Worker, t.State.String()
+			if t.State == scheduler.Failed {
+				e.cause = causeOf(t)
+			}
+		default:
+			continue
+		}
+		events = append(events, e)
+	}
+	return events
+}
+
+// findReport returns the command that has caused an effect, and the position for the next search.
+func findReport(a fsm.Applied, from int, e *scheduler.Effect) (*scheduler.Complete, int) {
+	for i := from; i < len(a.Commands); i++ {
+		if c, ok := scheduler.WithoutToken(a.Commands[i]).(*scheduler.Complete); ok && c.Task == e.Task.ID && c.Attempt == e.Attempt {
+			return c, i + 1
+		}
+	}
+	return nil, from
+}
+
+func (e *taskEvent) describeReport(c *scheduler.Complete, now int64) {
+	t := e.task
+	e.kind, e.reported, e.took, e.since = attemptEnded, true, max(c.Duration, 0), t.Started
+	if t.Attempt != c.Attempt { // the same entry has assigned the next attempt
+		e.since = max(now-e.took, t.Submitted)
+	}
+	switch {
+	case t.State == scheduler.Failed:
+		e.result, e.cause = failed, causeOf(t)
+	case t.State.Final():
+		e.result = t.State.String()
+	case c.Status == scheduler.Failure:
+		e.result, e.cause = retried, causeOf(t)
+	default:
+		e.result = postponed
+	}
+}
+
+// causes are the values of the label cause. The list is fixed, because workers can send any text.
+var causes = strings.Fields(`compile not-allowed panic exit crash timeout memory cancelled unserializable limit
+	goroutine call conflict not-found invalid expired dependency denied internal error stuck`)
+
+// causeOf returns the kind of a task's newest error.
+func causeOf(t *scheduler.TaskRecord) string {
+	if t.Losses > scheduler.MaxLosses {
+		return lost
+	}
+	if len(t.Causes) > 0 {
+		_, text, _ := strings.Cut(t.Causes[len(t.Causes)-1], ": ") // without "attempt N"
+		kind, _, _ := strings.Cut(text, ":")
+		if i := slices.Index(causes, strings.Replace(kind, " ", "-", 1)); i >= 0 {
+			return causes[i]
+		}
+	}
+	return "other"
+}
+
+func queueOf(t *scheduler.TaskRecord) string {
+	if t.Options == nil || t.Options.Queue == "" {
+		return scheduler.DefaultQueue
+	}
+	return t.Options.Queue
+}
+
+// handlerOf returns the handler of a task, or "" for a cell.
+func handlerOf(t *scheduler.TaskRecord) string {
+	if t.Options != nil {
+		for _, need := range t.Options.Needs {
+			if name, ok := strings.CutPrefix(need, scheduler.NeedHandler); ok {
+				return name
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,82 @@
+package monitor
+
+import "farm/scheduler"
+
+// ViewFunc calls a function with the locked state, like fsm.Machine.View.
+type ViewFunc func(func(*scheduler.State))
+
+// Farm adds the figures of the whole farm. now is the log time.
+func (s Scrape) Farm(view ViewFunc, now int64) {
+	type capacity struct{ workers, busy, free, draining int }
+	var (
+		queues          []scheduler.QueueInfo
+		limits          []scheduler.LimitUsage
+		cells, handlers capacity
+		full            bool
+		newest          uint64
+	)
+	view(func(state *scheduler.State) {
+		queues, limits, full, newest = state.QueueCounts(), state.LimitUsages(), state.Full() != "", state.Order
+		for _, w := range state.Workers() {
+			c := &cells
+			if w.ServesHandlers() {
+				c = &handlers
+			}
+			c.workers++
+			c.busy += w.Busy()
+			if unused := int(w.Slots) - w.Busy(); w.Drain {
+				c.draining += unused
+			} else {
+				c.free += unused
+			}
+		}
+	})
+	s.Limits(limits...)
+	s.Flag("farm_refusing_work", "1 if the farm takes no new work, because too many disks are full.", full)
+	for kind, c := range map[string]capacity{"cell": cells, "handler": handlers} {
+		s.Gauge("farm_workers", "Workers of the kind cell or handler.", float64(c.workers), "kind", kind)
+		for state, n := range map[string]int{"busy": c.busy, "free": c.free, "draining": c.draining} {
+			s.Gauge("farm_slots", "Slots of workers: busy, free or draining.", float64(n), "kind", kind, "state", state)
+		}
+	}
+	ages := longestWaits(view, queues, newest, now)
+	for _, q := range queues {
+		for state, n := range map[string]int{"waiting": q.Waiting, "delayed": q.Delayed, "running": q.Running, "parked": q.Parked} {
+			s.Gauge("farm_tasks", "Tasks that are waiting, delayed, running or parked.", float64(n), "queue", q.Name, "state", state)
+		}
+		s.Flag("farm_queue_paused", "1 if the queue is paused.", q.Paused, "queue", q.Name)
+		s.Gauge("farm_queue_oldest_waiting_seconds", "Time for which the oldest waiting task has been waiting, or 0.", seconds(ages[q.Name]), "queue", q.Name)
+	}
+}
+
+// tasksPerView is the number of tasks that a scrape reads before it unlocks the state.
+const tasksPerView = 2048
+
+// longestWaits returns the longest wait of a task in each queue, in nanoseconds. It ends at about
+// the task with the Order newest, so that new tasks cannot keep it busy.
+//
+// A task gets its Order when it begins to wait for its first attempt. So no task behind such a task
+// has waited for longer, and the search usually ends after a few tasks.
+func longestWaits(view ViewFunc, queues []scheduler.QueueInfo, newest uint64, now int64) map[string]int64 {
+	ages, unseen := map[string]int64{}, map[string]int{}
+	for _, q := range queues {
+		if q.Waiting > 0 {
+			unseen[q.Name] = q.Waiting
+		}
+	}
+	for at, more := uint64(0), true; more && at < newest && len(unseen) > 0; {
+		more = false // stays if the node is stopping
+		view(func(s *scheduler.State) {
+			at, more = s.LiveFrom(at, tasksPerView, func(t *scheduler.TaskRecord) bool {
+				if name := queueOf(t); s.Waiting(t) && unseen[name] > 0 {
+					ages[name] = max(ages[name], now-t.WaitingSince())
+					if unseen[name]--; t.Attempt == 0 || unseen[name] == 0 {
+						delete(unseen, name)
+					}
+				}
+				return len(unseen) > 0
+			})
+		})
+	}
+	return ages
+}

@@ -1,0 +1,99 @@
+package monitor
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"farm/scheduler"
+)
+
+// MaxScrapes is the number of requests for metrics that a node answers at the same time.
+const MaxScrapes = 4
+
+// Metrics are the Prometheus metrics of one node.
+type Metrics struct {
+	registry  *prometheus.Registry
+	tasks     *taskCounters
+	logWrites prometheus.Histogram
+}
+
+// NewMetrics returns metrics that call collect in each scrape, to add the present figures.
+func NewMetrics(collect func(Scrape)) *Metrics {
+	r := prometheus.NewRegistry()
+	m := &Metrics{registry: r, tasks: newTaskCounters(r), logWrites: prometheus.NewHistogram(prometheus.HistogramOpts{
+		Name: "farm_raft_fsync_seconds", Help: "Time to write and sync a batch of log entries.",
+		Buckets: []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 5},
+	})}
+	r.MustRegister(m.logWrites, scrapeFunc(collect), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return m
+}
+
+// Handler returns the handler for /metrics. It checks no token.
+func (m *Metrics) Handler() http.Handler {
+	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: MaxScrapes})
+}
+
+// LogWritten records the time of a write to the log. m can be nil.
+func (m *Metrics) LogWritten(took time.Duration) {
+	if m != nil {
+		m.logWrites.Observe(took.Seconds())
+	}
+}
+
+// scrapeFunc is a collector without fixed descriptions, because its metrics depend on the leadership.
+type scrapeFunc func(Scrape)
+
+func (scrapeFunc) Describe(chan<- *prometheus.Desc)       {}
+func (f scrapeFunc) Collect(out chan<- prometheus.Metric) { f(Scrape{out}) }
+
+// Scrape receives the figures for one request. Its methods can block, so the caller must hold no
+// lock. Labels are pairs of a name and a value.
+type Scrape struct{ out chan<- prometheus.Metric }
+
+// Gauge adds a figure that can rise and fall.
+func (s Scrape) Gauge(name, help string, value float64, labels ...string) {
+	s.add(prometheus.GaugeValue, name, help, value, labels)
+}
+
+// Flag adds a gauge that is 1 or 0.
+func (s Scrape) Flag(name, help string, on bool, labels ...string) {
+	value := 0.0
+	if on {
+		value = 1
+	}
+	s.Gauge(name, help, value, labels...)
+}
+
+// Counter adds a figure that only rises.
+func (s Scrape) Counter(name, help string, value uint64) {
+	s.add(prometheus.CounterValue, name, help, float64(value), nil)
+}
+
+// Limits adds the usage of limits.
+func (s Scrape) Limits(limits ...scheduler.LimitUsage) {
+	for _, l := range limits {
+		kind := "refuses"
+		if l.Expires {
+			kind = "expires"
+		}
+		s.Gauge("farm_limit_used", "Usage of a limit.", float64(l.Used), "limit", l.Name, "kind", kind)
+		s.Gauge("farm_limit_max", "Value of a limit.", float64(l.Max), "limit", l.Name, "kind", kind)
+	}
+}
+
+func (s Scrape) add(kind prometheus.ValueType, name, help string, value float64, pairs []string) {
+	labels := prometheus.Labels{}
+	for i := 0; i < len(pairs); i += 2 {
+		labels[pairs[i]] = pairs[i+1]
+	}
+	desc := prometheus.NewDesc(name, help, nil, labels)
+	m, err := prometheus.NewConstMetric(desc, kind, value)
+	if err != nil {
+		m = prometheus.NewInvalidMetric(desc, err)
+	}
+	s.out <- m
+}

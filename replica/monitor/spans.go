@@ -1,0 +1,140 @@
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"math"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/trace"
+
+	"farm/internal/traceparent"
+	"farm/scheduler"
+)
+
+// The IDs of a task's spans are hashes of its record, and the leader exports each span after its
+// end. So no node remembers open spans, and a new leader continues the traces of the old one.
+
+// Operations of spans. The span submit is the parent of the others.
+const (
+	opSubmit = "submit"
+	opWait   = "wait"
+	opRun    = "run"
+	opCommit = "commit"
+)
+
+func spanHash(task *scheduler.TaskRecord, op string, attempt uint32) [sha256.Size]byte {
+	b := make([]byte, 0, 256)
+	b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, uint64(task.Submitted)), attempt)
+	return sha256.Sum256(append(append(b, op...), task.ID...))
+}
+
+// spanOf returns a span of a task in the trace of origin.
+func spanOf(origin trace.SpanContext, task *scheduler.TaskRecord, op string, attempt uint32) trace.SpanContext {
+	sum := spanHash(task, op, attempt)
+	return origin.WithSpanID(trace.SpanID(sum[:])).WithRemote(false)
+}
+
+// origin returns the span that has submitted a task. If there is none, the result has no span ID,
+// and describes a new trace.
+func (t *Tracer) origin(s *scheduler.State, task *scheduler.TaskRecord) trace.SpanContext {
+	if task.Options != nil {
+		if submitter := traceparent.Parse(task.Options.Trace); submitter.IsValid() {
+			return submitter
+		}
+	}
+	if task.FoldOf != "" {
+		if from := s.Task(task.FoldOf); from != nil {
+			return spanOf(t.origin(s, from), from, opRun, from.Attempt)
+		}
+	}
+	sum := spanHash(task, "trace", 0)
+	id := trace.TraceID(sum[:])
+	sampled := t.sampler.ShouldSample(sdktrace.SamplingParameters{ParentContext: context.Background(), TraceID: id}).Decision == sdktrace.RecordAndSample
+	return trace.NewSpanContext(trace.SpanContextConfig{TraceID: id, TraceFlags: trace.TraceFlags(0).WithSampled(sampled)})
+}
+
+// RunSpan returns the traceparent of the current attempt of a task, or "" if t or task is nil.
+func (t *Tracer) RunSpan(s *scheduler.State, task *scheduler.TaskRecord) string {
+	if t == nil || task == nil {
+		return ""
+	}
+	return traceparent.Format(spanOf(t.origin(s, task), task, opRun, task.Attempt))
+}
+
+// record exports the spans that an entry ends. before is State.Order before the entry.
+func (t *Tracer) record(s *scheduler.State, before uint64, events []taskEvent) {
+	now, wall := max(t.logTime(), s.Clock), time.Now()
+	export := func(e *taskEvent, op string, from, to int64) {
+		if origin := t.origin(s, e.task); origin.IsSampled() {
+			t.export(origin, e, op, wall.Add(time.Duration(from-now)), wall.Add(time.Duration(to-now)))
+		}
+	}
+	exportIfNew := func(task *scheduler.TaskRecord) bool {
+		if task.Kind == scheduler.Run && task.Order > before && task.Submitted == s.Clock {
+			export(&taskEvent{task: task}, opSubmit, s.Clock, now)
+		}
+		return true
+	}
+	s.LiveFrom(before, math.MaxInt, exportIfNew)
+	ran := map[*scheduler.TaskRecord]bool{}
+	for i := range events {
+		switch e := &events[i]; {
+		case e.kind == attemptAssigned:
+			export(e, opWait, e.since, s.Clock)
+		case e.kind == attemptEnded:
+			ran[e.task] = true
+			export(e, opRun, e.since, s.Clock)
+			if e.reported {
+				export(e, opCommit, s.Clock, now)
+			}
+		case !ran[e.task]: // the task has ended while it waited for an attempt
+			exportIfNew(e.task)
+			waited := *e
+			waited.attempt, waited.worker = 0, ""
+			export(&waited, opWait, min(e.task.WaitingSince(), s.Clock), s.Clock)
+		}
+	}
+}
+
+func (t *Tracer) export(origin trace.SpanContext, e *taskEvent, op string, from, to time.Time) {
+	parent, id := spanOf(origin, e.task, opSubmit, 0), spanOf(origin, e.task, op, e.attempt)
+	options := []trace.SpanStartOption{trace.WithTimestamp(from), trace.WithAttributes(e.attributes(op)...)}
+	switch {
+	case op == opSubmit:
+		parent, options = origin, append(options, trace.WithSpanKind(trace.SpanKindProducer))
+	case op == opRun:
+		options = append(options, trace.WithSpanKind(trace.SpanKindConsumer), trace.WithLinks(trace.Link{SpanContext: parent}))
+	case e.kind == taskEnded: // can happen again after a retry, which changes the Order
+		id = spanOf(origin, e.task, "end", uint32(e.task.Order))
+	}
+	ctx := context.WithValue(context.Background(), givenIDs{}, id)
+	if parent.IsValid() {
+		ctx = trace.ContextWithSpanContext(ctx, parent)
+	}
+	_, span := t.spans.Start(ctx, op+" "+cmp.Or(handlerOf(e.task), "cell"), options...)
+	if e.cause != "" && op != opCommit {
+		span.SetStatus(codes.Error, e.cause)
+	}
+	span.End(trace.WithTimestamp(to))
+}
+
+func (e *taskEvent) attributes(op string) []attribute.KeyValue {
+	out := append(make([]attribute.KeyValue, 0, 13), attribute.String("messaging.system", "farm"), attribute.String("messaging.operation.name", op),
+		attribute.String("messaging.destination.name", queueOf(e.task)), attribute.String("messaging.message.id", e.task.ID))
+	for name, value := range e.fields {
+		out = append(out, attribute.String("farm."+name, value))
+	}
+	if e.attempt > 0 {
+		out = append(out, attribute.Int64("farm.attempt", int64(e.attempt)))
+	}
+	if e.result != "" {
+		out = append(out, attribute.String("farm.result", e.result))
+	}
+	return out
+}

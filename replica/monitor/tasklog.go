@@ -1,0 +1,105 @@
+package monitor
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// MaxTaskLines is the number of log lines about tasks in each second, unless the level is debug.
+	MaxTaskLines   = 100
+	bufferedLines  = 4096
+	reportOmitting = 10 * time.Second
+)
+
+// TaskLog logs the events of tasks: failures at the level info, and the others at debug. The lines
+// contain no messages of errors, because those can contain the data of users.
+type TaskLog struct {
+	log     *slog.Logger
+	lines   chan *slog.Record
+	omitted atomic.Int64
+
+	second int64 // of log time
+	logged int   // lines in that second
+}
+
+// NewTaskLog returns a log that writes nothing before Run.
+func NewTaskLog(log *slog.Logger) *TaskLog {
+	return &TaskLog{log: log, lines: make(chan *slog.Record, bufferedLines)}
+}
+
+// Run writes lines until ctx has ended and none is left.
+func (l *TaskLog) Run(ctx context.Context) {
+	tick := time.NewTicker(reportOmitting)
+	defer tick.Stop()
+	defer l.reportOmitted()
+	for ctx.Err() == nil || len(l.lines) > 0 {
+		select {
+		case line := <-l.lines:
+			_ = l.log.Handler().Handle(ctx, *line) // slog.Logger ignores this error too
+		case <-tick.C:
+			l.reportOmitted()
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (l *TaskLog) reportOmitted() {
+	if n := l.omitted.Swap(0); n > 0 {
+		l.log.Info("the log omits events of tasks, because there are too many", "omitted", n)
+	}
+}
+
+func (l *TaskLog) add(now int64, events []taskEvent) {
+	if !l.log.Enabled(context.Background(), slog.LevelInfo) {
+		return
+	}
+	debug := l.log.Enabled(context.Background(), slog.LevelDebug)
+	if second := now / int64(time.Second); second != l.second {
+		l.second, l.logged = second, 0
+	}
+	for i := range events {
+		switch e := &events[i]; {
+		case e.cause == "" && !debug:
+		case e.kind == attemptEnded && (e.result == succeeded || e.result == failed || e.result == cancelled): // the end of the task follows
+		case l.logged >= MaxTaskLines && !debug, len(l.lines) == cap(l.lines):
+			l.omitted.Add(1)
+		default:
+			l.logged++
+			l.lines <- e.line() // does not block, because there is only one sender
+		}
+	}
+}
+
+func (e *taskEvent) line() *slog.Record {
+	r := slog.NewRecord(time.Now(), slog.LevelDebug, "attempt "+e.result, 0)
+	switch {
+	case e.kind == attemptAssigned:
+		r.Message = "attempt assigned"
+	case e.kind == taskEnded:
+		r.Message = "task " + e.result
+	case e.result == retried:
+		r.Message = "attempt failed"
+	}
+	if e.cause != "" {
+		r.Level = slog.LevelInfo
+	}
+	for name, value := range e.fields {
+		r.AddAttrs(slog.String(name, value))
+	}
+	r.AddAttrs(slog.Int64("attempt", int64(e.attempt)))
+	return &r
+}
+
+// fields yields the names that describe an event in logs and spans. It omits empty ones.
+func (e *taskEvent) fields(yield func(name, value string) bool) {
+	t := e.task
+	for _, f := range [...][2]string{{"task", t.ID}, {"namespace", t.Namespace}, {"queue", queueOf(t)}, {"job", t.Job},
+		{"handler", handlerOf(t)}, {"worker", e.worker}, {"cause", e.cause}} {
+		if f[1] != "" && !yield(f[0], f[1]) {
+			return
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package scheduler
+
+import "slices"
+
+// This file has figures for monitoring. Step never reads them, so they may differ between replicas.
+
+// Waiting reports whether a task could start if a worker had room, its turn had come and no limit
+// held it back. QueueInfo.Waiting counts these tasks.
+func (s *State) Waiting(t *TaskRecord) bool {
+	return t.State == Queued && t.bucket != nil && !t.awaiting && t.NotBefore <= s.Clock
+}
+
+// WaitingSince returns the log time at which a task began to wait for its next or current attempt.
+// The records do not contain that time. So after Load it can be too early, for example by the time
+// for which the task has waited for its dependencies.
+func (t *TaskRecord) WaitingSince() int64 { return max(t.ready, t.Submitted, t.NotBefore) }
+
+// LostAttempt is an attempt that had begun when its worker was lost.
+type LostAttempt struct {
+	Task           *TaskRecord
+	Number         uint32
+	Worker         string
+	Started, Ended int64 // log time
+}
+
+// noteLost records attempts for TakeLost. It drops those of earlier entries, in case nobody takes them.
+func (p *placement) noteLost(begun []*TaskRecord) {
+	if len(p.lost) > 0 && p.lost[0].Ended != p.now {
+		p.lost = nil
+	}
+	for _, t := range begun {
+		t.ready = p.now
+		p.lost = append(p.lost, LostAttempt{t, t.Attempt, t.Worker, t.Started, p.now})
+	}
+}
+
+// TakeLost returns the lost attempts since the last call. Call it after each entry, like Effects.
+func (s *State) TakeLost() (lost []LostAttempt) {
+	lost, s.placement.lost = s.placement.lost, nil
+	return lost
+}
+
+// QueueCounts is like Queues, but only returns names, pauses and numbers of tasks, without Limited.
+// Its time does not depend on the number of keys.
+func (s *State) QueueCounts() (out []QueueInfo) {
+	for _, q := range s.placement.queues {
+		withoutKeys := *q
+		withoutKeys.keys = nil
+		i := s.queueInfo(&withoutKeys)
+		out = append(out, QueueInfo{Name: i.Name, Paused: i.Paused, Waiting: i.Waiting, Running: i.Running, Delayed: i.Delayed, Parked: i.Parked})
+	}
+	for i, name := range s.parked.queues() {
+		if s.placement.queue(name) == nil && i < MaxQueues {
+			out = append(out, s.Queue(name))
+		}
+	}
+	return out
+}
+
+// LimitUsage is the usage of a limit that fills up over time. For a limit of each queue or
+// namespace, it is the usage of the fullest one.
+type LimitUsage struct {
+	Name      string
+	Used, Max uint64
+	Expires   bool // at the limit, the farm removes old objects instead of refusing new ones
+}
+
+// Usage returns the usage of a limit at which the farm refuses requests.
+func Usage[N int | int64 | uint64](name string, used, limit N) LimitUsage {
+	return LimitUsage{Name: name, Used: uint64(used), Max: uint64(limit)}
+}
+
+// LimitUsages returns the usage of the limits of the state.
+func (s *State) LimitUsages() []LimitUsage {
+	p := &s.placement
+	var queueTasks, queueKeys, namespaceTasks int
+	for _, q := range p.queues {
+		queueTasks, queueKeys = max(queueTasks, q.tasks), max(queueKeys, len(q.keys))
+	}
+	var items, size, whole uint64
+	for _, n := range s.namespaces { // only maxima
+		namespaceTasks, items = max(namespaceTasks, len(n.tasks)), max(items, n.Items)
+		size, whole = max(size, n.Bytes), max(whole, n.Bytes-n.ChunkedBytes)
+	}
+	return []LimitUsage{
+		Usage("tasks", len(s.tasks), s.maxLive()),
+		Usage("queues", len(p.queues), MaxQueues),
+		Usage("queue_tasks", queueTasks, MaxLive),
+		Usage("queue_keys", queueKeys, MaxKeys),
+		Usage("keys", p.keys, maxKeys(s.Level)),
+		Usage("unique_keys", s.uniqueKeys.held, maxUniques(s.Level)),
+		Usage("needs", len(p.needsSets), MaxNeedsSets),
+		Usage("namespaces", len(s.namespaces), MaxNamespaces),
+		Usage("namespace_tasks", namespaceTasks, MaxNamespaceQueue),
+		Usage("namespace_items", items, MaxItems),
+		Usage("namespace_bytes", size, MaxNamespaceBytes),
+		Usage("namespace_unchunked_bytes", whole, MaxWholeBytes),
+		Usage("upload_bytes", s.chunks.leasedBytes, MaxUploadBytes),
+		Usage("jobs", len(s.jobs), MaxJobs),
+		Usage("schedules", len(s.schedules.byName), MaxSchedules),
+		Usage("workers", len(p.workers), MaxWorkers),
+		Usage("tokens", len(s.tokens.byID), MaxTokens),
+		Usage("node_keys", len(s.trust.Members), MaxMembers),
+		{"finished_tasks", s.finished.next - s.finished.first, MaxFinished, true},
+		{"finished_bytes", s.finished.bytes, MaxFinishedBytes, true},
+		{"kept_tasks", uint64(len(s.kept.byID)), MaxKept, true},
+		{"kept_bytes", s.kept.bytes, MaxKeptBytes, true},
+		{"audit_events", min(slices.Max(s.auditLog.count[:]), MaxAuditEvents), MaxAuditEvents, true},
+	}
+}
+
+// ServesHandlers reports whether the worker runs handlers instead of cells.
+func (w *Worker) ServesHandlers() bool { return w.hasHandlers }
