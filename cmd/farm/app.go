@@ -160,6 +160,7 @@ func (a *app) cli(args []string) *cli.App {
 		Writer:                    a.io.out,
 		ErrWriter:                 a.io.err,
 		ExitErrHandler:            func(*cli.Context, error) {},
+		Before:                    hideNodeSettings,
 		Commands: []*cli.Command{
 			a.devCommand(), a.nodeCommand(),
 			a.submitCommand(), a.execCommand(), a.replCommand(), a.mapCommand(),

@@ -3,7 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -31,14 +33,18 @@ func (a *app) nodeCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "node",
 		Usage:       "run a node, or list, drain, remove and recover nodes",
-		UsageText:   "farm node --data DIR --listen HOST:PORT --raft HOST:PORT [--join A,B] [--bootstrap-expect 3] [--secret FILE]\nfarm node VERB [flags] [args]",
+		UsageText:   "farm node --data DIR --listen HOST:PORT --raft HOST:PORT [--join A,B] [--bootstrap-expect 3] [--secret FILE]\nfarm node --config FILE [--check]\nfarm node VERB [flags] [args]",
 		Subcommands: []*cli.Command{a.nodeLsCommand(), a.nodeDrainCommand(), a.nodeRemoveCommand(), a.nodeRecoverCommand()},
 		Description: "Use the same command line for the first start and for each later one. To start a new cluster, give all of its " +
 			"nodes the same --join, with the --listen addresses of all, and --bootstrap-expect. Nodes whose addresses have " +
 			"changed find each other through --join.\n\n" +
 			"Give all nodes of a new farm the same --secret. Without it the farm is open: everybody who reaches its addresses can " +
-			"run code. Later nodes join with that secret, or with --token. A member no longer needs either flag.",
+			"run code. Later nodes join with that secret, or with --token. A member no longer needs either flag.\n\n" +
+			"Each flag is also an environment variable, such as FARM_NODE_BOOTSTRAP_EXPECT=3, and a line in the file of --config, " +
+			"such as bootstrap-expect = 3. Flags override variables, and variables override the file.",
 		Flags: slices.Concat([]cli.Flag{
+			&cli.StringFlag{Name: "config", Usage: "read settings from the TOML `FILE`"},
+			&cli.BoolFlag{Name: "check", Usage: "report mistakes in the settings, the data folder and the addresses, and start nothing"},
 			&cli.StringFlag{Name: "data", Usage: "store the data of the node in `FOLDER`", Destination: &o.Data},
 			&cli.StringFlag{Name: "listen", Usage: "serve clients and other nodes at `ADDRESS`", Value: "127.0.0.1:7401", Destination: &o.Listen},
 			&cli.StringFlag{Name: "raft", Usage: "serve replication at `ADDRESS`", Value: "127.0.0.1:7400", Destination: &o.Raft},
@@ -62,35 +68,42 @@ func (a *app) nodeCommand() *cli.Command {
 			if _, err := wantArgs(c, 0, 0); err != nil {
 				return err
 			}
-			var err error
-			if o.Token, err = tokenFromFlags(c, "secret"); err != nil {
-				return err
+			ignored, err := loadSettings(c, os.Environ())
+			if err == nil {
+				err = o.validate(c, a.io)
 			}
-			if c.String("join") != "" {
-				if o.Join, err = splitAddrs(c.String("join")); err != nil {
-					return err
-				}
+			if err != nil {
+				return a.reportMistakes(errors.Join(append(ignored, err)...))
 			}
-			if err := o.validate(a.io); err != nil {
-				return err
+			if c.Bool("check") {
+				return a.checkNode(&o, ignored)
 			}
 			if err := timerslack.SetProcess(timerslack.NodeSlack); err != nil {
 				o.Logger.Warn("cannot make timers less precise, so the node uses more CPU time", "error", err)
+			}
+			for _, reason := range ignored {
+				o.Logger.Warn("an environment variable has no effect", "reason", reason)
 			}
 			return a.runNode(c.Context, &o)
 		},
 	}
 }
 
-func (o *nodeOptions) validate(s streams) error {
-	if err := cmp.Or(o.setUpMonitoring(s), o.setUpPages()); err != nil {
-		return err
+// validate completes Config from the flags, and returns the mistakes in them.
+func (o *nodeOptions) validate(c *cli.Context, s streams) error {
+	var tokenErr, joinErr error
+	o.Token, tokenErr = tokenFromFlags(c, "secret")
+	if c.String("join") != "" {
+		o.Join, joinErr = splitAddrs(c.String("join"))
 	}
 	o.Version = versionText()
-	return o.Validate()
+	return errors.Join(tokenErr, o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
 }
 
 func (a *app) runNode(ctx context.Context, o *nodeOptions) error {
+	service := notifyLoading(o.Logger, time.Tick(extendEvery))
+	defer service.stopExtending()
+	o.OnListen = service.listening
 	n, err := replica.Start(ctx, o.Config)
 	if err != nil {
 		return err
@@ -99,8 +112,10 @@ func (a *app) runNode(ctx context.Context, o *nodeOptions) error {
 	defer stop()
 	go gcpace.Adjust(tend, gcpace.NodeGarbage)
 	fmt.Fprintf(a.io.out, "ready id=%s api=%s raft=%s\n", n.ID(), n.API(), n.RaftAddr())
+	service.serving(n.ID(), n.API())
 	select {
 	case <-ctx.Done():
+		service.stopping()
 		limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
 		return wrapError(n.Stop(limit), "stop")

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"crypto/rand"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+	"time"
+)
+
+// fakeSystemd sets NOTIFY_SOCKET. The function that it returns waits for a message with a prefix.
+// Only extensions of the timeout may come before that message.
+func fakeSystemd(t *testing.T) (expect func(prefix string)) {
+	name := "@farm-test-" + rand.Text()
+	socket, err := net.ListenPacket("unixgram", name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { socket.Close() })
+	t.Setenv("NOTIFY_SOCKET", name)
+	return func(prefix string) {
+		t.Helper()
+		socket.SetDeadline(time.Now().Add(2 * time.Minute))
+		for b := make([]byte, 4096); ; {
+			n, _, err := socket.ReadFrom(b)
+			if err != nil {
+				t.Fatalf("waiting for %q: %v", prefix, err)
+			}
+			if got := string(b[:n]); strings.HasPrefix(got, prefix) {
+				return
+			} else if !strings.HasPrefix(got, "EXTEND_") {
+				t.Fatalf("got %q, want %q", got, prefix)
+			}
+		}
+	}
+}
+
+func TestSystemdWaitsWhileANodeLoads(t *testing.T) {
+	expect, ticks := fakeSystemd(t), make(chan time.Time)
+	service := notifyLoading(slog.New(slog.DiscardHandler), ticks)
+	for range 3 {
+		expect("EXTEND_TIMEOUT_USEC=60000000\n")
+		ticks <- time.Time{}
+	}
+	service.listening()
+	expect("READY=1\n")
+	select {
+	case ticks <- time.Time{}:
+		t.Error("the node still extends its timeout")
+	default:
+	}
+}
+
+func TestSystemdSeesTheFirstNodeReadyWithoutALeader(t *testing.T) {
+	expect, ports := fakeSystemd(t), freePorts(4)
+	start := func(i int) *runningNode {
+		n := startNode(t.Context(), t, "", "--data", t.TempDir(), "--listen", ports[i], "--raft", ports[2+i], "--join", ports[0]+","+ports[1], "--bootstrap-expect", "2")
+		t.Cleanup(n.stop)
+		return n
+	}
+	first := start(0)
+	expect("EXTEND_TIMEOUT_USEC=")
+	expect("READY=1\n")
+	conn, err := net.Dial("tcp", ports[0])
+	if err != nil {
+		t.Fatalf("the ready node does not listen: %v", err)
+	}
+	conn.Close()
+	t.Setenv("NOTIFY_SOCKET", "")
+	start(1)
+	expect("STATUS=node ")
+	first.stop()
+	expect("STOPPING=1\n")
+}
