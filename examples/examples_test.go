@@ -1,4 +1,3 @@
-// Package examples runs the examples like a reader, on a farm of their own.
 package examples
 
 import (

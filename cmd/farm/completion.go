@@ -124,13 +124,13 @@ var argKinds = map[string][]string{
 	"cron show": {"cron"}, "cron pause": {"cron"}, "cron resume": {"cron"}, "cron remove": {"cron"}, "cron run-now": {"cron"},
 	"job show": {"job"}, "job wait": {"job"}, "job results": {"job"}, "job failures": {"job"}, "job retry": {"job"}, "job cancel": {"job"},
 	"queue show": {"queue"}, "queue pause": {"queue"}, "queue resume": {"queue"}, "queue set": {"queue"},
-	"node remove": {"node"}, "node drain": {"node"}, "completion": {"shell"}, "help": {"verb"},
+	"node remove": {"node"}, "node drain": {"node"}, "completion": {"shell"}, "help": {"verb"}, "example": {"example"},
 }
 
 // flagKinds has the kinds of flag values. Where verbs differ, the key begins with the verb.
 var flagKinds = map[string]string{
 	"ns": "ns", "job": "job", "parent": "task", "queue": "queue", "unique-while": "while", "engine": "engine", "handler": "handler", "submit label": "label", "cron add label": "label", "task list label": "label", "task retry label": "label", "task remove label": "label", "task cancel label": "label", "task list state": "task state", "task retry state": "parked state", "task remove state": "parked state", "task cancel state": "live state", "after": "task", "cron add catch-up": "catch up", "job list state": "job state", "log-store": "log store", "log-level": "log level",
-	"format": "format", "separator": "separator",
+	"log-format": "log format", "format": "format", "separator": "separator",
 }
 
 // fixedWords has the kinds whose words never change.
@@ -144,6 +144,8 @@ var fixedWords = map[string][]string{
 	"job state":    jobStates,
 	"log store":    {"wal", "boltdb"},
 	"log level":    {"debug", "info", "warn", "error"},
+	"log format":   {"text", "json"},
+	"example":      exampleNames(),
 	"while":        {"queued", "running"},
 	"format":       records.Formats(),
 	"separator":    {"tab"},

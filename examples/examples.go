@@ -1,0 +1,34 @@
+// Package examples contains the examples that need only the farm command, for "farm example". Its
+// tests run all examples and pages like a reader.
+package examples
+
+import "embed"
+
+// Files has a folder for each example of All.
+//
+//go:embed wordcount/wordcount.go wordcount/texts.jsonl
+//go:embed pi/pi.go pi/seeds.jsonl
+//go:embed namespaces/run.sh
+//go:embed loganalysis/loganalysis.go loganalysis/generate.awk loganalysis/run.sh
+//go:embed etl/etl.go etl/orders.csv etl/run.sh
+//go:embed crawler-sim/crawler.go crawler-sim/start.jsonl
+//go:embed regression/run.sh
+var Files embed.FS
+
+// Example describes a folder of Files.
+type Example struct {
+	Name    string
+	Shows   string
+	Command string // shell command that runs the example in the folder with its files
+}
+
+// All lists the examples, the simplest first.
+var All = []Example{
+	{"wordcount", "a function over many texts, with a fold", "farm map --call Count --fold total:Merge --in texts.jsonl wordcount.go"},
+	{"pi", "many independent calculations, with a fold", "farm map --call Samples --fold pi:Add --in seeds.jsonl pi.go"},
+	{"namespaces", "code and variables in four namespaces at once", "sh run.sh"},
+	{"loganalysis", "a log file with damaged lines", "sh run.sh"},
+	{"etl", "steps that depend on each other, a failure, a retry", "sh run.sh"},
+	{"crawler-sim", "a job that grows while it runs", "farm map --call Start --fold index:Add --in start.jsonl crawler.go"},
+	{"regression", "matrices of gonum in a namespace", "sh run.sh"},
+}
