@@ -27,7 +27,7 @@ func (n *members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 	}
 	leader, _, term := n.raft.Leader()
 	v := &api.NodeInfo{Id: n.id, Instance: n.instance, Raft: n.raftAddr, Api: n.apiAddr, Pid: int64(os.Getpid()), Role: strings.ToLower(n.raft.Stats().State), Applied: n.fsm.Applied(),
-		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: n.cfg.level, Clock: clock.Now(),
+		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: max(n.cfg.level, n.level()), Clock: clock.Now(),
 		Refused: n.refused.Load(), Withdrawn: n.withdrawn.Load(), Goroutines: uint64(runtime.NumGoroutine())}
 	v.Key, v.TrustVersion = n.keys.key[:], n.keys.settled.Load()
 	d := n.readDisk()

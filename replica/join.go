@@ -10,6 +10,7 @@ import (
 
 	"farm/api"
 	"farm/replica/consensus"
+	"farm/scheduler"
 )
 
 // joinRetryPause is the pause between two attempts to become a member.
@@ -144,7 +145,7 @@ func (n *members) askToJoin(ctx context.Context, addr string, me consensus.Serve
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
 	defer cancel()
-	r, err := api.NewPeersClient(c).Join(ctx, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.cluster(), Level: n.cfg.level})
+	r, err := api.NewPeersClient(c).Join(ctx, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.cluster(), Level: scheduler.NewestLevel})
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("%s: %s", addr, reason(err))

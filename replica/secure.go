@@ -25,6 +25,9 @@ const spreadTimeout = 5 * time.Second
 func (n *members) awaitSecured(ctx context.Context) error {
 	waiting := newReminder(n.log, "the farm is not secured yet: all nodes must run with the same --secret")
 	for n.keys.token != nil && n.keys.settled.Load() == 0 {
+		if max(n.cfg.level, n.level()) < scheduler.Security && n.keys.newcomer() {
+			return fmt.Errorf("%w: a secured farm needs feature level %d: start this node without --hold-level", ErrConfig, scheduler.Security)
+		}
 		err := errNoLeader
 		if n.leads() && n.keys.founder != nil {
 			err = n.secureWithSecret(ctx)
@@ -73,7 +76,7 @@ func (n *members) leaveOpenStage(ctx context.Context, c *scheduler.Secure) error
 		case i == nil:
 			return conflict("node %s does not answer: start it or remove it first", s.ID)
 		case supportedLevel(i.Level) < scheduler.Security || len(i.Key) != len(scheduler.Fingerprint{}):
-			return conflict("node %s runs a version of farm without security: upgrade it first", s.ID)
+			return conflict("node %s runs a version of farm without security, or with --hold-level: upgrade it first", s.ID)
 		}
 		c.Members = append(c.Members, scheduler.Member{Node: s.ID, Instance: i.Instance, Key: scheduler.Fingerprint(i.Key)})
 	}

@@ -123,7 +123,7 @@ func (n *members) writeStarts() error {
 
 // askToRecordStart asks the leader to record the pending start.
 func (n *members) askToRecordStart(ctx context.Context) (done bool, err error) {
-	q := &api.JoinRequest{Id: n.id, Address: n.raft.Address(), Cluster: n.cluster(), Level: n.cfg.level, Last: startView(n.starts.Recorded), Start: startView(n.starts.Pending)}
+	q := &api.JoinRequest{Id: n.id, Address: n.raft.Address(), Cluster: n.cluster(), Level: scheduler.NewestLevel, Last: startView(n.starts.Recorded), Start: startView(n.starts.Pending)}
 	var r *api.JoinReply
 	if addr := n.leaderAPI(); n.leads() {
 		r, err = n.recordMemberStart(ctx, q)

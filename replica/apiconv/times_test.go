@@ -20,7 +20,7 @@ var shifted = []string{
 var notShifted = []string{
 	"Reply.age", "Task.keep", "Progress.done", "Progress.total", "Token.created", "Token.expires", "AuditEvent.time", "Schedule.next", "Schedule.last",
 	"Submit.timeout", "Submit.delay", "Submit.backoff", "Submit.backoff_max", "Submit.deadline", "Submit.within", "Submit.at", "Submit.keep", "Submit.room_wait", "Submit.room_waited", "Unique.period",
-	"Rate.period", "NodeInfo.pid", "NodeInfo.clock", "NodeInfo.clock_ahead",
+	"Rate.period", "NodeInfo.pid", "NodeInfo.clock", "NodeInfo.clock_ahead", "Status.restored_from",
 }
 
 // TestShiftTimes sets every signed number in every answer, and checks that ShiftTimes changes
