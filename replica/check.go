@@ -77,7 +77,10 @@ func (c *Config) checkListeners() error {
 	running := folderLocked(c.Data)
 	flagOf := map[string]string{}
 	var errs []error
-	for _, a := range []struct{ flag, address string }{{"--listen", c.Listen}, {"--raft", c.Raft}} {
+	for _, a := range []struct{ flag, address string }{{"--listen", c.Listen}, {"--raft", c.Raft}, {"--http", c.HTTP.Address}} {
+		if a.flag == "--http" && (a.address == "" || c.HTTP.Optional) {
+			continue
+		}
 		switch l, err := net.Listen("tcp", a.address); {
 		case err == nil:
 			defer l.Close()

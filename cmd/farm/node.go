@@ -60,7 +60,7 @@ func (a *app) nodeCommand() *cli.Command {
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb; fixed at the first start (default: wal)", Destination: &o.LogStore},
 			&cli.IntFlag{Name: "snapshot-entries", Usage: "cut the log after `N` new entries (default: 8192); the newest 10,240 always stay", Destination: &o.SnapshotEntries},
 			&cli.DurationFlag{Name: "snapshot-every", Usage: "check every `TIME` whether to cut the log (default: 20s)", Destination: &o.SnapshotEvery},
-		}, o.monitorFlags(), o.pageFlags()),
+		}, o.monitorFlags(), o.pageFlags(), o.levelFlags()),
 		Action: func(c *cli.Context) error {
 			if c.NArg() > 0 && !c.IsSet("data") {
 				return a.unknownVerb("node")(c)
@@ -96,6 +96,7 @@ func (o *nodeOptions) validate(c *cli.Context, s streams) error {
 	if c.String("join") != "" {
 		o.Join, joinErr = splitAddrs(c.String("join"))
 	}
+	o.defaultAddrs = !c.IsSet("listen") && !c.IsSet("raft")
 	o.Version = versionText()
 	return errors.Join(tokenErr, o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
 }

@@ -33,6 +33,7 @@ func TestNodeCheck(t *testing.T) {
 		{"--data file", "file is not a folder"},
 		{"--log-store bolt", "must be wal or boltdb"},
 		{"--listen " + taken.Addr().String(), "address already in use"},
+		{"--http " + taken.Addr().String(), "--http: listen"},
 		{"--raft " + ports[0], "--listen and --raft are both"},
 		{"--join 127.0.0.1:74010", "not a number from 1 to 65535"},
 		{"--join " + ports[1], "needs the --listen addresses"},

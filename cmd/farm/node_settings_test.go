@@ -53,7 +53,10 @@ func TestSettingsSources(t *testing.T) {
 
 func TestSettingsCoverAllFlags(t *testing.T) {
 	for _, f := range withoutFlags((&app{}).nodeCommand().Flags, "config", "check") {
-		name, value := f.Names()[0], "0"
+		name, value := f.Names()[0], "1"
+		if _, ok := f.(*cli.DurationFlag); ok {
+			value = "1s"
+		}
 		if name == "label" {
 			value = "a=b"
 		}
