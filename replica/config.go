@@ -82,7 +82,7 @@ type Config struct {
 	// still wait for its cluster.
 	OnListen func()
 
-	level uint64 // highest feature level that the node claims to support; tests lower it
+	level uint64 // highest feature level that the node agrees to, see HoldLevel
 	// fileSystem returns the free space and the size of a folder's file system, in bytes. Tests
 	// replace it.
 	fileSystem func(dir string) (free, size uint64, err error)

@@ -152,7 +152,7 @@ func (e *taskEvent) describeReport(c *scheduler.Complete, now int64) {
 
 // causes are the values of the label cause. The list is fixed, because workers can send any text.
 var causes = strings.Fields(`compile not-allowed panic exit crash timeout memory cancelled unserializable limit
-	goroutine call conflict not-found invalid expired dependency denied internal error stuck`)
+	goroutine call conflict not-found invalid expired dependency denied internal error stuck interrupted`)
 
 // causeOf returns the kind of a task's newest error.
 func causeOf(t *scheduler.TaskRecord) string {

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"farm/replica"
+)
+
+func TestDefaultHTTPLeavesRoomForOtherNodes(t *testing.T) {
+	const free = "127.0.0.1:0"
+	for _, c := range []struct{ http, listen, join, want string }{
+		{want: defaultHTTP},
+		{listen: "10.0.0.1:7401", join: "10.0.0.2:7401", want: defaultHTTP},
+		{listen: "127.0.0.1:7401", want: free},
+		{join: "localhost:7411", want: free},
+		{listen: ":7401", join: "10.0.0.1:7402", want: free},
+		{http: "off"},
+		{http: ":80", listen: "127.0.0.1:7401", want: ":80"},
+	} {
+		o := nodeOptions{Config: replica.Config{Listen: c.listen, Join: strings.Fields(c.join)},
+			monitorOptions: monitorOptions{logLevel: "info", logFormat: "text", httpAddr: c.http, defaultAddrs: c.listen == ""}}
+		if err := o.setUpMonitoring(streams{}); err != nil || o.HTTP.Address != c.want || o.HTTP.Optional != (c.http == "") {
+			t.Errorf("%+v: %+v, %v", c, o.HTTP, err)
+		}
+	}
+}
+
+func TestTraceEndpointFromEnvironment(t *testing.T) {
+	for _, step := range [][3]string{
+		{"OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4317", ""},
+		{"OTEL_EXPORTER_OTLP_ENDPOINT", "http://collector/otlp/", "http://collector/otlp/v1/traces"},
+		{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "http://collector/spans", "http://collector/spans"},
+		{"OTEL_SDK_DISABLED", "true", ""},
+	} {
+		if t.Setenv(step[0], step[1]); endpointFromEnvironment() != step[2] {
+			t.Errorf("%q: got %q", step, endpointFromEnvironment())
+		}
+	}
+}
+
+func TestLastErrorOfNodeIsJSON(t *testing.T) {
+	var log strings.Builder
+	o := nodeOptions{monitorOptions: monitorOptions{logLevel: "info", logFormat: "json"}}
+	if err := o.setUpMonitoring(streams{err: &log}); err != nil {
+		t.Fatal(err)
+	}
+	if code := exitCode(t.Context(), o.logFailure(replica.ErrJoin)); code != exitUnreachable || !json.Valid([]byte(log.String())) {
+		t.Errorf("exit code %d, log %s", code, &log)
+	}
+}

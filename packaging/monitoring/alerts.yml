@@ -1,0 +1,111 @@
+# Alert rules for Prometheus. Give each farm its own job, with "farm" in its name.
+groups:
+  - name: farm
+    rules:
+      - alert: FarmNodeDown
+        expr: up{job=~".*farm.*"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus cannot read the metrics of {{ $labels.instance }}"
+          description: "Start the node. If it runs, read the error on Prometheus' page of targets: the token may have expired."
+
+      - alert: FarmNoLeader
+        expr: max by (job) (farm_raft_is_leader) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} has no leader and does no work"
+          description: "Start or reconnect a majority of the nodes. If their data is gone, use `farm node recover` or restore a backup."
+
+      - alert: FarmMemberUnreachable
+        expr: min by (job, member) (farm_raft_member_up) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.member }} does not answer the leader"
+          description: "Check the node and the network to its Raft port. Remove a node that will not return with `farm node remove`."
+
+      - alert: FarmMemberBehind
+        expr: max by (job, member) (farm_raft_member_lag_entries) > 1000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.member }} is {{ $value }} log entries behind"
+          description: "Check the node's disk, processors and network. Stop no other node until it has caught up."
+
+      - alert: FarmFrequentElections
+        expr: max by (job) (changes(farm_raft_term[15m])) > 3
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} had {{ $value }} elections in 15 minutes"
+          description: "Look for restarts, a slow disk, lost packets and overloaded processors."
+
+      - alert: FarmSlowDisk
+        expr: histogram_quantile(0.99, rate(farm_raft_fsync_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} needs {{ $value | humanizeDuration }} to sync its log"
+          description: "Move the data folder to a faster disk, or move other programs away from it."
+
+      - alert: FarmDiskLow
+        expr: farm_disk_free_bytes < 2 * farm_disk_needed_bytes
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
+          description: "Enlarge the disk, or remove namespaces and parked tasks."
+
+      - alert: FarmRefusingWork
+        expr: max by (job) (farm_refusing_work) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} takes no new work, because disks are full"
+          description: "Free space on the nodes that `farm status` names. The farm then continues by itself."
+
+      - alert: FarmQueueStuck
+        expr: max by (job, queue) (farm_queue_oldest_waiting_seconds unless farm_queue_paused == 1) > 600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A task of queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
+          description: "`farm task show ID` names the reason for a queued task. Add workers, start the missing handler, or raise the queue's limit."
+
+      - alert: FarmTasksParked
+        expr: max by (job, queue) (farm_tasks{state="parked"}) > 0
+        for: 15m
+        labels:
+          severity: info
+        annotations:
+          summary: "Queue {{ $labels.queue }} has {{ $value }} tasks that have failed for good"
+          description: "Read their errors with `farm task list --state failed` and `farm logs ID`. Then retry or remove them."
+
+      - alert: FarmAttemptsLost
+        expr: sum by (job) (increase(farm_attempts_lost_total[10m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} keeps losing workers while they run tasks"
+          description: "Search the leader's log for `attempt lost`. If the same task returns, it may end its worker, for example by using all memory."
+
+      - alert: FarmLimitNear
+        expr: max by (job, limit) (farm_limit_used{kind="refuses"} / farm_limit_max) > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used"
+          description: "Remove unused objects, submit more slowly, or split the namespace or the farm."

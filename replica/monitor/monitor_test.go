@@ -1,0 +1,254 @@
+package monitor
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"farm/fsm"
+	"farm/internal/traceparent"
+	"farm/scheduler"
+)
+
+// mapRecords is enough for a state that is never loaded again.
+type mapRecords map[string][]byte
+
+func (r mapRecords) Get(key string) []byte                        { return r[key] }
+func (r mapRecords) Put(key string, value []byte)                 { r[key] = value }
+func (r mapRecords) Delete(key string)                            { delete(r, key) }
+func (mapRecords) Scan(string, string, func(string, []byte) bool) {}
+
+// observedState is a scheduler with a clock that the test sets.
+type observedState struct {
+	testing.TB
+	observer Observer
+	state    *scheduler.State
+	follows  bool
+	views    int
+}
+
+func newObserved(t testing.TB) *observedState {
+	state, err := scheduler.Load(mapRecords{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := &observedState{TB: t, state: state}
+	o.observer.Metrics = NewMetrics(func(s Scrape) {
+		s.Farm(func(fn func(*scheduler.State)) { o.views++; fn(state) }, state.Clock)
+	})
+	o.apply(1, &scheduler.RaiseLevel{Level: scheduler.NewestLevel})
+	return o
+}
+
+// apply applies an entry some seconds after the previous one.
+func (o *observedState) apply(after int64, commands ...scheduler.Command) fsm.Applied {
+	o.state.Advance(o.state.Clock + after*1e9)
+	a := fsm.Applied{State: o.state, Commands: commands}
+	for _, c := range commands {
+		a.Results = append(a.Results, o.state.Step(c))
+	}
+	a.Effects = o.state.Effects()
+	o.observer.Observe(a, !o.follows)
+	return a
+}
+
+func (o *observedState) expect(lines ...string) (all string) {
+	o.Helper()
+	w := httptest.NewRecorder()
+	o.observer.Metrics.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	all = w.Body.String()
+	for _, line := range lines {
+		series, want, _ := strings.Cut(line, " ")
+		_, rest, _ := strings.Cut(all, "\nfarm_"+series+" ")
+		if got, _, _ := strings.Cut(rest, "\n"); got != want {
+			o.Errorf("farm_%s is %q, want %q", series, got, want)
+		}
+	}
+	return all
+}
+
+func submit(id, queue string, timing scheduler.Timing) *scheduler.Submit {
+	return &scheduler.Submit{ID: id, Kind: scheduler.Run, Retries: 1, Options: &scheduler.TaskOptions{Queue: queue, Timing: timing}}
+}
+
+func report(id string, attempt uint32, status scheduler.Status, cause string) *scheduler.Complete {
+	return &scheduler.Complete{Task: id, Attempt: attempt, Worker: "w", Incarnation: 1, Status: status, Cause: cause, Duration: 2e9}
+}
+
+var (
+	atOnce   scheduler.Timing
+	workerUp = &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}
+)
+
+func TestFiguresOfATask(t *testing.T) {
+	o := newObserved(t)
+	o.apply(0, submit("a", "q", atOnce))
+	o.apply(5, workerUp)
+	o.expect(`task_wait_seconds_sum{queue="q"} 5`, `tasks{queue="q",state="running"} 1`, `slots{kind="cell",state="busy"} 1`, `limit_used{kind="refuses",limit="tasks"} 1`)
+	o.apply(2, report("a", 1, scheduler.Failure, "panic: no"), report("a", 1, scheduler.Success, "")) // the second one is stale
+	o.apply(9, &scheduler.WorkerLost{Worker: "w", Incarnation: 1, Guess: true})
+	o.apply(3)
+	o.expect(`queue_oldest_waiting_seconds{queue="q"} 3`, `attempts_lost_total 1`)
+	o.apply(0, workerUp)
+	o.apply(2, report("a", 3, scheduler.Failure, "any text: no"))
+	o.expect(`task_wait_seconds_sum{queue="q"} 8`, `task_run_seconds_sum{queue="q"} 4`, `retries_total{queue="q"} 1`, `attempts_lost_total 1`,
+		`failures_total{cause="panic",queue="q"} 1`, `failures_total{cause="other",queue="q"} 1`,
+		`tasks_finished_total{queue="q",state="failed"} 1`, `tasks{queue="q",state="parked"} 1`)
+
+	o.apply(0, submit("late", "q", scheduler.Timing{Within: 1e9}))
+	o.apply(2)
+	o.follows = true
+	o.apply(0, submit("b", "q", atOnce), report("b", 1, scheduler.Success, ""))
+	o.expect(`failures_total{cause="expired",queue="q"} 1`, `tasks_finished_total{queue="q",state="succeeded"} 0`)
+}
+
+func TestWaitBeginsWhenTaskCanStart(t *testing.T) {
+	o := newObserved(t)
+	o.apply(0, submit("a", "retried", atOnce), submit("b", "dependent", scheduler.Timing{After: []string{"a"}, AfterWhen: scheduler.AllFinished}),
+		submit("c", "delayed", scheduler.Timing{At: 101e9}))
+	ages := func(retried, dependent, delayed int) {
+		t.Helper()
+		for queue, age := range map[string]int{"retried": retried, "dependent": dependent, "delayed": delayed} {
+			o.expect(fmt.Sprintf(`queue_oldest_waiting_seconds{queue=%q} %d`, queue, age))
+		}
+	}
+	o.apply(90)
+	ages(90, 0, 0)
+	o.apply(0, &scheduler.Cancel{ID: "a"})
+	o.apply(10)
+	o.apply(5, &scheduler.Retry{ID: "a"})
+	o.apply(1)
+	ages(1, 16, 6)
+}
+
+func TestScrapeReadsTasksInPages(t *testing.T) {
+	o := newObserved(t)
+	for i := range 3 * tasksPerView {
+		o.apply(0, submit(fmt.Sprint(i), "long", atOnce))
+	}
+	if o.expect(); o.views != 1+1 {
+		t.Errorf("%d views for one queue", o.views)
+	}
+	o.apply(1, submit("last", "short", atOnce))
+	o.apply(1)
+	o.views = 0
+	if o.expect(`queue_oldest_waiting_seconds{queue="short"} 1`, `queue_oldest_waiting_seconds{queue="long"} 2`); o.views != 1+4 {
+		t.Errorf("%d views for four pages", o.views)
+	}
+}
+
+func TestQueueLabelsAreBounded(t *testing.T) {
+	o := newObserved(t)
+	use := func(after int64, queue string) {
+		o.apply(after, submit(queue, queue, atOnce), &scheduler.Cancel{ID: queue})
+	}
+	for i := range MaxCountedQueues + 9 {
+		use(1, fmt.Sprint("q", i))
+	}
+	o.expect(`tasks_finished_total{queue="(other)",state="cancelled"} 10`)
+	use(queueIdleTime/1e9, "new")
+	if all := o.expect(`tasks_finished_total{queue="new",state="cancelled"} 1`); strings.Contains(all, `"q0"`) {
+		t.Error("an idle queue still has series")
+	}
+}
+
+func TestTaskLogNeverBlocks(t *testing.T) {
+	for level, want := range map[slog.Level]int{slog.LevelInfo: MaxTaskLines, slog.LevelDebug: bufferedLines} {
+		var out strings.Builder
+		o := newObserved(t)
+		o.observer.Log = NewTaskLog(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level})))
+		o.apply(0, workerUp)
+		for i := range bufferedLines {
+			o.apply(0, submit(fmt.Sprint(i), "q", atOnce), report(fmt.Sprint(i), 1, scheduler.Permanent, "panic: private"))
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		o.observer.Log.Run(ctx)
+		text := out.String()
+		if got := strings.Count(text, " task="); got != want || !strings.Contains(text, "omitted=") || strings.Contains(text, "private") {
+			t.Errorf("%v: %d lines, want %d: %.500s", level, got, want, text)
+		}
+	}
+}
+
+func TestTasksDoNotWaitForCollector(t *testing.T) {
+	t.Parallel()
+	release := make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
+	defer server.Close()
+	defer close(release)
+	var out strings.Builder
+	o := newObserved(t)
+	tracer, err := NewTracer(TraceConfig{server.URL, 1}, "n1", "", func() int64 { return 0 }, slog.New(slog.NewTextHandler(&out, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.observer.Tracer = tracer
+	for i := range 2 * MaxQueuedSpans {
+		o.apply(0, submit(fmt.Sprint(i), "q", atOnce))
+	}
+	if tracer.Close(); !strings.Contains(out.String(), "cannot export traces") {
+		t.Errorf("log: %s", &out)
+	}
+}
+
+func TestFoldContinuesTraceOfItsTask(t *testing.T) {
+	o, tracer := newObserved(t), &Tracer{sampler: sdktrace.TraceIDRatioBased(0.5)}
+	const tasks = 200
+	sampled := 0
+	for i := range tasks {
+		id := fmt.Sprint(i)
+		o.apply(0, submit(id, "q", atOnce))
+		origin := tracer.origin(o.state, &scheduler.TaskRecord{ID: id + "/fold", FoldOf: id})
+		if got, want := traceparent.Format(origin), tracer.RunSpan(o.state, o.state.Task(id)); got != want {
+			t.Fatalf("the fold comes from %q, not from %q", got, want)
+		}
+		if origin.IsSampled() {
+			sampled++
+		}
+	}
+	if sampled < tasks/3 || sampled > 2*tasks/3 {
+		t.Errorf("%d of %d tasks are sampled", sampled, tasks)
+	}
+}
+
+// wholeTask returns an entry with all events of one task.
+func wholeTask(o *observedState) fsm.Applied {
+	o.observer.Log = NewTaskLog(slog.New(slog.NewTextHandler(o.Output(), nil)))
+	return o.apply(0, workerUp, submit("a", "q", atOnce), report("a", 1, scheduler.Success, ""))
+}
+
+func TestObservingAllocatesNothing(t *testing.T) {
+	o := newObserved(t)
+	entry := wholeTask(o)
+	if n := testing.AllocsPerRun(100, func() { o.observer.Observe(entry, true) }); n > 0 {
+		t.Errorf("%v allocations for a task", n)
+	}
+}
+
+func BenchmarkObserveTask(b *testing.B) {
+	o := newObserved(b)
+	entry := wholeTask(o)
+	for b.Loop() {
+		o.observer.Observe(entry, true)
+	}
+}
+
+// The worst case: the only waiting task is behind many delayed ones.
+func BenchmarkScrape100kTasks(b *testing.B) {
+	o := newObserved(b)
+	for i := range 100_000 {
+		o.apply(0, submit(fmt.Sprint(i), "q", scheduler.Timing{At: int64(time.Hour)}))
+	}
+	o.apply(0, submit("last", "q", atOnce))
+	for b.Loop() {
+		o.expect()
+	}
+}
