@@ -14,13 +14,13 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
 	"farm/api"
 	"farm/internal/clock"
 	"farm/internal/credential"
 	"farm/internal/failpoint"
+	"farm/internal/platform"
 	"farm/tasks"
 )
 
@@ -114,7 +114,7 @@ func (c *cluster) fillFolders() error {
 		if err := os.MkdirAll(last.dir, 0o700); err != nil {
 			return err
 		}
-		last.smallDisk = unix.Mount("farm-chaos", last.dir, "tmpfs", 0, "size="+strconv.Itoa(smallDiskBytes)) == nil
+		last.smallDisk = platform.MountMemory("farm-chaos", last.dir, smallDiskBytes) == nil
 	}
 	return nil
 }
@@ -471,7 +471,7 @@ func (c *cluster) stop() error {
 func (c *cluster) unmount() {
 	for _, n := range c.members() {
 		if n.smallDisk {
-			_ = unix.Unmount(n.dir, unix.MNT_DETACH)
+			_ = platform.Unmount(n.dir)
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"farm/internal/platform"
 )
 
 // process is one run of a node or a handler worker.
@@ -22,9 +24,7 @@ type process struct {
 }
 
 func startProcess(cmd *exec.Cmd) (*process, error) {
-	// Its own process group protects the process from Ctrl-C in the terminal. Pdeathsig ends
-	// it together with the harness.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = platform.ChildAttr()
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
