@@ -1,0 +1,77 @@
+package main
+
+import (
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/tools/dist/internal/testcmd"
+)
+
+// unitValues returns the values of all lines of a unit that set a key.
+func unitValues(unit, key string) (values []string) {
+	for line := range strings.SplitSeq(unit, "\n") {
+		if value, ok := strings.CutPrefix(line, key+"="); ok {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+func TestUnitIsValidAndHardened(t *testing.T) {
+	testcmd.Need(t, "systemd-analyze")
+	unit, file := testcmd.Read(t, unpacked(t, "packaging/farm.service")), filepath.Join(t.TempDir(), "farm.service")
+	testcmd.Write(t, file, strings.ReplaceAll(unit, "/usr/bin/farm", unpacked(t, "farm")))
+	testcmd.Run(t, "", "chmod", "644", file)
+	// An unknown key or value is only a warning.
+	if out, err := exec.Command("systemd-analyze", "verify", "--man=no", file).CombinedOutput(); err != nil || strings.Contains(string(out), "farm.service") {
+		t.Errorf("%v: %s", err, out)
+	}
+	testcmd.Run(t, "", "systemd-analyze", "security", "--offline=yes", "--threshold=20", file) // of 100
+}
+
+// systemCalls replaces systemd's groups, such as @process, by their calls.
+func systemCalls(t *testing.T, names []string) (calls []string) {
+	for _, name := range names {
+		if name[0] != '@' {
+			calls = append(calls, name)
+			continue
+		}
+		list := regexp.MustCompile(`#.*`).ReplaceAllString(testcmd.Run(t, "", "systemd-analyze", "syscall-filter", name), "")
+		calls = append(calls, systemCalls(t, strings.Fields(list)[1:])...)
+	}
+	return calls
+}
+
+// Tests cannot start systemd, so strace records the calls that the unit would deny. A node would
+// still work without some of them, but its cells would lose a part of their sandbox.
+func TestUnitAllowsTheSandbox(t *testing.T) {
+	testcmd.Need(t, "systemd-analyze", "strace")
+	var allowed []string
+	for _, filter := range unitValues(testcmd.Read(t, unpacked(t, "packaging/farm.service")), "SystemCallFilter") {
+		names, denies := strings.CutPrefix(filter, "~")
+		if calls := systemCalls(t, strings.Fields(names)); denies {
+			allowed = slices.DeleteFunc(allowed, func(call string) bool { return slices.Contains(calls, call) })
+		} else {
+			allowed = append(allowed, calls...)
+		}
+	}
+	farm, a, log := unpacked(t, "farm"), freeAddresses(3), filepath.Join(t.TempDir(), "calls")
+	start(t, exec.Command("strace", "--follow-forks", "--output", log, farm, "node", "--data", t.TempDir(), "--listen", a[0], "--raft", a[1], "--http", a[2]))
+	awaitStatus(t, "http://"+a[2]+"/readyz", http.StatusOK)
+	awaitStatus(t, "http://"+a[2]+"/metrics", http.StatusOK)
+	testcmd.Contains(t, testcmd.Run(t, "", farm, "exec", "--addr", a[0], "c0", "6*7"), "42")
+
+	calls := testcmd.Read(t, log)
+	testcmd.Contains(t, calls, " seccomp(", " landlock_create_ruleset(")
+	for _, m := range regexp.MustCompile(`(?m)^\d+ +(\w+)\(`).FindAllStringSubmatch(calls, -1) {
+		if !slices.Contains(allowed, m[1]) {
+			t.Errorf("the unit denies %s", m[1])
+			allowed = append(allowed, m[1])
+		}
+	}
+}
