@@ -1,6 +1,6 @@
 # "make help" lists the targets. It prints the comments that begin with two number signs.
 # The targets need Go, git, make, and a C compiler for the race detector. The go command fetches
-# everything else, in the versions that go.mod and tools/go.mod name.
+# everything else, in the versions that go.mod, tools/go.mod and tools/dist/go.mod name.
 
 GO     ?= go
 # Packages for "make test-race". The race detector is slow, so it checks only concurrent code.
@@ -23,6 +23,15 @@ SAMPLE ?= 1
 ENGINE ?= vm
 # Number of programs that may give a wrong result in "make gotest".
 WRONG  ?= 40
+# Platforms for "make packages": all, host, or a list such as linux/amd64,darwin/arm64.
+PLATFORMS  ?= all
+# Version and maintainer of the packages. Without VERSION, it comes from Git.
+VERSION    ?=
+MAINTAINER ?=
+# With FULL=1, "make test-packages" also runs the builds that cannot use the build cache.
+FULL   ?=
+# New module path for "make module-path".
+MODULE ?=
 LINT   := $(GO) tool -modfile=tools/go.mod golangci-lint
 
 .DEFAULT_GOAL := help
@@ -34,6 +43,21 @@ help: ## list the targets
 .PHONY: build
 build: ## build the farm command into bin/farm
 	$(GO) build -o bin/farm ./cmd/farm
+
+.PHONY: packages
+packages: ## build packages, archives and images into dist: PLATFORMS=host VERSION=v1.2.3
+	rm -rf dist
+	$(GO) -C tools/dist run ./packages -platforms "$(PLATFORMS)" -version "$(VERSION)" -maintainer "$(MAINTAINER)"
+
+.PHONY: test-packages
+test-packages: ## test the packages of this platform, the unit, the manifests and the Go module: FULL=1
+	$(GO) -C tools/dist test -count=1 -timeout 30m ./packages ./modulepath $(if $(FULL),-full)
+
+# The descriptor in api/farm.pb.go contains the module path and its length.
+.PHONY: module-path
+module-path: ## rename the Go module: MODULE=example.com/team/farm
+	$(GO) -C tools/dist run ./modulepath ../.. "$(MODULE)"
+	$(GO) generate ./api
 
 .PHONY: deps
 deps: # download the modules of go.mod
@@ -64,6 +88,7 @@ test-unsafe: ## run the tests of the vm with checked pointers, and with freed me
 .PHONY: lint
 lint: ## run golangci-lint and gofmt; the first run builds the linter
 	$(LINT) run
+	lint=$$($(GO) tool -modfile=tools/go.mod -n golangci-lint) && cd tools/dist && "$$lint" run
 
 .PHONY: generate
 generate: ## update the generated files: protobuf, type data, example texts
@@ -113,6 +138,6 @@ examples: build ## run the examples on a farm of their own, in a temporary folde
 	FARM=$(CURDIR)/bin/farm sh examples/run.sh
 
 .PHONY: clean
-clean: ## remove bin and cached test results, but not the data in .farm
-	rm -rf bin
+clean: ## remove bin, dist and cached test results, but not the data in .farm
+	rm -rf bin dist
 	$(GO) clean -testcache

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -12,13 +13,13 @@ import (
 // main.version=v1.2.3".
 var version = ""
 
-// versionText returns version, or the version of the main module, or "(devel)".
+// versionText returns version, or the version of the main module or its replacement, or "(devel)".
 func versionText() string {
 	if version != "" {
 		return version
 	}
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		return info.Main.Version
+		return cmp.Or(info.Main.Replace, &info.Main).Version
 	}
 	return "(devel)"
 }

@@ -1,0 +1,128 @@
+// Command modulepath gives the Go module of a Git checkout another path. "make module-path" runs it.
+//
+//	modulepath CHECKOUT example.com/team/farm
+//
+// It changes the paths of packages wherever they occur: in imports, strings, comments and pages. The
+// package that cells import keeps its name, because namespaces store source code that uses it.
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"go/format"
+	"io/fs"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/mod/modfile"
+	"golang.org/x/mod/module"
+)
+
+func main() {
+	log.SetFlags(0)
+	log.SetPrefix("modulepath: ")
+	if len(os.Args) != 3 || os.Args[2] == "" {
+		log.Fatal("usage: make module-path MODULE=example.com/team/farm")
+	}
+	if err := rename(os.Args[1], os.Args[2]); err != nil {
+		log.Fatal(err)
+	}
+}
+
+// rename reads all files before it writes the first.
+func rename(checkout, to string) error {
+	if err := module.CheckPath(to); err != nil {
+		return err
+	}
+	files, err := readCheckout(checkout)
+	if err != nil {
+		return err
+	}
+	from := modfile.ModulePath(files["go.mod"])
+	if from == "" {
+		return fmt.Errorf("%s has no go.mod with a module path", checkout)
+	}
+	r := newRenamer(from, to, files)
+	for name, old := range files {
+		if text := r.rewrite(name, old); !bytes.Equal(text, old) {
+			if err := os.WriteFile(filepath.Join(checkout, name), text, 0o644); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// readCheckout returns the regular files that Git does not ignore, by their relative paths.
+func readCheckout(dir string) (map[string][]byte, error) {
+	git := exec.Command("git", "-C", dir, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
+	git.Stderr = os.Stderr
+	list, err := git.Output()
+	if err != nil {
+		return nil, fmt.Errorf("git ls-files: %w", err)
+	}
+	files := map[string][]byte{}
+	for name := range strings.SplitSeq(string(list), "\x00") {
+		path := filepath.Join(dir, name)
+		info, err := os.Lstat(path)
+		if err == nil && info.Mode().IsRegular() {
+			files[name], err = os.ReadFile(path)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
+// renamer finds the old module path. Each pattern has the text before and after it as groups.
+type renamer struct {
+	from, to                        string
+	packagePath, constant, inModule *regexp.Regexp
+}
+
+func newRenamer(from, to string, files map[string][]byte) *renamer {
+	var folders []string
+	for name := range files {
+		if folder, _, ok := strings.Cut(name, "/"); ok && filepath.Ext(name) == ".go" {
+			folders = append(folders, regexp.QuoteMeta(folder))
+		}
+	}
+	slices.Sort(folders)
+	old := regexp.QuoteMeta(from)
+	return &renamer{
+		from: from, to: to,
+		// The path continues with a folder of the module, or is a prefix in quotes.
+		packagePath: regexp.MustCompile(`(^|[^\w./-])` + old + `(/(?:` + strings.Join(slices.Compact(folders), "|") + `)\b|/")`),
+		constant:    regexp.MustCompile(`(?m)(^const module = ")` + old + `(")`),
+		inModule:    regexp.MustCompile(`(?m)(^(?:module|require|replace)?[ \t]+)` + old + `(\s)`),
+	}
+}
+
+// rewrite returns the new content of a file.
+func (r *renamer) rewrite(name string, old []byte) []byte {
+	if bytes.IndexByte(old, 0) >= 0 || !bytes.Contains(old, []byte(r.from)) {
+		return old
+	}
+	replacement := []byte("${1}" + r.to + "${2}")
+	text := r.packagePath.ReplaceAll(old, replacement)
+	switch filepath.Ext(name) {
+	case ".mod":
+		return r.inModule.ReplaceAll(text, replacement)
+	case ".go":
+		if text = r.constant.ReplaceAll(text, replacement); bytes.Equal(text, old) {
+			return old
+		}
+		// The order of imports can change. Files of tests can be invalid on purpose.
+		if formatted, err := format.Source(text); err == nil {
+			return formatted
+		}
+	}
+	return text
+}
