@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"farm/fsm"
 	"farm/internal/credential"
 	"farm/internal/label"
+	"farm/replica/monitor"
 	"farm/scheduler"
 )
 
@@ -71,6 +73,8 @@ type Config struct {
 	Heartbeat time.Duration
 	Logger    *slog.Logger
 	Version   string // version of the build, shown in the status
+	HTTP      WebConfig
+	Traces    monitor.TraceConfig
 	// Pages returns the handler for all paths of the HTTP listener except metrics and probes. The
 	// handler checks tokens itself. api is the address of the node's API, and ctx ends with the node.
 	Pages func(ctx context.Context, api string) http.Handler
@@ -78,7 +82,7 @@ type Config struct {
 	// still wait for its cluster.
 	OnListen func()
 
-	level uint64 // highest feature level that the node claims to support; tests lower it
+	level uint64 // highest feature level that the node agrees to, see HoldLevel
 	// fileSystem returns the free space and the size of a folder's file system, in bytes. Tests
 	// replace it.
 	fileSystem func(dir string) (free, size uint64, err error)
@@ -111,7 +115,7 @@ func (c *Config) Validate() error {
 	if c.Data == "" {
 		return bad("the path of the data folder is missing")
 	}
-	if err := c.checkAddresses(); err != nil {
+	if err := cmp.Or(c.checkAddresses(), c.HTTP.validate(), c.Traces.Validate()); err != nil {
 		return bad("%v", err)
 	}
 	if c.Heartbeat < 0 {

@@ -14,6 +14,7 @@ import (
 	"farm/fsm"
 	"farm/internal/durable"
 	"farm/replica/consensus"
+	"farm/replica/monitor"
 	"farm/scheduler"
 )
 
@@ -32,10 +33,13 @@ type replica struct {
 	fsm       *fsm.Machine
 	raft      *consensus.Raft
 	keys      *keyring
+	web       webServer
+	observer  monitor.Observer
 	peers     peers
 	farmClock farmClock
 	leading   atomic.Bool // true while this node leads
 
+	commits atomic.Uint64 // entries that were applied since the process started
 	refused atomic.Uint64 // late reports that were refused since the process started
 	// withdrawn counts the attempts that workers held when they connected, although the
 	// attempts were no longer theirs.
@@ -49,6 +53,7 @@ type replica struct {
 func newReplica(cfg Config) *replica {
 	n := &replica{cfg: cfg}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.web.replica = n
 	n.peers.cluster = n.cluster
 	return n
 }
@@ -76,7 +81,18 @@ func (n *replica) openData(applied func(fsm.Applied)) error {
 		return err
 	}
 	n.peers.handshake = n.keys.Handshake
-	if n.fsm, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: applied, Logger: n.log}); err != nil {
+	if err := n.web.listen(); err != nil { // before the state loads, which can take long
+		return err
+	}
+	if err := n.startObserver(); err != nil {
+		return err
+	}
+	onApply := func(a fsm.Applied) {
+		applied(a)
+		n.commits.Add(1)
+		n.observer.Observe(a, n.leads())
+	}
+	if n.fsm, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: onApply, Logger: n.log}); err != nil {
 		return err
 	}
 	n.fsm.View(n.farmClock.followState)
@@ -117,6 +133,7 @@ func (n *replica) openRaft() error {
 
 		MaxEntryBytes: maxEntry,
 		NewEntry:      fsm.NewEntry,
+		OnWrite:       n.observer.Metrics.LogWritten,
 		Results:       entryResults,
 		Logger:        n.log,
 	})
@@ -152,12 +169,14 @@ func entryResults(response any) []consensus.Result {
 // close closes the log, the state and the data folder, and waits until all goroutines have ended. The
 // caller must first cancel the context and stop the API.
 func (n *replica) close() error {
+	n.web.stop()
 	n.peers.close()
 	var errs []error
 	if n.raft != nil {
 		errs = append(errs, n.raft.Shutdown())
 	}
 	n.goroutines.Wait()
+	n.observer.Tracer.Close()
 	if n.fsm != nil {
 		errs = append(errs, n.fsm.Close())
 	}

@@ -39,6 +39,7 @@ func (s *State) retryAfterBackoff(t *TaskRecord) {
 	if d := t.backoff(); d > 0 {
 		t.NotBefore = s.Clock + d
 	}
+	t.ready = s.Clock
 	if t.FoldOf != "" && t.IsTransaction() { // it leaves only its imports, so that no later result overtakes it
 		s.requeue(t)
 		t.sharing().Imports = nil

@@ -28,6 +28,8 @@ type TaskOptions struct {
 	Span Span
 	// Sharing is nil unless the task imports namespaces or has waited for a condition.
 	Sharing *Sharing
+	// Trace is the W3C traceparent of the span that submitted the task, see SetTrace.
+	Trace string
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -38,7 +40,8 @@ const (
 	optUnique  = 4
 	optSpan    = 40
 	optSharing = 50
-	optNewest  = optSharing
+	optTrace   = 60
+	optNewest  = optTrace
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -87,6 +90,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Sharing != nil {
 		w.put(optSharing, o.Sharing.append(w.room[:0]))
 	}
+	if o.Trace != "" {
+		w.put(optTrace, wire.AppendString(w.room[:0], o.Trace))
+	}
 }
 
 // set decodes the option with a tag.
@@ -104,6 +110,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Sharing = readSharing(r)
 	case optSpan:
 		o.Span = Span{r.Uint(), r.Uint()}
+	case optTrace:
+		o.Trace = r.String()
 	default:
 		if !o.Timing.set(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
@@ -120,7 +128,7 @@ func (o *TaskOptions) None() bool {
 	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
 		return false
 	}
-	return o.Unique == nil && o.Sharing == nil && o.Timing.none()
+	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Timing.none()
 }
 
 func (o *TaskOptions) append(b []byte) []byte {
@@ -161,6 +169,8 @@ func (o *TaskOptions) allowed() Result {
 		return refuse(Invalid, "the task has inputs %d to %d of its job, which cannot be", o.Span.First, o.Span.First+o.Span.Count)
 	case len(o.Key) > MaxKeyBytes:
 		return refuse(Limit, "the task's key has %d bytes, the limit is %d", len(o.Key), MaxKeyBytes)
+	case len(o.Trace) > MaxTraceBytes:
+		return refuse(Limit, "the task's trace has %d bytes, the limit is %d", len(o.Trace), MaxTraceBytes)
 	case o.Unique != nil:
 		if r := o.Unique.allowed(); r.Code != OK {
 			return r
@@ -202,7 +212,7 @@ func propertiesAllowed(what string, things []string, most int) Result {
 
 // clone copies the options of a command. The bytes of a command belong to the log.
 func (o *TaskOptions) clone() *TaskOptions {
-	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span}
+	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace}
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u

@@ -222,6 +222,7 @@ func (s *State) delay(t *TaskRecord) {
 
 // enqueue adds a task to its queue, or to the lines of its namespaces.
 func (s *State) enqueue(t *TaskRecord) {
+	t.ready = s.Clock
 	switch {
 	case t.IsTransaction():
 		s.takePlaces(t)
