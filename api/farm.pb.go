@@ -259,6 +259,12 @@ type Call struct {
 	//	*Call_Cancel
 	//	*Call_GetTask
 	//	*Call_ListTasks
+	//	*Call_SearchTasks
+	//	*Call_GetOverview
+	//	*Call_ListAttempts
+	//	*Call_GetWork
+	//	*Call_ListChanges
+	//	*Call_ListMapTasks
 	//	*Call_Get
 	//	*Call_Set
 	//	*Call_Delete
@@ -412,6 +418,60 @@ func (x *Call) GetListTasks() *ListTasks {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListTasks); ok {
 			return x.ListTasks
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetSearchTasks() *SearchTasks {
+	if x != nil {
+		if x, ok := x.Op.(*Call_SearchTasks); ok {
+			return x.SearchTasks
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetGetOverview() *GetOverview {
+	if x != nil {
+		if x, ok := x.Op.(*Call_GetOverview); ok {
+			return x.GetOverview
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListAttempts() *ListAttempts {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListAttempts); ok {
+			return x.ListAttempts
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetGetWork() *GetWork {
+	if x != nil {
+		if x, ok := x.Op.(*Call_GetWork); ok {
+			return x.GetWork
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListChanges() *ListChanges {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListChanges); ok {
+			return x.ListChanges
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListMapTasks() *ListMapTasks {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListMapTasks); ok {
+			return x.ListMapTasks
 		}
 	}
 	return nil
@@ -765,6 +825,30 @@ type Call_ListTasks struct {
 	ListTasks *ListTasks `protobuf:"bytes,14,opt,name=list_tasks,json=listTasks,proto3,oneof"`
 }
 
+type Call_SearchTasks struct {
+	SearchTasks *SearchTasks `protobuf:"bytes,220,opt,name=search_tasks,json=searchTasks,proto3,oneof"`
+}
+
+type Call_GetOverview struct {
+	GetOverview *GetOverview `protobuf:"bytes,221,opt,name=get_overview,json=getOverview,proto3,oneof"`
+}
+
+type Call_ListAttempts struct {
+	ListAttempts *ListAttempts `protobuf:"bytes,222,opt,name=list_attempts,json=listAttempts,proto3,oneof"`
+}
+
+type Call_GetWork struct {
+	GetWork *GetWork `protobuf:"bytes,223,opt,name=get_work,json=getWork,proto3,oneof"`
+}
+
+type Call_ListChanges struct {
+	ListChanges *ListChanges `protobuf:"bytes,224,opt,name=list_changes,json=listChanges,proto3,oneof"`
+}
+
+type Call_ListMapTasks struct {
+	ListMapTasks *ListMapTasks `protobuf:"bytes,225,opt,name=list_map_tasks,json=listMapTasks,proto3,oneof"`
+}
+
 type Call_Get struct {
 	Get *GetKey `protobuf:"bytes,20,opt,name=get,proto3,oneof"`
 }
@@ -919,6 +1003,18 @@ func (*Call_GetTask) isCall_Op() {}
 
 func (*Call_ListTasks) isCall_Op() {}
 
+func (*Call_SearchTasks) isCall_Op() {}
+
+func (*Call_GetOverview) isCall_Op() {}
+
+func (*Call_ListAttempts) isCall_Op() {}
+
+func (*Call_GetWork) isCall_Op() {}
+
+func (*Call_ListChanges) isCall_Op() {}
+
+func (*Call_ListMapTasks) isCall_Op() {}
+
 func (*Call_Get) isCall_Op() {}
 
 func (*Call_Set) isCall_Op() {}
@@ -1000,6 +1096,10 @@ type Reply struct {
 	//
 	//	*Reply_Task
 	//	*Reply_Tasks
+	//	*Reply_Overview
+	//	*Reply_Attempts
+	//	*Reply_Work
+	//	*Reply_Changes
 	//	*Reply_Variable
 	//	*Reply_Namespaces
 	//	*Reply_Namespace
@@ -1092,6 +1192,42 @@ func (x *Reply) GetTasks() *TaskList {
 	if x != nil {
 		if x, ok := x.Result.(*Reply_Tasks); ok {
 			return x.Tasks
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetOverview() *Overview {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Overview); ok {
+			return x.Overview
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetAttempts() *AttemptSpans {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Attempts); ok {
+			return x.Attempts
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetWork() *TaskWork {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Work); ok {
+			return x.Work
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetChanges() *ChangeList {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Changes); ok {
+			return x.Changes
 		}
 	}
 	return nil
@@ -1252,7 +1388,23 @@ type Reply_Task struct {
 }
 
 type Reply_Tasks struct {
-	Tasks *TaskList `protobuf:"bytes,14,opt,name=tasks,proto3,oneof"`
+	Tasks *TaskList `protobuf:"bytes,14,opt,name=tasks,proto3,oneof"` // for ListTasks, SearchTasks, ListMapTasks
+}
+
+type Reply_Overview struct {
+	Overview *Overview `protobuf:"bytes,221,opt,name=overview,proto3,oneof"`
+}
+
+type Reply_Attempts struct {
+	Attempts *AttemptSpans `protobuf:"bytes,222,opt,name=attempts,proto3,oneof"`
+}
+
+type Reply_Work struct {
+	Work *TaskWork `protobuf:"bytes,223,opt,name=work,proto3,oneof"`
+}
+
+type Reply_Changes struct {
+	Changes *ChangeList `protobuf:"bytes,224,opt,name=changes,proto3,oneof"`
 }
 
 type Reply_Variable struct {
@@ -1322,6 +1474,14 @@ type Reply_Audit struct {
 func (*Reply_Task) isReply_Result() {}
 
 func (*Reply_Tasks) isReply_Result() {}
+
+func (*Reply_Overview) isReply_Result() {}
+
+func (*Reply_Attempts) isReply_Result() {}
+
+func (*Reply_Work) isReply_Result() {}
+
+func (*Reply_Changes) isReply_Result() {}
 
 func (*Reply_Variable) isReply_Result() {}
 
@@ -5256,6 +5416,9 @@ type TaskList struct {
 	// Value of from for the next call; empty at the end. A list can continue even if it has fewer than
 	// limit tasks.
 	Next          string `protobuf:"bytes,20,opt,name=next,proto3" json:"next,omitempty"`
+	Count         uint64 `protobuf:"varint,220,opt,name=count,proto3" json:"count,omitempty"`       // with SearchTasks.count: number of matching tasks up to next
+	Examined      uint64 `protobuf:"varint,221,opt,name=examined,proto3" json:"examined,omitempty"` // number of tasks whose errors SearchTasks has read
+	Indexing      bool   `protobuf:"varint,222,opt,name=indexing,proto3" json:"indexing,omitempty"` // the node is still building its index, so older finished tasks are missing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5304,6 +5467,1209 @@ func (x *TaskList) GetNext() string {
 	return ""
 }
 
+func (x *TaskList) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *TaskList) GetExamined() uint64 {
+	if x != nil {
+		return x.Examined
+	}
+	return 0
+}
+
+func (x *TaskList) GetIndexing() bool {
+	if x != nil {
+		return x.Indexing
+	}
+	return false
+}
+
+// SearchTasks lists or counts tasks with the index of a node. Its positions are valid on each node,
+// but not for ListTasks.
+type SearchTasks struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	List    *ListTasks             `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
+	Worker  string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`   // worker that runs the task, or had the last attempt of a finished one
+	Cause   string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`     // FailureGroup.cause, or its text before the first colon
+	Text    string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`       // text in the error or the causes, in any case
+	Waiting string                 `protobuf:"bytes,5,opt,name=waiting,proto3" json:"waiting,omitempty"` // WaitingGroup.reason
+	// Calendar times between which a finished task ended, or another one was submitted. until is
+	// exclusive. 0: no limit.
+	Since         int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
+	Until         int64 `protobuf:"varint,7,opt,name=until,proto3" json:"until,omitempty"`
+	Count         bool  `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"` // return only the number of tasks
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchTasks) Reset() {
+	*x = SearchTasks{}
+	mi := &file_farm_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchTasks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchTasks) ProtoMessage() {}
+
+func (x *SearchTasks) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
+func (*SearchTasks) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *SearchTasks) GetList() *ListTasks {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+func (x *SearchTasks) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *SearchTasks) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *SearchTasks) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *SearchTasks) GetWaiting() string {
+	if x != nil {
+		return x.Waiting
+	}
+	return ""
+}
+
+func (x *SearchTasks) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *SearchTasks) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *SearchTasks) GetCount() bool {
+	if x != nil {
+		return x.Count
+	}
+	return false
+}
+
+type GetOverview struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetOverview) Reset() {
+	*x = GetOverview{}
+	mi := &file_farm_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetOverview) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetOverview) ProtoMessage() {}
+
+func (x *GetOverview) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
+func (*GetOverview) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{58}
+}
+
+type Overview struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
+	Start         int64                  `protobuf:"varint,2,opt,name=start,proto3" json:"start,omitempty"` // beginning of the first interval of QueueActivity
+	Interval      int64                  `protobuf:"varint,3,opt,name=interval,proto3" json:"interval,omitempty"`
+	Tasks         map[string]uint64      `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // number of kept tasks by state
+	Queues        []*QueueActivity       `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
+	Failures      []*FailureGroup        `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"` // the largest groups
+	Waiting       []*WaitingGroup        `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Indexing      bool                   `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"` // as in TaskList
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Overview) Reset() {
+	*x = Overview{}
+	mi := &file_farm_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Overview) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Overview) ProtoMessage() {}
+
+func (x *Overview) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Overview.ProtoReflect.Descriptor instead.
+func (*Overview) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *Overview) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *Overview) GetStart() int64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *Overview) GetInterval() int64 {
+	if x != nil {
+		return x.Interval
+	}
+	return 0
+}
+
+func (x *Overview) GetTasks() map[string]uint64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *Overview) GetQueues() []*QueueActivity {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *Overview) GetFailures() []*FailureGroup {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *Overview) GetWaiting() []*WaitingGroup {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *Overview) GetIndexing() bool {
+	if x != nil {
+		return x.Indexing
+	}
+	return false
+}
+
+type QueueActivity struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Queued        uint64                 `protobuf:"varint,2,opt,name=queued,proto3" json:"queued,omitempty"`
+	Running       uint64                 `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
+	Parked        uint64                 `protobuf:"varint,4,opt,name=parked,proto3" json:"parked,omitempty"`
+	Oldest        int64                  `protobuf:"varint,5,opt,name=oldest,proto3" json:"oldest,omitempty"` // submission of the oldest queued task
+	OldestTask    string                 `protobuf:"bytes,6,opt,name=oldest_task,json=oldestTask,proto3" json:"oldest_task,omitempty"`
+	Succeeded     []uint32               `protobuf:"varint,7,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"` // tasks in each interval
+	Failed        []uint32               `protobuf:"varint,8,rep,packed,name=failed,proto3" json:"failed,omitempty"`
+	Retried       []uint32               `protobuf:"varint,9,rep,packed,name=retried,proto3" json:"retried,omitempty"` // failed attempts that did not end their task
+	Paused        bool                   `protobuf:"varint,10,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueActivity) Reset() {
+	*x = QueueActivity{}
+	mi := &file_farm_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueActivity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueActivity) ProtoMessage() {}
+
+func (x *QueueActivity) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
+func (*QueueActivity) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *QueueActivity) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *QueueActivity) GetQueued() uint64 {
+	if x != nil {
+		return x.Queued
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetRunning() uint64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetParked() uint64 {
+	if x != nil {
+		return x.Parked
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetOldest() int64 {
+	if x != nil {
+		return x.Oldest
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetOldestTask() string {
+	if x != nil {
+		return x.OldestTask
+	}
+	return ""
+}
+
+func (x *QueueActivity) GetSucceeded() []uint32 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return nil
+}
+
+func (x *QueueActivity) GetFailed() []uint32 {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+func (x *QueueActivity) GetRetried() []uint32 {
+	if x != nil {
+		return x.Retried
+	}
+	return nil
+}
+
+func (x *QueueActivity) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+type FailureGroup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cause         string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Task          string                 `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`       // newest task
+	Newest        int64                  `protobuf:"varint,4,opt,name=newest,proto3" json:"newest,omitempty"`  // end of that task
+	Message       string                 `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"` // exact cause of that task
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailureGroup) Reset() {
+	*x = FailureGroup{}
+	mi := &file_farm_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailureGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailureGroup) ProtoMessage() {}
+
+func (x *FailureGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
+func (*FailureGroup) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *FailureGroup) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *FailureGroup) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *FailureGroup) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *FailureGroup) GetNewest() int64 {
+	if x != nil {
+		return x.Newest
+	}
+	return 0
+}
+
+func (x *FailureGroup) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+type WaitingGroup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Count         uint64                 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Task          string                 `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`      // oldest task
+	Oldest        int64                  `protobuf:"varint,5,opt,name=oldest,proto3" json:"oldest,omitempty"` // submission of that task
+	Stuck         bool                   `protobuf:"varint,6,opt,name=stuck,proto3" json:"stuck,omitempty"`   // the tasks do not start until somebody acts
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingGroup) Reset() {
+	*x = WaitingGroup{}
+	mi := &file_farm_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingGroup) ProtoMessage() {}
+
+func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
+func (*WaitingGroup) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *WaitingGroup) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *WaitingGroup) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *WaitingGroup) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *WaitingGroup) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *WaitingGroup) GetOldest() int64 {
+	if x != nil {
+		return x.Oldest
+	}
+	return 0
+}
+
+func (x *WaitingGroup) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
+}
+
+// ListAttempts lists running attempts, and the recent ones that the node remembers.
+type ListAttempts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Job           string                 `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
+	Queue         string                 `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
+	Worker        string                 `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
+	Window        int64                  `protobuf:"varint,5,opt,name=window,proto3" json:"window,omitempty"` // only attempts that ran within this time before now; 0: all
+	Limit         uint32                 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`   // 0: 1000; at most 5000
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAttempts) Reset() {
+	*x = ListAttempts{}
+	mi := &file_farm_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAttempts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAttempts) ProtoMessage() {}
+
+func (x *ListAttempts) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
+func (*ListAttempts) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *ListAttempts) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *ListAttempts) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *ListAttempts) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ListAttempts) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *ListAttempts) GetWindow() int64 {
+	if x != nil {
+		return x.Window
+	}
+	return 0
+}
+
+func (x *ListAttempts) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+type AttemptSpans struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Spans         []*AttemptSpan         `protobuf:"bytes,1,rep,name=spans,proto3" json:"spans,omitempty"`      // by start
+	Omitted       uint64                 `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"` // number of attempts beyond the limit
+	Time          int64                  `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`
+	Complete      int64                  `protobuf:"varint,4,opt,name=complete,proto3" json:"complete,omitempty"` // the node remembers all attempts that ended after this time
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttemptSpans) Reset() {
+	*x = AttemptSpans{}
+	mi := &file_farm_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttemptSpans) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttemptSpans) ProtoMessage() {}
+
+func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
+func (*AttemptSpans) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *AttemptSpans) GetSpans() []*AttemptSpan {
+	if x != nil {
+		return x.Spans
+	}
+	return nil
+}
+
+func (x *AttemptSpans) GetOmitted() uint64 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
+}
+
+func (x *AttemptSpans) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *AttemptSpans) GetComplete() int64 {
+	if x != nil {
+		return x.Complete
+	}
+	return 0
+}
+
+type AttemptSpan struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Number        uint32                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Worker        string                 `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"`
+	Job           string                 `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`
+	Queue         string                 `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
+	Namespace     string                 `protobuf:"bytes,6,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Handler       string                 `protobuf:"bytes,7,opt,name=handler,proto3" json:"handler,omitempty"`
+	Assigned      int64                  `protobuf:"varint,8,opt,name=assigned,proto3" json:"assigned,omitempty"`
+	Started       int64                  `protobuf:"varint,9,opt,name=started,proto3" json:"started,omitempty"`
+	Ended         int64                  `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`
+	Outcome       string                 `protobuf:"bytes,11,opt,name=outcome,proto3" json:"outcome,omitempty"` // running, succeeded, failed, cancelled, postponed, lost or returned
+	Cause         string                 `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttemptSpan) Reset() {
+	*x = AttemptSpan{}
+	mi := &file_farm_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttemptSpan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttemptSpan) ProtoMessage() {}
+
+func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
+func (*AttemptSpan) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *AttemptSpan) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *AttemptSpan) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetHandler() string {
+	if x != nil {
+		return x.Handler
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetAssigned() int64 {
+	if x != nil {
+		return x.Assigned
+	}
+	return 0
+}
+
+func (x *AttemptSpan) GetStarted() int64 {
+	if x != nil {
+		return x.Started
+	}
+	return 0
+}
+
+func (x *AttemptSpan) GetEnded() int64 {
+	if x != nil {
+		return x.Ended
+	}
+	return 0
+}
+
+func (x *AttemptSpan) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+type GetWork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetWork) Reset() {
+	*x = GetWork{}
+	mi := &file_farm_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetWork) ProtoMessage() {}
+
+func (x *GetWork) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
+func (*GetWork) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *GetWork) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+type TaskWork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`                                                                              // cell, call, handler, fold, change, remove, restore or fork
+	Work          *Work                  `protobuf:"bytes,2,opt,name=work,proto3" json:"work,omitempty"`                                                                              // without files and set; with the program of its job
+	Files         map[string]uint64      `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // bytes of each file
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskWork) Reset() {
+	*x = TaskWork{}
+	mi := &file_farm_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskWork) ProtoMessage() {}
+
+func (x *TaskWork) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
+func (*TaskWork) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *TaskWork) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *TaskWork) GetWork() *Work {
+	if x != nil {
+		return x.Work
+	}
+	return nil
+}
+
+func (x *TaskWork) GetFiles() map[string]uint64 {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type ListChanges struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListChanges) Reset() {
+	*x = ListChanges{}
+	mi := &file_farm_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListChanges) ProtoMessage() {}
+
+func (x *ListChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
+func (*ListChanges) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *ListChanges) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+type ChangeList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Versions      []*VersionChanges      `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"` // the newest first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeList) Reset() {
+	*x = ChangeList{}
+	mi := &file_farm_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeList) ProtoMessage() {}
+
+func (x *ChangeList) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
+func (*ChangeList) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *ChangeList) GetVersions() []*VersionChanges {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+type VersionChanges struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Task          string                 `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	Items         []*ItemChange          `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`
+	Partial       bool                   `protobuf:"varint,4,opt,name=partial,proto3" json:"partial,omitempty"` // the version changed more items
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VersionChanges) Reset() {
+	*x = VersionChanges{}
+	mi := &file_farm_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionChanges) ProtoMessage() {}
+
+func (x *VersionChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
+func (*VersionChanges) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *VersionChanges) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *VersionChanges) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *VersionChanges) GetItems() []*ItemChange {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+func (x *VersionChanges) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+type ItemChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Variable      bool                   `protobuf:"varint,2,opt,name=variable,proto3" json:"variable,omitempty"` // false: a declaration or import
+	Change        string                 `protobuf:"bytes,3,opt,name=change,proto3" json:"change,omitempty"`      // added, changed or removed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ItemChange) Reset() {
+	*x = ItemChange{}
+	mi := &file_farm_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ItemChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ItemChange) ProtoMessage() {}
+
+func (x *ItemChange) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
+func (*ItemChange) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *ItemChange) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ItemChange) GetVariable() bool {
+	if x != nil {
+		return x.Variable
+	}
+	return false
+}
+
+func (x *ItemChange) GetChange() string {
+	if x != nil {
+		return x.Change
+	}
+	return ""
+}
+
+// ListMapTasks lists consecutive tasks of a map, with their inputs and without their output.
+type ListMapTasks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`   // position of the first input of the first task
+	Inputs        uint32                 `protobuf:"varint,3,opt,name=inputs,proto3" json:"inputs,omitempty"` // number of inputs after which the list ends
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMapTasks) Reset() {
+	*x = ListMapTasks{}
+	mi := &file_farm_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMapTasks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMapTasks) ProtoMessage() {}
+
+func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
+func (*ListMapTasks) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *ListMapTasks) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *ListMapTasks) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *ListMapTasks) GetInputs() uint32 {
+	if x != nil {
+		return x.Inputs
+	}
+	return 0
+}
+
 type Variable struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Json    []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
@@ -5323,7 +6689,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5335,7 +6701,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5348,7 +6714,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -5417,7 +6783,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5429,7 +6795,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5442,7 +6808,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -5480,7 +6846,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5492,7 +6858,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5505,7 +6871,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Namespace) GetName() string {
@@ -5609,7 +6975,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5621,7 +6987,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5634,7 +7000,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -5657,7 +7023,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5669,7 +7035,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5682,7 +7048,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -5732,7 +7098,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5744,7 +7110,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5757,7 +7123,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -5799,7 +7165,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5811,7 +7177,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5824,7 +7190,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Declaration) GetName() string {
@@ -5873,7 +7239,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5885,7 +7251,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5898,7 +7264,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Job) GetId() string {
@@ -6029,7 +7395,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6041,7 +7407,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6054,7 +7420,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -6088,7 +7454,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6100,7 +7466,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6113,7 +7479,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Status) GetLeader() string {
@@ -6268,7 +7634,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6280,7 +7646,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6293,7 +7659,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -6504,7 +7870,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6516,7 +7882,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6529,7 +7895,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -6564,7 +7930,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6576,7 +7942,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6589,7 +7955,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -6659,7 +8025,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6671,7 +8037,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6684,7 +8050,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -6723,7 +8089,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6735,7 +8101,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6748,7 +8114,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -6835,7 +8201,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6847,7 +8213,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6860,7 +8226,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Output) GetTask() string {
@@ -6911,7 +8277,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6923,7 +8289,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6936,7 +8302,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Progress) GetTask() string {
@@ -6994,7 +8360,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7006,7 +8372,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7019,7 +8385,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -7101,7 +8467,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7113,7 +8479,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7126,7 +8492,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -7155,7 +8521,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7167,7 +8533,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7180,7 +8546,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Hello) GetWorker() string {
@@ -7253,7 +8619,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7265,7 +8631,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7278,7 +8644,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -7327,7 +8693,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7339,7 +8705,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7352,7 +8718,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Complete) GetTask() string {
@@ -7465,7 +8831,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7477,7 +8843,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7490,7 +8856,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Item) GetKey() string {
@@ -7532,7 +8898,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7544,7 +8910,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7557,7 +8923,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -7584,7 +8950,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7596,7 +8962,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7609,7 +8975,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -7636,7 +9002,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7648,7 +9014,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7661,7 +9027,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -7689,7 +9055,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7701,7 +9067,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7714,7 +9080,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -7747,7 +9113,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7759,7 +9125,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7772,7 +9138,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -7792,7 +9158,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7804,7 +9170,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7817,7 +9183,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -7844,7 +9210,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7856,7 +9222,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7869,7 +9235,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -7896,7 +9262,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7908,7 +9274,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7921,7 +9287,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -7949,7 +9315,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7961,7 +9327,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7974,7 +9340,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -8105,7 +9471,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8117,7 +9483,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8130,7 +9496,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -8174,7 +9540,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8186,7 +9552,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8199,7 +9565,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Assign) GetTask() string {
@@ -8348,7 +9714,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8360,7 +9726,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8373,7 +9739,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Dependency) GetTask() string {
@@ -8418,7 +9784,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8430,7 +9796,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8443,7 +9809,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -8478,7 +9844,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8490,7 +9856,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8503,7 +9869,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -8536,7 +9902,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8548,7 +9914,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8561,7 +9927,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -8620,7 +9986,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8632,7 +9998,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8645,7 +10011,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -8699,7 +10065,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8711,7 +10077,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8724,7 +10090,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 type RemoveRequest struct {
@@ -8736,7 +10102,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8748,7 +10114,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8761,7 +10127,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -8782,7 +10148,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8794,7 +10160,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8807,7 +10173,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -8839,7 +10205,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8851,7 +10217,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8864,7 +10230,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 type TrustReply struct {
@@ -8876,7 +10242,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8888,7 +10254,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8901,7 +10267,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -8925,7 +10291,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8937,7 +10303,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8950,7 +10316,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Security) GetMode() string {
@@ -9002,7 +10368,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9014,7 +10380,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9027,7 +10393,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Token) GetId() string {
@@ -9126,7 +10492,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9138,7 +10504,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9151,7 +10517,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -9185,7 +10551,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9197,7 +10563,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9210,7 +10576,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -9229,7 +10595,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9241,7 +10607,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9254,7 +10620,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -9273,7 +10639,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9285,7 +10651,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9298,7 +10664,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -9318,7 +10684,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9330,7 +10696,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9343,7 +10709,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -9362,7 +10728,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9374,7 +10740,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9387,7 +10753,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -9411,7 +10777,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9423,7 +10789,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9436,7 +10802,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -9491,7 +10857,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9503,7 +10869,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9516,7 +10882,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -9535,7 +10901,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9547,7 +10913,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9560,7 +10926,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -9573,7 +10939,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9585,7 +10951,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9598,7 +10964,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -9620,7 +10986,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9632,7 +10998,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9645,7 +11011,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Enroll) GetNode() string {
@@ -9678,7 +11044,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9690,7 +11056,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9703,7 +11069,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -9716,7 +11082,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9728,7 +11094,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9741,7 +11107,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -9760,7 +11126,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x80\x12\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xe3\x14\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -9773,7 +11139,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x06cancel\x18\f \x01(\v2\x0f.farm.v1.CancelH\x00R\x06cancel\x12-\n" +
 	"\bget_task\x18\r \x01(\v2\x10.farm.v1.GetTaskH\x00R\agetTask\x123\n" +
 	"\n" +
-	"list_tasks\x18\x0e \x01(\v2\x12.farm.v1.ListTasksH\x00R\tlistTasks\x12#\n" +
+	"list_tasks\x18\x0e \x01(\v2\x12.farm.v1.ListTasksH\x00R\tlistTasks\x12:\n" +
+	"\fsearch_tasks\x18\xdc\x01 \x01(\v2\x14.farm.v1.SearchTasksH\x00R\vsearchTasks\x12:\n" +
+	"\fget_overview\x18\xdd\x01 \x01(\v2\x14.farm.v1.GetOverviewH\x00R\vgetOverview\x12=\n" +
+	"\rlist_attempts\x18\xde\x01 \x01(\v2\x15.farm.v1.ListAttemptsH\x00R\flistAttempts\x12.\n" +
+	"\bget_work\x18\xdf\x01 \x01(\v2\x10.farm.v1.GetWorkH\x00R\agetWork\x12:\n" +
+	"\flist_changes\x18\xe0\x01 \x01(\v2\x14.farm.v1.ListChangesH\x00R\vlistChanges\x12>\n" +
+	"\x0elist_map_tasks\x18\xe1\x01 \x01(\v2\x15.farm.v1.ListMapTasksH\x00R\flistMapTasks\x12#\n" +
 	"\x03get\x18\x14 \x01(\v2\x0f.farm.v1.GetKeyH\x00R\x03get\x12#\n" +
 	"\x03set\x18\x15 \x01(\v2\x0f.farm.v1.SetKeyH\x00R\x03set\x12,\n" +
 	"\x06delete\x18\x16 \x01(\v2\x12.farm.v1.DeleteKeyH\x00R\x06delete\x12B\n" +
@@ -9816,14 +11188,18 @@ const file_farm_proto_rawDesc = "" +
 	"\x0erequire_tokens\x18\xb9\x01 \x01(\v2\x16.farm.v1.RequireTokensH\x00R\rrequireTokens\x12F\n" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
 	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enrollB\x04\n" +
-	"\x02op\"\xa7\a\n" +
+	"\x02op\"\xeb\b\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x10\n" +
 	"\x03age\x18\x03 \x01(\x03R\x03age\x12#\n" +
 	"\x04task\x18\n" +
 	" \x01(\v2\r.farm.v1.TaskH\x00R\x04task\x12)\n" +
-	"\x05tasks\x18\x0e \x01(\v2\x11.farm.v1.TaskListH\x00R\x05tasks\x12/\n" +
+	"\x05tasks\x18\x0e \x01(\v2\x11.farm.v1.TaskListH\x00R\x05tasks\x120\n" +
+	"\boverview\x18\xdd\x01 \x01(\v2\x11.farm.v1.OverviewH\x00R\boverview\x124\n" +
+	"\battempts\x18\xde\x01 \x01(\v2\x15.farm.v1.AttemptSpansH\x00R\battempts\x12(\n" +
+	"\x04work\x18\xdf\x01 \x01(\v2\x11.farm.v1.TaskWorkH\x00R\x04work\x120\n" +
+	"\achanges\x18\xe0\x01 \x01(\v2\x13.farm.v1.ChangeListH\x00R\achanges\x12/\n" +
 	"\bvariable\x18\x14 \x01(\v2\x11.farm.v1.VariableH\x00R\bvariable\x128\n" +
 	"\n" +
 	"namespaces\x18\x17 \x01(\v2\x16.farm.v1.NamespaceListH\x00R\n" +
@@ -10174,10 +11550,117 @@ const file_farm_proto_rawDesc = "" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\x12\x14\n" +
 	"\x05input\x18\x03 \x01(\fR\x05input\x12(\n" +
 	"\x05error\x18\x04 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12\x12\n" +
-	"\x04fold\x18\x05 \x01(\bR\x04fold\"C\n" +
+	"\x04fold\x18\x05 \x01(\bR\x04fold\"\x94\x01\n" +
 	"\bTaskList\x12#\n" +
 	"\x05tasks\x18\x01 \x03(\v2\r.farm.v1.TaskR\x05tasks\x12\x12\n" +
-	"\x04next\x18\x14 \x01(\tR\x04next\"\xd0\x01\n" +
+	"\x04next\x18\x14 \x01(\tR\x04next\x12\x15\n" +
+	"\x05count\x18\xdc\x01 \x01(\x04R\x05count\x12\x1b\n" +
+	"\bexamined\x18\xdd\x01 \x01(\x04R\bexamined\x12\x1b\n" +
+	"\bindexing\x18\xde\x01 \x01(\bR\bindexing\"\xd3\x01\n" +
+	"\vSearchTasks\x12&\n" +
+	"\x04list\x18\x01 \x01(\v2\x12.farm.v1.ListTasksR\x04list\x12\x16\n" +
+	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
+	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12\x18\n" +
+	"\awaiting\x18\x05 \x01(\tR\awaiting\x12\x14\n" +
+	"\x05since\x18\x06 \x01(\x03R\x05since\x12\x14\n" +
+	"\x05until\x18\a \x01(\x03R\x05until\x12\x14\n" +
+	"\x05count\x18\b \x01(\bR\x05count\"\r\n" +
+	"\vGetOverview\"\xee\x02\n" +
+	"\bOverview\x12\x12\n" +
+	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
+	"\x05start\x18\x02 \x01(\x03R\x05start\x12\x1a\n" +
+	"\binterval\x18\x03 \x01(\x03R\binterval\x122\n" +
+	"\x05tasks\x18\x04 \x03(\v2\x1c.farm.v1.Overview.TasksEntryR\x05tasks\x12.\n" +
+	"\x06queues\x18\x05 \x03(\v2\x16.farm.v1.QueueActivityR\x06queues\x121\n" +
+	"\bfailures\x18\x06 \x03(\v2\x15.farm.v1.FailureGroupR\bfailures\x12/\n" +
+	"\awaiting\x18\a \x03(\v2\x15.farm.v1.WaitingGroupR\awaiting\x12\x1a\n" +
+	"\bindexing\x18\b \x01(\bR\bindexing\x1a8\n" +
+	"\n" +
+	"TasksEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x8e\x02\n" +
+	"\rQueueActivity\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06queued\x18\x02 \x01(\x04R\x06queued\x12\x18\n" +
+	"\arunning\x18\x03 \x01(\x04R\arunning\x12\x16\n" +
+	"\x06parked\x18\x04 \x01(\x04R\x06parked\x12\x16\n" +
+	"\x06oldest\x18\x05 \x01(\x03R\x06oldest\x12\x1f\n" +
+	"\voldest_task\x18\x06 \x01(\tR\n" +
+	"oldestTask\x12\x1c\n" +
+	"\tsucceeded\x18\a \x03(\rR\tsucceeded\x12\x16\n" +
+	"\x06failed\x18\b \x03(\rR\x06failed\x12\x18\n" +
+	"\aretried\x18\t \x03(\rR\aretried\x12\x16\n" +
+	"\x06paused\x18\n" +
+	" \x01(\bR\x06paused\"\x80\x01\n" +
+	"\fFailureGroup\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x12\n" +
+	"\x04task\x18\x03 \x01(\tR\x04task\x12\x16\n" +
+	"\x06newest\x18\x04 \x01(\x03R\x06newest\x12\x18\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\"\x94\x01\n" +
+	"\fWaitingGroup\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\x12\x12\n" +
+	"\x04task\x18\x04 \x01(\tR\x04task\x12\x16\n" +
+	"\x06oldest\x18\x05 \x01(\x03R\x06oldest\x12\x14\n" +
+	"\x05stuck\x18\x06 \x01(\bR\x05stuck\"\x90\x01\n" +
+	"\fListAttempts\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x10\n" +
+	"\x03job\x18\x02 \x01(\tR\x03job\x12\x14\n" +
+	"\x05queue\x18\x03 \x01(\tR\x05queue\x12\x16\n" +
+	"\x06worker\x18\x04 \x01(\tR\x06worker\x12\x16\n" +
+	"\x06window\x18\x05 \x01(\x03R\x06window\x12\x14\n" +
+	"\x05limit\x18\x06 \x01(\rR\x05limit\"\x84\x01\n" +
+	"\fAttemptSpans\x12*\n" +
+	"\x05spans\x18\x01 \x03(\v2\x14.farm.v1.AttemptSpanR\x05spans\x12\x18\n" +
+	"\aomitted\x18\x02 \x01(\x04R\aomitted\x12\x12\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x1a\n" +
+	"\bcomplete\x18\x04 \x01(\x03R\bcomplete\"\xad\x02\n" +
+	"\vAttemptSpan\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\rR\x06number\x12\x16\n" +
+	"\x06worker\x18\x03 \x01(\tR\x06worker\x12\x10\n" +
+	"\x03job\x18\x04 \x01(\tR\x03job\x12\x14\n" +
+	"\x05queue\x18\x05 \x01(\tR\x05queue\x12\x1c\n" +
+	"\tnamespace\x18\x06 \x01(\tR\tnamespace\x12\x18\n" +
+	"\ahandler\x18\a \x01(\tR\ahandler\x12\x1a\n" +
+	"\bassigned\x18\b \x01(\x03R\bassigned\x12\x18\n" +
+	"\astarted\x18\t \x01(\x03R\astarted\x12\x14\n" +
+	"\x05ended\x18\n" +
+	" \x01(\x03R\x05ended\x12\x18\n" +
+	"\aoutcome\x18\v \x01(\tR\aoutcome\x12\x14\n" +
+	"\x05cause\x18\f \x01(\tR\x05cause\"\x1d\n" +
+	"\aGetWork\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\"\xaf\x01\n" +
+	"\bTaskWork\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12!\n" +
+	"\x04work\x18\x02 \x01(\v2\r.farm.v1.WorkR\x04work\x122\n" +
+	"\x05files\x18\x03 \x03(\v2\x1c.farm.v1.TaskWork.FilesEntryR\x05files\x1a8\n" +
+	"\n" +
+	"FilesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"+\n" +
+	"\vListChanges\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"A\n" +
+	"\n" +
+	"ChangeList\x123\n" +
+	"\bversions\x18\x01 \x03(\v2\x17.farm.v1.VersionChangesR\bversions\"\x83\x01\n" +
+	"\x0eVersionChanges\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
+	"\x04task\x18\x02 \x01(\tR\x04task\x12)\n" +
+	"\x05items\x18\x03 \x03(\v2\x13.farm.v1.ItemChangeR\x05items\x12\x18\n" +
+	"\apartial\x18\x04 \x01(\bR\apartial\"T\n" +
+	"\n" +
+	"ItemChange\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bvariable\x18\x02 \x01(\bR\bvariable\x12\x16\n" +
+	"\x06change\x18\x03 \x01(\tR\x06change\"N\n" +
+	"\fListMapTasks\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x16\n" +
+	"\x06inputs\x18\x03 \x01(\rR\x06inputs\"\xd0\x01\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
@@ -10599,7 +12082,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 119)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 137)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                // 0: farm.v1.Code
 	(Ending)(0),              // 1: farm.v1.Ending
@@ -10660,68 +12143,86 @@ var file_farm_proto_goTypes = []any{
 	(*FailureList)(nil),      // 56: farm.v1.FailureList
 	(*Failure)(nil),          // 57: farm.v1.Failure
 	(*TaskList)(nil),         // 58: farm.v1.TaskList
-	(*Variable)(nil),         // 59: farm.v1.Variable
-	(*NamespaceList)(nil),    // 60: farm.v1.NamespaceList
-	(*Namespace)(nil),        // 61: farm.v1.Namespace
-	(*History)(nil),          // 62: farm.v1.History
-	(*Version)(nil),          // 63: farm.v1.Version
-	(*VariableInfo)(nil),     // 64: farm.v1.VariableInfo
-	(*Declaration)(nil),      // 65: farm.v1.Declaration
-	(*Job)(nil),              // 66: farm.v1.Job
-	(*JobList)(nil),          // 67: farm.v1.JobList
-	(*Status)(nil),           // 68: farm.v1.Status
-	(*NodeInfo)(nil),         // 69: farm.v1.NodeInfo
-	(*Mark)(nil),             // 70: farm.v1.Mark
-	(*WorkerInfo)(nil),       // 71: farm.v1.WorkerInfo
-	(*WatchRequest)(nil),     // 72: farm.v1.WatchRequest
-	(*Event)(nil),            // 73: farm.v1.Event
-	(*Output)(nil),           // 74: farm.v1.Output
-	(*Progress)(nil),         // 75: farm.v1.Progress
-	(*FromWorker)(nil),       // 76: farm.v1.FromWorker
-	(*Slots)(nil),            // 77: farm.v1.Slots
-	(*Hello)(nil),            // 78: farm.v1.Hello
-	(*AttemptRef)(nil),       // 79: farm.v1.AttemptRef
-	(*Complete)(nil),         // 80: farm.v1.Complete
-	(*Item)(nil),             // 81: farm.v1.Item
-	(*Manifest)(nil),         // 82: farm.v1.Manifest
-	(*OfferParts)(nil),       // 83: farm.v1.OfferParts
-	(*PartsNeeded)(nil),      // 84: farm.v1.PartsNeeded
-	(*PutParts)(nil),         // 85: farm.v1.PutParts
-	(*PartsKept)(nil),        // 86: farm.v1.PartsKept
-	(*GetParts)(nil),         // 87: farm.v1.GetParts
-	(*PartsFound)(nil),       // 88: farm.v1.PartsFound
-	(*ToWorker)(nil),         // 89: farm.v1.ToWorker
-	(*Instruction)(nil),      // 90: farm.v1.Instruction
-	(*Welcome)(nil),          // 91: farm.v1.Welcome
-	(*Assign)(nil),           // 92: farm.v1.Assign
-	(*Dependency)(nil),       // 93: farm.v1.Dependency
-	(*Load)(nil),             // 94: farm.v1.Load
-	(*NodeStart)(nil),        // 95: farm.v1.NodeStart
-	(*InfoRequest)(nil),      // 96: farm.v1.InfoRequest
-	(*JoinRequest)(nil),      // 97: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),  // 98: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),    // 99: farm.v1.RemoveRequest
-	(*JoinReply)(nil),        // 100: farm.v1.JoinReply
-	(*TrustRequest)(nil),     // 101: farm.v1.TrustRequest
-	(*TrustReply)(nil),       // 102: farm.v1.TrustReply
-	(*Security)(nil),         // 103: farm.v1.Security
-	(*Token)(nil),            // 104: farm.v1.Token
-	(*CreateToken)(nil),      // 105: farm.v1.CreateToken
-	(*ListTokens)(nil),       // 106: farm.v1.ListTokens
-	(*TokenList)(nil),        // 107: farm.v1.TokenList
-	(*RemoveToken)(nil),      // 108: farm.v1.RemoveToken
-	(*ReadAudit)(nil),        // 109: farm.v1.ReadAudit
-	(*AuditList)(nil),        // 110: farm.v1.AuditList
-	(*AuditEvent)(nil),       // 111: farm.v1.AuditEvent
-	(*SecureFarm)(nil),       // 112: farm.v1.SecureFarm
-	(*RequireTokens)(nil),    // 113: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),  // 114: farm.v1.RotateAuthority
-	(*Enroll)(nil),           // 115: farm.v1.Enroll
-	(*BackupRequest)(nil),    // 116: farm.v1.BackupRequest
-	(*BackupData)(nil),       // 117: farm.v1.BackupData
-	nil,                      // 118: farm.v1.Work.ArgsEntry
-	nil,                      // 119: farm.v1.Work.FilesEntry
-	nil,                      // 120: farm.v1.JobSpec.FilesEntry
+	(*SearchTasks)(nil),      // 59: farm.v1.SearchTasks
+	(*GetOverview)(nil),      // 60: farm.v1.GetOverview
+	(*Overview)(nil),         // 61: farm.v1.Overview
+	(*QueueActivity)(nil),    // 62: farm.v1.QueueActivity
+	(*FailureGroup)(nil),     // 63: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),     // 64: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),     // 65: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),     // 66: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),      // 67: farm.v1.AttemptSpan
+	(*GetWork)(nil),          // 68: farm.v1.GetWork
+	(*TaskWork)(nil),         // 69: farm.v1.TaskWork
+	(*ListChanges)(nil),      // 70: farm.v1.ListChanges
+	(*ChangeList)(nil),       // 71: farm.v1.ChangeList
+	(*VersionChanges)(nil),   // 72: farm.v1.VersionChanges
+	(*ItemChange)(nil),       // 73: farm.v1.ItemChange
+	(*ListMapTasks)(nil),     // 74: farm.v1.ListMapTasks
+	(*Variable)(nil),         // 75: farm.v1.Variable
+	(*NamespaceList)(nil),    // 76: farm.v1.NamespaceList
+	(*Namespace)(nil),        // 77: farm.v1.Namespace
+	(*History)(nil),          // 78: farm.v1.History
+	(*Version)(nil),          // 79: farm.v1.Version
+	(*VariableInfo)(nil),     // 80: farm.v1.VariableInfo
+	(*Declaration)(nil),      // 81: farm.v1.Declaration
+	(*Job)(nil),              // 82: farm.v1.Job
+	(*JobList)(nil),          // 83: farm.v1.JobList
+	(*Status)(nil),           // 84: farm.v1.Status
+	(*NodeInfo)(nil),         // 85: farm.v1.NodeInfo
+	(*Mark)(nil),             // 86: farm.v1.Mark
+	(*WorkerInfo)(nil),       // 87: farm.v1.WorkerInfo
+	(*WatchRequest)(nil),     // 88: farm.v1.WatchRequest
+	(*Event)(nil),            // 89: farm.v1.Event
+	(*Output)(nil),           // 90: farm.v1.Output
+	(*Progress)(nil),         // 91: farm.v1.Progress
+	(*FromWorker)(nil),       // 92: farm.v1.FromWorker
+	(*Slots)(nil),            // 93: farm.v1.Slots
+	(*Hello)(nil),            // 94: farm.v1.Hello
+	(*AttemptRef)(nil),       // 95: farm.v1.AttemptRef
+	(*Complete)(nil),         // 96: farm.v1.Complete
+	(*Item)(nil),             // 97: farm.v1.Item
+	(*Manifest)(nil),         // 98: farm.v1.Manifest
+	(*OfferParts)(nil),       // 99: farm.v1.OfferParts
+	(*PartsNeeded)(nil),      // 100: farm.v1.PartsNeeded
+	(*PutParts)(nil),         // 101: farm.v1.PutParts
+	(*PartsKept)(nil),        // 102: farm.v1.PartsKept
+	(*GetParts)(nil),         // 103: farm.v1.GetParts
+	(*PartsFound)(nil),       // 104: farm.v1.PartsFound
+	(*ToWorker)(nil),         // 105: farm.v1.ToWorker
+	(*Instruction)(nil),      // 106: farm.v1.Instruction
+	(*Welcome)(nil),          // 107: farm.v1.Welcome
+	(*Assign)(nil),           // 108: farm.v1.Assign
+	(*Dependency)(nil),       // 109: farm.v1.Dependency
+	(*Load)(nil),             // 110: farm.v1.Load
+	(*NodeStart)(nil),        // 111: farm.v1.NodeStart
+	(*InfoRequest)(nil),      // 112: farm.v1.InfoRequest
+	(*JoinRequest)(nil),      // 113: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),  // 114: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),    // 115: farm.v1.RemoveRequest
+	(*JoinReply)(nil),        // 116: farm.v1.JoinReply
+	(*TrustRequest)(nil),     // 117: farm.v1.TrustRequest
+	(*TrustReply)(nil),       // 118: farm.v1.TrustReply
+	(*Security)(nil),         // 119: farm.v1.Security
+	(*Token)(nil),            // 120: farm.v1.Token
+	(*CreateToken)(nil),      // 121: farm.v1.CreateToken
+	(*ListTokens)(nil),       // 122: farm.v1.ListTokens
+	(*TokenList)(nil),        // 123: farm.v1.TokenList
+	(*RemoveToken)(nil),      // 124: farm.v1.RemoveToken
+	(*ReadAudit)(nil),        // 125: farm.v1.ReadAudit
+	(*AuditList)(nil),        // 126: farm.v1.AuditList
+	(*AuditEvent)(nil),       // 127: farm.v1.AuditEvent
+	(*SecureFarm)(nil),       // 128: farm.v1.SecureFarm
+	(*RequireTokens)(nil),    // 129: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),  // 130: farm.v1.RotateAuthority
+	(*Enroll)(nil),           // 131: farm.v1.Enroll
+	(*BackupRequest)(nil),    // 132: farm.v1.BackupRequest
+	(*BackupData)(nil),       // 133: farm.v1.BackupData
+	nil,                      // 134: farm.v1.Work.ArgsEntry
+	nil,                      // 135: farm.v1.Work.FilesEntry
+	nil,                      // 136: farm.v1.JobSpec.FilesEntry
+	nil,                      // 137: farm.v1.Overview.TasksEntry
+	nil,                      // 138: farm.v1.TaskWork.FilesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -10731,183 +12232,203 @@ var file_farm_proto_depIdxs = []int32{
 	28,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	29,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	30,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	31,  // 7: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	32,  // 8: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	33,  // 9: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	34,  // 10: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	35,  // 11: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	36,  // 12: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	37,  // 13: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	38,  // 14: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	39,  // 15: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	40,  // 16: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	41,  // 17: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	43,  // 18: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	44,  // 19: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	45,  // 20: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	48,  // 21: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	46,  // 22: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	47,  // 23: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	49,  // 24: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	21,  // 25: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	22,  // 26: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	9,   // 27: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	10,  // 28: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	16,  // 29: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	17,  // 30: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	18,  // 31: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	19,  // 32: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	50,  // 33: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	11,  // 34: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	105, // 35: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	106, // 36: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	108, // 37: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	109, // 38: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	112, // 39: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	113, // 40: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	114, // 41: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	115, // 42: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	6,   // 43: farm.v1.Reply.error:type_name -> farm.v1.Error
-	51,  // 44: farm.v1.Reply.task:type_name -> farm.v1.Task
-	58,  // 45: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	59,  // 46: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	60,  // 47: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	61,  // 48: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	62,  // 49: farm.v1.Reply.history:type_name -> farm.v1.History
-	66,  // 50: farm.v1.Reply.job:type_name -> farm.v1.Job
-	67,  // 51: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	56,  // 52: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	68,  // 53: farm.v1.Reply.status:type_name -> farm.v1.Status
-	24,  // 54: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	14,  // 55: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	15,  // 56: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	71,  // 57: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	12,  // 58: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	103, // 59: farm.v1.Reply.security:type_name -> farm.v1.Security
-	107, // 60: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	110, // 61: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 62: farm.v1.Error.code:type_name -> farm.v1.Code
-	118, // 63: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	32,  // 64: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	119, // 65: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	7,   // 66: farm.v1.Submit.work:type_name -> farm.v1.Work
-	20,  // 67: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	13,  // 68: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	6,   // 69: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	8,   // 70: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	14,  // 71: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	14,  // 72: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	23,  // 73: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	23,  // 74: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	25,  // 75: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	23,  // 76: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	23,  // 77: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	26,  // 78: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	82,  // 79: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	81,  // 80: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	42,  // 81: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	120, // 82: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	53,  // 83: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	55,  // 84: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	55,  // 85: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	82,  // 86: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	82,  // 87: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	75,  // 88: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	52,  // 89: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	53,  // 90: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	53,  // 91: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	55,  // 92: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	55,  // 93: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	82,  // 94: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	53,  // 95: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	57,  // 96: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	53,  // 97: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	51,  // 98: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	82,  // 99: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	61,  // 100: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	64,  // 101: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	65,  // 102: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	81,  // 103: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	63,  // 104: farm.v1.History.versions:type_name -> farm.v1.Version
-	66,  // 105: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	69,  // 106: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	71,  // 107: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 108: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	103, // 109: farm.v1.Status.security:type_name -> farm.v1.Security
-	70,  // 110: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	95,  // 111: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	74,  // 112: farm.v1.Event.output:type_name -> farm.v1.Output
-	75,  // 113: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 114: farm.v1.Event.task:type_name -> farm.v1.Task
-	78,  // 115: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	80,  // 116: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	79,  // 117: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	79,  // 118: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	74,  // 119: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	75,  // 120: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	77,  // 121: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	79,  // 122: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	79,  // 123: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	1,   // 124: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	81,  // 125: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 126: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 127: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	82,  // 128: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	82,  // 129: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 130: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 131: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 132: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	90,  // 133: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	91,  // 134: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	92,  // 135: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	79,  // 136: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	79,  // 137: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	79,  // 138: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	79,  // 139: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	42,  // 140: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	94,  // 141: farm.v1.Assign.load:type_name -> farm.v1.Load
-	82,  // 142: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	93,  // 143: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	82,  // 144: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	81,  // 145: farm.v1.Load.items:type_name -> farm.v1.Item
-	95,  // 146: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	95,  // 147: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 148: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	104, // 149: farm.v1.Security.token:type_name -> farm.v1.Token
-	104, // 150: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	104, // 151: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	111, // 152: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 153: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 154: farm.v1.Farm.One:input_type -> farm.v1.Call
-	72,  // 155: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	116, // 156: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	76,  // 157: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	83,  // 158: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	85,  // 159: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	87,  // 160: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	96,  // 161: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	97,  // 162: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	99,  // 163: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	98,  // 164: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	101, // 165: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 166: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 167: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	73,  // 168: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	117, // 169: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	89,  // 170: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	84,  // 171: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	86,  // 172: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	88,  // 173: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	69,  // 174: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	100, // 175: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	100, // 176: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	100, // 177: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	102, // 178: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	166, // [166:179] is the sub-list for method output_type
-	153, // [153:166] is the sub-list for method input_type
-	153, // [153:153] is the sub-list for extension type_name
-	153, // [153:153] is the sub-list for extension extendee
-	0,   // [0:153] is the sub-list for field type_name
+	59,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	60,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	65,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	68,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	70,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	74,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	31,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	32,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	33,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	34,  // 16: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	35,  // 17: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	36,  // 18: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	37,  // 19: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	38,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	39,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	40,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	41,  // 23: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	43,  // 24: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	44,  // 25: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	45,  // 26: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	48,  // 27: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	46,  // 28: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	47,  // 29: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	49,  // 30: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	21,  // 31: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	22,  // 32: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	9,   // 33: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	10,  // 34: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	16,  // 35: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	17,  // 36: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	18,  // 37: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	19,  // 38: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	50,  // 39: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	11,  // 40: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	121, // 41: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	122, // 42: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	124, // 43: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	125, // 44: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	128, // 45: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	129, // 46: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	130, // 47: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	131, // 48: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	6,   // 49: farm.v1.Reply.error:type_name -> farm.v1.Error
+	51,  // 50: farm.v1.Reply.task:type_name -> farm.v1.Task
+	58,  // 51: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	61,  // 52: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	66,  // 53: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	69,  // 54: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	71,  // 55: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	75,  // 56: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	76,  // 57: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	77,  // 58: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	78,  // 59: farm.v1.Reply.history:type_name -> farm.v1.History
+	82,  // 60: farm.v1.Reply.job:type_name -> farm.v1.Job
+	83,  // 61: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	56,  // 62: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	84,  // 63: farm.v1.Reply.status:type_name -> farm.v1.Status
+	24,  // 64: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	14,  // 65: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	15,  // 66: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	87,  // 67: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	12,  // 68: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	119, // 69: farm.v1.Reply.security:type_name -> farm.v1.Security
+	123, // 70: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	126, // 71: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 72: farm.v1.Error.code:type_name -> farm.v1.Code
+	134, // 73: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	32,  // 74: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	135, // 75: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	7,   // 76: farm.v1.Submit.work:type_name -> farm.v1.Work
+	20,  // 77: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	13,  // 78: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	6,   // 79: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	8,   // 80: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	14,  // 81: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	14,  // 82: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	23,  // 83: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	23,  // 84: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	25,  // 85: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	23,  // 86: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	23,  // 87: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	26,  // 88: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	98,  // 89: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	97,  // 90: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	42,  // 91: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	136, // 92: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	53,  // 93: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	55,  // 94: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	55,  // 95: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	98,  // 96: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	98,  // 97: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	91,  // 98: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	52,  // 99: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	53,  // 100: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	53,  // 101: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	55,  // 102: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	55,  // 103: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	98,  // 104: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	53,  // 105: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	57,  // 106: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	53,  // 107: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	51,  // 108: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	30,  // 109: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	137, // 110: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	62,  // 111: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	63,  // 112: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	64,  // 113: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	67,  // 114: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	7,   // 115: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	138, // 116: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	72,  // 117: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	73,  // 118: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	98,  // 119: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	77,  // 120: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	80,  // 121: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	81,  // 122: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	97,  // 123: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	79,  // 124: farm.v1.History.versions:type_name -> farm.v1.Version
+	82,  // 125: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	85,  // 126: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	87,  // 127: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	25,  // 128: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	119, // 129: farm.v1.Status.security:type_name -> farm.v1.Security
+	86,  // 130: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	111, // 131: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	90,  // 132: farm.v1.Event.output:type_name -> farm.v1.Output
+	91,  // 133: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	51,  // 134: farm.v1.Event.task:type_name -> farm.v1.Task
+	94,  // 135: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	96,  // 136: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	95,  // 137: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	95,  // 138: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	90,  // 139: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	91,  // 140: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	93,  // 141: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	95,  // 142: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	95,  // 143: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	1,   // 144: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	97,  // 145: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 146: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 147: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	98,  // 148: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	98,  // 149: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 150: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 151: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 152: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	106, // 153: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	107, // 154: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	108, // 155: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	95,  // 156: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	95,  // 157: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	95,  // 158: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	95,  // 159: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	42,  // 160: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	110, // 161: farm.v1.Assign.load:type_name -> farm.v1.Load
+	98,  // 162: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	109, // 163: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	98,  // 164: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	97,  // 165: farm.v1.Load.items:type_name -> farm.v1.Item
+	111, // 166: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	111, // 167: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 168: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	120, // 169: farm.v1.Security.token:type_name -> farm.v1.Token
+	120, // 170: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	120, // 171: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	127, // 172: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 173: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 174: farm.v1.Farm.One:input_type -> farm.v1.Call
+	88,  // 175: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	132, // 176: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	92,  // 177: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	99,  // 178: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	101, // 179: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	103, // 180: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	112, // 181: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	113, // 182: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	115, // 183: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	114, // 184: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	117, // 185: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 186: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 187: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	89,  // 188: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	133, // 189: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	105, // 190: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	100, // 191: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	102, // 192: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	104, // 193: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	85,  // 194: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	116, // 195: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	116, // 196: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	116, // 197: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	118, // 198: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	186, // [186:199] is the sub-list for method output_type
+	173, // [173:186] is the sub-list for method input_type
+	173, // [173:173] is the sub-list for extension type_name
+	173, // [173:173] is the sub-list for extension extendee
+	0,   // [0:173] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -10921,6 +12442,12 @@ func file_farm_proto_init() {
 		(*Call_Cancel)(nil),
 		(*Call_GetTask)(nil),
 		(*Call_ListTasks)(nil),
+		(*Call_SearchTasks)(nil),
+		(*Call_GetOverview)(nil),
+		(*Call_ListAttempts)(nil),
+		(*Call_GetWork)(nil),
+		(*Call_ListChanges)(nil),
+		(*Call_ListMapTasks)(nil),
 		(*Call_Get)(nil),
 		(*Call_Set)(nil),
 		(*Call_Delete)(nil),
@@ -10961,6 +12488,10 @@ func file_farm_proto_init() {
 	file_farm_proto_msgTypes[3].OneofWrappers = []any{
 		(*Reply_Task)(nil),
 		(*Reply_Tasks)(nil),
+		(*Reply_Overview)(nil),
+		(*Reply_Attempts)(nil),
+		(*Reply_Work)(nil),
+		(*Reply_Changes)(nil),
 		(*Reply_Variable)(nil),
 		(*Reply_Namespaces)(nil),
 		(*Reply_Namespace)(nil),
@@ -10980,13 +12511,13 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[71].OneofWrappers = []any{
+	file_farm_proto_msgTypes[87].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[88].OneofWrappers = []any{
+	file_farm_proto_msgTypes[104].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -10995,14 +12526,14 @@ func file_farm_proto_init() {
 		(*Instruction_Forget)(nil),
 		(*Instruction_Missing)(nil),
 	}
-	file_farm_proto_msgTypes[94].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[110].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   119,
+			NumMessages:   137,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

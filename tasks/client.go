@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/label"
-	"farm/internal/taskopts"
 )
 
 // waitRound is the longest time for which one Wait request may stay open at a node. Client.Wait
@@ -267,31 +265,6 @@ func (c *Client) Cancel(ctx context.Context, id string) (*Info, error) {
 		return nil, fmt.Errorf("cancel %s: %w", id, err)
 	}
 	return newInfo(r.GetTask()), nil
-}
-
-// Filter selects tasks. Each field that is not empty is a condition.
-type Filter struct {
-	Namespace, Job string
-	Parent         string // ID of the task that submitted them
-	State          State
-	Queue, Key     string            // changes of a namespace, such as Set, have no queue
-	Handler        string            // name of the handler that they call
-	Labels         map[string]string // labels that they require; they may require others too
-	Limit          int               // most tasks to return; 0 means 100
-	By             string            // ID of their token
-}
-
-// wire returns the request for the filter, without its limit.
-func (f *Filter) wire() (*api.ListTasks, error) {
-	o := taskopts.Values{Labels: f.Labels}
-	if err := o.Check(); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
-	}
-	q := &api.ListTasks{Namespace: f.Namespace, Job: f.Job, Parent: f.Parent, By: f.By, State: string(f.State), Queue: f.Queue, Key: f.Key, Needs: label.Capabilities(f.Labels)}
-	if f.Handler != "" {
-		q.Needs = append(q.Needs, label.HandlerPrefix+f.Handler)
-	}
-	return q, nil
 }
 
 // List returns the tasks that match the filter: first the unfinished ones in the order of their

@@ -1,13 +1,12 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
-
-	"google.golang.org/protobuf/proto"
 
 	"farm/api"
 )
@@ -96,17 +95,15 @@ func (c *Client) unfinished(ctx context.Context, f Filter) (ids []string, err er
 	return ids, nil
 }
 
-// changeParked changes all parked tasks that match a filter: first those without dependencies, and
-// then the others in the order in which they ended. So a task comes after the tasks on which it
-// depends.
+// changeParked changes all parked tasks that match a filter.
 func (c *Client) changeParked(ctx context.Context, change string, f Filter) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		free, bound, err := c.parked(ctx, f)
+		ids, err := c.parked(ctx, f)
 		if err != nil {
 			yield("", err)
 			return
 		}
-		c.changeTasks(ctx, change, append(free, bound...), yield)
+		c.changeTasks(ctx, change, ids, yield)
 	}
 }
 
@@ -181,60 +178,56 @@ func (c *Client) changeEach(ctx context.Context, q *api.ChangeTasks) (refused []
 	return refused, nil
 }
 
-// parked returns the IDs of the parked tasks that match a filter, the oldest first: free has the
-// tasks without dependencies, and bound the others.
-func (c *Client) parked(ctx context.Context, f Filter) (free, bound []string, err error) {
-	if f.State == "" {
-		f.State = Failed
-	}
-	if f.State != Failed && f.State != Cancelled {
-		return nil, nil, fmt.Errorf("%w: only failed and cancelled tasks are parked, not %s ones", ErrInvalid, f.State)
-	}
-	err = c.list(ctx, f, true, func(t *api.Task) bool {
-		if len(t.GetAfter()) > 0 {
-			bound = append(bound, t.GetId())
-		} else {
-			free = append(free, t.GetId())
-		}
-		return true
-	})
-	slices.Reverse(free)
-	slices.Reverse(bound)
-	return free, bound, err
+// parkedTask has the properties of a parked task that decide the order of changes.
+type parkedTask struct {
+	id       string
+	finished int64
+	order    uint64
+	after    []string
 }
 
-// maxPage is the greatest number of tasks in one answer.
-const maxPage = 1000
+// parked returns the IDs of the parked tasks that match a filter. See dependenciesFirst for their
+// order.
+func (c *Client) parked(ctx context.Context, f Filter) ([]string, error) {
+	f.State, f.Limit = cmp.Or(f.State, Failed), 0
+	if f.State != Failed && f.State != Cancelled {
+		return nil, fmt.Errorf("%w: only failed and cancelled tasks are parked, not %s ones", ErrInvalid, f.State)
+	}
+	var list []parkedTask
+	err := c.list(ctx, f, true, func(t *api.Task) bool {
+		list = append(list, parkedTask{t.GetId(), t.GetFinished(), t.GetOrder(), t.GetAfter()})
+		return true
+	})
+	slices.Reverse(list)
+	return dependenciesFirst(list), err
+}
 
-// list calls fn for the tasks that match a filter until it returns false. It makes as many requests
-// as necessary, and ignores Filter.Limit.
-func (c *Client) list(ctx context.Context, f Filter, brief bool, fn func(*api.Task) bool) error {
-	q, err := f.wire()
-	if err != nil {
-		return fmt.Errorf("list tasks: %w", err)
-	}
-	q.Limit, q.Brief = maxPage, brief
-	if f.Limit > 0 {
-		q.Limit = uint32(min(f.Limit, maxPage))
-	}
-	for {
-		r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: q}}, false)
-		if err != nil {
-			return fmt.Errorf("list tasks: %w", err)
+// dependenciesFirst returns the IDs of the tasks without dependencies, and then the others, both in
+// the order in which they ended. A task always follows the tasks on which it depends.
+func dependenciesFirst(list []parkedTask) (ids []string) {
+	slices.SortStableFunc(list, func(a, b parkedTask) int {
+		return cmp.Or(cmp.Compare(a.finished, b.finished), cmp.Compare(a.order, b.order))
+	})
+	pending := map[string][]string{}
+	for _, t := range list {
+		if len(t.after) == 0 {
+			ids = append(ids, t.id)
+		} else {
+			pending[t.id] = t.after
 		}
-		for _, t := range r.GetTasks().GetTasks() {
-			if f.Parent != "" && t.GetParent() != f.Parent || f.By != "" && t.GetBy() != f.By {
-				continue // older nodes ignore this condition
+	}
+	var add func(id string)
+	add = func(id string) {
+		if after := pending[id]; after != nil {
+			delete(pending, id)
+			for _, dependency := range after {
+				add(dependency)
 			}
-			if !fn(t) {
-				return nil
-			}
+			ids = append(ids, id)
 		}
-		next := r.GetTasks().GetNext()
-		if next == "" {
-			return nil
-		}
-		q = proto.CloneOf(q) // gRPC may still read the old message
-		q.From = next
 	}
+	for _, t := range list {
+		add(t.id)
+	}
+	return ids
 }

@@ -1,0 +1,54 @@
+package tasks
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"farm/api"
+	"farm/internal/label"
+	"farm/internal/taskopts"
+)
+
+// Filter selects tasks. Each field that is not empty is a condition.
+type Filter struct {
+	Namespace, Job string
+	Parent         string // ID of the task that submitted them
+	State          State
+	Queue, Key     string            // changes of a namespace, such as Set, have no queue
+	Handler        string            // name of the handler that they call
+	Labels         map[string]string // labels that they require; they may require others too
+	Limit          int               // most tasks to return; 0 means 100
+	By             string            // ID of their token
+
+	// The following conditions fail with errors.ErrUnsupported if the leader runs an older version
+	// of farm.
+
+	Worker string // ID of the worker on which they run or ended
+	// Cause selects failed tasks. It is a FailureGroup.Cause, any text that would become one, or
+	// only the kind before the colon, such as "timeout".
+	Cause     string
+	ErrorText string // text in their error or in Info.Causes, in any case
+	Waiting   string // WaitingGroup.Reason of queued tasks
+	// Since and Until limit the end of finished tasks, and the submission of others. Until is
+	// exclusive.
+	Since, Until time.Time
+}
+
+// wire returns the request for the filter, without its limit and the conditions that need an index.
+func (f *Filter) wire() (*api.ListTasks, error) {
+	o := taskopts.Values{Labels: f.Labels}
+	if err := o.Check(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	q := &api.ListTasks{Namespace: f.Namespace, Job: f.Job, Parent: f.Parent, By: f.By, State: string(f.State), Queue: f.Queue, Key: f.Key, Needs: label.Capabilities(f.Labels)}
+	if f.Handler != "" {
+		q.Needs = append(q.Needs, label.HandlerPrefix+f.Handler)
+	}
+	return q, nil
+}
+
+// needsIndex reports whether the filter has conditions that only a search supports.
+func (f *Filter) needsIndex() bool {
+	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting) != "" || !f.Since.IsZero() || !f.Until.IsZero()
+}

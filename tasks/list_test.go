@@ -1,0 +1,73 @@
+package tasks
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"farm/api"
+)
+
+func listReply(list *api.TaskList, ids ...string) *api.Reply {
+	for _, id := range ids {
+		list.Tasks = append(list.Tasks, &api.Task{Id: id})
+	}
+	return &api.Reply{Result: &api.Reply_Tasks{Tasks: list}}
+}
+
+// dialSearchable returns a client of a node that lists the tasks a and b without its index.
+func dialSearchable(t *testing.T, search func(*api.SearchTasks) *api.Reply) *Client {
+	return dialFake(t, Options{}, startFake(t, func(n *fakeNode, s *fakeStream, c *api.Call) *api.Reply {
+		switch {
+		case c.GetSearchTasks() != nil:
+			return search(c.GetSearchTasks())
+		case c.GetListTasks() != nil:
+			return listReply(&api.TaskList{}, "a", "b")
+		}
+		return defaultAnswer(n, s, c)
+	}))
+}
+
+// An older node takes over after the first page. It would ignore new conditions, and so select too
+// many tasks.
+func TestListWithOlderLeader(t *testing.T) {
+	c := dialSearchable(t, func(q *api.SearchTasks) *api.Reply {
+		if q.List.From == "" {
+			return listReply(&api.TaskList{Next: "more"}, "a")
+		}
+		return failure(api.Code_INVALID, "the call has no operation this farm knows")
+	})
+	if list, err := c.List(testContext(t), Filter{Queue: "q"}); err != nil || len(list) != 2 {
+		t.Errorf("%d tasks, %v", len(list), err)
+	}
+	for _, f := range []Filter{{Worker: "x"}, {Cause: "x"}, {ErrorText: "x"}, {Waiting: "x"}, {Since: time.Now()}, {Until: time.Now()}} {
+		if _, err := c.List(testContext(t), f); !errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("%+v: %v", f, err)
+		}
+	}
+}
+
+func TestListWhileIndexing(t *testing.T) {
+	var calls atomic.Int32
+	c := dialSearchable(t, func(*api.SearchTasks) *api.Reply {
+		if calls.Add(1) <= 2 {
+			return listReply(&api.TaskList{Indexing: true})
+		}
+		return listReply(&api.TaskList{}, "b")
+	})
+	if list, err := c.List(testContext(t), Filter{}); err != nil || len(list) != 2 {
+		t.Errorf("without a need for the index: %d tasks, %v", len(list), err)
+	}
+	if list, err := c.List(testContext(t), Filter{Cause: "panic"}); err != nil || len(list) != 1 {
+		t.Errorf("with a need for the index: %d tasks, %v", len(list), err)
+	}
+}
+
+func TestDependenciesFirst(t *testing.T) {
+	got := dependenciesFirst([]parkedTask{{"c", 1, 1, []string{"b"}}, {"b", 1, 2, []string{"a", "gone"}}, {"late", 2, 0, nil}, {"a", 1, 3, nil}})
+	if want := []string{"a", "late", "b", "c"}; !slices.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+}

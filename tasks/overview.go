@@ -1,0 +1,95 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"farm/api"
+)
+
+// Overview summarises the tasks that the client's token can see. If thousands of tasks are
+// unfinished, their numbers can be slightly old: up to 2 seconds for each 100,000 of them.
+type Overview struct {
+	Time   time.Time       // present time of the farm
+	Tasks  TaskCounts      // tasks that farm keeps, unlike Status.Tasks
+	Queues []QueueActivity // queues with unfinished or parked tasks, settings or recent activity, by name
+	// Start is the beginning of the first interval of the series in Queues, and Interval the
+	// length of each. The last interval contains Time, so it is incomplete.
+	Start    time.Time
+	Interval time.Duration
+
+	Failures      []FailureGroup // up to 20 groups, the largest first
+	OtherFailures int            // number of failed tasks in none of them
+	Waiting       []WaitingGroup // up to 20 groups: stuck ones first, then the largest
+	OtherWaiting  int            // number of queued tasks in none of them
+	Indexing      bool           // see TaskPage
+}
+
+// QueueActivity describes the tasks of a queue, now and in the last ten minutes.
+type QueueActivity struct {
+	Name                    string
+	Paused                  bool
+	Queued, Running, Parked int
+	Oldest                  time.Time // submission of the oldest queued task; zero if there is none
+	OldestTask              string    // ID of that task
+	// Succeeded and Failed count the tasks that ended in each of 60 intervals, the oldest first.
+	// Retried counts the failed attempts that did not end their task.
+	Succeeded, Failed, Retried []int
+}
+
+// FailureGroup describes the failed tasks that have the same cause.
+type FailureGroup struct {
+	// Cause is the kind of the error and the beginning of its message, with "#" for each word that
+	// has a digit and for quoted text. Filter.Cause accepts it.
+	Cause   string
+	Count   int
+	Task    string    // ID of the newest task
+	Newest  time.Time // end of that task
+	Message string    // cause of that task with its numbers and quoted text
+}
+
+// WaitingGroup describes the queued tasks of one queue that wait for the same reason.
+type WaitingGroup struct {
+	Reason string // completes "It waits for"; Filter.Waiting accepts it
+	Queue  string // empty for changes of a namespace, such as Set
+	Count  int
+	Task   string    // ID of the oldest task
+	Oldest time.Time // submission of that task
+	Stuck  bool      // somebody must act, for example start a worker or resume the queue
+}
+
+// Overview returns the activity of each queue, the causes of failures and the reasons for waiting.
+// It is cheap enough for a call every second.
+func (c *Client) Overview(ctx context.Context) (*Overview, error) {
+	r, err := c.inspect(ctx, &api.Call{Op: &api.Call_GetOverview{GetOverview: &api.GetOverview{}}})
+	if err != nil {
+		return nil, fmt.Errorf("overview: %w", err)
+	}
+	v := r.GetOverview()
+	count := func(s State) uint64 { return v.GetTasks()[string(s)] }
+	o := &Overview{Time: unixTime(v.GetTime()), Start: unixTime(v.GetStart()), Interval: time.Duration(v.GetInterval()), Indexing: v.GetIndexing(),
+		Tasks:         TaskCounts{count(Queued), count(Running), count(Succeeded), count(Failed), count(Cancelled)},
+		OtherFailures: int(count(Failed)), OtherWaiting: int(count(Queued))}
+	for _, q := range v.GetQueues() {
+		o.Queues = append(o.Queues, QueueActivity{Name: q.Name, Paused: q.Paused, Queued: int(q.Queued), Running: int(q.Running), Parked: int(q.Parked),
+			Oldest: unixTime(q.Oldest), OldestTask: q.OldestTask, Succeeded: newSeries(q.Succeeded), Failed: newSeries(q.Failed), Retried: newSeries(q.Retried)})
+	}
+	for _, g := range v.GetFailures() {
+		o.Failures = append(o.Failures, FailureGroup{g.Cause, int(g.Count), g.Task, unixTime(g.Newest), g.Message})
+		o.OtherFailures -= int(g.Count)
+	}
+	for _, g := range v.GetWaiting() {
+		o.Waiting = append(o.Waiting, WaitingGroup{g.Reason, g.Queue, int(g.Count), g.Task, unixTime(g.Oldest), g.Stuck})
+		o.OtherWaiting -= int(g.Count)
+	}
+	return o, nil
+}
+
+func newSeries(counts []uint32) []int {
+	out := make([]int, len(counts))
+	for i, n := range counts {
+		out[i] = int(n)
+	}
+	return out
+}

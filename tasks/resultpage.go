@@ -1,0 +1,125 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"farm/api"
+)
+
+// ResultPage is one page of the results of a map.
+type ResultPage struct {
+	Results []InputResult // in the order of the inputs
+	Next    string        // cursor of the next page; empty after the last submitted input
+}
+
+// InputResult describes one input of a map.
+type InputResult struct {
+	Position uint64
+	Task     string // ID of its task, or of the newest retry
+	State    State
+	Input    json.RawMessage
+	Value    json.RawMessage // nil if it has no result, or none that JSON can represent
+	Error    *TaskError      // reason why a finished input has no Value
+}
+
+// maxResultPageBytes is the size of the results at which a page ends early.
+const maxResultPageBytes = 4 << 20
+
+// resultCursor is the format of ResultPage.Next: the position of a task's first input, and the
+// number of its inputs on earlier pages.
+const resultCursor = "%d.%d"
+
+// JobResultPage returns up to limit inputs of a map with their results; 0 means 100, at most 1000.
+// Unlike JobResults it does not wait. cursor is empty, or ResultPage.Next of the previous page.
+// Errors include ErrNotFound if farm no longer keeps the tasks, or no map created them.
+func (c *Client) JobResultPage(ctx context.Context, id, cursor string, limit int) (*ResultPage, error) {
+	job, err := c.Job(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	page, err := c.resultPage(ctx, job, cursor, cmp.Or(max(limit, 0), 100))
+	if err != nil {
+		return nil, fmt.Errorf("results of job %s: %w", id, err)
+	}
+	return page, nil
+}
+
+func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit int) (*ResultPage, error) {
+	var first uint64
+	var skip int
+	if _, err := fmt.Sscanf(cursor, resultCursor, &first, &skip); cursor != "" && err != nil || skip < 0 {
+		return nil, fmt.Errorf("%w: %q is not the cursor of a page", ErrInvalid, cursor)
+	}
+	if limit > maxPage {
+		return nil, fmt.Errorf("%w: a page can have at most %d results", ErrLimit, maxPage)
+	}
+	q := &api.ListMapTasks{Job: job.ID, First: first, Inputs: wireLimit(skip + limit)}
+	r, err := c.inspect(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}})
+	if err != nil {
+		return nil, err
+	}
+	page, size := &ResultPage{}, 0
+	for _, t := range r.GetTasks().GetTasks() {
+		if err := c.readResult(ctx, t); err != nil {
+			return nil, err
+		}
+		info := newInfo(t)
+		for k := skip; k < len(t.Inputs); k++ {
+			if len(page.Results) == limit || size >= maxResultPageBytes {
+				page.Next = fmt.Sprintf(resultCursor, t.First, k)
+				return page, nil
+			}
+			x := InputResult{Position: t.First + uint64(k), Input: t.Inputs[k]}
+			x.setOutcome(info, k, x.Position)
+			if err := c.followRetries(ctx, &x, t, job.Retries); err != nil {
+				return nil, err
+			}
+			page.Results, size = append(page.Results, x), size+len(x.Value)
+		}
+		first, skip = t.First+uint64(len(t.Inputs)), 0
+	}
+	if r.GetTasks().GetNext() != "" {
+		page.Next = fmt.Sprintf(resultCursor, first, 0)
+	}
+	return page, nil
+}
+
+// setOutcome copies the outcome of input k of a task. The errors in i name that input by position.
+func (x *InputResult) setOutcome(i *Info, k int, position uint64) {
+	x.Task, x.State, x.Error = i.ID, i.State, i.Error
+	if k < len(i.Results) && i.Results[k] != nil {
+		x.State, x.Value, x.Error = Succeeded, i.Results[k], nil
+		return
+	}
+	for _, f := range i.Failed {
+		if f.Position == position {
+			x.Error = f.Err
+		}
+	}
+	for _, f := range i.notJSON {
+		if f.Position == position {
+			x.State, x.Error = Succeeded, f.Err
+		}
+	}
+}
+
+// followRetries replaces the failure of an input of the task t by the outcome of its newest retry.
+func (c *Client) followRetries(ctx context.Context, x *InputResult, t *api.Task, rounds uint64) error {
+	if x.State != Failed && x.State != Cancelled {
+		return nil
+	}
+	for round := rounds; round > 0; round-- {
+		again, err := c.Get(ctx, retriedID(t.Id, int(x.Position-t.First), len(t.Inputs), round))
+		if err == nil {
+			x.setOutcome(again, 0, 0)
+		}
+		if !errors.Is(err, ErrNotFound) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,39 @@
+package tasks
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"farm/api"
+)
+
+// TaskInput is the code and the data with which a task was submitted. Task describes the fields.
+type TaskInput struct {
+	// Kind is cell, call, handler or fold. For tasks that only change a namespace, it is change,
+	// remove, restore or fork, and the other fields are empty.
+	Kind    string
+	Source  string // for a task of a job: the program of the job, if the token can see the job
+	Call    string
+	Inputs  []json.RawMessage
+	First   uint64
+	Handler string
+	Input   json.RawMessage
+	Args    map[string]string
+	Files   map[string]uint64 // size of each file in bytes
+}
+
+// TaskInput returns the code and the data of a task. Errors include ErrNotFound.
+func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
+	r, err := c.inspect(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: id}}})
+	if err != nil {
+		return nil, fmt.Errorf("input of task %s: %w", id, err)
+	}
+	w := r.GetWork().GetWork()
+	in := &TaskInput{Kind: r.GetWork().GetKind(), Source: w.GetSource(), Call: w.GetCall(), First: w.GetFirst(),
+		Handler: w.GetHandler(), Input: w.GetInput(), Args: w.GetArgs(), Files: r.GetWork().GetFiles()}
+	for _, j := range w.GetInputs() {
+		in.Inputs = append(in.Inputs, j)
+	}
+	return in, nil
+}
