@@ -34,6 +34,7 @@ func (s *State) complete(c *Complete) Result {
 		e.Version = n.Version
 	}
 	s.emit(e)
+	s.observe().Reported(t, c)
 	t.inputsDone = c.InputsDone
 	switch c.Status {
 	case Success:
@@ -160,6 +161,7 @@ func (s *State) cancelTask(t *TaskRecord) {
 
 // unassign takes a running task from its worker. The task keeps its position in its namespace.
 func (s *State) unassign(t *TaskRecord) {
+	s.observe().Unassigned(t)
 	w := s.placement.worker(t.Worker)
 	w.removeTask(t)
 	if w.suspect {

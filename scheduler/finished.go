@@ -24,6 +24,8 @@ type finishedList struct {
 	newest []byte   // incomplete last page, which gets the next entry; empty if the last page is full
 	dirty  bool     // newest has changes that are not in the records
 	oldest []listed // first entries of the list, as a cache
+
+	observer Observer // see State.Observe; can be nil
 }
 
 // pagesMark is the key of the record that marks a farm whose list is in pages.

@@ -149,7 +149,9 @@ func (p *placement) updateLimiter(l *limiter) {
 	if blocked == l.blocked {
 		return
 	}
+	l.countKeyHeld(-l.waiting)
 	l.blocked = blocked
+	l.countKeyHeld(l.waiting)
 	if l.key == nil {
 		for _, sub := range l.queue.subqueues {
 			p.updateSubqueue(sub)
@@ -170,8 +172,16 @@ func (p *placement) openLimiters() {
 
 func (p *placement) countWaitingFor(l *limiter, by int) {
 	l.waiting += by
+	l.countKeyHeld(by)
 	if l.blocked {
 		p.updateLimiter(l)
+	}
+}
+
+// countKeyHeld adds by to queue.keyHeld if the limiter belongs to a key and is blocked.
+func (l *limiter) countKeyHeld(by int) {
+	if l.key != nil && l.blocked {
+		l.queue.keyHeld += by
 	}
 }
 

@@ -190,12 +190,15 @@ func (s *State) Queue(name string) QueueInfo {
 		return QueueInfo{Name: name, Parked: int(s.parked.byQueue[name])}
 	}
 	info := s.queueInfo(q)
-	keys := q.keysByName()
-	slices.SortStableFunc(keys, func(a, b *key) int {
-		return cmp.Compare(b.limiter.running+b.limiter.waiting, a.limiter.running+a.limiter.waiting)
-	})
-	for _, k := range keys[:min(len(keys), MaxBusiest)] {
-		info.Busiest = append(info.Busiest, KeyInfo{k.name, k.limiter.running, k.limiter.waiting})
+	busier := func(a, b KeyInfo) int {
+		return cmp.Or(cmp.Compare(b.Running+b.Waiting, a.Running+a.Waiting), strings.Compare(a.Key, b.Key))
+	}
+	for _, k := range q.keys { // sorted below
+		x := KeyInfo{k.name, k.limiter.running, k.limiter.waiting}
+		if len(info.Busiest) < MaxBusiest || busier(x, info.Busiest[MaxBusiest-1]) < 0 {
+			info.Busiest = append(info.Busiest[:min(len(info.Busiest), MaxBusiest-1)], x)
+			slices.SortFunc(info.Busiest, busier)
+		}
 	}
 	return info
 }
@@ -203,14 +206,8 @@ func (s *State) Queue(name string) QueueInfo {
 func (s *State) queueInfo(q *queue) QueueInfo {
 	i := QueueInfo{Name: q.name, Parked: int(s.parked.byQueue[q.name]), By: q.by, Paused: q.paused, Limits: q.limits, KeyLimits: q.keyLimits, Waiting: q.tasks - q.limiter.running - q.delayed - q.awaiting,
 		Running: q.limiter.running, Delayed: q.delayed + q.awaiting, Keys: len(q.keys)}
-	if q.limiter.blocked {
+	if i.Limited = q.keyHeld; q.limiter.blocked {
 		i.Limited = q.limiter.waiting
-		return i
-	}
-	for _, k := range q.keysByName() {
-		if k.limiter.blocked {
-			i.Limited += k.limiter.waiting
-		}
 	}
 	return i
 }

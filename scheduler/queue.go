@@ -34,6 +34,7 @@ type queue struct {
 	tasks     int // live tasks
 	delayed   int // tasks that wait for their time, included in tasks
 	awaiting  int // tasks that wait for other tasks, included in tasks
+	keyHeld   int // candidates whose key is at a limit
 	subqueues []*subqueue
 	keys      map[string]*key
 

@@ -245,6 +245,9 @@ func (f *flow) check(s *State) error {
 		if err := check(&q.limiter, q.name); err != nil {
 			return err
 		}
+		if err := checkKeySummary(s, q); err != nil {
+			return err
+		}
 		for name, k := range q.keys {
 			keys++
 			id := q.name + "/" + name

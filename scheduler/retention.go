@@ -16,6 +16,7 @@ import (
 
 // retainTask keeps a task that has just become final. size is the result of TaskRecord.retainedBytes.
 func (s *State) retainTask(t *TaskRecord, size uint64) {
+	s.observe().Retained(t)
 	kind, keep := byte(listedTask), t.timing().Keep
 	if t.LargeResult != nil {
 		kind = listedLarge
@@ -66,6 +67,9 @@ func (s *State) expireOldest() bool {
 		s.kept.add(&kept{id: l.id, ended: l.at, until: s.Clock + neededExtension, size: l.size})
 	case l.kind == listedParked || l.kind == listedLarge:
 		s.removeFinished(l.id)
+	case l.kind == listedTask:
+		s.observe().Removed(l.id, l.at)
+		s.rec.Delete(l.key())
 	case l.kind != listedNothing:
 		s.rec.Delete(l.key())
 	}
@@ -116,6 +120,7 @@ func (s *State) removeFinished(id string) {
 
 // deleteFinished removes the record and the large result of a finished task.
 func (s *State) deleteFinished(t *TaskRecord) {
+	s.observe().Removed(t.ID, t.Finished)
 	s.chunks.unpin(t.LargeResult)
 	s.rec.Delete("t/" + t.ID)
 }

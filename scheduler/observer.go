@@ -1,0 +1,92 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	"farm/internal/wire"
+)
+
+// Observer follows the attempts and the finished tasks of a state, so that a node can keep an index
+// of them. The state calls it in the middle of a step. It must change nothing and must not call the
+// state.
+type Observer interface {
+	// Reported announces the accepted report of a running task. Unassigned follows for that task.
+	Reported(t *TaskRecord, c *Complete)
+	// Unassigned announces the end of the current attempt, for any reason.
+	Unassigned(t *TaskRecord)
+	// Retained announces a task that has just become final.
+	Retained(t *TaskRecord)
+	// Removed announces that a finished task has expired, or was removed or retried.
+	Removed(id string, finished int64)
+}
+
+// Observe sets the only observer. Queries do not use it, so they can run meanwhile.
+func (s *State) Observe(o Observer) { s.finished.observer = o }
+
+// observe returns the observer, or one that does nothing.
+func (s *State) observe() Observer {
+	if s.finished.observer == nil {
+		return noObserver{}
+	}
+	return s.finished.observer
+}
+
+type noObserver struct{}
+
+func (noObserver) Reported(*TaskRecord, *Complete) {}
+func (noObserver) Unassigned(*TaskRecord)          {}
+func (noObserver) Retained(*TaskRecord)            {}
+func (noObserver) Removed(string, int64)           {}
+
+// ListedBefore returns the IDs in one page of the list of finished tasks, the newest first. below is
+// math.MaxUint64 for the newest page, and then the previous value of next, which is 0 at the end.
+func (s *State) ListedBefore(below uint64) (ids []string, next uint64) {
+	list := lookup{from: &s.finished}
+	for n := min(below, s.finished.next); n > s.finished.first; {
+		n--
+		if l := list.at(n); l.isTask() {
+			ids = append(ids, l.id)
+		}
+		if n%pageEntries == 0 {
+			return ids, n
+		}
+	}
+	return ids, 0
+}
+
+// KeptIDs returns the IDs of the finished tasks that are not in that list. A task can move from the
+// list to these, but not back.
+func (s *State) KeptIDs() []string {
+	ids := make([]string, s.kept.byExpiry.len())
+	for i, k := range s.kept.byExpiry.items {
+		ids[i] = k.id
+	}
+	return ids
+}
+
+// LiveAt returns the live task with the given Order, or nil.
+func (s *State) LiveAt(order uint64) *TaskRecord {
+	at, found := slices.BinarySearchFunc(s.live.entries, order, func(e liveEntry, order uint64) int { return cmp.Compare(e.order, order) })
+	if !found {
+		return nil
+	}
+	return s.live.entries[at].task
+}
+
+// Scope returns the properties that decide which tokens see the task.
+func (t *TaskRecord) Scope() Scope { return scopeOf(t.By, t.Kind, t.Namespace, t.Options) }
+
+// AppendKey appends bytes that are equal only for equal scopes.
+func (x Scope) AppendKey(b []byte) []byte {
+	b = wire.AppendString(wire.AppendString(wire.AppendString(b, x.By), x.Namespace), x.Queue)
+	return appendKeyList(b, x.Needs)
+}
+
+func appendKeyList(b []byte, list []string) []byte {
+	b = wire.AppendUint(b, uint64(len(list)))
+	for _, s := range list {
+		b = wire.AppendString(b, s)
+	}
+	return b
+}

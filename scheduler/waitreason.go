@@ -1,0 +1,59 @@
+package scheduler
+
+// WaitReason is the reason why a task waits. Unlike the result of WaitsFor it has no details that
+// differ from task to task, so it can name a group.
+type WaitReason struct {
+	Text  string // empty if the task is not queued
+	Stuck bool   // the task does not start until somebody acts
+}
+
+// WaitReasons finds the reasons of many tasks cheaply. It is valid until the state changes.
+type WaitReasons struct {
+	state   *State
+	byNeeds map[*needsSet]WaitReason
+}
+
+// WaitReasons returns a WaitReasons for the present state.
+func (s *State) WaitReasons() WaitReasons { return WaitReasons{s, map[*needsSet]WaitReason{}} }
+
+// Of returns the reason of a task. It has a case for each case of WaitsFor.
+func (w WaitReasons) Of(t *TaskRecord) WaitReason {
+	s := w.state
+	n := s.namespaces[t.Namespace]
+	switch {
+	case t.State != Queued:
+		return WaitReason{}
+	case t.awaiting:
+		return WaitReason{Text: "other tasks"}
+	case s.inBackoff(t):
+		return WaitReason{Text: "its next attempt, after a failure"}
+	case t.NotBefore > s.Clock:
+		return WaitReason{Text: "its start time"}
+	case s.full != "" && t.Kind == Run:
+		return WaitReason{Text: "free disk space", Stuck: true}
+	case t.bucket == nil, n != nil && len(n.tasks) > 0 && n.tasks[0] != t:
+		return WaitReason{Text: "its turn in its namespace"}
+	}
+	return w.ofBucket(t.bucket)
+}
+
+func (w WaitReasons) ofBucket(b *bucket) WaitReason {
+	switch q := b.subqueue.queue; {
+	case q.paused:
+		return WaitReason{Text: "its queue, which is paused", Stuck: true}
+	case b.key != nil && b.key.limiter.blocked:
+		return WaitReason{Text: "a limit of its key"}
+	case q.limiter.blocked:
+		return WaitReason{Text: "a limit of its queue"}
+	}
+	set := b.subqueue.needs
+	reason, known := w.byNeeds[set]
+	if !known {
+		reason = WaitReason{Text: set.missing(w.state.placement.workers), Stuck: true}
+		for _, worker := range set.group.workers {
+			reason.Stuck = reason.Stuck && worker.Drain
+		}
+		w.byNeeds[set] = reason
+	}
+	return reason
+}
