@@ -70,6 +70,14 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read, job: cmp.Or(c.GetGetJob().GetId(), c.GetListFailures().GetJob())}
 	case *api.Call_Get, *api.Call_GetNamespace, *api.Call_GetHistory:
 		return rule{right: read, namespace: cmp.Or(c.GetGet().GetNamespace(), c.GetGetNamespace().GetName(), c.GetGetHistory().GetNamespace())}
+	case *api.Call_SearchTasks, *api.Call_GetOverview: // the index applies the patterns of the token
+		return rule{right: read}
+	case *api.Call_ListAttempts, *api.Call_GetWork:
+		return rule{right: read, task: cmp.Or(c.GetListAttempts().GetTask(), c.GetGetWork().GetTask())}
+	case *api.Call_ListMapTasks:
+		return rule{right: read, job: op.ListMapTasks.GetJob()}
+	case *api.Call_ListChanges:
+		return rule{right: read, namespace: op.ListChanges.GetNamespace()}
 	case *api.Call_GetSchedule:
 		return rule{right: read, schedule: op.GetSchedule.GetName()}
 

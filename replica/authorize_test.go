@@ -89,7 +89,8 @@ func invoke(t testing.TB, ch *credential.Channel, method string) codes.Code {
 var permitted = map[string]string{
 	"read run work admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
 	"read run work admin": `Farm/Watch Parts/Get ServerReflection/ServerReflectionInfo wait get_task list_tasks get list_namespaces
-		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules`,
+		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
+		search_tasks get_overview list_attempts get_work list_changes list_map_tasks`,
 	"run work admin": "Parts/Offer Parts/Put",
 	"run admin": `submit cancel set delete drop restore fork import open_job seal_job cancel_job retry_job retry_task drop_task
 		put_schedule change_schedule change_tasks`,
@@ -172,6 +173,10 @@ func TestPatternsHideObjects(t *testing.T) {
 			{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: "hidden"}}},
 			{Op: &api.Call_GetHistory{GetHistory: &api.GetHistory{Namespace: "hidden"}}},
 			{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: "hidden"}}},
+			{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: "hidden"}}},
+			{Op: &api.Call_ListAttempts{ListAttempts: &api.ListAttempts{Task: "hidden"}}},
+			{Op: &api.Call_ListChanges{ListChanges: &api.ListChanges{Namespace: "hidden"}}},
+			{Op: &api.Call_ListMapTasks{ListMapTasks: &api.ListMapTasks{Job: "hidden"}}},
 			{Op: &api.Call_Wait{Wait: &api.Wait{Id: "hidden"}}},
 			{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: "hidden"}}},
 			{Op: &api.Call_ListFailures{ListFailures: &api.ListFailures{Job: "hidden"}}},
@@ -187,13 +192,14 @@ func TestPatternsHideObjects(t *testing.T) {
 		}
 		var lists string
 		for _, call := range []*api.Call{{Op: &api.Call_ListTasks{}}, {Op: &api.Call_ListNamespaces{}}, {Op: &api.Call_ListSchedules{}},
-			{Op: &api.Call_ListJobs{}}, {Op: &api.Call_ListQueues{}}, {Op: &api.Call_Status{}}} {
+			{Op: &api.Call_ListJobs{}}, {Op: &api.Call_ListQueues{}}, {Op: &api.Call_Status{}},
+			{Op: &api.Call_SearchTasks{}}, {Op: &api.Call_GetOverview{}}, {Op: &api.Call_ListAttempts{}}} {
 			if !strings.Contains(admin.call(call).String(), "hidden") {
 				t.Errorf("%v: the admin misses an object", call)
 			}
 			lists += bob.call(call).String()
 		}
-		if strings.Contains(lists, "hidden") || strings.Count(lists, `"shown"`) != 5 {
+		if strings.Contains(lists, "hidden") || strings.Count(lists, `"shown"`) != 9 {
 			t.Errorf("the lists are %s", lists)
 		}
 		for id, want := range map[string]codes.Code{"hidden": codes.PermissionDenied, "shown": codes.OK} {

@@ -92,6 +92,8 @@ var validCalls = map[protoreflect.Name]string{
 	"submit":          `id: "NEW" work { handler: "h" input: "1" }`,
 	"wait":            `id: "done"`,
 	"get_task":        `id: "done"`,
+	"get_work":        `task: "done"`,
+	"list_map_tasks":  `job: "job"`,
 	"get":             `namespace: "ns" key: "x"`,
 	"set":             `id: "NEW" namespace: "ns" key: "x" json: "1"`,
 	"delete":          `id: "NEW" namespace: "ns" key: "x"`,

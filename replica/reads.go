@@ -14,6 +14,8 @@ func isRead(c *api.Call) bool {
 	switch c.Op.(type) {
 	case *api.Call_Wait, *api.Call_Get, *api.Call_ListNamespaces, *api.Call_GetNamespace, *api.Call_GetHistory, *api.Call_GetJob, *api.Call_ListJobs, *api.Call_Status:
 		return true
+	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts, *api.Call_ListChanges:
+		return true
 	}
 	o := apiconv.OperationOf(c)
 	return o != nil && o.Command == nil
@@ -33,6 +35,10 @@ func (n *service) answerRead(c *call) {
 		n.getNamespace(c, op.GetNamespace)
 	case *api.Call_GetHistory:
 		n.getHistory(c, op.GetHistory)
+	case *api.Call_ListChanges:
+		n.show(c, listChanges(op.ListChanges.GetNamespace()))
+	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts:
+		n.goroutines.Go(func() { n.askIndex(c) })
 	case *api.Call_GetJob:
 		n.getJob(c, op.GetJob)
 	case *api.Call_ListJobs:
@@ -46,6 +52,17 @@ func (n *service) answerRead(c *call) {
 	default:
 		n.show(c, apiconv.OperationOf(c.Call).Reply)
 	}
+}
+
+// askIndex answers a call from the index of tasks.
+func (n *service) askIndex(c *call) {
+	now := int64(0)
+	if n.leads() { // only the leader knows the log time between two entries
+		now = n.farmClock.logTime()
+	}
+	r := n.index.Answer(n.ctx, c.Call, c.limited, now)
+	r.Seq = c.Seq
+	c.answer(r)
 }
 
 // answerReads answers several reads after one read barrier, which makes them linearizable.

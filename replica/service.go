@@ -5,6 +5,7 @@ import (
 
 	"farm/api"
 	"farm/fsm"
+	"farm/replica/taskindex"
 	"farm/scheduler"
 )
 
@@ -18,6 +19,7 @@ type service struct {
 
 	waiters       waiters
 	hub           *hub
+	index         *taskindex.Index
 	setQueues     setQueues
 	waitingRoom   waitingRoom
 	forwarder     *forwarder
@@ -33,6 +35,7 @@ func newService(r *replica, m *members) *service {
 		n.fsm.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	})
+	n.index = taskindex.New(func(fn func(*scheduler.State)) { n.fsm.View(fn) })
 	n.waitingRoom.recheck = make(chan struct{}, 1)
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	n.dispatch = newDispatcher(n)
@@ -44,6 +47,7 @@ func (n *service) start() {
 	n.goroutines.Go(func() { n.forwarder.run(n.ctx) })
 	n.goroutines.Go(func() { n.dispatch.run(n.ctx) })
 	n.goroutines.Go(func() { n.waitingRoom.run(n.ctx, n) })
+	n.goroutines.Go(func() { n.index.Run(n.ctx) })
 	n.goroutines.Go(n.followLeadership)
 	n.goroutines.Go(func() { n.followLeader(n.ctx) })
 }
@@ -85,6 +89,7 @@ func (n *service) applied(a fsm.Applied) {
 			n.refused.Add(1)
 		}
 	}
+	n.index.Applied(a.State)
 	n.hub.sendStates(a)
 	if len(a.Effects) == 0 {
 		return

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"farm/api"
 	"farm/scheduler"
 )
@@ -13,11 +15,11 @@ import (
 // Limits of a list of tasks.
 const (
 	MaxListed       = 1000    // tasks in one answer
-	defaultListed   = 100     // tasks in one answer if the request has no limit
-	maxListBytes    = 4 << 20 // approximate size of the outcomes in one answer
+	DefaultListed   = 100     // tasks in one answer if the request has no limit
+	MaxListBytes    = 4 << 20 // approximate size of the tasks in one answer
 	livePrefix      = "live." // prefix of a list position among the unfinished tasks
-	maxFinishedRead = 5000    // finished tasks that are read for one answer, so that the state is not locked for long
-	maxLiveRead     = 50_000  // unfinished tasks that are read for one answer; they are in memory
+	maxFinishedRead = 1000    // finished tasks that are read for one answer, so that the state is not locked for long
+	maxLiveRead     = 2000    // unfinished tasks that are read for one answer; they are in memory
 )
 
 // tasks returns the tasks that match a request. Unfinished tasks come first, in the order of
@@ -26,7 +28,7 @@ const (
 func tasks(s *scheduler.State, q *api.ListTasks) (*api.TaskList, error) {
 	l := lister{q: q, limit: int(q.Limit), list: &api.TaskList{}}
 	if l.limit == 0 {
-		l.limit = defaultListed
+		l.limit = DefaultListed
 	}
 	if err := l.run(s); err != nil {
 		return nil, err
@@ -95,7 +97,7 @@ func (l *lister) addLive(s *scheduler.State, position string) (all bool, err err
 	return !more, nil
 }
 
-func (l *lister) full() bool { return len(l.list.Tasks) >= l.limit || l.size >= maxListBytes }
+func (l *lister) full() bool { return len(l.list.Tasks) >= l.limit || l.size >= MaxListBytes }
 
 // matches reports whether a task matches the request.
 func (l *lister) matches(t *scheduler.TaskRecord) bool {
@@ -120,11 +122,15 @@ func (l *lister) matches(t *scheduler.TaskRecord) bool {
 }
 
 func (l *lister) add(t *scheduler.TaskRecord) {
-	v := Task(t)
-	if l.q.Brief {
+	v, size := ListedTask(t, l.q.Brief)
+	l.list.Tasks, l.size = append(l.list.Tasks, v), l.size+size
+}
+
+// ListedTask returns the description of a task for a list, and its size in bytes. A brief one has no
+// results and no output.
+func ListedTask(t *scheduler.TaskRecord, brief bool) (v *api.Task, size int) {
+	if v = Task(t); brief {
 		v.Value, v.ValueShown, v.Results, v.Stdout, v.Stderr = nil, nil, nil, nil, nil
-	} else {
-		l.size += len(t.Outcome)
 	}
-	l.list.Tasks = append(l.list.Tasks, v)
+	return v, proto.Size(v)
 }

@@ -54,6 +54,8 @@ func OperationOf(c *api.Call) *Operation {
 		return &Operation{Reply: getTask(op.GetTask)}
 	case *api.Call_ListTasks:
 		return &Operation{Reply: listTasks(op.ListTasks)}
+	case *api.Call_GetWork:
+		return &Operation{Reply: getWork(op.GetWork.Task, c.By)}
 	case *api.Call_Cancel:
 		return Change(&scheduler.Cancel{ID: op.Cancel.Id}, ShowTask(op.Cancel.Id))
 	case *api.Call_RetryTask:
@@ -69,6 +71,8 @@ func OperationOf(c *api.Call) *Operation {
 		return Change(&scheduler.SealJob{ID: op.SealJob.Id, Total: op.SealJob.Total}, ShowJob(op.SealJob.Id))
 	case *api.Call_CancelJob:
 		return Change(&scheduler.CancelJob{ID: op.CancelJob.Id}, ShowJob(op.CancelJob.Id))
+	case *api.Call_ListMapTasks:
+		return &Operation{Reply: listMapTasks(op.ListMapTasks)}
 	case *api.Call_ListFailures:
 		return &Operation{Reply: listFailures(op.ListFailures)}
 

@@ -34,6 +34,22 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		for _, t := range x.Tasks.Tasks {
 			task(t)
 		}
+	case *api.Reply_Overview:
+		move(&x.Overview.Time, &x.Overview.Start)
+		for _, q := range x.Overview.Queues {
+			move(&q.Oldest)
+		}
+		for _, g := range x.Overview.Failures {
+			move(&g.Newest)
+		}
+		for _, g := range x.Overview.Waiting {
+			move(&g.Oldest)
+		}
+	case *api.Reply_Attempts:
+		move(&x.Attempts.Time, &x.Attempts.Complete)
+		for _, a := range x.Attempts.Spans {
+			move(&a.Assigned, &a.Started, &a.Ended)
+		}
 	case *api.Reply_Job:
 		move(&x.Job.Created, &x.Job.Finished)
 	case *api.Reply_Jobs:

@@ -116,6 +116,8 @@ func (n *fakeNode) handle(c *api.Call, reply func(*api.Reply)) {
 		n.retryJob(op.RetryJob, reply)
 	case *api.Call_ChangeTasks:
 		n.changeTasks(op.ChangeTasks, reply)
+	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts:
+		reply(n.index.Answer(n.ctx, c, nil, n.clock()))
 	case *api.Call_Status:
 		reply(&api.Reply{Result: &api.Reply_Status{Status: n.status()}})
 	default:

@@ -9,6 +9,7 @@ import (
 	"farm/api"
 	"farm/replica/apiconv"
 	"farm/replica/leases"
+	"farm/replica/taskindex"
 	"farm/scheduler"
 )
 
@@ -34,6 +35,7 @@ type fakeNode struct {
 
 	mu             sync.Mutex
 	state          *scheduler.State
+	index          *taskindex.Index
 	roster         *leases.Roster
 	offset         time.Duration // how far the farm's clock is ahead of the real one
 	waits          map[string][]*wait
@@ -55,6 +57,7 @@ func newNode(addr string) *fakeNode {
 	n := &fakeNode{addr: addr, state: state, roster: leases.New(leases.Times{Lease: leaseTime, Grace: graceTime, Beat: beatTime}),
 		waits: map[string][]*wait{}, live: map[string]*liveTask{}, awaitedWorkers: map[string][]chan struct{}{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.index = taskindex.New(func(fn func(*scheduler.State)) { fn(state) })
 	n.roster.Lead(true, time.Now())
 	n.step(&scheduler.FoundCluster{Cluster: "memory"})
 	n.step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
@@ -135,6 +138,7 @@ func (n *fakeNode) step(c scheduler.Command) scheduler.Result {
 	r := n.state.Step(c)
 	effects := slices.Clone(n.state.Effects())
 	n.roster.SendEffects(n.state, effects)
+	n.index.Applied(n.state)
 	n.state.Settle()
 	for id, l := range n.live {
 		if t := n.state.Task(id); t != nil {

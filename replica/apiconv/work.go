@@ -1,0 +1,118 @@
+package apiconv
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/scheduler"
+)
+
+// kindNames has the values of api.TaskWork.Kind that differ from "change", for tasks without a worker.
+var kindNames = map[scheduler.Kind]string{scheduler.Drop: "remove", scheduler.Restore: "restore", scheduler.Fork: "fork"}
+
+// getWork returns a view of the code and data of a task. by is the ID of the caller's token, or
+// empty. The answer does not name its owner, so the view checks the token itself.
+func getWork(id, by string) View {
+	return func(s *scheduler.State) *api.Reply {
+		t := s.Task(id)
+		if t == nil {
+			return Failure(api.Code_NOT_FOUND, "there is no task %s", id)
+		}
+		job := s.Job(t.Job)
+		if by != "" {
+			token, r := s.ValidToken(by)
+			if r.Code == scheduler.OK {
+				r = token.CoversTask(t)
+			}
+			if r.Code != scheduler.OK {
+				return Failure(api.Code_DENIED, "%s", r.Detail)
+			}
+			if token.CoversJob(job).Code != scheduler.OK {
+				job = nil
+			}
+		}
+		v, err := workView(t, job)
+		if err != nil {
+			return Failure(api.Code_INVALID, "%v", err)
+		}
+		return &api.Reply{Result: &api.Reply_Work{Work: v}}
+	}
+}
+
+// workView describes the work of a task. Its job can be nil.
+func workView(t *scheduler.TaskRecord, job *scheduler.Job) (*api.TaskWork, error) {
+	if t.Kind != scheduler.Run {
+		return &api.TaskWork{Kind: cmp.Or(kindNames[t.Kind], "change")}, nil
+	}
+	w, err := Work(t)
+	if err != nil {
+		return nil, err
+	}
+	var spec api.JobSpec
+	if job != nil && job.Created <= t.Submitted { // a later job can have the same ID
+		if err := proto.Unmarshal(job.Body, &spec); err != nil {
+			return nil, fmt.Errorf("cannot read job %s: %w", job.ID, err)
+		}
+	}
+	v := &api.TaskWork{Kind: "cell", Work: w, Files: map[string]uint64{}}
+	switch {
+	case w.Set != nil:
+		return &api.TaskWork{Kind: "change"}, nil
+	case w.Handler != "":
+		v.Kind = "handler"
+	case t.FoldOf != "":
+		v.Kind, w.Source, w.Call = "fold", spec.Source, spec.FoldCall
+	case w.Call != "":
+		v.Kind, w.Source = "call", cmp.Or(w.Source, spec.Source)
+	}
+	for _, files := range []map[string][]byte{spec.Files, w.Files} {
+		for name, content := range files {
+			v.Files[name] = uint64(len(content))
+		}
+	}
+	w.Files = nil
+	return v, nil
+}
+
+// listMapTasks returns a view of consecutive tasks of a map. The ID of each task contains the position
+// of its first input, so the number of its inputs leads to the next one.
+func listMapTasks(q *api.ListMapTasks) View {
+	return func(s *scheduler.State) *api.Reply {
+		job := s.Job(q.Job)
+		if job == nil {
+			return Failure(api.Code_NOT_FOUND, "there is no job %s", q.Job)
+		}
+		list, first, size := &api.TaskList{}, q.First, 0
+		t, work := mapTask(s, q.Job, first)
+		if t == nil && job.Sealed && (first < job.Inputs || first == 0 && job.Total > 0) {
+			return Failure(api.Code_NOT_FOUND, "farm does not have the task of input %d: it has expired, or the job is no map", first)
+		}
+		for ; t != nil && first-q.First < uint64(q.Inputs) && len(list.Tasks) < MaxListed && size < MaxListBytes; t, work = mapTask(s, q.Job, first) {
+			v := Task(t)
+			v.Inputs, v.First, v.Stdout, v.Stderr = work.Inputs, first, nil, nil
+			list.Tasks = append(list.Tasks, v)
+			first, size = first+uint64(len(work.Inputs)), size+len(t.Body)+len(t.Outcome)
+		}
+		if t != nil || job.Sealed && first < job.Inputs { // the next request reports a missing task
+			list.Next = strconv.FormatUint(first, 10)
+		}
+		return &api.Reply{Result: &api.Reply_Tasks{Tasks: list}}
+	}
+}
+
+// mapTask returns the task of a map that begins with input first, or nil.
+func mapTask(s *scheduler.State, job string, first uint64) (*scheduler.TaskRecord, *api.Work) {
+	t := s.Task(fmt.Sprintf("%s.%d", job, first))
+	if t == nil || t.Job != job {
+		return nil, nil
+	}
+	work, err := Work(t)
+	if err != nil || len(work.Inputs) == 0 {
+		return nil, nil
+	}
+	return t, work
+}

@@ -1,0 +1,122 @@
+package taskindex
+
+import (
+	"time"
+
+	"farm/scheduler"
+)
+
+const (
+	// RecentAttempts is the number of notable attempts that a node remembers, and of others.
+	RecentAttempts = 1 << 14
+	// notableTime is the duration from which an attempt is notable. So is each one with a cause.
+	notableTime = int64(100 * time.Millisecond)
+)
+
+// Values of api.AttemptSpan.Outcome, besides the states of a task.
+const (
+	postponed = "postponed"
+	lost      = "lost"
+	returned  = "returned"
+)
+
+// span describes one attempt.
+type span struct {
+	task, job, worker        string
+	scope                    scheduler.Scope
+	number                   uint32
+	assigned, started, ended int64
+	outcome, cause           string
+}
+
+// spanOf returns the current or last attempt of a task, without its end.
+func spanOf(t *scheduler.TaskRecord) span {
+	return span{task: t.ID, job: t.Job, worker: t.Worker, scope: t.Scope(), number: t.Attempt, assigned: t.Started, started: t.Started}
+}
+
+// findCause sets the cause that the task has stored for the attempt, if there is one.
+func (a *span) findCause(t *scheduler.TaskRecord) {
+	for _, stored := range t.Causes {
+		if number, cause := splitCause(stored); number == a.number {
+			a.outcome, a.cause = scheduler.Failed.String(), cause
+			if m := lossCause.FindStringSubmatch(cause); m != nil {
+				a.outcome, a.worker = lost, m[1]
+			}
+			return
+		}
+	}
+}
+
+// attemptLog has the attempts that ended recently. Notable ones have their own ring, so that a flood
+// of quick tasks does not displace them.
+type attemptLog struct {
+	notable, quick spanRing
+	complete       int64 // the log has all attempts that ended after this time
+
+	reported *scheduler.TaskRecord // task between Reported and Unassigned
+	report   *scheduler.Complete
+	ending   []endingSpan // unsuccessful attempts that ended in the current entry
+}
+
+type endingSpan struct {
+	span
+	record *scheduler.TaskRecord
+}
+
+type spanRing struct {
+	spans  []span
+	oldest int
+}
+
+func (l *attemptLog) add(a *span) {
+	r := &l.quick
+	if a.cause != "" || a.outcome != returned && a.ended-a.started >= notableTime {
+		r = &l.notable
+	}
+	if len(r.spans) < RecentAttempts {
+		r.spans = append(r.spans, *a)
+		return
+	}
+	l.complete = max(l.complete, r.spans[r.oldest].ended)
+	r.spans[r.oldest] = *a
+	r.oldest = (r.oldest + 1) % RecentAttempts
+}
+
+// Reported implements scheduler.Observer.
+func (d *contents) Reported(t *scheduler.TaskRecord, c *scheduler.Complete) {
+	d.attempts.reported, d.attempts.report = t, c
+}
+
+// Unassigned implements scheduler.Observer.
+func (d *contents) Unassigned(t *scheduler.TaskRecord) {
+	l, a := &d.attempts, spanOf(t)
+	a.ended, a.outcome = d.state.Clock, returned
+	if c := l.report; l.reported == t {
+		l.reported, l.report = nil, nil
+		if c.Duration > 0 {
+			a.started = max(a.assigned, a.ended-c.Duration)
+		}
+		if a.outcome = postponed; c.Status == scheduler.Success {
+			a.outcome = scheduler.Succeeded.String()
+			l.add(&a)
+			return
+		}
+	}
+	l.ending = append(l.ending, endingSpan{a, t})
+}
+
+// settleAttempts logs the unsuccessful attempts of an entry. Only now do their tasks show the
+// consequences.
+func (d *contents) settleAttempts() {
+	for i := range d.attempts.ending {
+		a := &d.attempts.ending[i]
+		if a.record.State == scheduler.Cancelled {
+			a.outcome = scheduler.Cancelled.String()
+		}
+		if a.findCause(a.record); a.cause != "" && !a.record.State.Final() {
+			d.activity.add(a.ended, &a.scope, seriesRetried)
+		}
+		d.attempts.add(&a.span)
+	}
+	d.attempts.ending = nil
+}

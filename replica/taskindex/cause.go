@@ -1,0 +1,78 @@
+package taskindex
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"farm/scheduler"
+)
+
+// maxGeneralBytes is the greatest length of the cause of a group.
+const maxGeneralBytes = 120
+
+// splitCause splits an element of TaskRecord.Causes into the number of the attempt and the text.
+func splitCause(stored string) (attempt uint32, cause string) {
+	head, cause, _ := strings.Cut(stored, ": ")
+	n, _ := strconv.ParseUint(strings.TrimPrefix(head, "attempt "), 10, 32) // the scheduler wrote it
+	return uint32(n), strings.ToValidUTF8(cause, "")
+}
+
+// lossCause matches the beginning of the cause of an attempt that was lost with its worker.
+var lossCause = regexp.MustCompile(`^worker (\S+) was lost`)
+
+// lastCause returns the reason why a task failed, in the form "kind: message".
+func lastCause(t *scheduler.TaskRecord) string {
+	if len(t.Causes) == 0 {
+		return ""
+	}
+	_, cause := splitCause(t.Causes[len(t.Causes)-1])
+	if t.Losses > scheduler.MaxLosses {
+		return "lost: " + cause
+	}
+	return cause
+}
+
+func kindOf(cause string) string {
+	kind, _, _ := strings.Cut(cause, ":")
+	return kind
+}
+
+// generalize removes the details from a cause that usually differ between tasks with the same
+// problem. It keeps the beginning of the first line, and writes "#" for quoted text and for each
+// word with a digit. Generalizing the result again does not change it.
+func generalize(cause string) string {
+	cause, _, _ = strings.Cut(cause, "\n")
+	var out []byte
+	for cause != "" && len(out) < maxGeneralBytes {
+		part, detail := nextPart(cause)
+		if cause = cause[len(part):]; detail {
+			part = "#"
+			if n := len(out); n >= 2 && out[n-2] == '#' && out[n-1] == '.' { // as in 1.5s or 10.0.0.1
+				out = out[:n-2]
+			}
+		}
+		out = append(out, part...)
+	}
+	return strings.TrimSpace(strings.ToValidUTF8(string(out[:min(len(out), maxGeneralBytes)]), ""))
+}
+
+// nextPart returns the quoted text, word or other character with which s begins.
+func nextPart(s string) (part string, detail bool) {
+	if s[0] == '"' {
+		if quoted, err := strconv.QuotedPrefix(s); err == nil {
+			return quoted, true
+		}
+		return s, true // the end was cut off
+	}
+	inWord := true
+	for i, r := range s {
+		continues := unicode.IsLetter(r) || unicode.IsDigit(r) || r == '_' || r == '-'
+		if i > 0 && !(inWord && continues) {
+			return s[:i], detail
+		}
+		inWord, detail = continues, detail || unicode.IsDigit(r)
+	}
+	return s, detail
+}

@@ -1,0 +1,97 @@
+package taskindex
+
+import (
+	"time"
+
+	"farm/scheduler"
+)
+
+const (
+	// censusAgePerTask is the time for which queries share a census, for each task in it. It is
+	// far longer than counting a task takes, so counting needs a fixed, small part of a processor,
+	// however many tasks and queries there are.
+	censusAgePerTask = int64(20 * time.Microsecond)
+	// censusKept is the time after which the memory of a census is released.
+	censusKept = int64(time.Minute)
+)
+
+// census describes the unfinished tasks at about one time. It does not change.
+type census struct {
+	taken   int64  // log time
+	last    uint64 // tasks with a higher Order are missing
+	rows    []liveRow
+	names   []name
+	classes classes
+	oldest  []submission // by ID of the class
+}
+
+type liveRow struct {
+	order     uint64
+	submitted int64
+	class     uint32
+	nameEnd   uint32 // end of its range in census.names, which begins at the end of the previous row's
+}
+
+type submission struct {
+	at   int64
+	task string
+}
+
+// census returns a recent census. If one step can count all tasks, the census is always new.
+func (r *reader) census() *census {
+	r.index.counting.Lock()
+	defer r.index.counting.Unlock()
+	c, live := &census{taken: r.now}, 0
+	r.step(func(s *scheduler.State) { c.last, live = s.Order, int(s.Counts().Queued+s.Counts().Running) })
+	old := r.data.census.Load()
+	if old != nil && min(live, len(old.rows)) > stepTasks && r.now-old.taken < int64(min(live, len(old.rows)))*censusAgePerTask {
+		return old
+	}
+	c.rows = make([]liveRow, 0, live)
+	after := uint64(0)
+	for more := true; more && after < c.last && r.err == nil; {
+		r.step(func(s *scheduler.State) {
+			reasons := s.WaitReasons()
+			after, more = s.LiveFrom(after, stepTasks, func(t *scheduler.TaskRecord) bool {
+				c.add(t, reasons.Of(t))
+				return true
+			})
+		})
+	}
+	if c.last = max(c.last, after); r.err == nil {
+		r.data.census.Store(c)
+	}
+	return c
+}
+
+func (c *census) add(t *scheduler.TaskRecord, wait scheduler.WaitReason) {
+	traits := traitsOf(t, wait)
+	id := c.classes.add(&traits).id
+	switch {
+	case int(id) == len(c.oldest):
+		c.oldest = append(c.oldest, submission{t.Submitted, t.ID})
+	case t.Submitted < c.oldest[id].at:
+		c.oldest[id] = submission{t.Submitted, t.ID}
+	}
+	c.names = appendNames(c.names, t, "")
+	c.rows = append(c.rows, liveRow{t.Order, t.Submitted, id, uint32(len(c.names))})
+}
+
+// each calls fn with the Order of each task that matched a filter, until fn returns false.
+func (c *census) each(f *filter, after uint64, fn func(order uint64) bool) {
+	wanted, some := make([]bool, len(c.classes.byID)), false
+	for id, class := range c.classes.byID {
+		wanted[id] = f.hasTraits(&class.traits)
+		some = some || wanted[id]
+	}
+	if !some {
+		return
+	}
+	start := uint32(0)
+	for _, row := range c.rows {
+		if row.order > after && wanted[row.class] && f.hasTime(row.submitted) && containsAll(c.names[start:row.nameEnd], f.names) && !fn(row.order) {
+			return
+		}
+		start = row.nameEnd
+	}
+}

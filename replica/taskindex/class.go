@@ -1,0 +1,155 @@
+package taskindex
+
+import (
+	"hash/maphash"
+	"slices"
+
+	"farm/internal/wire"
+	"farm/scheduler"
+)
+
+// traits are the properties that many tasks have in common.
+type traits struct {
+	scope    scheduler.Scope
+	state    scheduler.TaskState
+	troubled bool   // the task has an error or a cause, in which a search can find text
+	cause    string // of a failed task, see generalize
+	wait     scheduler.WaitReason
+}
+
+func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
+	x := traits{scope: t.Scope(), state: t.State, troubled: len(t.Causes) > 0, wait: wait}
+	if t.State == scheduler.Failed {
+		x.troubled, x.cause = true, generalize(lastCause(t))
+	}
+	return x
+}
+
+func (x *traits) appendKey(b []byte) []byte {
+	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state)), x.troubled)
+	return append(append(b, x.cause...), x.wait.Text...) // at most one is not empty
+}
+
+// class counts the tasks that have the same traits.
+type class struct {
+	traits
+	key   string
+	id    uint32
+	tasks uint64
+}
+
+// maxCauses is the number of classes with a cause. Further failed tasks are in classes without
+// one. They belong to no group of the overview, but a search for their cause finds them.
+const maxCauses = 20_000
+
+// classes is a set of classes. The zero value is empty.
+type classes struct {
+	byID   []*class // nil for the IDs in free
+	byKey  map[string]*class
+	free   []uint32
+	causes int    // number of classes with a cause
+	key    []byte // reused memory
+}
+
+// add counts a task, and returns its class.
+func (cs *classes) add(x *traits) *class {
+	cs.key = x.appendKey(cs.key[:0])
+	c := cs.byKey[string(cs.key)]
+	switch {
+	case c != nil:
+	case x.cause != "" && cs.causes == maxCauses:
+		x.cause = ""
+		return cs.add(x)
+	default:
+		c = &class{traits: *x, key: string(cs.key)}
+		cs.register(c)
+	}
+	c.tasks++
+	return c
+}
+
+func (cs *classes) register(c *class) {
+	if cs.byKey == nil {
+		cs.byKey = map[string]*class{}
+	}
+	if last := len(cs.free) - 1; last >= 0 {
+		c.id, cs.free = cs.free[last], cs.free[:last]
+	} else {
+		c.id, cs.byID = uint32(len(cs.byID)), append(cs.byID, nil)
+	}
+	cs.byID[c.id], cs.byKey[c.key] = c, c
+	if c.cause != "" {
+		cs.causes++
+	}
+}
+
+// remove undoes one call of add.
+func (cs *classes) remove(id uint32) {
+	c := cs.byID[id]
+	if c.tasks--; c.tasks > 0 {
+		return
+	}
+	delete(cs.byKey, c.key)
+	cs.byID[id], cs.free = nil, append(cs.free, id)
+	if c.cause != "" {
+		cs.causes--
+	}
+}
+
+// eachClass calls fn for each class of finished tasks.
+func (r *reader) eachClass(fn func(*class)) {
+	eachInSteps(r, &r.data.classes.byID, func(c **class) {
+		if *c != nil {
+			fn(*c)
+		}
+	})
+}
+
+// name is the hash of a property that can differ for each task, such as its key. With 64 bits and
+// a secret seed, a query over a million tasks meets a collision less than once in 10^12 times.
+type name uint64
+
+// The properties that are stored as names.
+const (
+	jobName name = iota
+	keyName
+	parentName
+	workerName
+	causeName
+
+	maxNames = 6 // a failed task has two causeNames: the cause and its kind
+)
+
+var nameSeed = maphash.MakeSeed()
+
+// appendName appends the name for the value of a property, unless the value is empty.
+func appendName(names []name, property name, value string) []name {
+	if value == "" {
+		return names
+	}
+	return append(names, name(maphash.String(nameSeed, value))+property)
+}
+
+// appendNames appends the names of a task.
+func appendNames(names []name, t *scheduler.TaskRecord, cause string) []name {
+	names = appendName(appendName(names, jobName, t.Job), parentName, t.Parent)
+	if t.Options != nil {
+		names = appendName(names, keyName, t.Options.Key)
+	}
+	if t.State != scheduler.Queued {
+		names = appendName(names, workerName, t.Worker)
+	}
+	if cause != "" {
+		names = appendName(appendName(names, causeName, cause), causeName, kindOf(cause))
+	}
+	return names
+}
+
+func containsAll[T comparable](list, wanted []T) bool {
+	for _, x := range wanted {
+		if !slices.Contains(list, x) {
+			return false
+		}
+	}
+	return true
+}

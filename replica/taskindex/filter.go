@@ -1,0 +1,93 @@
+package taskindex
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// MaxFilterBytes is the greatest size of the cause, the text, and the labels of a search together.
+const MaxFilterBytes = 32 << 10
+
+// filter has the conditions of a search. A zero field is no condition, except for until.
+type filter struct {
+	token        *scheduler.Token
+	scope        scheduler.Scope
+	state        scheduler.TaskState
+	cause        string
+	waiting      string
+	text         string // in lower case
+	names        []name
+	since, until int64 // log times
+}
+
+// newFilter returns the filter of a request. An error describes a mistake in the request.
+func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
+	l := q.GetList()
+	if n := len(q.Cause) + len(q.Text) + len(strings.Join(l.GetNeeds(), ",")); n > MaxFilterBytes {
+		return nil, fmt.Errorf("the filter has %d bytes, the limit is %d", n, MaxFilterBytes)
+	}
+	f := &filter{token: r.token, cause: cmp.Or(generalize(q.Cause), q.Cause), waiting: q.Waiting, text: strings.ToLower(q.Text), until: math.MaxInt64,
+		scope: scheduler.Scope{By: l.GetBy(), Namespace: l.GetNamespace(), Queue: l.GetQueue(), Needs: slices.Compact(slices.Sorted(slices.Values(l.GetNeeds())))}}
+	for f.state.String() != l.GetState() {
+		if f.state++; f.state > scheduler.Cancelled {
+			return nil, fmt.Errorf("unknown state %.40q: use queued, running, succeeded, failed or cancelled", l.GetState())
+		}
+	}
+	for property, value := range [...]string{jobName: l.GetJob(), keyName: l.GetKey(), parentName: l.GetParent(), workerName: q.Worker, causeName: f.cause} {
+		f.names = appendName(f.names, name(property), value)
+	}
+	if q.Since != 0 {
+		f.since = r.logTime(q.Since)
+	}
+	if q.Until != 0 {
+		f.until = r.logTime(q.Until)
+	}
+	return f, nil
+}
+
+// logTime converts a calendar time without overflow.
+func (r *reader) logTime(date int64) int64 {
+	return min(max(date, 0), math.MaxInt64+min(r.shift, 0)) - r.shift
+}
+
+// accepts reports whether a value satisfies a condition, which can be empty.
+func accepts(condition, value string) bool { return condition == "" || condition == value }
+
+// hasTraits reports whether tasks with these traits can match.
+func (f *filter) hasTraits(x *traits) bool {
+	switch {
+	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text):
+		return false
+	case f.cause != "" && (x.state != scheduler.Failed || x.cause != "" && f.cause != x.cause && f.cause != kindOf(x.cause)):
+		return false
+	}
+	return accepts(f.scope.Queue, x.scope.Queue) && accepts(f.scope.Namespace, x.scope.Namespace) && accepts(f.scope.By, x.scope.By) &&
+		containsAll(x.scope.Needs, f.scope.Needs) && (f.token == nil || f.token.Sees(x.scope))
+}
+
+func (f *filter) hasTime(at int64) bool { return f.since <= at && at < f.until }
+
+// hasLive reports whether an unfinished task matches all conditions but the text.
+func (f *filter) hasLive(t *scheduler.TaskRecord, reasons scheduler.WaitReasons) bool {
+	var buffer [maxNames]name
+	traits := traitsOf(t, reasons.Of(t))
+	return f.hasTime(t.Submitted) && containsAll(appendNames(buffer[:0], t, ""), f.names) && f.hasTraits(&traits)
+}
+
+// hasText reports whether the text is in a cause of the task or in its error.
+func (f *filter) hasText(t *scheduler.TaskRecord) bool {
+	has := func(s string) bool { return strings.Contains(strings.ToLower(s), f.text) }
+	for _, stored := range t.Causes {
+		if _, cause := splitCause(stored); has(cause) {
+			return true
+		}
+	}
+	return t.State == scheduler.Failed && has(apiconv.Task(t).GetError().GetMessage())
+}

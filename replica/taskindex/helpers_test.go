@@ -1,0 +1,150 @@
+package taskindex
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/scheduler"
+)
+
+type recordMap map[string][]byte
+
+func (m recordMap) Get(key string) []byte        { return m[key] }
+func (m recordMap) Put(key string, value []byte) { m[key] = value }
+func (m recordMap) Delete(key string)            { delete(m, key) }
+
+func (m recordMap) Scan(prefix, from string, fn func(string, []byte) bool) {
+	var keys []string
+	for k := range m {
+		if k >= from && strings.HasPrefix(k, prefix) {
+			keys = append(keys, k)
+		}
+	}
+	slices.Sort(keys)
+	for _, k := range keys {
+		if !fn(k, m[k]) {
+			return
+		}
+	}
+}
+
+// indexedState is a scheduler with its index.
+type indexedState struct {
+	testing.TB
+	records    recordMap
+	state      *scheduler.State
+	index      *Index
+	now        int64
+	beforeStep func() // stands for the log entries between two steps of a query; can be nil
+}
+
+func newIndexedState(t testing.TB, level uint64) *indexedState {
+	f := &indexedState{TB: t, records: recordMap{}, now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC).UnixNano()}
+	f.index = New(func(fn func(*scheduler.State)) {
+		if f.beforeStep != nil {
+			f.beforeStep()
+		}
+		fn(f.state)
+	})
+	f.reload()
+	f.apply(&scheduler.FoundCluster{Cluster: "c"}, &scheduler.RaiseLevel{Level: level})
+	return f
+}
+
+// reload replaces the state, as an installed snapshot does.
+func (f *indexedState) reload() {
+	if f.state != nil {
+		f.state.Settle()
+	}
+	f.records = maps.Clone(f.records)
+	var err error
+	if f.state, err = scheduler.Load(f.records); err != nil {
+		f.Fatal(err)
+	}
+}
+
+// apply applies one log entry.
+func (f *indexedState) apply(commands ...scheduler.Command) {
+	f.state.Advance(f.now)
+	for _, c := range commands {
+		if r := f.state.Step(c); r.Code == scheduler.Invalid {
+			f.Fatalf("%+v: %s", c, r.Detail)
+		}
+	}
+	f.state.Effects()
+	f.index.Applied(f.state)
+}
+
+func (f *indexedState) pass(d time.Duration) { f.now += int64(d) }
+
+func submit(id string, o scheduler.TaskOptions) *scheduler.Submit {
+	return &scheduler.Submit{ID: id, Kind: scheduler.Run, Options: &o}
+}
+
+func workerUp(id string, slots uint32, has ...string) *scheduler.WorkerUp {
+	return &scheduler.WorkerUp{Worker: id, Incarnation: 1, Node: "n", Slots: slots, Has: has}
+}
+
+// report returns the end of a running task. An empty cause means success.
+func (f *indexedState) report(id, cause string) *scheduler.Complete {
+	t := f.state.Task(id)
+	c := &scheduler.Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, Status: scheduler.Success}
+	if kind, message, failed := strings.Cut(cause, ": "); failed {
+		c.Status, c.Cause = scheduler.Failure, cause
+		c.Outcome, _ = proto.Marshal(&api.Outcome{Error: &api.TaskError{Kind: kind, Message: message}})
+	}
+	return c
+}
+
+// run submits a task and ends it. A worker must have room for it.
+func (f *indexedState) run(id, cause string, o scheduler.TaskOptions) {
+	f.apply(submit(id, o))
+	f.apply(f.report(id, cause))
+}
+
+func (f *indexedState) ask(c *api.Call, token *scheduler.Token) *api.Reply {
+	r := f.index.Answer(f.Context(), c, token, f.now)
+	if r.Error != nil {
+		f.Fatalf("%v: %v", c, r.Error)
+	}
+	return r
+}
+
+func searchCall(q *api.SearchTasks) *api.Call {
+	return &api.Call{Op: &api.Call_SearchTasks{SearchTasks: q}}
+}
+
+var overviewCall = &api.Call{Op: &api.Call_GetOverview{GetOverview: &api.GetOverview{}}}
+
+func (f *indexedState) attempts(q *api.ListAttempts, token *scheduler.Token) *api.AttemptSpans {
+	return f.ask(&api.Call{Op: &api.Call_ListAttempts{ListAttempts: q}}, token).GetAttempts()
+}
+
+// searchAll follows the cursors of a search.
+func (f *indexedState) searchAll(q *api.SearchTasks, token *scheduler.Token) (ids []string, count int) {
+	if q = proto.CloneOf(q); q.List == nil {
+		q.List = &api.ListTasks{}
+	}
+	for {
+		page := f.ask(searchCall(q), token).GetTasks()
+		for _, t := range page.Tasks {
+			ids = append(ids, t.Id)
+		}
+		if count += int(page.Count); page.Indexing || page.Examined > MaxExamined || q.List.Limit > 0 && len(page.Tasks) > int(q.List.Limit) {
+			f.Fatalf("%v: the page is %v", q, page)
+		}
+		if q.List.From = page.Next; page.Next == "" {
+			return ids, count
+		}
+	}
+}
+
+func tokenFor(namespace, queue string) *scheduler.Token {
+	return &scheduler.Token{ID: "token", Grant: scheduler.Grant{Namespaces: []string{namespace}, Queues: []string{queue}}}
+}

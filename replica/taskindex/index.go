@@ -1,0 +1,239 @@
+// Package taskindex searches, counts and summarises the tasks of a node's state. The index is in
+// memory and is not replicated. It never changes the state and never reads a clock.
+//
+// Finished tasks are on disk and do not change. The index observes the scheduler, and keeps a small
+// row for each of them in a table. Tasks with the same scope, state and cause share a class, which
+// counts them. A query checks its token once for each class.
+//
+// Unfinished tasks are in memory, and one command can change the reason why all of them wait. The
+// index does not follow them. A query that needs them takes a census, which later queries share.
+//
+// Log entries wait while anybody reads the state, so all work is divided into short steps.
+package taskindex
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// Index is the index of one node. It is safe for concurrent use.
+type Index struct {
+	view     func(func(*scheduler.State))
+	replaced chan struct{} // holds a token if data needs Build
+
+	// The lock of the state guards data. A reader of the state must hold mu as well. It locks mu
+	// first, so that a log entry waits for at most one step.
+	mu   sync.Mutex
+	data *contents
+
+	counting sync.Mutex // held while a census is taken; lock it before mu
+}
+
+// contents is the index of one State. An installed snapshot replaces both.
+type contents struct {
+	state    *scheduler.State
+	complete bool // the table also has the tasks that ended before the observation began
+	table    table
+	classes  classes
+	attempts attemptLog
+	activity activity
+	census   atomic.Pointer[census]
+}
+
+// New returns an empty index. view must call its argument with the state while no entry is applied,
+// or not at all if the node has stopped.
+func New(view func(func(*scheduler.State))) *Index {
+	return &Index{view: view, replaced: make(chan struct{}, 1)}
+}
+
+// Applied must be called after each log entry, while nobody else uses the state.
+func (x *Index) Applied(s *scheduler.State) {
+	d := x.follow(s)
+	d.settleAttempts()
+	if c := d.census.Load(); c != nil && s.Clock-c.taken > censusKept {
+		d.census.Store(nil)
+	}
+}
+
+// follow returns the contents for a state. It begins to observe a state that is new.
+func (x *Index) follow(s *scheduler.State) *contents {
+	if x.data == nil || x.data.state != s {
+		x.data = &contents{state: s, complete: s.Order == 0}
+		x.data.attempts.complete = s.Clock
+		s.Observe(x.data)
+		select {
+		case x.replaced <- struct{}{}:
+		default:
+		}
+	}
+	return x.data
+}
+
+// Retained implements scheduler.Observer. It ignores a task that is in the table already.
+func (d *contents) Retained(t *scheduler.TaskRecord) {
+	if t.Outdated() {
+		return
+	}
+	var buffer [maxNames]name
+	traits := traitsOf(t, scheduler.WaitReason{})
+	names := appendNames(buffer[:0], t, traits.cause)
+	c := d.classes.add(&traits)
+	if !d.table.insert(place{t.Finished, t.ID}, c.id, names) {
+		d.classes.remove(c.id)
+		return
+	}
+	switch t.State {
+	case scheduler.Succeeded:
+		d.activity.add(t.Finished, &c.scope, seriesSucceeded)
+	case scheduler.Failed:
+		d.activity.add(t.Finished, &c.scope, seriesFailed)
+	}
+}
+
+// Removed implements scheduler.Observer.
+func (d *contents) Removed(id string, finished int64) {
+	if class, found := d.table.remove(place{finished, id}); found {
+		d.classes.remove(class)
+	}
+}
+
+// Run calls Build at once and after each installed snapshot, until the context ends.
+func (x *Index) Run(ctx context.Context) {
+	for {
+		x.Build(ctx)
+		select {
+		case <-ctx.Done():
+			return
+		case <-x.replaced:
+		}
+	}
+}
+
+// Build adds the tasks that ended before the index began to observe the state. It returns early if
+// the context ends or the state is replaced.
+func (x *Index) Build(ctx context.Context) {
+	r := x.newReader(ctx, nil, 0)
+	if !r.indexing {
+		return
+	}
+	var ids []string
+	for below := uint64(math.MaxUint64); below > 0 && r.err == nil; {
+		r.step(func(s *scheduler.State) { ids, below = s.ListedBefore(below) })
+		r.load(ids)
+	}
+	r.step(func(s *scheduler.State) { ids = s.KeptIDs() })
+	slices.Sort(ids) // the order on disk
+	r.load(ids)
+	r.step(func(*scheduler.State) { r.data.complete = true })
+}
+
+// load adds finished tasks to the table.
+func (r *reader) load(ids []string) {
+	for len(ids) > 0 && r.err == nil {
+		r.step(func(s *scheduler.State) {
+			for work := 0; work < stepWork && len(ids) > 0; ids = ids[1:] {
+				t := s.Task(ids[0])
+				if work += recordWork(t); t != nil && t.State.Final() {
+					r.data.Retained(t)
+				}
+			}
+		})
+	}
+}
+
+// Answer answers a call of SearchTasks, GetOverview or ListAttempts with the tasks that the token
+// sees; a nil token sees all. now is the log time, or 0 if only the state knows it.
+func (x *Index) Answer(ctx context.Context, c *api.Call, token *scheduler.Token, now int64) *api.Reply {
+	r := x.newReader(ctx, token, now)
+	var reply *api.Reply
+	switch {
+	case r.err != nil:
+	case c.GetSearchTasks() != nil:
+		reply = r.search(c.GetSearchTasks())
+	case c.GetListAttempts() != nil:
+		reply = r.listAttempts(c.GetListAttempts())
+	default:
+		reply = &api.Reply{Result: &api.Reply_Overview{Overview: r.overview()}}
+	}
+	if r.err != nil {
+		return apiconv.Failure(api.Code_UNAVAILABLE, "%v", r.err)
+	}
+	return reply
+}
+
+// Sizes of one step.
+const (
+	stepWork  = 1 << 16 // rows of the table
+	stepTasks = 2048    // unfinished tasks, classes or attempts
+)
+
+// recordWork returns the work of reading a task from the disk, in rows of the table. t can be nil.
+func recordWork(t *scheduler.TaskRecord) int {
+	const lookup, bytesPerRow = 512, 16
+	if t == nil {
+		return lookup
+	}
+	size := len(t.Body) + len(t.Outcome)
+	for _, e := range t.Earlier {
+		size += len(e.Outcome)
+	}
+	return lookup + size/bytesPerRow
+}
+
+var errInterrupted = errors.New("the node is stopping, or has installed a snapshot")
+
+// reader reads one state and its index in steps. After an error it skips all steps.
+type reader struct {
+	ctx      context.Context
+	index    *Index
+	data     *contents // for use inside of steps
+	token    *scheduler.Token
+	now      int64 // log time
+	shift    int64 // nanoseconds from log time to calendar time
+	indexing bool
+	err      error
+}
+
+func (x *Index) newReader(ctx context.Context, token *scheduler.Token, now int64) *reader {
+	r := &reader{ctx: ctx, index: x, token: token}
+	r.step(func(s *scheduler.State) { r.now, r.shift, r.indexing = max(now, s.Clock), s.Shift, !r.data.complete })
+	return r
+}
+
+// step calls fn while the state and the index do not change.
+func (r *reader) step(fn func(*scheduler.State)) {
+	if r.err != nil {
+		return
+	}
+	r.index.mu.Lock()
+	defer r.index.mu.Unlock()
+	r.err = errInterrupted
+	r.index.view(func(s *scheduler.State) {
+		if d := r.index.follow(s); r.ctx.Err() == nil && (r.data == nil || r.data == d) {
+			r.data, r.err = d, nil
+			fn(s)
+		}
+	})
+}
+
+func (r *reader) sees(x *scheduler.Scope) bool { return r.token == nil || r.token.Sees(*x) }
+
+// eachInSteps calls fn for each element of a list of the index, which can change between steps.
+func eachInSteps[T any](r *reader, list *[]T, fn func(*T)) {
+	for i, more := 0, true; more && r.err == nil; {
+		r.step(func(*scheduler.State) {
+			for end := min(i+stepTasks, len(*list)); i < end; i++ {
+				fn(&(*list)[i])
+			}
+			more = i < len(*list)
+		})
+	}
+}

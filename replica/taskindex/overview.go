@@ -1,0 +1,138 @@
+package taskindex
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"farm/api"
+	"farm/scheduler"
+)
+
+// MaxGroups is the number of causes, and of reasons for waiting, in an overview.
+const MaxGroups = 20
+
+// maxQueues is the number of queues in an overview. Queues with unfinished tasks or settings always
+// fit, but any number of others can have parked tasks.
+const maxQueues = 3 * scheduler.MaxQueues
+
+// overviewer creates one overview.
+type overviewer struct {
+	*reader
+	out    *api.Overview
+	queues map[string]*api.QueueActivity
+	hidden *api.QueueActivity // receives the counts that belong to no listed queue
+}
+
+func (r *reader) overview() *api.Overview {
+	first := r.now/intervalTime - intervals + 1
+	o := overviewer{reader: r, queues: map[string]*api.QueueActivity{}, hidden: newQueueActivity(""),
+		out: &api.Overview{Time: r.now, Start: first * intervalTime, Interval: intervalTime, Tasks: map[string]uint64{}, Indexing: r.indexing}}
+	var queues []scheduler.QueueInfo
+	r.step(func(s *scheduler.State) { queues = s.Queues() })
+	for _, q := range queues {
+		if r.token == nil || r.token.CoversQueue(q.Name).Code == scheduler.OK {
+			o.queue(q.Name).Paused = q.Paused
+		}
+	}
+	o.addLive(r.census())
+	r.eachTally(first, func(i int, t *tally) {
+		q := o.queue(t.scope.Queue)
+		q.Succeeded[i] += t.counts[seriesSucceeded]
+		q.Failed[i] += t.counts[seriesFailed]
+		q.Retried[i] += t.counts[seriesRetried]
+	})
+	o.addFinished()
+	o.out.Queues = slices.SortedFunc(maps.Values(o.queues), func(a, b *api.QueueActivity) int { return cmp.Compare(a.Name, b.Name) })
+	return o.out
+}
+
+func newQueueActivity(name string) *api.QueueActivity {
+	return &api.QueueActivity{Name: name, Succeeded: make([]uint32, intervals), Failed: make([]uint32, intervals), Retried: make([]uint32, intervals)}
+}
+
+func (o *overviewer) queue(name string) *api.QueueActivity {
+	if o.queues[name] == nil && name != "" && len(o.queues) < maxQueues {
+		o.queues[name] = newQueueActivity(name)
+	}
+	return cmp.Or(o.queues[name], o.hidden)
+}
+
+func (o *overviewer) addLive(live *census) {
+	groups := map[[2]string]*api.WaitingGroup{}
+	for id, c := range live.classes.byID {
+		if !o.sees(&c.scope) {
+			continue
+		}
+		o.out.Tasks[c.state.String()] += c.tasks
+		q, oldest := o.queue(c.scope.Queue), live.oldest[id]
+		if c.state == scheduler.Running {
+			q.Running += c.tasks
+			continue
+		}
+		if q.Queued += c.tasks; q.OldestTask == "" || oldest.at < q.Oldest {
+			q.Oldest, q.OldestTask = oldest.at, oldest.task
+		}
+		key := [2]string{c.wait.Text, c.scope.Queue}
+		if groups[key] == nil {
+			groups[key] = &api.WaitingGroup{Reason: c.wait.Text, Queue: c.scope.Queue, Stuck: c.wait.Stuck, Oldest: math.MaxInt64}
+		}
+		g := groups[key]
+		if g.Count += c.tasks; oldest.at < g.Oldest {
+			g.Oldest, g.Task = oldest.at, oldest.task
+		}
+	}
+	o.out.Waiting = slices.SortedFunc(maps.Values(groups), func(a, b *api.WaitingGroup) int {
+		return cmp.Or(trueFirst(a.Stuck, b.Stuck), cmp.Compare(b.Count, a.Count), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Reason, b.Reason))
+	})[:min(len(groups), MaxGroups)]
+}
+
+// trueFirst compares two booleans.
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+func (o *overviewer) addFinished() {
+	var failed selection
+	groups := map[string]*api.FailureGroup{}
+	o.eachClass(func(c *class) {
+		if !o.sees(&c.scope) {
+			return
+		}
+		if o.out.Tasks[c.state.String()] += c.tasks; c.state == scheduler.Failed {
+			o.queue(c.scope.Queue).Parked += c.tasks
+		}
+		if c.cause != "" {
+			if groups[c.cause] == nil {
+				groups[c.cause] = &api.FailureGroup{Cause: c.cause}
+			}
+			groups[c.cause].Count += c.tasks
+			failed.add(c)
+		}
+	})
+	largest := slices.SortedFunc(maps.Values(groups), func(a, b *api.FailureGroup) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Cause, b.Cause))
+	})[:min(len(groups), MaxGroups)]
+	for _, g := range largest {
+		if o.findNewest(g, &failed); g.Task != "" { // its tasks can have gone meanwhile
+			o.out.Failures = append(o.out.Failures, g)
+		}
+	}
+}
+
+// findNewest sets the example of a group.
+func (o *overviewer) findNewest(g *api.FailureGroup, failed *selection) {
+	sc := scan{filter: &filter{names: appendName(nil, causeName, g.Cause), until: math.MaxInt64}, selection: failed, below: place{finished: math.MaxInt64}}
+	sc.visit = func(s *scheduler.State, p place) (int, bool) {
+		g.Task, g.Newest, g.Message = p.id, p.finished, lastCause(s.Task(p.id))
+		return 0, false
+	}
+	sc.run(o.reader)
+}

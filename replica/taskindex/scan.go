@@ -1,0 +1,86 @@
+package taskindex
+
+import (
+	"farm/scheduler"
+)
+
+// selection has the classes of finished tasks that can match a filter.
+type selection struct {
+	byID  []*class // nil for other classes; a later class can have the ID of a selected one
+	bits  classBits
+	tasks uint64
+}
+
+func (sel *selection) add(c *class) {
+	sel.byID = append(sel.byID, make([]*class, max(int(c.id)+1-len(sel.byID), 0))...)
+	sel.byID[c.id] = c
+	setBit(sel.bits[:], uint64(c.id))
+	sel.tasks += c.tasks
+}
+
+func (r *reader) selectClasses(f *filter) *selection {
+	sel := &selection{}
+	r.eachClass(func(c *class) {
+		if f.hasTraits(&c.traits) {
+			sel.add(c)
+		}
+	})
+	return sel
+}
+
+// scan visits the rows of the selected classes that have the names and times of a filter, the newest
+// first.
+type scan struct {
+	filter    *filter
+	selection *selection
+	below     place // the scan continues before this place
+	// visit returns its work in rows, and whether the scan continues. nil: only count the rows.
+	visit func(*scheduler.State, place) (work int, more bool)
+
+	count  uint64
+	work   int  // of the current step
+	paused bool // the step has ended before the scan
+}
+
+func (sc *scan) run(r *reader) {
+	if sc.below.finished >= sc.filter.until {
+		sc.below = place{finished: sc.filter.until}
+	}
+	for sc.paused = sc.selection.tasks > 0; sc.paused && r.err == nil; {
+		sc.work, sc.paused = 0, false
+		r.step(func(*scheduler.State) {
+			r.data.table.blocksBefore(sc.below, func(b *block, rows []row) bool { return sc.readBlock(r.data, b, rows) })
+		})
+	}
+}
+
+// readBlock reports whether the step continues with the next block.
+func (sc *scan) readBlock(d *contents, b *block, rows []row) bool {
+	if !b.summary.mayHave(&sc.selection.bits, sc.filter.names) {
+		return true
+	}
+	selected, current, names, since := sc.selection.byID, d.classes.byID, sc.filter.names, sc.filter.since
+	for i := len(rows) - 1; i >= 0; i-- {
+		row := &rows[i]
+		switch {
+		case row.finished < since:
+			return false
+		case int(row.class) >= len(selected) || selected[row.class] != current[row.class] || !containsAll(b.namesOf(row), names):
+		case sc.visit == nil:
+			sc.count++
+		default:
+			if work, more := sc.visit(d.state, b.place(row)); !more || !sc.spend(work, b, row) {
+				return false
+			}
+		}
+	}
+	return sc.spend(len(rows), b, &rows[0])
+}
+
+// spend counts the work up to a row, and reports whether the step has room for more.
+func (sc *scan) spend(work int, b *block, last *row) bool {
+	if sc.work += work; sc.work >= stepWork {
+		sc.below, sc.paused = b.place(last), true
+	}
+	return !sc.paused
+}

@@ -1,0 +1,249 @@
+package taskindex
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// MaxExamined is the number of tasks in which one request looks for a text.
+const MaxExamined = 2000
+
+// maxPageWork limits the records that one request reads, see recordWork. It ends pages of very large
+// tasks early.
+const maxPageWork = 64 * stepWork
+
+// cursor is the position of the last task that a search has passed. Clients see it, so it is never
+// the position of a task that their token does not see.
+type cursor struct {
+	order    uint64 // of an unfinished task
+	finished place  // of a finished task; without an ID before the first one
+}
+
+func (c cursor) String() string {
+	if c.finished.id == "" {
+		return fmt.Sprintf("u%d", c.order)
+	}
+	return fmt.Sprintf("f%d.%s", c.finished.finished, c.finished.id)
+}
+
+var errCursor = errors.New("invalid cursor: use the one from the previous page")
+
+func parseCursor(text string) (c cursor, err error) {
+	c.finished.finished = math.MaxInt64
+	switch head, id, _ := strings.Cut(text, "."); {
+	case text == "":
+	case text[0] == 'u':
+		c.order, err = strconv.ParseUint(text[1:], 10, 63)
+	case text[0] == 'f' && id != "":
+		c.finished.id = id
+		c.finished.finished, err = strconv.ParseInt(head[1:], 10, 64)
+	default:
+		err = errCursor
+	}
+	if err != nil {
+		return c, errCursor
+	}
+	return c, nil
+}
+
+// searcher creates one page of a search, or counts its tasks.
+type searcher struct {
+	*reader
+	request *api.SearchTasks
+	filter  *filter
+	limit   int
+	cursor  cursor
+	list    *api.TaskList
+	bytes   int // size of the listed tasks
+	work    int // sum of recordWork
+}
+
+func (r *reader) search(request *api.SearchTasks) *api.Reply {
+	limit := cmp.Or(request.GetList().GetLimit(), apiconv.DefaultListed)
+	if limit > apiconv.MaxListed {
+		return apiconv.Failure(api.Code_LIMIT, "a list can have at most %d tasks", apiconv.MaxListed)
+	}
+	f, err1 := r.newFilter(request)
+	from, err2 := parseCursor(request.GetList().GetFrom())
+	if err := cmp.Or(err1, err2); err != nil {
+		return apiconv.Failure(api.Code_INVALID, "%v", err)
+	}
+	q := &searcher{reader: r, request: request, filter: f, limit: int(limit), cursor: from, list: &api.TaskList{}}
+	if from.finished.id == "" && !f.state.Final() && f.cause == "" {
+		q.searchLive()
+	}
+	if q.open() && (f.state == 0 || f.state.Final()) && f.waiting == "" {
+		q.list.Indexing = r.indexing
+		q.searchFinished()
+	}
+	return &api.Reply{Result: &api.Reply_Tasks{Tasks: q.list}}
+}
+
+// open reports whether the search goes on.
+func (q *searcher) open() bool { return q.err == nil && q.list.Next == "" }
+
+// needsTasks reports whether the index alone cannot answer the request.
+func (q *searcher) needsTasks() bool { return !q.request.Count || q.filter.text != "" }
+
+// hasRoom reports whether the page has room for a task that the search has found. If not, it ends
+// the page.
+func (q *searcher) hasRoom() bool {
+	if len(q.list.Tasks) == q.limit || q.list.Examined == MaxExamined || q.bytes >= apiconv.MaxListBytes || q.work >= maxPageWork {
+		q.list.Next = q.cursor.String()
+	}
+	return q.open()
+}
+
+// add lists or counts a task if it has the text. It matches the other conditions.
+func (q *searcher) add(s *scheduler.State, t *scheduler.TaskRecord) {
+	if q.filter.text != "" {
+		if q.list.Examined++; !q.filter.hasText(t) {
+			return
+		}
+	}
+	if q.request.Count {
+		q.list.Count++
+		return
+	}
+	brief := q.request.GetList().GetBrief()
+	v, size := apiconv.ListedTask(t, brief)
+	if brief {
+		v.Waiting = s.WaitsFor(t)
+	}
+	q.list.Tasks, q.bytes = append(q.list.Tasks, v), q.bytes+size
+}
+
+func (q *searcher) searchFinished() {
+	sc := scan{filter: q.filter, selection: q.selectClasses(q.filter), below: q.cursor.finished}
+	switch f := q.filter; {
+	case q.needsTasks():
+		sc.visit = q.visitFinished
+	case len(f.names) == 0 && f.since == 0 && min(f.until, sc.below.finished) == math.MaxInt64:
+		q.list.Count += sc.selection.tasks
+		return
+	}
+	sc.run(q.reader)
+	q.list.Count += sc.count
+}
+
+func (q *searcher) visitFinished(s *scheduler.State, p place) (work int, more bool) {
+	if !q.hasRoom() {
+		return 0, false
+	}
+	t := s.Task(p.id)
+	q.add(s, t)
+	q.cursor.finished = p
+	q.work += recordWork(t)
+	return recordWork(t), true
+}
+
+// searchLive searches the unfinished tasks. Most pages are full after one step. For the others, the
+// census tells which tasks are worth a look.
+func (q *searcher) searchLive() {
+	switch {
+	case q.filter.state == scheduler.Running || q.request.Worker != "":
+		q.visitOrders(q.runningOrders())
+		return
+	case !q.needsTasks():
+		q.census().each(q.filter, q.cursor.order, func(uint64) bool {
+			q.list.Count++
+			return true
+		})
+		return
+	}
+	after, more := q.visitAfter(q.cursor.order)
+	if more {
+		after = q.visitCensus(after)
+	}
+	for more && q.open() {
+		after, more = q.visitAfter(after)
+	}
+}
+
+// visitCensus visits the promising tasks of the census, and returns the Order up to which it reaches.
+func (q *searcher) visitCensus(after uint64) uint64 {
+	c, f := q.census(), *q.filter
+	f.state = 0 // it may have changed since
+	var orders []uint64
+	c.each(&f, after, func(order uint64) bool {
+		if orders = append(orders, order); len(orders) == stepTasks {
+			q.visitOrders(orders)
+			orders = orders[:0]
+		}
+		return q.open()
+	})
+	q.visitOrders(orders)
+	return max(after, c.last)
+}
+
+// visitAfter visits the next unfinished tasks for one step.
+func (q *searcher) visitAfter(order uint64) (last uint64, more bool) {
+	q.step(func(s *scheduler.State) {
+		reasons := s.WaitReasons()
+		last, more = s.LiveFrom(order, stepTasks, func(t *scheduler.TaskRecord) bool { return q.visitLive(s, t, reasons) })
+	})
+	return last, more && q.open()
+}
+
+// visitOrders visits the tasks with the given ascending Orders that are still unfinished.
+func (q *searcher) visitOrders(orders []uint64) {
+	for part := range slices.Chunk(orders, stepTasks) {
+		q.step(func(s *scheduler.State) {
+			reasons := s.WaitReasons()
+			for _, order := range part {
+				if t := s.LiveAt(order); t != nil && !q.visitLive(s, t, reasons) {
+					return
+				}
+			}
+		})
+	}
+}
+
+func (q *searcher) visitLive(s *scheduler.State, t *scheduler.TaskRecord, reasons scheduler.WaitReasons) bool {
+	if q.filter.hasLive(t, reasons) && q.hasRoom() {
+		q.add(s, t)
+		q.cursor.order = t.Order
+	}
+	return q.open()
+}
+
+// runningOrders returns the sorted Orders of the running tasks behind the cursor.
+func (q *searcher) runningOrders() (orders []uint64) {
+	q.eachWorker(q.request.Worker, func(_ *scheduler.Worker, assigned []*scheduler.TaskRecord) {
+		for _, t := range assigned {
+			if t.Order > q.cursor.order {
+				orders = append(orders, t.Order)
+			}
+		}
+	})
+	slices.Sort(orders)
+	return slices.Compact(orders) // a task can move to another worker between two steps
+}
+
+// eachWorker calls fn for one worker, or for all if only is empty, with a step for each.
+func (r *reader) eachWorker(only string, fn func(w *scheduler.Worker, assigned []*scheduler.TaskRecord)) {
+	var ids []string
+	r.step(func(s *scheduler.State) {
+		for _, w := range s.Workers() {
+			if accepts(only, w.ID) && w.Assigned() > 0 {
+				ids = append(ids, w.ID)
+			}
+		}
+	})
+	for _, id := range ids {
+		r.step(func(s *scheduler.State) {
+			if w := s.Worker(id); w != nil {
+				fn(w, s.Assigned(id))
+			}
+		})
+	}
+}
