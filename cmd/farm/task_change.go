@@ -70,7 +70,7 @@ func (a *app) bulkCommand(b bulkVerb) *cli.Command {
 	return &cli.Command{
 		Name: b.name, Usage: b.usage, UsageText: fmt.Sprintf("farm task %s [flags] ID... | --queue QUEUE | --all", b.name), Flags: a.clientFlags(flags...),
 		Description: b.description + "\n\n" +
-			"Instead of IDs, you can give --ns, --job, --parent, --queue, --key, --handler or --label to select tasks, or --all. " +
+			"Instead of IDs, you can give flags such as --queue, --job, --cause or --since to select tasks, or --all. " +
 			"The command then changes each selected task whose state is " + b.defaultStates + ". It does not ask for confirmation. It prints " +
 			"the IDs and the number of the changed tasks, and the reason for each task that it cannot change.",
 		Action: func(c *cli.Context) error {
@@ -81,7 +81,7 @@ func (a *app) bulkCommand(b bulkVerb) *cli.Command {
 			many := every || isSelective(&f)
 			switch {
 			case many == (len(args) > 0):
-				return usageErrorf("%s: give either IDs, or flags that select tasks: --all, --queue, --ns, --job, --parent, --key, --handler or --label", verb)
+				return usageErrorf("%s: give either IDs, or flags that select tasks: --all, --queue, --ns, --job, --cause and others", verb)
 			case !many && f.State != "":
 				return usageErrorf("%s: --state needs --all or another flag that selects tasks", verb)
 			}
