@@ -265,6 +265,12 @@ type Call struct {
 	//	*Call_Cancel
 	//	*Call_GetTask
 	//	*Call_ListTasks
+	//	*Call_SearchTasks
+	//	*Call_GetOverview
+	//	*Call_ListAttempts
+	//	*Call_GetWork
+	//	*Call_ListChanges
+	//	*Call_ListMapTasks
 	//	*Call_Get
 	//	*Call_Set
 	//	*Call_Delete
@@ -420,6 +426,60 @@ func (x *Call) GetListTasks() *ListTasks {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListTasks); ok {
 			return x.ListTasks
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetSearchTasks() *SearchTasks {
+	if x != nil {
+		if x, ok := x.Op.(*Call_SearchTasks); ok {
+			return x.SearchTasks
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetGetOverview() *GetOverview {
+	if x != nil {
+		if x, ok := x.Op.(*Call_GetOverview); ok {
+			return x.GetOverview
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListAttempts() *ListAttempts {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListAttempts); ok {
+			return x.ListAttempts
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetGetWork() *GetWork {
+	if x != nil {
+		if x, ok := x.Op.(*Call_GetWork); ok {
+			return x.GetWork
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListChanges() *ListChanges {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListChanges); ok {
+			return x.ListChanges
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListMapTasks() *ListMapTasks {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListMapTasks); ok {
+			return x.ListMapTasks
 		}
 	}
 	return nil
@@ -791,6 +851,30 @@ type Call_ListTasks struct {
 	ListTasks *ListTasks `protobuf:"bytes,14,opt,name=list_tasks,json=listTasks,proto3,oneof"`
 }
 
+type Call_SearchTasks struct {
+	SearchTasks *SearchTasks `protobuf:"bytes,220,opt,name=search_tasks,json=searchTasks,proto3,oneof"`
+}
+
+type Call_GetOverview struct {
+	GetOverview *GetOverview `protobuf:"bytes,221,opt,name=get_overview,json=getOverview,proto3,oneof"`
+}
+
+type Call_ListAttempts struct {
+	ListAttempts *ListAttempts `protobuf:"bytes,222,opt,name=list_attempts,json=listAttempts,proto3,oneof"`
+}
+
+type Call_GetWork struct {
+	GetWork *GetWork `protobuf:"bytes,223,opt,name=get_work,json=getWork,proto3,oneof"`
+}
+
+type Call_ListChanges struct {
+	ListChanges *ListChanges `protobuf:"bytes,224,opt,name=list_changes,json=listChanges,proto3,oneof"`
+}
+
+type Call_ListMapTasks struct {
+	ListMapTasks *ListMapTasks `protobuf:"bytes,225,opt,name=list_map_tasks,json=listMapTasks,proto3,oneof"`
+}
+
 type Call_Get struct {
 	Get *GetKey `protobuf:"bytes,20,opt,name=get,proto3,oneof"`
 }
@@ -953,6 +1037,18 @@ func (*Call_GetTask) isCall_Op() {}
 
 func (*Call_ListTasks) isCall_Op() {}
 
+func (*Call_SearchTasks) isCall_Op() {}
+
+func (*Call_GetOverview) isCall_Op() {}
+
+func (*Call_ListAttempts) isCall_Op() {}
+
+func (*Call_GetWork) isCall_Op() {}
+
+func (*Call_ListChanges) isCall_Op() {}
+
+func (*Call_ListMapTasks) isCall_Op() {}
+
 func (*Call_Get) isCall_Op() {}
 
 func (*Call_Set) isCall_Op() {}
@@ -1038,6 +1134,10 @@ type Reply struct {
 	//
 	//	*Reply_Task
 	//	*Reply_Tasks
+	//	*Reply_Overview
+	//	*Reply_Attempts
+	//	*Reply_Work
+	//	*Reply_Changes
 	//	*Reply_Variable
 	//	*Reply_Variables
 	//	*Reply_Namespaces
@@ -1131,6 +1231,42 @@ func (x *Reply) GetTasks() *TaskList {
 	if x != nil {
 		if x, ok := x.Result.(*Reply_Tasks); ok {
 			return x.Tasks
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetOverview() *Overview {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Overview); ok {
+			return x.Overview
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetAttempts() *AttemptSpans {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Attempts); ok {
+			return x.Attempts
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetWork() *TaskWork {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Work); ok {
+			return x.Work
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetChanges() *ChangeList {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Changes); ok {
+			return x.Changes
 		}
 	}
 	return nil
@@ -1300,7 +1436,23 @@ type Reply_Task struct {
 }
 
 type Reply_Tasks struct {
-	Tasks *TaskList `protobuf:"bytes,14,opt,name=tasks,proto3,oneof"`
+	Tasks *TaskList `protobuf:"bytes,14,opt,name=tasks,proto3,oneof"` // for ListTasks, SearchTasks, ListMapTasks
+}
+
+type Reply_Overview struct {
+	Overview *Overview `protobuf:"bytes,221,opt,name=overview,proto3,oneof"`
+}
+
+type Reply_Attempts struct {
+	Attempts *AttemptSpans `protobuf:"bytes,222,opt,name=attempts,proto3,oneof"`
+}
+
+type Reply_Work struct {
+	Work *TaskWork `protobuf:"bytes,223,opt,name=work,proto3,oneof"`
+}
+
+type Reply_Changes struct {
+	Changes *ChangeList `protobuf:"bytes,224,opt,name=changes,proto3,oneof"`
 }
 
 type Reply_Variable struct {
@@ -1374,6 +1526,14 @@ type Reply_Audit struct {
 func (*Reply_Task) isReply_Result() {}
 
 func (*Reply_Tasks) isReply_Result() {}
+
+func (*Reply_Overview) isReply_Result() {}
+
+func (*Reply_Attempts) isReply_Result() {}
+
+func (*Reply_Work) isReply_Result() {}
+
+func (*Reply_Changes) isReply_Result() {}
 
 func (*Reply_Variable) isReply_Result() {}
 
@@ -5334,6 +5494,9 @@ type TaskList struct {
 	// Value of from for the next call; empty at the end. A list can continue even if it has fewer than
 	// limit tasks.
 	Next          string `protobuf:"bytes,20,opt,name=next,proto3" json:"next,omitempty"`
+	Count         uint64 `protobuf:"varint,220,opt,name=count,proto3" json:"count,omitempty"`       // with SearchTasks.count: number of matching tasks up to next
+	Examined      uint64 `protobuf:"varint,221,opt,name=examined,proto3" json:"examined,omitempty"` // number of tasks whose errors SearchTasks has read
+	Indexing      bool   `protobuf:"varint,222,opt,name=indexing,proto3" json:"indexing,omitempty"` // the node is still building its index, so older finished tasks are missing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5382,6 +5545,1209 @@ func (x *TaskList) GetNext() string {
 	return ""
 }
 
+func (x *TaskList) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *TaskList) GetExamined() uint64 {
+	if x != nil {
+		return x.Examined
+	}
+	return 0
+}
+
+func (x *TaskList) GetIndexing() bool {
+	if x != nil {
+		return x.Indexing
+	}
+	return false
+}
+
+// SearchTasks lists or counts tasks with the index of a node. Its positions are valid on each node,
+// but not for ListTasks.
+type SearchTasks struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	List    *ListTasks             `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
+	Worker  string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`   // worker that runs the task, or had the last attempt of a finished one
+	Cause   string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`     // FailureGroup.cause, or its text before the first colon
+	Text    string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`       // text in the error or the causes, in any case
+	Waiting string                 `protobuf:"bytes,5,opt,name=waiting,proto3" json:"waiting,omitempty"` // WaitingGroup.reason
+	// Calendar times between which a finished task ended, or another one was submitted. until is
+	// exclusive. 0: no limit.
+	Since         int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
+	Until         int64 `protobuf:"varint,7,opt,name=until,proto3" json:"until,omitempty"`
+	Count         bool  `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"` // return only the number of tasks
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchTasks) Reset() {
+	*x = SearchTasks{}
+	mi := &file_farm_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchTasks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchTasks) ProtoMessage() {}
+
+func (x *SearchTasks) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
+func (*SearchTasks) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *SearchTasks) GetList() *ListTasks {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+func (x *SearchTasks) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *SearchTasks) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *SearchTasks) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *SearchTasks) GetWaiting() string {
+	if x != nil {
+		return x.Waiting
+	}
+	return ""
+}
+
+func (x *SearchTasks) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *SearchTasks) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *SearchTasks) GetCount() bool {
+	if x != nil {
+		return x.Count
+	}
+	return false
+}
+
+type GetOverview struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetOverview) Reset() {
+	*x = GetOverview{}
+	mi := &file_farm_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetOverview) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetOverview) ProtoMessage() {}
+
+func (x *GetOverview) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
+func (*GetOverview) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{58}
+}
+
+type Overview struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
+	Start         int64                  `protobuf:"varint,2,opt,name=start,proto3" json:"start,omitempty"` // beginning of the first interval of QueueActivity
+	Interval      int64                  `protobuf:"varint,3,opt,name=interval,proto3" json:"interval,omitempty"`
+	Tasks         map[string]uint64      `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // number of kept tasks by state
+	Queues        []*QueueActivity       `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
+	Failures      []*FailureGroup        `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"` // the largest groups
+	Waiting       []*WaitingGroup        `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Indexing      bool                   `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"` // as in TaskList
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Overview) Reset() {
+	*x = Overview{}
+	mi := &file_farm_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Overview) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Overview) ProtoMessage() {}
+
+func (x *Overview) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Overview.ProtoReflect.Descriptor instead.
+func (*Overview) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *Overview) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *Overview) GetStart() int64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *Overview) GetInterval() int64 {
+	if x != nil {
+		return x.Interval
+	}
+	return 0
+}
+
+func (x *Overview) GetTasks() map[string]uint64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *Overview) GetQueues() []*QueueActivity {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *Overview) GetFailures() []*FailureGroup {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *Overview) GetWaiting() []*WaitingGroup {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *Overview) GetIndexing() bool {
+	if x != nil {
+		return x.Indexing
+	}
+	return false
+}
+
+type QueueActivity struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Queued        uint64                 `protobuf:"varint,2,opt,name=queued,proto3" json:"queued,omitempty"`
+	Running       uint64                 `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
+	Parked        uint64                 `protobuf:"varint,4,opt,name=parked,proto3" json:"parked,omitempty"`
+	Oldest        int64                  `protobuf:"varint,5,opt,name=oldest,proto3" json:"oldest,omitempty"` // submission of the oldest queued task
+	OldestTask    string                 `protobuf:"bytes,6,opt,name=oldest_task,json=oldestTask,proto3" json:"oldest_task,omitempty"`
+	Succeeded     []uint32               `protobuf:"varint,7,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"` // tasks in each interval
+	Failed        []uint32               `protobuf:"varint,8,rep,packed,name=failed,proto3" json:"failed,omitempty"`
+	Retried       []uint32               `protobuf:"varint,9,rep,packed,name=retried,proto3" json:"retried,omitempty"` // failed attempts that did not end their task
+	Paused        bool                   `protobuf:"varint,10,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueActivity) Reset() {
+	*x = QueueActivity{}
+	mi := &file_farm_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueActivity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueActivity) ProtoMessage() {}
+
+func (x *QueueActivity) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
+func (*QueueActivity) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *QueueActivity) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *QueueActivity) GetQueued() uint64 {
+	if x != nil {
+		return x.Queued
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetRunning() uint64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetParked() uint64 {
+	if x != nil {
+		return x.Parked
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetOldest() int64 {
+	if x != nil {
+		return x.Oldest
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetOldestTask() string {
+	if x != nil {
+		return x.OldestTask
+	}
+	return ""
+}
+
+func (x *QueueActivity) GetSucceeded() []uint32 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return nil
+}
+
+func (x *QueueActivity) GetFailed() []uint32 {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+func (x *QueueActivity) GetRetried() []uint32 {
+	if x != nil {
+		return x.Retried
+	}
+	return nil
+}
+
+func (x *QueueActivity) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+type FailureGroup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cause         string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Task          string                 `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`       // newest task
+	Newest        int64                  `protobuf:"varint,4,opt,name=newest,proto3" json:"newest,omitempty"`  // end of that task
+	Message       string                 `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"` // exact cause of that task
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailureGroup) Reset() {
+	*x = FailureGroup{}
+	mi := &file_farm_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailureGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailureGroup) ProtoMessage() {}
+
+func (x *FailureGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
+func (*FailureGroup) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *FailureGroup) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *FailureGroup) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *FailureGroup) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *FailureGroup) GetNewest() int64 {
+	if x != nil {
+		return x.Newest
+	}
+	return 0
+}
+
+func (x *FailureGroup) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+type WaitingGroup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Count         uint64                 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Task          string                 `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`      // oldest task
+	Oldest        int64                  `protobuf:"varint,5,opt,name=oldest,proto3" json:"oldest,omitempty"` // submission of that task
+	Stuck         bool                   `protobuf:"varint,6,opt,name=stuck,proto3" json:"stuck,omitempty"`   // the tasks do not start until somebody acts
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingGroup) Reset() {
+	*x = WaitingGroup{}
+	mi := &file_farm_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingGroup) ProtoMessage() {}
+
+func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
+func (*WaitingGroup) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *WaitingGroup) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *WaitingGroup) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *WaitingGroup) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *WaitingGroup) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *WaitingGroup) GetOldest() int64 {
+	if x != nil {
+		return x.Oldest
+	}
+	return 0
+}
+
+func (x *WaitingGroup) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
+}
+
+// ListAttempts lists running attempts, and the recent ones that the node remembers.
+type ListAttempts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Job           string                 `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
+	Queue         string                 `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
+	Worker        string                 `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
+	Window        int64                  `protobuf:"varint,5,opt,name=window,proto3" json:"window,omitempty"` // only attempts that ran within this time before now; 0: all
+	Limit         uint32                 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`   // 0: 1000; at most 5000
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAttempts) Reset() {
+	*x = ListAttempts{}
+	mi := &file_farm_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAttempts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAttempts) ProtoMessage() {}
+
+func (x *ListAttempts) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
+func (*ListAttempts) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *ListAttempts) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *ListAttempts) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *ListAttempts) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ListAttempts) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *ListAttempts) GetWindow() int64 {
+	if x != nil {
+		return x.Window
+	}
+	return 0
+}
+
+func (x *ListAttempts) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+type AttemptSpans struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Spans         []*AttemptSpan         `protobuf:"bytes,1,rep,name=spans,proto3" json:"spans,omitempty"`      // by start
+	Omitted       uint64                 `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"` // number of attempts beyond the limit
+	Time          int64                  `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`
+	Complete      int64                  `protobuf:"varint,4,opt,name=complete,proto3" json:"complete,omitempty"` // the node remembers all attempts that ended after this time
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttemptSpans) Reset() {
+	*x = AttemptSpans{}
+	mi := &file_farm_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttemptSpans) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttemptSpans) ProtoMessage() {}
+
+func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
+func (*AttemptSpans) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *AttemptSpans) GetSpans() []*AttemptSpan {
+	if x != nil {
+		return x.Spans
+	}
+	return nil
+}
+
+func (x *AttemptSpans) GetOmitted() uint64 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
+}
+
+func (x *AttemptSpans) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *AttemptSpans) GetComplete() int64 {
+	if x != nil {
+		return x.Complete
+	}
+	return 0
+}
+
+type AttemptSpan struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Number        uint32                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Worker        string                 `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"`
+	Job           string                 `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`
+	Queue         string                 `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
+	Namespace     string                 `protobuf:"bytes,6,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Handler       string                 `protobuf:"bytes,7,opt,name=handler,proto3" json:"handler,omitempty"`
+	Assigned      int64                  `protobuf:"varint,8,opt,name=assigned,proto3" json:"assigned,omitempty"`
+	Started       int64                  `protobuf:"varint,9,opt,name=started,proto3" json:"started,omitempty"`
+	Ended         int64                  `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`
+	Outcome       string                 `protobuf:"bytes,11,opt,name=outcome,proto3" json:"outcome,omitempty"` // running, succeeded, failed, cancelled, postponed, lost or returned
+	Cause         string                 `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttemptSpan) Reset() {
+	*x = AttemptSpan{}
+	mi := &file_farm_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttemptSpan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttemptSpan) ProtoMessage() {}
+
+func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
+func (*AttemptSpan) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *AttemptSpan) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *AttemptSpan) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetHandler() string {
+	if x != nil {
+		return x.Handler
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetAssigned() int64 {
+	if x != nil {
+		return x.Assigned
+	}
+	return 0
+}
+
+func (x *AttemptSpan) GetStarted() int64 {
+	if x != nil {
+		return x.Started
+	}
+	return 0
+}
+
+func (x *AttemptSpan) GetEnded() int64 {
+	if x != nil {
+		return x.Ended
+	}
+	return 0
+}
+
+func (x *AttemptSpan) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *AttemptSpan) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+type GetWork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetWork) Reset() {
+	*x = GetWork{}
+	mi := &file_farm_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetWork) ProtoMessage() {}
+
+func (x *GetWork) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
+func (*GetWork) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *GetWork) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+type TaskWork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`                                                                              // cell, call, handler, fold, change, remove, restore or fork
+	Work          *Work                  `protobuf:"bytes,2,opt,name=work,proto3" json:"work,omitempty"`                                                                              // without files and set; with the program of its job
+	Files         map[string]uint64      `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // bytes of each file
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskWork) Reset() {
+	*x = TaskWork{}
+	mi := &file_farm_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskWork) ProtoMessage() {}
+
+func (x *TaskWork) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
+func (*TaskWork) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *TaskWork) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *TaskWork) GetWork() *Work {
+	if x != nil {
+		return x.Work
+	}
+	return nil
+}
+
+func (x *TaskWork) GetFiles() map[string]uint64 {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type ListChanges struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListChanges) Reset() {
+	*x = ListChanges{}
+	mi := &file_farm_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListChanges) ProtoMessage() {}
+
+func (x *ListChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
+func (*ListChanges) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *ListChanges) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+type ChangeList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Versions      []*VersionChanges      `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"` // the newest first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeList) Reset() {
+	*x = ChangeList{}
+	mi := &file_farm_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeList) ProtoMessage() {}
+
+func (x *ChangeList) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
+func (*ChangeList) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *ChangeList) GetVersions() []*VersionChanges {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+type VersionChanges struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Task          string                 `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	Items         []*ItemChange          `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`
+	Partial       bool                   `protobuf:"varint,4,opt,name=partial,proto3" json:"partial,omitempty"` // the version changed more items
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VersionChanges) Reset() {
+	*x = VersionChanges{}
+	mi := &file_farm_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionChanges) ProtoMessage() {}
+
+func (x *VersionChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
+func (*VersionChanges) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *VersionChanges) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *VersionChanges) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *VersionChanges) GetItems() []*ItemChange {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+func (x *VersionChanges) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+type ItemChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Variable      bool                   `protobuf:"varint,2,opt,name=variable,proto3" json:"variable,omitempty"` // false: a declaration or import
+	Change        string                 `protobuf:"bytes,3,opt,name=change,proto3" json:"change,omitempty"`      // added, changed or removed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ItemChange) Reset() {
+	*x = ItemChange{}
+	mi := &file_farm_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ItemChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ItemChange) ProtoMessage() {}
+
+func (x *ItemChange) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
+func (*ItemChange) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *ItemChange) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ItemChange) GetVariable() bool {
+	if x != nil {
+		return x.Variable
+	}
+	return false
+}
+
+func (x *ItemChange) GetChange() string {
+	if x != nil {
+		return x.Change
+	}
+	return ""
+}
+
+// ListMapTasks lists consecutive tasks of a map, with their inputs and without their output.
+type ListMapTasks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`   // position of the first input of the first task
+	Inputs        uint32                 `protobuf:"varint,3,opt,name=inputs,proto3" json:"inputs,omitempty"` // number of inputs after which the list ends
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMapTasks) Reset() {
+	*x = ListMapTasks{}
+	mi := &file_farm_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMapTasks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMapTasks) ProtoMessage() {}
+
+func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
+func (*ListMapTasks) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *ListMapTasks) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *ListMapTasks) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *ListMapTasks) GetInputs() uint32 {
+	if x != nil {
+		return x.Inputs
+	}
+	return 0
+}
+
 type Variable struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Json    []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
@@ -5401,7 +6767,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5413,7 +6779,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5426,7 +6792,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -5495,7 +6861,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5507,7 +6873,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5520,7 +6886,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -5558,7 +6924,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5570,7 +6936,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5583,7 +6949,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Namespace) GetName() string {
@@ -5687,7 +7053,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5699,7 +7065,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5712,7 +7078,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -5735,7 +7101,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5747,7 +7113,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5760,7 +7126,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -5810,7 +7176,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5822,7 +7188,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5835,7 +7201,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -5877,7 +7243,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5889,7 +7255,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5902,7 +7268,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Declaration) GetName() string {
@@ -5951,7 +7317,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5963,7 +7329,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5976,7 +7342,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Job) GetId() string {
@@ -6107,7 +7473,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6119,7 +7485,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6132,7 +7498,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -6166,7 +7532,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6178,7 +7544,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6191,7 +7557,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Status) GetLeader() string {
@@ -6346,7 +7712,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6358,7 +7724,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6371,7 +7737,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -6582,7 +7948,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6594,7 +7960,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6607,7 +7973,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -6642,7 +8008,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6654,7 +8020,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6667,7 +8033,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -6737,7 +8103,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6749,7 +8115,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6762,7 +8128,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -6801,7 +8167,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6813,7 +8179,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6826,7 +8192,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -6913,7 +8279,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6925,7 +8291,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6938,7 +8304,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Output) GetTask() string {
@@ -6989,7 +8355,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7001,7 +8367,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7014,7 +8380,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Progress) GetTask() string {
@@ -7072,7 +8438,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7084,7 +8450,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7097,7 +8463,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -7179,7 +8545,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7191,7 +8557,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7204,7 +8570,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -7233,7 +8599,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7245,7 +8611,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7258,7 +8624,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Hello) GetWorker() string {
@@ -7331,7 +8697,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7343,7 +8709,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7356,7 +8722,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -7406,7 +8772,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7418,7 +8784,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7431,7 +8797,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Complete) GetTask() string {
@@ -7551,7 +8917,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7563,7 +8929,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7576,7 +8942,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Item) GetKey() string {
@@ -7618,7 +8984,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7630,7 +8996,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7643,7 +9009,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -7670,7 +9036,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7682,7 +9048,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7695,7 +9061,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -7722,7 +9088,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7734,7 +9100,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7747,7 +9113,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -7775,7 +9141,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7787,7 +9153,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7800,7 +9166,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -7833,7 +9199,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7845,7 +9211,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7858,7 +9224,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -7878,7 +9244,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7890,7 +9256,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7903,7 +9269,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -7930,7 +9296,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7942,7 +9308,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7955,7 +9321,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -7982,7 +9348,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7994,7 +9360,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8007,7 +9373,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -8035,7 +9401,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8047,7 +9413,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8060,7 +9426,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -8191,7 +9557,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8203,7 +9569,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8216,7 +9582,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -8261,7 +9627,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8273,7 +9639,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8286,7 +9652,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Assign) GetTask() string {
@@ -8442,7 +9808,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8454,7 +9820,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8467,7 +9833,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Dependency) GetTask() string {
@@ -8512,7 +9878,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8524,7 +9890,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8537,7 +9903,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -8573,7 +9939,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8585,7 +9951,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8598,7 +9964,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Shared) GetOwn() string {
@@ -8633,7 +9999,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8645,7 +10011,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8658,7 +10024,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -8687,7 +10053,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8699,7 +10065,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8712,7 +10078,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -8748,7 +10114,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8760,7 +10126,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8773,7 +10139,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -8809,7 +10175,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8821,7 +10187,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8834,7 +10200,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -8870,7 +10236,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8882,7 +10248,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8895,7 +10261,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Commit) GetId() string {
@@ -8923,7 +10289,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8935,7 +10301,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8948,7 +10314,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -8977,7 +10343,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8989,7 +10355,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9002,7 +10368,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -9037,7 +10403,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9049,7 +10415,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9062,7 +10428,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -9090,7 +10456,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9102,7 +10468,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9115,7 +10481,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -9148,7 +10514,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9160,7 +10526,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9173,7 +10539,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -9232,7 +10598,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9244,7 +10610,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9257,7 +10623,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -9311,7 +10677,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9323,7 +10689,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9336,7 +10702,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 type RemoveRequest struct {
@@ -9348,7 +10714,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9360,7 +10726,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9373,7 +10739,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -9394,7 +10760,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9406,7 +10772,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9419,7 +10785,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -9451,7 +10817,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9463,7 +10829,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9476,7 +10842,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 type TrustReply struct {
@@ -9488,7 +10854,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9500,7 +10866,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9513,7 +10879,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -9537,7 +10903,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9549,7 +10915,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9562,7 +10928,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Security) GetMode() string {
@@ -9614,7 +10980,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9626,7 +10992,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9639,7 +11005,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Token) GetId() string {
@@ -9738,7 +11104,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9750,7 +11116,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9763,7 +11129,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -9797,7 +11163,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9809,7 +11175,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9822,7 +11188,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -9841,7 +11207,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9853,7 +11219,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9866,7 +11232,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -9885,7 +11251,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9897,7 +11263,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9910,7 +11276,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -9930,7 +11296,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9942,7 +11308,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9955,7 +11321,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -9974,7 +11340,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9986,7 +11352,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9999,7 +11365,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -10023,7 +11389,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10035,7 +11401,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10048,7 +11414,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -10103,7 +11469,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10115,7 +11481,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10128,7 +11494,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -10147,7 +11513,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10159,7 +11525,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10172,7 +11538,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -10185,7 +11551,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10197,7 +11563,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10210,7 +11576,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -10232,7 +11598,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10244,7 +11610,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10257,7 +11623,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Enroll) GetNode() string {
@@ -10290,7 +11656,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10302,7 +11668,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10315,7 +11681,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -10328,7 +11694,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10340,7 +11706,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10353,7 +11719,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -10372,7 +11738,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xee\x12\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xd1\x15\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -10385,7 +11751,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x06cancel\x18\f \x01(\v2\x0f.farm.v1.CancelH\x00R\x06cancel\x12-\n" +
 	"\bget_task\x18\r \x01(\v2\x10.farm.v1.GetTaskH\x00R\agetTask\x123\n" +
 	"\n" +
-	"list_tasks\x18\x0e \x01(\v2\x12.farm.v1.ListTasksH\x00R\tlistTasks\x12#\n" +
+	"list_tasks\x18\x0e \x01(\v2\x12.farm.v1.ListTasksH\x00R\tlistTasks\x12:\n" +
+	"\fsearch_tasks\x18\xdc\x01 \x01(\v2\x14.farm.v1.SearchTasksH\x00R\vsearchTasks\x12:\n" +
+	"\fget_overview\x18\xdd\x01 \x01(\v2\x14.farm.v1.GetOverviewH\x00R\vgetOverview\x12=\n" +
+	"\rlist_attempts\x18\xde\x01 \x01(\v2\x15.farm.v1.ListAttemptsH\x00R\flistAttempts\x12.\n" +
+	"\bget_work\x18\xdf\x01 \x01(\v2\x10.farm.v1.GetWorkH\x00R\agetWork\x12:\n" +
+	"\flist_changes\x18\xe0\x01 \x01(\v2\x14.farm.v1.ListChangesH\x00R\vlistChanges\x12>\n" +
+	"\x0elist_map_tasks\x18\xe1\x01 \x01(\v2\x15.farm.v1.ListMapTasksH\x00R\flistMapTasks\x12#\n" +
 	"\x03get\x18\x14 \x01(\v2\x0f.farm.v1.GetKeyH\x00R\x03get\x12#\n" +
 	"\x03set\x18\x15 \x01(\v2\x0f.farm.v1.SetKeyH\x00R\x03set\x12,\n" +
 	"\x06delete\x18\x16 \x01(\v2\x12.farm.v1.DeleteKeyH\x00R\x06delete\x12B\n" +
@@ -10430,14 +11802,18 @@ const file_farm_proto_rawDesc = "" +
 	"\x0erequire_tokens\x18\xb9\x01 \x01(\v2\x16.farm.v1.RequireTokensH\x00R\rrequireTokens\x12F\n" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
 	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enrollB\x04\n" +
-	"\x02op\"\xdf\a\n" +
+	"\x02op\"\xa3\t\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x10\n" +
 	"\x03age\x18\x03 \x01(\x03R\x03age\x12#\n" +
 	"\x04task\x18\n" +
 	" \x01(\v2\r.farm.v1.TaskH\x00R\x04task\x12)\n" +
-	"\x05tasks\x18\x0e \x01(\v2\x11.farm.v1.TaskListH\x00R\x05tasks\x12/\n" +
+	"\x05tasks\x18\x0e \x01(\v2\x11.farm.v1.TaskListH\x00R\x05tasks\x120\n" +
+	"\boverview\x18\xdd\x01 \x01(\v2\x11.farm.v1.OverviewH\x00R\boverview\x124\n" +
+	"\battempts\x18\xde\x01 \x01(\v2\x15.farm.v1.AttemptSpansH\x00R\battempts\x12(\n" +
+	"\x04work\x18\xdf\x01 \x01(\v2\x11.farm.v1.TaskWorkH\x00R\x04work\x120\n" +
+	"\achanges\x18\xe0\x01 \x01(\v2\x13.farm.v1.ChangeListH\x00R\achanges\x12/\n" +
 	"\bvariable\x18\x14 \x01(\v2\x11.farm.v1.VariableH\x00R\bvariable\x126\n" +
 	"\tvariables\x18\x84\x02 \x01(\v2\x15.farm.v1.VariableListH\x00R\tvariables\x128\n" +
 	"\n" +
@@ -10793,10 +12169,117 @@ const file_farm_proto_rawDesc = "" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\x12\x14\n" +
 	"\x05input\x18\x03 \x01(\fR\x05input\x12(\n" +
 	"\x05error\x18\x04 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12\x12\n" +
-	"\x04fold\x18\x05 \x01(\bR\x04fold\"C\n" +
+	"\x04fold\x18\x05 \x01(\bR\x04fold\"\x94\x01\n" +
 	"\bTaskList\x12#\n" +
 	"\x05tasks\x18\x01 \x03(\v2\r.farm.v1.TaskR\x05tasks\x12\x12\n" +
-	"\x04next\x18\x14 \x01(\tR\x04next\"\xd0\x01\n" +
+	"\x04next\x18\x14 \x01(\tR\x04next\x12\x15\n" +
+	"\x05count\x18\xdc\x01 \x01(\x04R\x05count\x12\x1b\n" +
+	"\bexamined\x18\xdd\x01 \x01(\x04R\bexamined\x12\x1b\n" +
+	"\bindexing\x18\xde\x01 \x01(\bR\bindexing\"\xd3\x01\n" +
+	"\vSearchTasks\x12&\n" +
+	"\x04list\x18\x01 \x01(\v2\x12.farm.v1.ListTasksR\x04list\x12\x16\n" +
+	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
+	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12\x18\n" +
+	"\awaiting\x18\x05 \x01(\tR\awaiting\x12\x14\n" +
+	"\x05since\x18\x06 \x01(\x03R\x05since\x12\x14\n" +
+	"\x05until\x18\a \x01(\x03R\x05until\x12\x14\n" +
+	"\x05count\x18\b \x01(\bR\x05count\"\r\n" +
+	"\vGetOverview\"\xee\x02\n" +
+	"\bOverview\x12\x12\n" +
+	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
+	"\x05start\x18\x02 \x01(\x03R\x05start\x12\x1a\n" +
+	"\binterval\x18\x03 \x01(\x03R\binterval\x122\n" +
+	"\x05tasks\x18\x04 \x03(\v2\x1c.farm.v1.Overview.TasksEntryR\x05tasks\x12.\n" +
+	"\x06queues\x18\x05 \x03(\v2\x16.farm.v1.QueueActivityR\x06queues\x121\n" +
+	"\bfailures\x18\x06 \x03(\v2\x15.farm.v1.FailureGroupR\bfailures\x12/\n" +
+	"\awaiting\x18\a \x03(\v2\x15.farm.v1.WaitingGroupR\awaiting\x12\x1a\n" +
+	"\bindexing\x18\b \x01(\bR\bindexing\x1a8\n" +
+	"\n" +
+	"TasksEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x8e\x02\n" +
+	"\rQueueActivity\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06queued\x18\x02 \x01(\x04R\x06queued\x12\x18\n" +
+	"\arunning\x18\x03 \x01(\x04R\arunning\x12\x16\n" +
+	"\x06parked\x18\x04 \x01(\x04R\x06parked\x12\x16\n" +
+	"\x06oldest\x18\x05 \x01(\x03R\x06oldest\x12\x1f\n" +
+	"\voldest_task\x18\x06 \x01(\tR\n" +
+	"oldestTask\x12\x1c\n" +
+	"\tsucceeded\x18\a \x03(\rR\tsucceeded\x12\x16\n" +
+	"\x06failed\x18\b \x03(\rR\x06failed\x12\x18\n" +
+	"\aretried\x18\t \x03(\rR\aretried\x12\x16\n" +
+	"\x06paused\x18\n" +
+	" \x01(\bR\x06paused\"\x80\x01\n" +
+	"\fFailureGroup\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x12\n" +
+	"\x04task\x18\x03 \x01(\tR\x04task\x12\x16\n" +
+	"\x06newest\x18\x04 \x01(\x03R\x06newest\x12\x18\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\"\x94\x01\n" +
+	"\fWaitingGroup\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\x12\x12\n" +
+	"\x04task\x18\x04 \x01(\tR\x04task\x12\x16\n" +
+	"\x06oldest\x18\x05 \x01(\x03R\x06oldest\x12\x14\n" +
+	"\x05stuck\x18\x06 \x01(\bR\x05stuck\"\x90\x01\n" +
+	"\fListAttempts\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x10\n" +
+	"\x03job\x18\x02 \x01(\tR\x03job\x12\x14\n" +
+	"\x05queue\x18\x03 \x01(\tR\x05queue\x12\x16\n" +
+	"\x06worker\x18\x04 \x01(\tR\x06worker\x12\x16\n" +
+	"\x06window\x18\x05 \x01(\x03R\x06window\x12\x14\n" +
+	"\x05limit\x18\x06 \x01(\rR\x05limit\"\x84\x01\n" +
+	"\fAttemptSpans\x12*\n" +
+	"\x05spans\x18\x01 \x03(\v2\x14.farm.v1.AttemptSpanR\x05spans\x12\x18\n" +
+	"\aomitted\x18\x02 \x01(\x04R\aomitted\x12\x12\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x1a\n" +
+	"\bcomplete\x18\x04 \x01(\x03R\bcomplete\"\xad\x02\n" +
+	"\vAttemptSpan\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\rR\x06number\x12\x16\n" +
+	"\x06worker\x18\x03 \x01(\tR\x06worker\x12\x10\n" +
+	"\x03job\x18\x04 \x01(\tR\x03job\x12\x14\n" +
+	"\x05queue\x18\x05 \x01(\tR\x05queue\x12\x1c\n" +
+	"\tnamespace\x18\x06 \x01(\tR\tnamespace\x12\x18\n" +
+	"\ahandler\x18\a \x01(\tR\ahandler\x12\x1a\n" +
+	"\bassigned\x18\b \x01(\x03R\bassigned\x12\x18\n" +
+	"\astarted\x18\t \x01(\x03R\astarted\x12\x14\n" +
+	"\x05ended\x18\n" +
+	" \x01(\x03R\x05ended\x12\x18\n" +
+	"\aoutcome\x18\v \x01(\tR\aoutcome\x12\x14\n" +
+	"\x05cause\x18\f \x01(\tR\x05cause\"\x1d\n" +
+	"\aGetWork\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\"\xaf\x01\n" +
+	"\bTaskWork\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12!\n" +
+	"\x04work\x18\x02 \x01(\v2\r.farm.v1.WorkR\x04work\x122\n" +
+	"\x05files\x18\x03 \x03(\v2\x1c.farm.v1.TaskWork.FilesEntryR\x05files\x1a8\n" +
+	"\n" +
+	"FilesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"+\n" +
+	"\vListChanges\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"A\n" +
+	"\n" +
+	"ChangeList\x123\n" +
+	"\bversions\x18\x01 \x03(\v2\x17.farm.v1.VersionChangesR\bversions\"\x83\x01\n" +
+	"\x0eVersionChanges\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
+	"\x04task\x18\x02 \x01(\tR\x04task\x12)\n" +
+	"\x05items\x18\x03 \x03(\v2\x13.farm.v1.ItemChangeR\x05items\x12\x18\n" +
+	"\apartial\x18\x04 \x01(\bR\apartial\"T\n" +
+	"\n" +
+	"ItemChange\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bvariable\x18\x02 \x01(\bR\bvariable\x12\x16\n" +
+	"\x06change\x18\x03 \x01(\tR\x06change\"N\n" +
+	"\fListMapTasks\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x16\n" +
+	"\x06inputs\x18\x03 \x01(\rR\x06inputs\"\xd0\x01\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
@@ -11257,7 +12740,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 128)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 146)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                // 0: farm.v1.Code
 	(Ending)(0),              // 1: farm.v1.Ending
@@ -11318,77 +12801,95 @@ var file_farm_proto_goTypes = []any{
 	(*FailureList)(nil),      // 56: farm.v1.FailureList
 	(*Failure)(nil),          // 57: farm.v1.Failure
 	(*TaskList)(nil),         // 58: farm.v1.TaskList
-	(*Variable)(nil),         // 59: farm.v1.Variable
-	(*NamespaceList)(nil),    // 60: farm.v1.NamespaceList
-	(*Namespace)(nil),        // 61: farm.v1.Namespace
-	(*History)(nil),          // 62: farm.v1.History
-	(*Version)(nil),          // 63: farm.v1.Version
-	(*VariableInfo)(nil),     // 64: farm.v1.VariableInfo
-	(*Declaration)(nil),      // 65: farm.v1.Declaration
-	(*Job)(nil),              // 66: farm.v1.Job
-	(*JobList)(nil),          // 67: farm.v1.JobList
-	(*Status)(nil),           // 68: farm.v1.Status
-	(*NodeInfo)(nil),         // 69: farm.v1.NodeInfo
-	(*Mark)(nil),             // 70: farm.v1.Mark
-	(*WorkerInfo)(nil),       // 71: farm.v1.WorkerInfo
-	(*WatchRequest)(nil),     // 72: farm.v1.WatchRequest
-	(*Event)(nil),            // 73: farm.v1.Event
-	(*Output)(nil),           // 74: farm.v1.Output
-	(*Progress)(nil),         // 75: farm.v1.Progress
-	(*FromWorker)(nil),       // 76: farm.v1.FromWorker
-	(*Slots)(nil),            // 77: farm.v1.Slots
-	(*Hello)(nil),            // 78: farm.v1.Hello
-	(*AttemptRef)(nil),       // 79: farm.v1.AttemptRef
-	(*Complete)(nil),         // 80: farm.v1.Complete
-	(*Item)(nil),             // 81: farm.v1.Item
-	(*Manifest)(nil),         // 82: farm.v1.Manifest
-	(*OfferParts)(nil),       // 83: farm.v1.OfferParts
-	(*PartsNeeded)(nil),      // 84: farm.v1.PartsNeeded
-	(*PutParts)(nil),         // 85: farm.v1.PutParts
-	(*PartsKept)(nil),        // 86: farm.v1.PartsKept
-	(*GetParts)(nil),         // 87: farm.v1.GetParts
-	(*PartsFound)(nil),       // 88: farm.v1.PartsFound
-	(*ToWorker)(nil),         // 89: farm.v1.ToWorker
-	(*Instruction)(nil),      // 90: farm.v1.Instruction
-	(*Welcome)(nil),          // 91: farm.v1.Welcome
-	(*Assign)(nil),           // 92: farm.v1.Assign
-	(*Dependency)(nil),       // 93: farm.v1.Dependency
-	(*Load)(nil),             // 94: farm.v1.Load
-	(*Shared)(nil),           // 95: farm.v1.Shared
-	(*SharedNamespace)(nil),  // 96: farm.v1.SharedNamespace
-	(*Stamp)(nil),            // 97: farm.v1.Stamp
-	(*Access)(nil),           // 98: farm.v1.Access
-	(*NamespaceDelta)(nil),   // 99: farm.v1.NamespaceDelta
-	(*Commit)(nil),           // 100: farm.v1.Commit
-	(*ReadVariables)(nil),    // 101: farm.v1.ReadVariables
-	(*VariableList)(nil),     // 102: farm.v1.VariableList
-	(*VariableOrError)(nil),  // 103: farm.v1.VariableOrError
-	(*NodeStart)(nil),        // 104: farm.v1.NodeStart
-	(*InfoRequest)(nil),      // 105: farm.v1.InfoRequest
-	(*JoinRequest)(nil),      // 106: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),  // 107: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),    // 108: farm.v1.RemoveRequest
-	(*JoinReply)(nil),        // 109: farm.v1.JoinReply
-	(*TrustRequest)(nil),     // 110: farm.v1.TrustRequest
-	(*TrustReply)(nil),       // 111: farm.v1.TrustReply
-	(*Security)(nil),         // 112: farm.v1.Security
-	(*Token)(nil),            // 113: farm.v1.Token
-	(*CreateToken)(nil),      // 114: farm.v1.CreateToken
-	(*ListTokens)(nil),       // 115: farm.v1.ListTokens
-	(*TokenList)(nil),        // 116: farm.v1.TokenList
-	(*RemoveToken)(nil),      // 117: farm.v1.RemoveToken
-	(*ReadAudit)(nil),        // 118: farm.v1.ReadAudit
-	(*AuditList)(nil),        // 119: farm.v1.AuditList
-	(*AuditEvent)(nil),       // 120: farm.v1.AuditEvent
-	(*SecureFarm)(nil),       // 121: farm.v1.SecureFarm
-	(*RequireTokens)(nil),    // 122: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),  // 123: farm.v1.RotateAuthority
-	(*Enroll)(nil),           // 124: farm.v1.Enroll
-	(*BackupRequest)(nil),    // 125: farm.v1.BackupRequest
-	(*BackupData)(nil),       // 126: farm.v1.BackupData
-	nil,                      // 127: farm.v1.Work.ArgsEntry
-	nil,                      // 128: farm.v1.Work.FilesEntry
-	nil,                      // 129: farm.v1.JobSpec.FilesEntry
+	(*SearchTasks)(nil),      // 59: farm.v1.SearchTasks
+	(*GetOverview)(nil),      // 60: farm.v1.GetOverview
+	(*Overview)(nil),         // 61: farm.v1.Overview
+	(*QueueActivity)(nil),    // 62: farm.v1.QueueActivity
+	(*FailureGroup)(nil),     // 63: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),     // 64: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),     // 65: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),     // 66: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),      // 67: farm.v1.AttemptSpan
+	(*GetWork)(nil),          // 68: farm.v1.GetWork
+	(*TaskWork)(nil),         // 69: farm.v1.TaskWork
+	(*ListChanges)(nil),      // 70: farm.v1.ListChanges
+	(*ChangeList)(nil),       // 71: farm.v1.ChangeList
+	(*VersionChanges)(nil),   // 72: farm.v1.VersionChanges
+	(*ItemChange)(nil),       // 73: farm.v1.ItemChange
+	(*ListMapTasks)(nil),     // 74: farm.v1.ListMapTasks
+	(*Variable)(nil),         // 75: farm.v1.Variable
+	(*NamespaceList)(nil),    // 76: farm.v1.NamespaceList
+	(*Namespace)(nil),        // 77: farm.v1.Namespace
+	(*History)(nil),          // 78: farm.v1.History
+	(*Version)(nil),          // 79: farm.v1.Version
+	(*VariableInfo)(nil),     // 80: farm.v1.VariableInfo
+	(*Declaration)(nil),      // 81: farm.v1.Declaration
+	(*Job)(nil),              // 82: farm.v1.Job
+	(*JobList)(nil),          // 83: farm.v1.JobList
+	(*Status)(nil),           // 84: farm.v1.Status
+	(*NodeInfo)(nil),         // 85: farm.v1.NodeInfo
+	(*Mark)(nil),             // 86: farm.v1.Mark
+	(*WorkerInfo)(nil),       // 87: farm.v1.WorkerInfo
+	(*WatchRequest)(nil),     // 88: farm.v1.WatchRequest
+	(*Event)(nil),            // 89: farm.v1.Event
+	(*Output)(nil),           // 90: farm.v1.Output
+	(*Progress)(nil),         // 91: farm.v1.Progress
+	(*FromWorker)(nil),       // 92: farm.v1.FromWorker
+	(*Slots)(nil),            // 93: farm.v1.Slots
+	(*Hello)(nil),            // 94: farm.v1.Hello
+	(*AttemptRef)(nil),       // 95: farm.v1.AttemptRef
+	(*Complete)(nil),         // 96: farm.v1.Complete
+	(*Item)(nil),             // 97: farm.v1.Item
+	(*Manifest)(nil),         // 98: farm.v1.Manifest
+	(*OfferParts)(nil),       // 99: farm.v1.OfferParts
+	(*PartsNeeded)(nil),      // 100: farm.v1.PartsNeeded
+	(*PutParts)(nil),         // 101: farm.v1.PutParts
+	(*PartsKept)(nil),        // 102: farm.v1.PartsKept
+	(*GetParts)(nil),         // 103: farm.v1.GetParts
+	(*PartsFound)(nil),       // 104: farm.v1.PartsFound
+	(*ToWorker)(nil),         // 105: farm.v1.ToWorker
+	(*Instruction)(nil),      // 106: farm.v1.Instruction
+	(*Welcome)(nil),          // 107: farm.v1.Welcome
+	(*Assign)(nil),           // 108: farm.v1.Assign
+	(*Dependency)(nil),       // 109: farm.v1.Dependency
+	(*Load)(nil),             // 110: farm.v1.Load
+	(*Shared)(nil),           // 111: farm.v1.Shared
+	(*SharedNamespace)(nil),  // 112: farm.v1.SharedNamespace
+	(*Stamp)(nil),            // 113: farm.v1.Stamp
+	(*Access)(nil),           // 114: farm.v1.Access
+	(*NamespaceDelta)(nil),   // 115: farm.v1.NamespaceDelta
+	(*Commit)(nil),           // 116: farm.v1.Commit
+	(*ReadVariables)(nil),    // 117: farm.v1.ReadVariables
+	(*VariableList)(nil),     // 118: farm.v1.VariableList
+	(*VariableOrError)(nil),  // 119: farm.v1.VariableOrError
+	(*NodeStart)(nil),        // 120: farm.v1.NodeStart
+	(*InfoRequest)(nil),      // 121: farm.v1.InfoRequest
+	(*JoinRequest)(nil),      // 122: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),  // 123: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),    // 124: farm.v1.RemoveRequest
+	(*JoinReply)(nil),        // 125: farm.v1.JoinReply
+	(*TrustRequest)(nil),     // 126: farm.v1.TrustRequest
+	(*TrustReply)(nil),       // 127: farm.v1.TrustReply
+	(*Security)(nil),         // 128: farm.v1.Security
+	(*Token)(nil),            // 129: farm.v1.Token
+	(*CreateToken)(nil),      // 130: farm.v1.CreateToken
+	(*ListTokens)(nil),       // 131: farm.v1.ListTokens
+	(*TokenList)(nil),        // 132: farm.v1.TokenList
+	(*RemoveToken)(nil),      // 133: farm.v1.RemoveToken
+	(*ReadAudit)(nil),        // 134: farm.v1.ReadAudit
+	(*AuditList)(nil),        // 135: farm.v1.AuditList
+	(*AuditEvent)(nil),       // 136: farm.v1.AuditEvent
+	(*SecureFarm)(nil),       // 137: farm.v1.SecureFarm
+	(*RequireTokens)(nil),    // 138: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),  // 139: farm.v1.RotateAuthority
+	(*Enroll)(nil),           // 140: farm.v1.Enroll
+	(*BackupRequest)(nil),    // 141: farm.v1.BackupRequest
+	(*BackupData)(nil),       // 142: farm.v1.BackupData
+	nil,                      // 143: farm.v1.Work.ArgsEntry
+	nil,                      // 144: farm.v1.Work.FilesEntry
+	nil,                      // 145: farm.v1.JobSpec.FilesEntry
+	nil,                      // 146: farm.v1.Overview.TasksEntry
+	nil,                      // 147: farm.v1.TaskWork.FilesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -11398,202 +12899,222 @@ var file_farm_proto_depIdxs = []int32{
 	28,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	29,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	30,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	31,  // 7: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	32,  // 8: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	33,  // 9: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	34,  // 10: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	35,  // 11: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	36,  // 12: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	37,  // 13: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	38,  // 14: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	39,  // 15: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	40,  // 16: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	101, // 17: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	100, // 18: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	41,  // 19: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	43,  // 20: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	44,  // 21: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	45,  // 22: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	48,  // 23: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	46,  // 24: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	47,  // 25: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	49,  // 26: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	21,  // 27: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	22,  // 28: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	9,   // 29: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	10,  // 30: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	16,  // 31: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	17,  // 32: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	18,  // 33: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	19,  // 34: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	50,  // 35: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	11,  // 36: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	114, // 37: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	115, // 38: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	117, // 39: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	118, // 40: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	121, // 41: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	122, // 42: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	123, // 43: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	124, // 44: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	6,   // 45: farm.v1.Reply.error:type_name -> farm.v1.Error
-	51,  // 46: farm.v1.Reply.task:type_name -> farm.v1.Task
-	58,  // 47: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	59,  // 48: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	102, // 49: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	60,  // 50: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	61,  // 51: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	62,  // 52: farm.v1.Reply.history:type_name -> farm.v1.History
-	66,  // 53: farm.v1.Reply.job:type_name -> farm.v1.Job
-	67,  // 54: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	56,  // 55: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	68,  // 56: farm.v1.Reply.status:type_name -> farm.v1.Status
-	24,  // 57: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	14,  // 58: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	15,  // 59: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	71,  // 60: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	12,  // 61: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	112, // 62: farm.v1.Reply.security:type_name -> farm.v1.Security
-	116, // 63: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	119, // 64: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 65: farm.v1.Error.code:type_name -> farm.v1.Code
-	127, // 66: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	32,  // 67: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	128, // 68: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	7,   // 69: farm.v1.Submit.work:type_name -> farm.v1.Work
-	20,  // 70: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	13,  // 71: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	6,   // 72: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	8,   // 73: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	14,  // 74: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	14,  // 75: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	23,  // 76: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	23,  // 77: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	25,  // 78: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	23,  // 79: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	23,  // 80: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	26,  // 81: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	82,  // 82: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	81,  // 83: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	42,  // 84: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	129, // 85: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	53,  // 86: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	55,  // 87: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	55,  // 88: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	82,  // 89: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	82,  // 90: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	75,  // 91: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	52,  // 92: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	53,  // 93: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	53,  // 94: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	55,  // 95: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	55,  // 96: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	82,  // 97: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	53,  // 98: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	57,  // 99: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	53,  // 100: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	51,  // 101: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	82,  // 102: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	61,  // 103: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	64,  // 104: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	65,  // 105: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	81,  // 106: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	63,  // 107: farm.v1.History.versions:type_name -> farm.v1.Version
-	66,  // 108: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	69,  // 109: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	71,  // 110: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 111: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	112, // 112: farm.v1.Status.security:type_name -> farm.v1.Security
-	70,  // 113: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	104, // 114: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	74,  // 115: farm.v1.Event.output:type_name -> farm.v1.Output
-	75,  // 116: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 117: farm.v1.Event.task:type_name -> farm.v1.Task
-	78,  // 118: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	80,  // 119: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	79,  // 120: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	79,  // 121: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	74,  // 122: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	75,  // 123: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	77,  // 124: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	79,  // 125: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	79,  // 126: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	1,   // 127: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	81,  // 128: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 129: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 130: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	98,  // 131: farm.v1.Complete.access:type_name -> farm.v1.Access
-	82,  // 132: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	82,  // 133: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 134: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 135: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 136: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	90,  // 137: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	91,  // 138: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	92,  // 139: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	79,  // 140: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	79,  // 141: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	79,  // 142: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	79,  // 143: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	42,  // 144: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	94,  // 145: farm.v1.Assign.load:type_name -> farm.v1.Load
-	95,  // 146: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	82,  // 147: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	93,  // 148: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	82,  // 149: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	81,  // 150: farm.v1.Load.items:type_name -> farm.v1.Item
-	96,  // 151: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	97,  // 152: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	81,  // 153: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	97,  // 154: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	99,  // 155: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 156: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	81,  // 157: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	98,  // 158: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 159: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	97,  // 160: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	97,  // 161: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	103, // 162: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	59,  // 163: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 164: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	104, // 165: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	104, // 166: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 167: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	113, // 168: farm.v1.Security.token:type_name -> farm.v1.Token
-	113, // 169: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	113, // 170: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	120, // 171: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 172: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 173: farm.v1.Farm.One:input_type -> farm.v1.Call
-	72,  // 174: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	125, // 175: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	76,  // 176: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	83,  // 177: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	85,  // 178: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	87,  // 179: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	105, // 180: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	106, // 181: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	108, // 182: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	107, // 183: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	110, // 184: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 185: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 186: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	73,  // 187: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	126, // 188: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	89,  // 189: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	84,  // 190: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	86,  // 191: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	88,  // 192: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	69,  // 193: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	109, // 194: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	109, // 195: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	109, // 196: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	111, // 197: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	185, // [185:198] is the sub-list for method output_type
-	172, // [172:185] is the sub-list for method input_type
-	172, // [172:172] is the sub-list for extension type_name
-	172, // [172:172] is the sub-list for extension extendee
-	0,   // [0:172] is the sub-list for field type_name
+	59,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	60,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	65,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	68,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	70,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	74,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	31,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	32,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	33,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	34,  // 16: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	35,  // 17: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	36,  // 18: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	37,  // 19: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	38,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	39,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	40,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	117, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	116, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	41,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	43,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	44,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	45,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	48,  // 29: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	46,  // 30: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	47,  // 31: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	49,  // 32: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	21,  // 33: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	22,  // 34: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	9,   // 35: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	10,  // 36: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	16,  // 37: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	17,  // 38: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	18,  // 39: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	19,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	50,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	11,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	130, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	131, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	133, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	134, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	137, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	138, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	139, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	140, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	6,   // 51: farm.v1.Reply.error:type_name -> farm.v1.Error
+	51,  // 52: farm.v1.Reply.task:type_name -> farm.v1.Task
+	58,  // 53: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	61,  // 54: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	66,  // 55: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	69,  // 56: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	71,  // 57: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	75,  // 58: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	118, // 59: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	76,  // 60: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	77,  // 61: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	78,  // 62: farm.v1.Reply.history:type_name -> farm.v1.History
+	82,  // 63: farm.v1.Reply.job:type_name -> farm.v1.Job
+	83,  // 64: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	56,  // 65: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	84,  // 66: farm.v1.Reply.status:type_name -> farm.v1.Status
+	24,  // 67: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	14,  // 68: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	15,  // 69: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	87,  // 70: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	12,  // 71: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	128, // 72: farm.v1.Reply.security:type_name -> farm.v1.Security
+	132, // 73: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	135, // 74: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 75: farm.v1.Error.code:type_name -> farm.v1.Code
+	143, // 76: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	32,  // 77: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	144, // 78: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	7,   // 79: farm.v1.Submit.work:type_name -> farm.v1.Work
+	20,  // 80: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	13,  // 81: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	6,   // 82: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	8,   // 83: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	14,  // 84: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	14,  // 85: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	23,  // 86: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	23,  // 87: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	25,  // 88: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	23,  // 89: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	23,  // 90: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	26,  // 91: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	98,  // 92: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	97,  // 93: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	42,  // 94: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	145, // 95: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	53,  // 96: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	55,  // 97: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	55,  // 98: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	98,  // 99: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	98,  // 100: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	91,  // 101: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	52,  // 102: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	53,  // 103: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	53,  // 104: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	55,  // 105: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	55,  // 106: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	98,  // 107: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	53,  // 108: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	57,  // 109: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	53,  // 110: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	51,  // 111: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	30,  // 112: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	146, // 113: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	62,  // 114: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	63,  // 115: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	64,  // 116: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	67,  // 117: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	7,   // 118: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	147, // 119: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	72,  // 120: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	73,  // 121: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	98,  // 122: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	77,  // 123: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	80,  // 124: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	81,  // 125: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	97,  // 126: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	79,  // 127: farm.v1.History.versions:type_name -> farm.v1.Version
+	82,  // 128: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	85,  // 129: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	87,  // 130: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	25,  // 131: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	128, // 132: farm.v1.Status.security:type_name -> farm.v1.Security
+	86,  // 133: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	120, // 134: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	90,  // 135: farm.v1.Event.output:type_name -> farm.v1.Output
+	91,  // 136: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	51,  // 137: farm.v1.Event.task:type_name -> farm.v1.Task
+	94,  // 138: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	96,  // 139: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	95,  // 140: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	95,  // 141: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	90,  // 142: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	91,  // 143: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	93,  // 144: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	95,  // 145: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	95,  // 146: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	1,   // 147: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	97,  // 148: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 149: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 150: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	114, // 151: farm.v1.Complete.access:type_name -> farm.v1.Access
+	98,  // 152: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	98,  // 153: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 154: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 155: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 156: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	106, // 157: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	107, // 158: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	108, // 159: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	95,  // 160: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	95,  // 161: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	95,  // 162: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	95,  // 163: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	42,  // 164: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	110, // 165: farm.v1.Assign.load:type_name -> farm.v1.Load
+	111, // 166: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	98,  // 167: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	109, // 168: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	98,  // 169: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	97,  // 170: farm.v1.Load.items:type_name -> farm.v1.Item
+	112, // 171: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	113, // 172: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	97,  // 173: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	113, // 174: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	115, // 175: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 176: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	97,  // 177: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	114, // 178: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 179: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	113, // 180: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	113, // 181: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	119, // 182: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 183: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 184: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	120, // 185: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	120, // 186: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 187: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	129, // 188: farm.v1.Security.token:type_name -> farm.v1.Token
+	129, // 189: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	129, // 190: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	136, // 191: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 192: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 193: farm.v1.Farm.One:input_type -> farm.v1.Call
+	88,  // 194: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	141, // 195: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	92,  // 196: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	99,  // 197: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	101, // 198: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	103, // 199: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	121, // 200: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	122, // 201: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	124, // 202: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	123, // 203: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	126, // 204: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 205: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 206: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	89,  // 207: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	142, // 208: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	105, // 209: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	100, // 210: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	102, // 211: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	104, // 212: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	85,  // 213: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	125, // 214: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	125, // 215: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	125, // 216: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	127, // 217: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	205, // [205:218] is the sub-list for method output_type
+	192, // [192:205] is the sub-list for method input_type
+	192, // [192:192] is the sub-list for extension type_name
+	192, // [192:192] is the sub-list for extension extendee
+	0,   // [0:192] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -11607,6 +13128,12 @@ func file_farm_proto_init() {
 		(*Call_Cancel)(nil),
 		(*Call_GetTask)(nil),
 		(*Call_ListTasks)(nil),
+		(*Call_SearchTasks)(nil),
+		(*Call_GetOverview)(nil),
+		(*Call_ListAttempts)(nil),
+		(*Call_GetWork)(nil),
+		(*Call_ListChanges)(nil),
+		(*Call_ListMapTasks)(nil),
 		(*Call_Get)(nil),
 		(*Call_Set)(nil),
 		(*Call_Delete)(nil),
@@ -11649,6 +13176,10 @@ func file_farm_proto_init() {
 	file_farm_proto_msgTypes[3].OneofWrappers = []any{
 		(*Reply_Task)(nil),
 		(*Reply_Tasks)(nil),
+		(*Reply_Overview)(nil),
+		(*Reply_Attempts)(nil),
+		(*Reply_Work)(nil),
+		(*Reply_Changes)(nil),
 		(*Reply_Variable)(nil),
 		(*Reply_Variables)(nil),
 		(*Reply_Namespaces)(nil),
@@ -11669,13 +13200,13 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[71].OneofWrappers = []any{
+	file_farm_proto_msgTypes[87].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[88].OneofWrappers = []any{
+	file_farm_proto_msgTypes[104].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -11684,14 +13215,14 @@ func file_farm_proto_init() {
 		(*Instruction_Forget)(nil),
 		(*Instruction_Missing)(nil),
 	}
-	file_farm_proto_msgTypes[103].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[119].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   128,
+			NumMessages:   146,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

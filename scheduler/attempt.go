@@ -50,6 +50,7 @@ func (s *State) complete(c *Complete) Result {
 
 // endAttempt finishes a task after its report was accepted, or lets it try again.
 func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
+	s.observe().Reported(t, c)
 	t.inputsDone = c.InputsDone
 	switch c.Status {
 	case Success:
@@ -179,6 +180,7 @@ func (s *State) cancelTask(t *TaskRecord) {
 // unassign takes a running task from its worker. The task keeps its position in its namespace,
 // unless it is a transaction.
 func (s *State) unassign(t *TaskRecord) {
+	s.observe().Unassigned(t)
 	w := s.placement.worker(t.Worker)
 	w.removeTask(t)
 	if w.suspect {

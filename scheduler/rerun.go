@@ -43,6 +43,10 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 // rerun ends an attempt without effect. The task is queued again, or blocked if no namespace is the
 // reason.
 func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
+	if c.Status == Success { // for the observer
+		c = &Complete{Status: Incomplete, Duration: c.Duration, Access: c.Access}
+	}
+	s.observe().Reported(t, c)
 	if t.Cancelling {
 		s.finish(t, Cancelled, nil)
 		return

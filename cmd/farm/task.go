@@ -75,6 +75,9 @@ func (a *app) resultText(i *tasks.Info) string {
 	if err := i.Err(); err != nil {
 		s = err.Error()
 	}
+	if i.Waiting != "" {
+		return "waits for " + i.Waiting
+	}
 	if r := []rune(s); len(r) > most {
 		return string(r[:most]) + "…"
 	}
