@@ -61,6 +61,7 @@ func TestMixedVersions(t *testing.T) {
 		m.lead(phase.leader)
 		m.note("%s leads", m.describe(phase.leader))
 		t.Run("handlers/led by "+m.builds[phase.leader], func(t *testing.T) { conform.RunExcept(t, phase.except, m.nodes.Addrs()...) })
+		m.checkNoTransactions(phase.leader == 0)
 		m.compare(load)
 	}
 	m.passDays(load)
@@ -76,6 +77,7 @@ func TestMixedVersions(t *testing.T) {
 		m.compare(load)
 	}
 	m.awaitHigherLevel()
+	m.checkTransactions()
 	load.nextWave()
 	m.secure(old)
 	load.nextWave()

@@ -23,6 +23,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return "its start time"
 	case s.full != "" && t.Kind == Run:
 		return "free disk space: " + s.full
+	case n != nil && len(n.tasks) > 0 && n.tasks[0].ID != t.ID && n.tasks[0].IsTransaction():
+		return "its turn in namespace " + n.Name + ", where transaction " + n.tasks[0].ID + " is first"
 	case n != nil && len(n.tasks) > 0 && n.tasks[0].ID != t.ID:
 		return "its turn in namespace " + n.Name
 	case t.bucket == nil:

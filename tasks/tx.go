@@ -110,7 +110,7 @@ func (tx *Tx) do(fn func() error) error {
 	case err != nil:
 		return err
 	case !ok:
-		return fmt.Errorf("%w: transactions need feature level %d, which the farm reaches when all of its nodes are upgraded", ErrInvalid, transactionLevel)
+		return fmt.Errorf("%w: %s", ErrInvalid, api.NoTransactions)
 	}
 	return fn()
 }

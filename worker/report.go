@@ -131,8 +131,8 @@ func setEnding(r *api.Complete, f *failure) {
 	}
 	r.Ending = endingOf(f)
 	r.Cause = text.Clip(text.Valid(f.kind+": "+f.message), maxCause)
-	if f.kind == kindWait || f.kind == kindIncomplete { // the task runs again, or the scheduler has the reason
-		r.Outcome = &api.Outcome{}
+	if f.kind == kindWait || f.kind == kindIncomplete { // only a leader that does not know these endings keeps the outcome
+		r.Outcome = &api.Outcome{Error: text.TaskError(kindInvalid, api.NoTransactions, nil)}
 		return
 	}
 	r.Outcome.Error = text.TaskError(f.kind, text.Clip(f.message, maxErrorLen), stackLines(f.stack))

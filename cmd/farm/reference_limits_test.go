@@ -45,6 +45,15 @@ var limitTables = []struct {
 		{"source, inputs and arguments of these tasks together", "internal/taskopts.MaxSubmissionBytes", "bytes"},
 		{"length of a chain in which each task submits the next one", "scheduler.MaxDepth", "number"},
 	}},
+	{"Transactions", []limit{
+		{"namespaces that one task imports", "scheduler.MaxImports", "number"},
+		{"their declarations and small values together", "replica/leases.MaxSharedBytes", "bytes"},
+		{"large values that one transaction uses, and all its changes", "scheduler.MaxDeltaBytes", "bytes"},
+		{"tasks that wait for a change of one namespace", "scheduler.MaxBlocked", "number"},
+		{"undelivered messages and other tasks of one namespace", "scheduler.MaxNamespaceQueue", "number"},
+		{"variables that a Go program sets in one transaction", "replica.MaxCommitSets", "number"},
+		{"their values together", "tasks.MaxTxBytes", "bytes"},
+	}},
 	{"Results and retention", []limit{
 		{"output that farm keeps of an attempt, for standard output and for standard error", "worker.DefaultOutputBytes", "bytes"},
 		{"output that a waiting client receives, for each of the two", "worker.maxWaiterOutput", "bytes"},

@@ -66,7 +66,7 @@ func (l *lister) run(s *scheduler.State) (err error) {
 	}
 	l.list.Next, err = s.FinishedFrom(from, maxRead, func(t *scheduler.TaskRecord) bool {
 		if l.matches(t) {
-			l.add(t)
+			l.add(s, t)
 		}
 		return !l.full()
 	})
@@ -87,7 +87,7 @@ func (l *lister) addLive(s *scheduler.State, position string) (all bool, err err
 	}
 	last, more := s.LiveFrom(after, maxLiveRead, func(t *scheduler.TaskRecord) bool {
 		if l.matches(t) {
-			l.add(t)
+			l.add(s, t)
 		}
 		return !l.full()
 	})
@@ -121,8 +121,9 @@ func (l *lister) matches(t *scheduler.TaskRecord) bool {
 	return true
 }
 
-func (l *lister) add(t *scheduler.TaskRecord) {
+func (l *lister) add(s *scheduler.State, t *scheduler.TaskRecord) {
 	v, size := ListedTask(t, l.q.Brief)
+	v.Waiting = s.WaitsFor(t)
 	l.list.Tasks, l.size = append(l.list.Tasks, v), l.size+size
 }
 

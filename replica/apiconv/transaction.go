@@ -2,7 +2,6 @@ package apiconv
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -13,8 +12,7 @@ import (
 )
 
 // ErrNoTransactions is the reason why a farm below the level scheduler.Transactions refuses a request.
-var ErrNoTransactions = fmt.Errorf("transactions, farm.Wait and farm.Send need feature level %d, which the farm reaches when all of its nodes are upgraded",
-	scheduler.Transactions)
+var ErrNoTransactions = errors.New(api.NoTransactions)
 
 // Communicates reports whether a call needs the level scheduler.Transactions.
 func Communicates(c *api.Call) bool {

@@ -323,6 +323,9 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	if err != nil {
 		return nil, err
 	}
+	if c.Ending == api.Ending_BLOCKED || c.Ending == api.Ending_INCOMPLETE {
+		outcome = nil
+	}
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
 		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, InputsDone: c.Done}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {

@@ -31,7 +31,7 @@ type span struct {
 
 // spanOf returns the current or last attempt of a task, without its end.
 func spanOf(t *scheduler.TaskRecord) span {
-	return span{task: t.ID, job: t.Job, worker: t.Worker, scope: t.Scope(), number: t.Attempt, assigned: t.Started, started: t.Started}
+	return span{task: t.ID, job: t.Job, worker: t.Worker, scope: scopeOf(t), number: t.Attempt, assigned: t.Started, started: t.Started}
 }
 
 // findCause sets the cause that the task has stored for the attempt, if there is one.

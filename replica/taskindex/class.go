@@ -17,8 +17,21 @@ type traits struct {
 	wait     scheduler.WaitReason
 }
 
+// anyNamespace is a name that only a pattern for all namespaces matches.
+var anyNamespace = []string{"*"}
+
+// scopeOf returns the scope of a task without the names of its imports, which would give almost each
+// transaction its own class. A token for some namespaces therefore finds only its own transactions.
+func scopeOf(t *scheduler.TaskRecord) scheduler.Scope {
+	x := t.Scope()
+	if t.IsTransaction() {
+		x.Imports = anyNamespace
+	}
+	return x
+}
+
 func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
-	x := traits{scope: t.Scope(), state: t.State, troubled: len(t.Causes) > 0, wait: wait}
+	x := traits{scope: scopeOf(t), state: t.State, troubled: len(t.Causes) > 0, wait: wait}
 	if t.State == scheduler.Failed {
 		x.troubled, x.cause = true, generalize(lastCause(t))
 	}
