@@ -76,6 +76,7 @@ func BenchmarkQueries(b *testing.B) {
 		{"text", searchCall(&api.SearchTasks{Text: "needle"})},
 		{"count queue", searchCall(&api.SearchTasks{Count: true, List: &api.ListTasks{Queue: "q1"}})},
 		{"count worker", searchCall(&api.SearchTasks{Count: true, Worker: "w"})},
+		{"count key", searchCall(&api.SearchTasks{Count: true, List: &api.ListTasks{Key: "k1"}})},
 		{"count since", searchCall(&api.SearchTasks{Count: true, Since: early.Finished})},
 		{"attempts", &api.Call{Op: &api.Call_ListAttempts{ListAttempts: &api.ListAttempts{}}}},
 	} {

@@ -18,6 +18,10 @@ func (sel *selection) add(c *class) {
 	sel.tasks += c.tasks
 }
 
+func (sel *selection) has(d *contents, class uint32) bool {
+	return int(class) < len(sel.byID) && sel.byID[class] == d.classes.byID[class]
+}
+
 func (r *reader) selectClasses(f *filter) *selection {
 	sel := &selection{}
 	r.eachClass(func(c *class) {
@@ -59,13 +63,21 @@ func (sc *scan) readBlock(d *contents, b *block, rows []row) bool {
 	if !b.summary.mayHave(&sc.selection.bits, sc.filter.names) {
 		return true
 	}
-	selected, current, names, since := sc.selection.byID, d.classes.byID, sc.filter.names, sc.filter.since
+	names, since := sc.filter.names, sc.filter.since
+	if sc.visit == nil && len(rows) == len(b.rows) && rows[0].finished >= since && containsAll(b.totals().common, names) {
+		for _, t := range b.totals().classes {
+			if sc.selection.has(d, t.class) {
+				sc.count += uint64(t.rows)
+			}
+		}
+		return sc.spend(len(rows), b, &rows[0])
+	}
 	for i := len(rows) - 1; i >= 0; i-- {
 		row := &rows[i]
 		switch {
 		case row.finished < since:
 			return false
-		case int(row.class) >= len(selected) || selected[row.class] != current[row.class] || !containsAll(b.namesOf(row), names):
+		case !sc.selection.has(d, row.class) || !containsAll(b.namesOf(row), names):
 		case sc.visit == nil:
 			sc.count++
 		default:

@@ -27,6 +27,7 @@ type block struct {
 	names   []name
 	added   int // number of rows that it ever had; the other fields keep the data of removed ones
 	summary summary
+	cached  *blockTotals // nil after a change
 }
 
 type row struct {
@@ -92,6 +93,7 @@ func (b *block) insert(i int, p place, class uint32, names []name) {
 	b.rows = slices.Insert(b.rows, i, row{p.finished, class,
 		uint32(len(b.ids) - len(p.id)), uint32(len(b.ids)), uint16(len(b.names) - len(names)), uint16(len(b.names))})
 	b.added++
+	b.cached = nil
 }
 
 // appendRows appends copies of some rows of another block, and returns b.
@@ -158,7 +160,7 @@ func (t *table) remove(p place) (class uint32, found bool) {
 	if !b.isAt(i, p) {
 		return 0, false
 	}
-	class = b.rows[i].class
+	class, b.cached = b.rows[i].class, nil
 	copy(b.rows[1:], b.rows[:i]) // i is usually 0
 	if b.rows = b.rows[1:]; len(b.rows) == 0 {
 		t.blocks = slices.Delete(t.blocks, k, k+1)
