@@ -97,7 +97,7 @@ func wireBound(t time.Time) int64 {
 }
 
 // errOlderFarm is the error for a call that the answering node does not know.
-var errOlderFarm = fmt.Errorf("%w: the leader runs an older version of farm; upgrade all nodes", errors.ErrUnsupported)
+var errOlderFarm = fmt.Errorf("%w: %w: the leader runs an older version of farm; upgrade all nodes", ErrConflict, errors.ErrUnsupported)
 
 // unknownCall matches the answers of all versions to such a call. They have no code for it.
 var unknownCall = regexp.MustCompile("unknown operation|no operation this farm knows")
