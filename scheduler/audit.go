@@ -129,7 +129,7 @@ func (s *State) auditCommand(c Command) {
 			s.audit(adminEvents, "node.drain", c.Worker, fmt.Sprintf("draining=%t", c.Drain))
 		}
 	case *Submit:
-		if verb := [PatchChunks + 1]string{Drop: "remove", Restore: "restore", Fork: "fork"}[c.Kind]; verb != "" {
+		if verb := auditedKinds[c.Kind]; verb != "" {
 			s.audit(userEvents, "namespace."+verb, c.Namespace, "task "+c.ID)
 		}
 	}
@@ -153,3 +153,5 @@ func (c *SetQueue) describe() string {
 	limits("key-", c.KeyConcurrency, c.KeyRate)
 	return strings.Join(words, " ")
 }
+
+var auditedKinds = map[Kind]string{Drop: "remove", Restore: "restore", Fork: "fork"}

@@ -303,7 +303,7 @@ func TestViewEndsWithItsContext(t *testing.T) {
 	if _, err := c.View("a", "b").Stale().Pull(ctx, "x"); !errors.Is(err, ErrTimeout) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%v", err)
 	}
-	if calls := n.calls(); len(calls) != 2 || !calls[0].Stale {
+	if calls := n.calls(); len(calls) != 3 || !calls[0].Stale || !calls[2].Stale { // this node has no snapshots
 		t.Errorf("%v", calls)
 	}
 }

@@ -98,7 +98,7 @@ func declarationsHash(a *attempts.Attempt) uint64 {
 	switch {
 	case a.Namespace != nil:
 		return a.Namespace.DeclarationsHash
-	case a.Assign.Shared != nil: // sources that differ only in the names of namespaces share their code
+	case a.Assign.GetShared() != nil: // sources that differ only in the names of namespaces share their code
 		return uint64(len(a.Assign.Shared.Namespaces))
 	case a.JobSpec != nil:
 		return maphash.String(sourceHashSeed, a.JobSpec.Source)

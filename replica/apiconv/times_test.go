@@ -14,11 +14,13 @@ import (
 var shifted = []string{
 	"Task.submitted", "Task.started", "Task.finished", "Task.not_before", "Task.deadline", "Job.created", "Job.finished", "Schedule.created",
 	"Namespace.created", "Namespace.changed", "Version.made",
+	"Overview.time", "Overview.start", "QueueActivity.oldest", "FailureGroup.newest", "WaitingGroup.oldest",
+	"AttemptSpans.time", "AttemptSpans.complete", "AttemptSpan.assigned", "AttemptSpan.started", "AttemptSpan.ended",
 }
 
 // notShifted lists all other signed numbers in answers: durations, counts and calendar times.
 var notShifted = []string{
-	"Reply.age", "Task.keep", "Progress.done", "Progress.total", "Token.created", "Token.expires", "AuditEvent.time", "Schedule.next", "Schedule.last",
+	"Overview.interval", "Reply.age", "Task.keep", "Progress.done", "Progress.total", "Token.created", "Token.expires", "AuditEvent.time", "Schedule.next", "Schedule.last",
 	"Submit.timeout", "Submit.delay", "Submit.backoff", "Submit.backoff_max", "Submit.deadline", "Submit.within", "Submit.at", "Submit.keep", "Submit.room_wait", "Submit.room_waited", "Unique.period",
 	"Rate.period", "NodeInfo.pid", "NodeInfo.clock", "NodeInfo.clock_ahead", "Status.restored_from",
 }

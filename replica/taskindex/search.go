@@ -114,11 +114,8 @@ func (q *searcher) add(s *scheduler.State, t *scheduler.TaskRecord) {
 		q.list.Count++
 		return
 	}
-	brief := q.request.GetList().GetBrief()
-	v, size := apiconv.ListedTask(t, brief)
-	if brief {
-		v.Waiting = s.WaitsFor(t)
-	}
+	v, size := apiconv.ListedTask(t, q.request.GetList().GetBrief())
+	v.Waiting = s.WaitsFor(t)
 	q.list.Tasks, q.bytes = append(q.list.Tasks, v), q.bytes+size
 }
 
