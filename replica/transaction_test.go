@@ -153,7 +153,7 @@ func testLargeImports(x teller) {
 func testImportingFold(x teller) {
 	x.exec("config", "factor, folded := 2, 0", "")
 	for _, id := range []string{"fold1", "fold2"} {
-		_, err := x.Map(tasks.Map{ID: id, Call: "F", FoldNamespace: "digits", FoldCall: "Add", Chunk: 1, Source: `import "ns/config"; var n int
+		_, err := x.Map(tasks.Map{ID: id, Call: "F", FoldNamespace: "digits", FoldCall: "Add", Chunk: 1, Continue: true, Source: `import "ns/config"; var n int
 			func F(i int) int { return i * config.factor }
 			func Add(i int) { n = n*10 + i; config.folded++ }`}, func(yield func(json.RawMessage, error) bool) {
 			for i := 1; i <= 4 && yield(fmt.Append(nil, i), nil); i++ {

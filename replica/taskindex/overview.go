@@ -131,7 +131,9 @@ func (o *overviewer) addFinished() {
 func (o *overviewer) findNewest(g *api.FailureGroup, failed *selection) {
 	sc := scan{filter: &filter{names: appendName(nil, causeName, g.Cause), until: math.MaxInt64}, selection: failed, below: place{finished: math.MaxInt64}}
 	sc.visit = func(s *scheduler.State, p place) (int, bool) {
-		g.Task, g.Newest, g.Message = p.id, p.finished, lastCause(s.Task(p.id))
+		if t := s.Task(p.id); t != nil {
+			g.Task, g.Newest, g.Message = p.id, p.finished, lastCause(t)
+		}
 		return 0, false
 	}
 	sc.run(o.reader)

@@ -137,6 +137,9 @@ func (q *searcher) visitFinished(s *scheduler.State, p place) (work int, more bo
 		return 0, false
 	}
 	t := s.Task(p.id)
+	if t == nil { // a mistake in the index must not end the node
+		return 1, true
+	}
 	q.add(s, t)
 	q.cursor.finished = p
 	q.work += recordWork(t)
