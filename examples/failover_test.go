@@ -1,0 +1,136 @@
+package examples
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/localfarm"
+	"farm/tasks"
+)
+
+// progress describes a variable whose sum over some namespaces grows to total while an example runs.
+type progress struct {
+	namespaces, variable string
+	total                int
+}
+
+// read returns the sum as a node knows it, or 0 while the variables do not exist.
+func (p progress) read(ctx context.Context, view *tasks.View) (sum int) {
+	values, _ := tasks.Pull[int](ctx, view.Stale(), p.variable)
+	for _, v := range values {
+		sum += v
+	}
+	return sum
+}
+
+// fragileFarm runs examples in dir and kills its leader meanwhile.
+type fragileFarm struct {
+	*localfarm.Cluster
+	client      *tasks.Client
+	binary, dir string
+}
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// run returns the output of a command that has lost the leader in the middle of its work. It repeats
+// the command if the work was over too soon.
+func (f *fragileFarm) run(t *testing.T, p progress, command ...string) string {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	view, err := f.client.Select(ctx, p.namespaces)
+	noError(t, err)
+	for {
+		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+		cmd.Dir, cmd.WaitDelay = f.dir, time.Minute
+		cmd.Env = append(os.Environ(), "FARM="+f.binary, "FARM_ADDR="+strings.Join(f.Addrs(), ","))
+		var out []byte
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			out, err = cmd.CombinedOutput()
+		}()
+		inTime := f.killLeaderDuring(ctx, t, p, view, ended)
+		if <-ended; err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		if inTime {
+			return string(out)
+		}
+	}
+}
+
+// killLeaderDuring kills and restarts the leader after a fifth of the work. It reports whether much work
+// was left when the leader was dead.
+func (f *fragileFarm) killLeaderDuring(ctx context.Context, t *testing.T, p progress, view *tasks.View, ended <-chan struct{}) bool {
+	for {
+		select {
+		case <-ended:
+			return false
+		case <-time.After(10 * time.Millisecond):
+		}
+		if done := p.read(ctx, view); done < p.total/5 || done == p.total {
+			continue
+		}
+		status, err := f.client.Status(ctx)
+		if err != nil || status.Leader == "" {
+			continue
+		}
+		leader := slices.IndexFunc(f.Nodes(), func(n localfarm.NodeAddresses) bool { return n.ID == status.Leader })
+		noError(t, f.Kill(leader))
+		done := p.read(ctx, view)
+		t.Logf("killed %s at %d of %d", status.Leader, done, p.total)
+		noError(t, f.Restart(ctx, leader))
+		return done > 0 && done < p.total*9/10
+	}
+}
+
+func TestExamplesSurviveTheirLeader(t *testing.T) {
+	f, here := &fragileFarm{dir: t.TempDir()}, filepath.Join(checkout(t), "examples")
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", f.dir, "./bank", "./heat/plain").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	var err error
+	f.binary, err = localfarm.Build(f.dir)
+	noError(t, err)
+	f.Cluster, err = localfarm.Start(t.Context(), localfarm.ClusterOptions{Dir: t.TempDir(), Binary: f.binary})
+	noError(t, err)
+	defer f.Stop()
+	f.client, err = tasks.Dial(t.Context(), f.Addrs()...)
+	noError(t, err)
+	defer f.client.Close()
+
+	t.Run("bank", func(t *testing.T) {
+		out := f.run(t, progress{"account{0..999}", "Orders", 1600}, "./bank")
+		if !strings.HasSuffix(out, "after 1600 orders the accounts hold 100000\n") || strings.Contains(out, "all 0 audits") {
+			t.Errorf("the bank prints\n%s", out)
+		}
+	})
+	t.Run("heat", func(t *testing.T) {
+		f.run(t, progress{"strip{0..3}", "Steps", 400}, "sh", here+"/heat/run.sh")
+		got, err := os.ReadFile(filepath.Join(f.dir, "plate.json"))
+		noError(t, err)
+		want, err := exec.CommandContext(t.Context(), filepath.Join(f.dir, "plain")).Output()
+		noError(t, err)
+		if !bytes.Equal(got, want) {
+			t.Errorf("the plate is\n%sbut the serial program computes\n%s", got, want)
+		}
+	})
+	t.Run("descent", func(t *testing.T) {
+		out := f.run(t, progress{"model", "Round", 60}, "sh", here+"/descent/run.sh")
+		if want := "weights after 60 rounds: [3.00 2.00 -1.00]\n"; !strings.HasSuffix(out, want) {
+			t.Errorf("the output is %q, want %q", out, want)
+		}
+	})
+}
