@@ -124,8 +124,10 @@ func (w *Worker) addAccess(r *api.Complete, shared *api.Shared, resp *response) 
 		return nil
 	}
 	r.Access = &api.Access{}
-	for _, name := range resp.neededImports {
-		r.Access.Reads = append(r.Access.Reads, &api.Stamp{Namespace: name})
+	for _, name := range resp.neededImports { // an empty stamp for a namespace that the task has would rerun it forever
+		if !slices.ContainsFunc(shared.GetNamespaces(), func(n *api.SharedNamespace) bool { return n.Stamp.GetNamespace() == name }) {
+			r.Access.Reads = append(r.Access.Reads, &api.Stamp{Namespace: name})
+		}
 	}
 	var changed []*api.Item
 	var smallBytes int64

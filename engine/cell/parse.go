@@ -151,6 +151,9 @@ func (pc *parsedCell) resolveImport(is *ast.ImportSpec) (*types.Package, error) 
 	if err != nil {
 		return nil, pc.errorAt(is.Pos(), "import %s: %v", is.Path.Value, err)
 	}
+	if isGuestPath(path) && len(path) != len(is.Path.Value)-2 { // nodes find namespaces by their text
+		return nil, pc.errorAt(is.Pos(), "write the path %q without escapes", path)
+	}
 	pkg, err := pc.c.importer.Import(path)
 	if errors.Is(err, typeinfo.ErrNotAllowed) {
 		return nil, &NotAllowedError{What: "package " + strconv.Quote(path), Why: pc.c.target.whyPackageForbidden(path), Pos: pc.c.positionText(is.Pos())}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"reflect"
+	"strings"
 	"sync"
 
 	"farm/engine/cell"
@@ -76,6 +77,7 @@ type instance struct {
 	eng   engine
 	gate  *outputGate
 	defs  map[string]cell.Hash
+	keys  map[string]string // key in defs of each loaded name; a group has one key for several names
 	vars  map[string]*engineVar
 	units map[int]bool
 
@@ -85,7 +87,7 @@ type instance struct {
 }
 
 func emptyInstance(g *outputGate) *instance {
-	return &instance{gate: g, defs: map[string]cell.Hash{}, vars: map[string]*engineVar{}, units: map[int]bool{},
+	return &instance{gate: g, defs: map[string]cell.Hash{}, keys: map[string]string{}, vars: map[string]*engineVar{}, units: map[int]bool{},
 		guests: map[string]*instance{}, mainAlias: map[string]string{}}
 }
 
@@ -152,6 +154,11 @@ func (inst *instance) compatible(u *cell.Unit) bool {
 		if h, ok := inst.defs[d.Key]; ok && h != d.Hash {
 			return false
 		}
+		for name := range strings.SplitSeq(d.Key, ",") {
+			if key, ok := inst.keys[name]; ok && key != d.Key {
+				return false
+			}
+		}
 	}
 	return true
 }
@@ -186,6 +193,9 @@ func (inst *instance) load(u *cell.Unit) error {
 	}
 	for _, d := range fresh {
 		inst.defs[d.Key] = d.Hash
+		for name := range strings.SplitSeq(d.Key, ",") {
+			inst.keys[name] = d.Key
+		}
 	}
 	all, err := inst.eng.Vars(names)
 	if err != nil {

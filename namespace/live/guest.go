@@ -82,7 +82,8 @@ func (l *Loaded) compileGuests(r ns.Run, units ...*unit) error {
 		host := &Loaded{lim: l.lim, items: r.Imports[name], env: x.Env, engineCache: l.engineCache}
 		u, err := host.unit(unitKey{env: x.Env.Hash()}, x.Env, members...)
 		if e, ok := errors.AsType[*ns.MissingImportsError](err); ok {
-			return &ns.CompileError{Msgs: []string{fmt.Sprintf("a function of namespace %s imports namespace %s, so it can only run in %s: call it with farm.Send",
+			return &ns.CompileError{Msgs: []string{fmt.Sprintf("the task can reach a function of namespace %s, directly or through a method, that imports namespace %s. "+
+				"Such code runs only in %s: call it with farm.Send",
 				name, strings.Join(e.Namespaces, ", "), name)}}
 		}
 		if err != nil {

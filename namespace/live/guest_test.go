@@ -82,6 +82,7 @@ var importScripts = map[string]string{
 		> import "ns/a"; a.Money = "x" => !1:26: cannot use "x"
 		> import "ns/a"; a.Mony => !undefined: a.Mony
 		> import "ns/z"; z.Money => !namespace z: it does not exist
+		> import z "n\x73/a"; z.Money => !without escapes
 		> import "ns/a-1" => !write import other "ns/a-1"
 		> import (x "ns/a"; x "ns/a-1") => !x already names
 		> import ("ns/a"; "strings"); var _ strings.replacer; a.Money => !strings`,
@@ -124,7 +125,15 @@ var importScripts = map[string]string{
 		d> func Show() any { return to.n }; Show() => "text"
 		c> n := 1.5
 		d> Show() => 1.5
+		e> import "ns/c"; func Make() func() any { v := c.n; return func() any { return v } }; f := Make()
+		c> n := true
+		e> f() => !f holds a function that no longer fits
 		d> import to "ns/a"; func Show() any { return to.n }; Show() => 5`,
+	"groups": `
+		a> const (Base = 1; Fee = 2)
+		b> const Fee = 50
+		> import x "ns/a"; func F() int { return x.Fee }; F() => 2
+		> import x "ns/b"; func F() int { return x.Fee }; F() => 50`,
 	"wait": `
 		a> import "farm"; n := 0
 		a> n++; func() { defer func() { recover() }(); farm.Wait(n > 1) }() => !farm.Wait is false
@@ -213,4 +222,17 @@ func TestYaegiWaitsButDoesNotImport(t *testing.T) {
 		y> n => 0
 		y> import "ns/a" => !yaegi does not support it
 		> import "ns/y" => !it uses the engine yaegi`)
+}
+
+// A function that the engine has loaded must not keep the old meaning of a name that joins a group.
+func TestNameJoinsGroup(t *testing.T) {
+	for _, engine := range ns.Engines() {
+		w := newTown(t)
+		if _, err := w.run("n", ns.Run{Source: "const F = 2; type T int; func P() any { return T(F) / 4 }; P()", Engine: engine}); err != nil {
+			t.Fatal(err)
+		}
+		w.play(`
+			n> const (B = 1; F = 9); P() => 2
+			n> type (S string; T float64); P() => 2.25`)
+	}
 }

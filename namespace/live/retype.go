@@ -55,6 +55,9 @@ func (l *Loaded) addRetyped(u *unit, missing []string) ([]string, error) {
 // the cell assigns the variables without reading them, they start with zero values.
 // Otherwise the cell is refused.
 func (t *tx) resetUnfit(names []string, u *unit, err error) error {
+	if len(u.TypeChanges) == 0 && len(u.GuestMembers) > 0 && item.HoldsFuncs(t.live.items[item.VarPrefix+names[0]]) {
+		return &ns.CompileError{Msgs: []string{fmt.Sprintf(`%s holds a function that no longer fits the types of an imported namespace: remove it with "farm remove"`, names[0])}}
+	}
 	if len(u.TypeChanges) == 0 {
 		return err
 	}
