@@ -101,6 +101,8 @@ type Machine struct {
 
 	writing sync.Mutex // held while the store is written or replaced; lock it before mu
 
+	backups atomic.Int32 // number of open backups
+
 	received receivedSnapshots // received snapshots that are not restored yet
 
 	mu             sync.RWMutex // guards the fields below
@@ -194,6 +196,11 @@ func removeLeftovers(dir string) error {
 		}
 	}
 	return nil
+}
+
+// OwnsFile reports whether a file in the data folder is the state, or a temporary file of it.
+func OwnsFile(name string) bool {
+	return strings.HasPrefix(name, stateFile) || strings.HasPrefix(name, restorePrefix) || strings.HasPrefix(name, incomingPrefix)
 }
 
 // publishReached publishes the index that the state has reached. The caller must hold mu.

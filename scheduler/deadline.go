@@ -111,14 +111,14 @@ const (
 )
 
 // Verdict returns the reason why Step failed a task without a report of a worker. kind is
-// "expired" or "dependency", and detail is for people. For other tasks, kind is empty.
+// "expired", "dependency" or "interrupted", and detail is for people. For other tasks, kind is empty.
 func (t *TaskRecord) Verdict() (kind, detail string) {
 	if t.State != Failed || len(t.Causes) == 0 || len(t.Outcome) > 0 {
 		return "", ""
 	}
 	_, cause, _ := strings.Cut(t.Causes[len(t.Causes)-1], ": ") // without "attempt N"
 	kind, detail, _ = strings.Cut(cause, ": ")
-	if kind != expired && kind != dependency {
+	if kind != expired && kind != dependency && kind != interrupted {
 		return "", ""
 	}
 	return kind, detail

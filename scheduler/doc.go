@@ -102,6 +102,7 @@
 //	s/<schedule>              a schedule
 //	N/<node>                  the newest start of a node
 //	D                         the reason why the farm takes no new work, if disks are full
+//	B                         the time of the backup from which the farm was restored
 //	S                         the stage of security, the keys of the nodes, and the authority
 //	T/<token>                 a token
 //	A                         the counters of the audit log

@@ -1,0 +1,65 @@
+package fsm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+
+	"github.com/hashicorp/raft"
+
+	"farm/scheduler"
+)
+
+// LoadBackup creates a state in dir from the snapshot of a backup, and checks its records. dir must
+// not have a state yet. The machine is not for raft: it returns failures as errors.
+func LoadBackup(ctx context.Context, dir string, h *BackupHeader, snapshot io.Reader) (*Machine, error) {
+	if err := checkLevel(h.Level); err != nil {
+		return nil, err
+	}
+	m, err := Open(MachineOptions{Dir: dir, Logger: slog.New(slog.DiscardHandler), Fatal: func(error) {}})
+	if err != nil {
+		return nil, err
+	}
+	if err = m.Restore(io.NopCloser(snapshot)); err == nil {
+		m.View(func(s *scheduler.State) {
+			err = catchFaults(stateFile, func() error { return checkBackup(ctx, s, h, m.pos.Applied) })
+		})
+	}
+	if err != nil {
+		return nil, errors.Join(err, m.Close())
+	}
+	return m, nil
+}
+
+func checkBackup(ctx context.Context, s *scheduler.State, h *BackupHeader, index uint64) error {
+	if index != h.Index || s.Cluster() != h.Cluster || s.Trust().Generation > 0 && !h.Secured {
+		return badSnapshot("it does not match the header of the backup")
+	}
+	err := s.CheckRecords(ctx.Err)
+	if _, newer := errors.AsType[*scheduler.VersionError](err); newer {
+		return fmt.Errorf("fsm: %w: %w", ErrNewerFormat, err)
+	}
+	if err != nil && ctx.Err() == nil {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return err
+}
+
+// Refound turns a machine from LoadBackup into the first state of a new farm, whose only member has
+// the given address. For raft that state is an installed snapshot of the first term, so it needs
+// no log. The state is on disk after Close.
+func (m *Machine) Refound(c *scheduler.Refounding, address string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := catchFaults(stateFile, func() error { return m.state.Refound(c) }); err != nil {
+		return err
+	}
+	index := m.pos.Applied + 1
+	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(c.Member.Node), Address: raft.ServerAddress(address)}}}
+	m.pos = position{}
+	m.pos.applyClaim(&claim{index, 1, alone, index})
+	m.advance(&raft.Log{Index: index, Term: 1})
+	return nil
+}

@@ -1,0 +1,174 @@
+package scheduler
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/wire"
+)
+
+// RestoredFarms is the lowest feature level of a farm that was created from a backup.
+const RestoredFarms = 2
+
+const (
+	// backupKey is the key of the record with the date of the backup from which the farm was created.
+	backupKey = "B"
+	// epochGap is added to the epoch of a restored farm, because the original farm has used further
+	// epochs since the backup.
+	epochGap = 1 << 32
+	// interrupted is the first word of the cause if Refound fails a task.
+	interrupted = "interrupted"
+	// restoredBy is the creator of the tokens that only lend their rights to restored work.
+	restoredBy = "restore"
+)
+
+// Refounding describes the new farm into which Refound turns the state of a backup.
+type Refounding struct {
+	Cluster     string
+	Taken, Now  int64 // calendar times of the backup and of the restore
+	FailRunning bool  // running tasks fail, instead of being queued again
+	// NextTime returns the first time of a schedule after a calendar time.
+	NextTime func(x *Schedule, after int64) (int64, error)
+
+	Member Member // the only node
+	// Authority, if set, secures the farm anew, and Admin is the key of its only usable token.
+	// Otherwise the farm keeps its authority and tokens, or stays open.
+	Authority *Authority
+	Admin     Fingerprint
+}
+
+// Refound turns the state of a backup into the first state of a new farm. It is not a command:
+// other replicas receive the result as a snapshot. After an error the state is unusable.
+func (s *State) Refound(c *Refounding) error {
+	s.raiseLevel(&RaiseLevel{RestoredFarms})
+	s.setFull(&SetFull{})
+	running := s.liveWhere(func(t *TaskRecord) bool { return t.State == Running })
+	s.forgetNodes()
+	s.Advance(s.logTime(c.Now))
+	if c.FailRunning {
+		s.failInterrupted(running)
+	}
+	if err := s.skipGap(c.NextTime); err != nil {
+		return err
+	}
+	if r := s.refoundTrust(c); r.Code != OK {
+		return fmt.Errorf("create the first token: %s", r.Detail)
+	}
+	s.cluster = c.Cluster
+	s.Epoch += epochGap
+	s.rec.Put(backupKey, wire.AppendInt([]byte{recordVersion}, c.Taken))
+	s.Step(&Tick{})
+	s.Effects() // the new farm has no workers and no clients yet
+	return nil
+}
+
+// RestoredFrom returns the calendar time of the backup from which the farm was created, or 0.
+func (s *State) RestoredFrom() int64 {
+	b := s.rec.Get(backupKey)
+	if b == nil {
+		return 0
+	}
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		panic(&VersionError{"record of the backup", v, recordVersion})
+	}
+	return r.Int()
+}
+
+// forgetNodes removes all workers and the starts of all nodes. Running tasks are queued again
+// without blame.
+func (s *State) forgetNodes() {
+	workers := slices.Clone(s.Workers())
+	for _, w := range workers { // so that none receives the tasks of another
+		s.workerIdle(&DrainWorker{Worker: w.ID, Drain: true})
+	}
+	for _, w := range workers {
+		s.workerLost(&WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
+	}
+	var starts []string
+	s.rec.Scan(startKey(""), "", func(key string, _ []byte) bool {
+		starts = append(starts, key)
+		return true
+	})
+	for _, key := range starts {
+		s.rec.Delete(key)
+	}
+}
+
+// failInterrupted fails tasks, the newest first, unless they have ended meanwhile.
+func (s *State) failInterrupted(tasks []*TaskRecord) {
+	for _, t := range slices.Backward(tasks) {
+		if !t.State.Final() {
+			t.addCause(interrupted + ": the farm was restored from a backup in which the task was running")
+			s.finish(t, Failed, nil)
+		}
+	}
+}
+
+// skipGap moves each schedule that is due to its next time in the future.
+func (s *State) skipGap(nextTime func(*Schedule, int64) (int64, error)) error {
+	for _, x := range s.Schedules() {
+		if x.Paused || x.Next > s.Today() {
+			continue
+		}
+		next, err := nextTime(x, max(s.Today(), x.Last))
+		if err != nil {
+			return fmt.Errorf("schedule %s: %w", x.Name, err)
+		}
+		s.fireSchedule(&FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next})
+	}
+	return nil
+}
+
+// refoundTrust makes the new node the only member, and replaces the authority if c has one.
+func (s *State) refoundTrust(c *Refounding) Result {
+	s.keepRightsOfNodes()
+	if c.Authority == nil && s.trust.Stage < StageTokens { // at StageNodes no further node could join
+		s.trust = &Trust{}
+		s.rec.Delete(trustKey)
+		return Result{Code: OK}
+	}
+	s.audit(adminEvents, "farm.restore", c.Cluster, "from a backup of "+s.cluster)
+	m := c.Member
+	m.Enrolled, m.Joined = s.Clock, true
+	s.changeTrust(func(t *Trust) { t.Members = []Member{m} })
+	s.audit(adminEvents, "node.enroll", m.Node, describeKey(m.Key))
+	if c.Authority == nil {
+		return Result{Code: OK}
+	}
+	s.changeTrust(func(t *Trust) {
+		t.Stage, t.Chain = StageSecured, nil
+		t.addAuthority(*c.Authority)
+	})
+	for _, t := range s.Tokens() {
+		s.tokens.remove(t)
+		if t.May(MayRun).Code == OK { // other tokens own no work
+			s.retire(*t)
+		}
+	}
+	return s.createToken(&CreateToken{Grant: adminGrant(FirstToken, c.Admin)})
+}
+
+// keepRightsOfNodes adds a token for each member whose key has requested unfinished work, which would
+// lose its rights together with the member.
+func (s *State) keepRightsOfNodes() {
+	for _, m := range s.trust.Members {
+		id := NodePrefix + m.Node
+		if slices.ContainsFunc(s.Schedules(), func(x *Schedule) bool { return x.By == id }) ||
+			len(s.liveWhere(func(t *TaskRecord) bool { return t.By == id })) > 0 {
+			s.retire(Token{ID: id, Grant: adminGrant(m.Node, m.Key), Created: m.Enrolled})
+		}
+	}
+}
+
+// retire stores a token with which nobody can connect. Its tasks and schedules keep its rights, and
+// its name becomes free for a new token.
+func (s *State) retire(t Token) {
+	const prefix = "restored-"
+	name := prefix + strings.TrimPrefix(t.Name, prefix)
+	t.Name, t.By, t.Generation = name[:min(len(name), MaxTokenName)], restoredBy, s.trust.Generation
+	t.Key = sha256.Sum256([]byte("this text is longer than a public key: " + t.ID))
+	s.tokens.put(&t)
+}
