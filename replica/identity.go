@@ -33,6 +33,7 @@ type starts struct {
 const (
 	identityFormat = 1
 	instanceSize   = 16 // bytes
+	lockFile       = "LOCK"
 )
 
 func identityPath(dir string) string { return filepath.Join(dir, "node.json") }
@@ -40,6 +41,9 @@ func identityPath(dir string) string { return filepath.Join(dir, "node.json") }
 // readIdentity returns the identity in a data folder. If there is none, the error is
 // fs.ErrNotExist.
 func readIdentity(dir string) (me identity, err error) {
+	if err := checkRestored(dir); err != nil {
+		return me, err
+	}
 	path := identityPath(dir)
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -60,10 +64,7 @@ func loadIdentity(dir, id string) (identity, error) {
 	me, err := readIdentity(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if id == "" {
-			id = "n-" + randomHex(4)
-		}
-		me = identity{Format: identityFormat, ID: id, Instance: randomHex(instanceSize)}
+		me = newIdentity(id)
 	case err != nil:
 		return me, err
 	case id != "" && id != me.ID:
@@ -74,6 +75,14 @@ func loadIdentity(dir, id string) (identity, error) {
 		return me, nil
 	}
 	return me, writeIdentity(identityPath(dir), me)
+}
+
+// newIdentity returns the identity of a new data folder. If id is empty, the ID is random.
+func newIdentity(id string) identity {
+	if id == "" {
+		id = "n-" + randomHex(4)
+	}
+	return identity{Format: identityFormat, ID: id, Instance: randomHex(instanceSize)}
 }
 
 // writeIdentity replaces the file at path.
@@ -87,7 +96,7 @@ func writeIdentity(path string, me identity) error {
 
 // lockDir locks a data folder for this process. Closing the file unlocks it.
 func lockDir(dir string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, "LOCK"), os.O_CREATE|os.O_RDWR|syscall.O_CLOEXEC, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR|syscall.O_CLOEXEC, 0o600)
 	if err != nil {
 		return nil, err
 	}

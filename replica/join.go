@@ -115,7 +115,7 @@ func (n *members) checkAdvertised(ctx context.Context) {
 	case p.err != nil:
 		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.apiAddr, "because", reason(p.err))
 	case p.info.Instance != n.instance:
-		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.apiAddr, "node", p.info.Id)
+		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.apiAddr, "other", p.info.Id)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 const ownViewTimeout = 500 * time.Millisecond
 
 // statusFor returns the status of the cluster. If stale is true, it contains only the addresses
-// of the members. If own is true as well, this node also asks the members and reports which of
+// of the members. If own is true, this node asks the members, but not for their hashes, and reports which of
 // them answer.
 func (n *service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	ask := func(s consensus.Server, addr string) *api.NodeInfo {
@@ -27,7 +27,7 @@ func (n *service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 		return info
 	}
 	switch {
-	case stale && own:
+	case own:
 		limited, cancel := context.WithTimeout(ctx, ownViewTimeout)
 		defer cancel()
 		ask = func(s consensus.Server, addr string) *api.NodeInfo {
@@ -72,7 +72,7 @@ func (n *service) buildStatus(ask func(s consensus.Server, addr string) *api.Nod
 	wg.Wait()
 	attached := n.dispatch.attached()
 	n.fsm.View(func(s *scheduler.State) {
-		v.Level, v.Full = s.Level, s.Full()
+		v.Level, v.Full, v.RestoredFrom = s.Level, s.Full(), s.RestoredFrom()
 		c := s.Counts()
 		v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = c.Queued, c.Running, c.Succeeded, c.Failed, c.Cancelled
 		v.Queues = apiconv.Queues(s, "")

@@ -13,6 +13,7 @@ import (
 
 	"farm/fsm"
 	"farm/replica/consensus"
+	"farm/scheduler"
 )
 
 // ErrReplay means that replaying the log leads to a different state.
@@ -77,13 +78,18 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 	}
 	defer func() { err = errors.Join(err, again.Close()) }()
 	err = v.read(ctx, filepath.Join(dir, "raft"), m.Snapshots(), again)
-	if errors.Is(err, consensus.ErrNoLog) && v.Applied == 0 {
-		return v, nil // the node died during its first start
+	if chained, _ := m.Chain(); errors.Is(err, consensus.ErrNoLog) && (v.Applied == 0 || chained == 0 && wasRestored(m)) {
+		return v, nil // the node died during its first start, or has not started since a restore
 	}
 	if err != nil || !v.Replayed {
 		return v, err
 	}
 	return v, v.compare(ctx, m, again)
+}
+
+func wasRestored(m *fsm.Machine) (restored bool) {
+	m.View(func(s *scheduler.State) { restored = s.RestoredFrom() != 0 })
+	return restored
 }
 
 // read reads the whole log. It applies the entries that the state contains to again, if none is

@@ -383,6 +383,8 @@ type Status struct {
 	// Full is the reason why the farm accepts no new work, usually nodes with full disks. It is
 	// empty while the farm accepts work.
 	Full string
+	// RestoredFrom is the time of the backup from which the farm was created; zero for other farms.
+	RestoredFrom time.Time
 
 	Security Security
 }
@@ -436,7 +438,7 @@ func newStatus(s *api.Status) *Status {
 			Applied: n.Applied, Hash: n.Hash, Reachable: n.Reachable, Version: n.Version, Refused: n.Refused, Withdrawn: n.Withdrawn, Goroutines: int(n.Goroutines), Level: levelOf(n),
 			ClockAhead: time.Duration(n.ClockAhead)})
 	}
-	out.HeldBackBy = heldBackBy(out)
+	out.HeldBackBy, out.RestoredFrom = heldBackBy(out), unixTime(s.GetRestoredFrom())
 	for _, q := range s.GetQueues() {
 		out.Queues = append(out.Queues, newQueue(q))
 	}

@@ -1,5 +1,202 @@
 package main
 
-import "github.com/urfave/cli/v2"
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
 
-func (a *app) backupCommand() *cli.Command { return &cli.Command{Name: "backup", Hidden: true} }
+	"github.com/urfave/cli/v2"
+
+	"farm/backup"
+)
+
+func (a *app) backupCommand() *cli.Command {
+	return &cli.Command{
+		Name: "backup", Usage: "save the whole farm to a file while it runs",
+		UsageText: "farm backup [--key KEY] [flags] FILE\nfarm backup --keep N [--key KEY] [flags] FOLDER\nfarm backup VERB [flags] FILE",
+		Description: "The backup contains everything that the farm has acknowledged before. It is compressed and has checksums. The " +
+			"file appears when it is complete, and only you can read it. FILE may be - for standard output. In a FOLDER, the " +
+			"file is named after the farm and the time. The command needs a token with the role admin.",
+		Subcommands: []*cli.Command{a.backupVerifyCommand(), a.backupKeyCommand()},
+		Flags: a.clientFlags(
+			&cli.StringSliceFlag{Name: "key", Usage: "encrypt for `KEY`: a public key (age1…) or a file with keys; may be repeated"},
+			&cli.IntFlag{Name: "keep", Usage: "afterwards remove all but the newest `N` backups of this farm from FOLDER"}),
+		Action: func(c *cli.Context) error {
+			args, err := wantArgs(c, 1, 1)
+			switch {
+			case err != nil:
+				return err
+			case args[0] == "":
+				return usageErrorf("backup: the name of the file is empty")
+			case c.IsSet("keep") && c.Int("keep") < 1:
+				return usageErrorf("backup: --keep must be at least 1")
+			case args[0] == "-" && (c.IsSet("keep") || c.Bool("json")):
+				return usageErrorf("backup: --keep, --json and -o do not work with standard output")
+			case args[0] == "-" && a.io.outTerm:
+				return usageErrorf("backup: a terminal cannot show a backup: name a file, or redirect the output")
+			}
+			keys, err := backupKeys(c)
+			if err != nil {
+				return err
+			}
+			a.onlyReads = true
+			return a.withFarm(c, func(ctx context.Context, conn *connection) error { return a.runBackup(ctx, conn, c, args[0], keys) })
+		},
+	}
+}
+
+func (a *app) runBackup(ctx context.Context, conn *connection, c *cli.Context, path string, keys []backup.Key) (err error) {
+	var d *backup.Description
+	switch {
+	case path == "-":
+		d, err = backup.Save(ctx, conn.Client, a.io.out, keys...)
+		path = "standard output"
+	case c.IsSet("keep") || isFolder(path) || strings.HasSuffix(path, "/"):
+		d, path, err = backup.SaveInFolder(ctx, conn.Client, path, c.Int("keep"), keys...)
+	default:
+		d, err = backup.SaveFile(ctx, conn.Client, path, keys...)
+	}
+	if err != nil {
+		return fmt.Errorf("backup: %w", err)
+	}
+	return a.printObject(c, jsonBackup(d, path), func() {
+		a.io.message("saved %s to %s", backupText(d), path)
+		if d.Secured && !d.Encrypted {
+			a.io.message("the backup contains all data and the key of the farm's authority: keep it secret, or encrypt it with --key")
+		}
+	})
+}
+
+func (a *app) backupVerifyCommand() *cli.Command {
+	return &cli.Command{
+		Name: "verify", Usage: "check that a backup can be restored", UsageText: "farm backup verify [--key FILE] [--json] FILE",
+		Description: "Restore the backup into a temporary folder in TMPDIR, compare all checksums, and read its tasks, variables " +
+			"and schedules. The command needs no farm. FILE may be - for standard input.",
+		Flags: append([]cli.Flag{decryptFlag()}, jsonFlags()...),
+		Action: func(c *cli.Context) error {
+			return a.readBackup(c, func(r io.Reader, keys []backup.Key) error {
+				v, err := backup.Verify(c.Context, r, keys...)
+				if err != nil {
+					return err
+				}
+				return a.printObject(c, jsonInventory(v, c.Args().First()), func() { fmt.Fprintf(a.io.out, "sound: %s\n", inventoryText(v)) })
+			})
+		},
+	}
+}
+
+func (a *app) backupKeyCommand() *cli.Command {
+	return &cli.Command{
+		Name: "key", Usage: "create a key for encrypted backups", UsageText: "farm backup key FILE",
+		Description: "Write a secret key to a new file, and print its public key. The public key is enough to take backups. Nobody " +
+			"can restore them without the file, so keep it away from the farm. Keys from age-keygen work too.",
+		Action: func(c *cli.Context) error {
+			secret, public, err := backup.NewKey()
+			err = a.writeSecret(func(*cli.Context) (string, error) { return "# public key: " + public + "\n" + secret, err })(c)
+			if err == nil && c.Args().First() != "-" {
+				fmt.Fprintln(a.io.out, public)
+			}
+			return err
+		},
+	}
+}
+
+func decryptFlag() cli.Flag {
+	return &cli.StringSliceFlag{Name: "key", Usage: "decrypt with the secret key in `FILE`; may be repeated"}
+}
+
+// backupKeys returns the keys of --key.
+func backupKeys(c *cli.Context) (all []backup.Key, err error) {
+	for _, value := range c.StringSlice("key") {
+		if strings.Contains(value, "AGE-SECRET-KEY-") {
+			return nil, usageErrorf("--key: put a secret key into a file, because other users can see command lines")
+		}
+		keys, err := readBackupKeys(value)
+		if err != nil {
+			return nil, usageErrorf("--key %q: %v", value, err)
+		}
+		all = append(all, keys...)
+	}
+	return all, nil
+}
+
+func readBackupKeys(value string) ([]backup.Key, error) {
+	f, err := os.Open(value)
+	switch {
+	case err == nil:
+		defer f.Close()
+		return backup.ReadKeys(f)
+	case value == "" || strings.HasPrefix(value, "age1"):
+		return backup.ReadKeys(strings.NewReader(value))
+	}
+	return nil, missingFile(err)
+}
+
+// readBackup calls read with the backup that the only argument names, and with the keys of --key.
+func (a *app) readBackup(c *cli.Context, read func(io.Reader, []backup.Key) error) error {
+	args, err := wantArgs(c, 1, 1)
+	if err != nil {
+		return err
+	}
+	keys, err := backupKeys(c)
+	if err != nil {
+		return err
+	}
+	name, in := "standard input", io.Reader(a.io.in)
+	if args[0] != "-" {
+		f, err := os.Open(args[0])
+		if err != nil {
+			return missingFile(err)
+		}
+		defer f.Close()
+		name, in = args[0], f
+	}
+	err = read(in, keys)
+	for _, ofFile := range []error{backup.ErrNotBackup, backup.ErrDamaged, backup.ErrNewer, backup.ErrKey} {
+		if errors.Is(err, ofFile) {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return err
+}
+
+func backupText(d *backup.Description) string {
+	return fmt.Sprintf("farm %s as of %s (log entry %d)", d.Cluster, d.Taken.UTC().Format(time.RFC3339), d.Index)
+}
+
+func inventoryText(v *backup.Inventory) string {
+	return fmt.Sprintf("%s; namespaces: %d, schedules: %d, tasks: %d queued, %d running", backupText(&v.Description), v.Namespaces, v.Schedules, v.Tasks.Queued, v.Tasks.Running)
+}
+
+type backupJSON struct {
+	File       string         `json:"file" about:"path of the backup"`
+	Cluster    string         `json:"cluster" about:"ID of the farm that was saved"`
+	Taken      string         `json:"taken" about:"time of the backup"`
+	Index      uint64         `json:"index" about:"last log entry in the backup"`
+	Level      int            `json:"level" about:"feature level of the farm"`
+	Version    string         `json:"version" about:"version of the node that sent the backup"`
+	Secured    bool           `json:"secured" about:"whether it contains tokens and the key of the farm's authority"`
+	Encrypted  bool           `json:"encrypted" about:"whether the file is encrypted"`
+	StateBytes int64          `json:"state_bytes" about:"size before compression"`
+	Content    *inventoryJSON `json:"content,omitempty" about:"only for verify and restore: content of the backup"`
+}
+
+type inventoryJSON struct {
+	Namespaces int        `json:"namespaces" about:"number of namespaces"`
+	Schedules  int        `json:"schedules" about:"number of schedules"`
+	Tasks      countsJSON `json:"tasks" about:"numbers of tasks"`
+}
+
+func jsonBackup(d *backup.Description, file string) backupJSON {
+	return backupJSON{file, d.Cluster, jsonTime(d.Taken), d.Index, d.Level, d.Version, d.Secured, d.Encrypted, d.StateBytes, nil}
+}
+
+func jsonInventory(v *backup.Inventory, file string) backupJSON {
+	out := jsonBackup(&v.Description, file)
+	out.Content = &inventoryJSON{v.Namespaces, v.Schedules, countsJSON(v.Tasks)}
+	return out
+}

@@ -143,6 +143,7 @@ func wrongCommand(commands []*cli.Command, words []string) string {
 		return "there is no such verb"
 	case verb == nil:
 		return ""
+	case verb.Name == "backup": // it takes a file or a verb
 	case len(commands) > 0 && len(words) > 0 && words[0] != "VERB" && !strings.HasPrefix(words[0], "-"):
 		return "there is no such verb under it"
 	}

@@ -69,7 +69,7 @@ type progressJSON struct {
 }
 
 type errorJSON struct {
-	Kind    string   `json:"kind" about:"compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency or internal; for a handler also error (a returned error) and stuck"`
+	Kind    string   `json:"kind" about:"compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency, interrupted or internal; for a handler also error (a returned error) and stuck"`
 	Message string   `json:"message" about:"text for people; positions in a cell are line:column"`
 	Stack   []string `json:"stack,omitempty" about:"stack of a panic, innermost function first"`
 }
@@ -189,10 +189,12 @@ type statusJSON struct {
 	Queues  []queueJSON  `json:"queues" about:"queues, as in queue list"`
 	Level   int          `json:"level" about:"feature level of the farm"`
 	// HeldBackBy is absent if nothing prevents a higher level.
-	HeldBackBy []string `json:"held_back_by,omitempty" about:"nodes that prevent a higher level: older versions of farm, or not reachable"`
+	HeldBackBy []string `json:"held_back_by,omitempty" about:"nodes that prevent a higher level: older versions of farm, started with --hold-level, or not reachable"`
 	Confirmed  bool     `json:"confirmed" about:"whether a majority of the nodes confirms this status; if not, nodes has the view of each node, and the other fields are empty"`
 	Full       string   `json:"full,omitempty" about:"reason why the farm accepts no new tasks: nodes, their folders and their free space"`
 	Security   string   `json:"security,omitempty" about:"open, secured, or mixed if clients with and without a token are accepted"`
+
+	RestoredFrom string `json:"restored_from,omitempty" about:"time of the backup from which the farm was created"`
 }
 
 type nodeJSON struct {
@@ -243,6 +245,7 @@ type countsJSON struct {
 
 func jsonStatus(s *tasks.Status) statusJSON {
 	out := statusJSON{Leader: s.Leader, Term: s.Term, Nodes: []nodeJSON{}, Workers: []workerJSON{}, Tasks: countsJSON(s.Tasks), Queues: []queueJSON{}, Level: s.Level, HeldBackBy: s.HeldBackBy, Confirmed: true, Full: s.Full, Security: string(s.Security.Mode)}
+	out.RestoredFrom = jsonTime(s.RestoredFrom)
 	labels := labelsOfNodes(s)
 	for _, n := range s.Nodes {
 		out.Nodes = append(out.Nodes, jsonNode(n, labels[n.ID]))
@@ -463,6 +466,7 @@ var schemas = []schema{
 	{[]string{"audit"}, "One line for each event.", auditJSON{}},
 	{[]string{"bench"}, "One object; `go doc farm/bench Report` describes the fields.", bench.Measurement{}},
 	{[]string{"chaos"}, "One line for each scenario; `go doc farm/chaos Report` describes the fields. Times are nanoseconds.", chaos.Report{}},
+	{[]string{"backup", "backup verify", "restore"}, "One object. `restore --ns` prints nothing.", backupJSON{}},
 	{[]string{"verify"}, "One object if the folder is sound.", verifyJSON{}},
 	{[]string{"set", "remove", "ns remove", "ns restore", "ns fork", "ns import", "node remove", "cron remove", "token remove"}, "Nothing. The exit code 0 reports success.", nil},
 }

@@ -48,6 +48,9 @@ func (a *app) showStatus(s *tasks.Status) {
 	t := s.Tasks
 	fmt.Fprintf(a.io.out, "tasks  %d queued, %d running, %d succeeded, %d failed, %d cancelled\n", t.Queued, t.Running, t.Succeeded, t.Failed, t.Cancelled)
 	fmt.Fprintln(a.io.out, securityText(s.Security))
+	if !s.RestoredFrom.IsZero() {
+		fmt.Fprintf(a.io.out, "restored from a backup of %s\n", s.RestoredFrom.UTC().Format(time.RFC3339))
+	}
 	if len(s.HeldBackBy) > 0 {
 		fmt.Fprintf(a.io.out, "a higher level waits until %s\n", levelWaits(s))
 	}
@@ -97,6 +100,8 @@ func levelWaits(s *tasks.Status) string {
 	for _, n := range s.Nodes {
 		switch {
 		case !slices.Contains(s.HeldBackBy, n.ID):
+		case n.Version != "" && slices.ContainsFunc(s.Nodes, func(o tasks.NodeStatus) bool { return o.Version == n.Version && o.Level > n.Level }):
+			nodes = append(nodes, n.ID+" restarts without --hold-level")
 		case n.Reachable:
 			nodes = append(nodes, fmt.Sprintf("%s, which runs %s, is upgraded", n.ID, cmp.Or(n.Version, "an older version")))
 		default:

@@ -1,0 +1,107 @@
+// Package backup saves a running farm to a file, and creates new farms from such files.
+//
+// A backup contains the whole state at one log index. The file is a Zstandard stream, inside an age
+// file if it is encrypted, so the commands zstd and age can read it. All functions stream the data.
+// Those that read a backup need about as much memory and disk space as a node with that state.
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"filippo.io/age"
+	"github.com/klauspost/compress/zstd"
+
+	"farm/fsm"
+	"farm/replica"
+	"farm/scheduler"
+	"farm/tasks"
+)
+
+// Errors of the functions that read a backup.
+var (
+	// ErrNotBackup is returned for a file of another kind.
+	ErrNotBackup = fsm.ErrNotBackup
+	// ErrDamaged is returned for a backup that is incomplete or does not match its checksums.
+	ErrDamaged = errors.New("the backup is damaged")
+	// ErrNewer is returned for a backup that only a newer version of farm can read.
+	ErrNewer = fsm.ErrNewerFormat
+	// ErrKey is returned if the keys do not fit the backup.
+	ErrKey = errors.New("cannot decrypt the backup")
+	// ErrNotEmpty is returned if the folder of a restore contains data.
+	ErrNotEmpty = replica.ErrNotEmpty
+)
+
+// Description describes a backup.
+type Description struct {
+	Cluster    string    // ID of the farm
+	Taken      time.Time // by the farm's calendar
+	Index      uint64    // last log entry in the backup
+	Level      int       // feature level
+	Version    string    // version of the node that sent it
+	Secured    bool      // it contains the key of the farm's authority
+	Encrypted  bool
+	StateBytes int64 // size before compression
+}
+
+func describe(h *fsm.BackupHeader, encrypted bool) Description {
+	return Description{h.Cluster, time.Unix(0, h.Taken), h.Index, int(h.Level), h.Version, h.Secured, encrypted, h.Bytes}
+}
+
+// Save writes a backup of a running farm to w. It contains all changes that were acknowledged before
+// the call. With keys, only the holders of their secret parts can read it. The errors are those of
+// [tasks.Client.OpenBackup] and of w.
+func Save(ctx context.Context, c *tasks.Client, w io.Writer, keys ...Key) (*Description, error) {
+	stream, err := c.OpenBackup(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer stream.Close()
+	in := &watchedReader{ctx: ctx, r: stream}
+	d, err := pack(w, in, keys)
+	if err != nil && in.err != nil {
+		return nil, in.err
+	}
+	return d, err
+}
+
+// pack checks, compresses and encrypts the bytes that a node sends. After an error the output has no
+// valid end.
+func pack(w io.Writer, from io.Reader, keys []Key) (*Description, error) {
+	h, err := fsm.ReadBackupHeader(from)
+	if err != nil {
+		return nil, err
+	}
+	if !scheduler.ValidName(h.Cluster) { // it becomes part of file names
+		return nil, fmt.Errorf("%w: %.100q is not the ID of a farm", ErrDamaged, h.Cluster)
+	}
+	endEncryption := func() error { return nil }
+	if len(keys) > 0 {
+		encrypted, err := age.Encrypt(w, recipients(keys)...)
+		if err != nil {
+			return nil, fmt.Errorf("encrypt the backup: %w", err)
+		}
+		w, endEncryption = encrypted, encrypted.Close
+	}
+	// The machine may be a node, so compression gets one processor and the fastest level.
+	z, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
+	if err != nil {
+		return nil, err
+	}
+	if _, err := z.Write(h.Encode()); err != nil {
+		return nil, err
+	}
+	if err := h.CopySnapshot(z, from); err != nil {
+		return nil, err
+	}
+	if err := z.Close(); err != nil {
+		return nil, err
+	}
+	if err := endEncryption(); err != nil {
+		return nil, err
+	}
+	return new(describe(h, len(keys) > 0)), nil
+}

@@ -1,0 +1,121 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/durable"
+	"farm/tasks"
+)
+
+const (
+	// nameLayout is the end of the name of a backup in a folder. The ID of the farm precedes it.
+	nameLayout = "-20060102T150405Z.backup"
+	// partialPrefix begins the name of a file while it is written.
+	partialPrefix = ".farm-partial-"
+	// abandonedAfter is the time without a write after which a partial file belongs to a dead process.
+	abandonedAfter = 24 * time.Hour
+)
+
+// SaveFile is Save for a file that only its owner can read. The file appears, or replaces an older one,
+// when it is complete and on disk.
+func SaveFile(ctx context.Context, c *tasks.Client, path string, keys ...Key) (*Description, error) {
+	if old, err := os.Stat(path); err == nil && !old.Mode().IsRegular() {
+		return nil, fmt.Errorf("%w: %s is not a regular file", tasks.ErrInvalid, path)
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	return saveAs(ctx, c, filepath.Dir(path), keys, func(*Description) string { return path })
+}
+
+// SaveInFolder is SaveFile for a file that is named after the farm and the time. If keep is positive,
+// it then removes the oldest backups of this farm from the folder, so that keep of them remain.
+func SaveInFolder(ctx context.Context, c *tasks.Client, dir string, keep int, keys ...Key) (d *Description, path string, err error) {
+	if err := durable.MkdirAll(filepath.Clean(dir)); err != nil {
+		return nil, "", err
+	}
+	d, err = saveAs(ctx, c, dir, keys, func(d *Description) string {
+		path = filepath.Join(dir, d.Cluster+d.Taken.UTC().Format(nameLayout))
+		return path
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	if keep > 0 {
+		if err := prune(path, d.Cluster, keep); err != nil {
+			return d, path, fmt.Errorf("%s is complete, but older backups remain: %w", path, err)
+		}
+	}
+	return d, path, nil
+}
+
+func saveAs(ctx context.Context, c *tasks.Client, dir string, keys []Key, path func(*Description) string) (*Description, error) {
+	f, err := os.CreateTemp(dir, partialPrefix)
+	if wrong, ok := errors.AsType[*fs.PathError](err); ok {
+		return nil, fmt.Errorf("create a file in %s: %w", dir, wrong.Err)
+	} else if err != nil {
+		return nil, err
+	}
+	defer os.Remove(f.Name())
+	d, err := Save(ctx, c, &syncingWriter{file: f}, keys...)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return nil, err
+	}
+	if err := os.Rename(f.Name(), path(d)); err != nil {
+		return nil, err
+	}
+	return d, durable.SyncFolder(dir)
+}
+
+// syncBytes is the number of bytes after which a syncingWriter waits for the disk.
+const syncBytes = 8 << 20
+
+// syncingWriter syncs a file in small steps. One large sync would stall a node on the same disk.
+type syncingWriter struct {
+	file     *os.File
+	unsynced int
+}
+
+func (w *syncingWriter) Write(p []byte) (int, error) {
+	n, err := w.file.Write(p)
+	if w.unsynced += n; err == nil && w.unsynced >= syncBytes {
+		w.unsynced, err = 0, w.file.Sync()
+	}
+	return n, err
+}
+
+// prune removes abandoned partial files, and all backups of a farm except for the new one and keep-1
+// others. The new one stays even if a wrong clock has given it an old name.
+func prune(newest, cluster string, keep int) error {
+	dir := filepath.Dir(newest)
+	files, err := os.ReadDir(dir)
+	for _, f := range slices.Backward(files) {
+		remove := false
+		switch info, gone := f.Info(); {
+		case gone != nil || !info.Mode().IsRegular() || f.Name() == filepath.Base(newest):
+		case strings.HasPrefix(f.Name(), partialPrefix):
+			remove = time.Since(info.ModTime()) > abandonedAfter
+		case isBackupOf(f.Name(), cluster):
+			keep--
+			remove = keep <= 0
+		}
+		if remove {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, f.Name())))
+		}
+	}
+	return err
+}
+
+func isBackupOf(name, cluster string) bool {
+	date, found := strings.CutPrefix(name, cluster)
+	_, err := time.Parse(nameLayout, date)
+	return found && err == nil
+}

@@ -1,0 +1,141 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"farm/fsm"
+	"farm/internal/credential"
+	"farm/internal/durable"
+	"farm/replica"
+	"farm/scheduler"
+	"farm/tasks"
+)
+
+// RestoreOptions configure a restore.
+type RestoreOptions struct {
+	Keys []Key // needed if the backup is encrypted
+	// FailInterrupted makes the tasks fail that were running. Otherwise they are queued again.
+	FailInterrupted bool
+
+	// NodeID is the ID of the first node; empty: a random one.
+	NodeID string
+	// Secret is a new secret from "farm secret create". It secures the new farm, and is its only
+	// usable token. Tasks and schedules keep the rights of their earlier tokens.
+	Secret string
+	// KeepTokens lets the new farm accept the tokens in the backup, including those that were
+	// revoked since. The backup of a secured farm needs either Secret or KeepTokens.
+	KeepTokens bool
+}
+
+// Inventory describes a backup and counts its content.
+type Inventory struct {
+	Description
+	Namespaces, Schedules int
+	Tasks                 tasks.TaskCounts
+}
+
+// Restore creates a new farm from a backup. It fills dir, which must be missing or empty, as the data
+// folder of the first node. The other nodes join that one with empty folders.
+func Restore(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (v *Inventory, err error) {
+	v = &Inventory{}
+	c := replica.RestoreConfig{Data: dir, ID: o.NodeID, FailRunning: o.FailInterrupted, KeepTokens: o.KeepTokens, Inspect: func(s *scheduler.State) {
+		v.Namespaces, v.Schedules, v.Tasks = len(s.Namespaces("", scheduler.MaxNamespaces)), len(s.Schedules()), tasks.TaskCounts(s.Counts())
+	}}
+	if o.Secret != "" {
+		secret, err := credential.Parse(o.Secret)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", tasks.ErrInvalid, err)
+		}
+		c.Secret = &secret
+	}
+	v.Description, err = unpack(ctx, r, o.Keys, func(h *fsm.BackupHeader, snapshot io.Reader) error { return replica.Restore(ctx, h, snapshot, c) })
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// RestoreLocal is Restore for the folder of "farm dev" or package embedded. The farm gets a new
+// secret, so o must not have NodeID, Secret or KeepTokens.
+func RestoreLocal(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (*Inventory, error) {
+	if o.NodeID != "" || o.Secret != "" || o.KeepTokens {
+		return nil, fmt.Errorf("%w: a local farm chooses its node IDs and its secret itself", tasks.ErrInvalid)
+	}
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
+	switch files, err := os.ReadDir(dir); {
+	case len(files) > 0:
+		return nil, fmt.Errorf("%w, but %s is not empty: stop its farm and move it away, or choose another folder", ErrNotEmpty, dir)
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	}
+	parent := filepath.Dir(dir)
+	if err := durable.MkdirAll(parent); err != nil {
+		return nil, err
+	}
+	building, err := os.MkdirTemp(parent, ".farm-restore-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(building)
+	secret, err := credential.LocalSecret(building, false)
+	if err := errors.Join(err, durable.WriteFile(filepath.Join(building, ".gitignore"), []byte("*\n"))); err != nil {
+		return nil, err
+	}
+	o.NodeID, o.Secret = "n1", secret.Text()
+	v, err := Restore(ctx, r, filepath.Join(building, o.NodeID), o)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Rename(building, dir); err != nil { // unlike os.Rename, it replaces an empty folder
+		return nil, fmt.Errorf("create %s: %w", dir, err)
+	}
+	return v, durable.SyncFolder(parent)
+}
+
+// Verify checks a backup by restoring it into a temporary folder.
+func Verify(ctx context.Context, r io.Reader, keys ...Key) (*Inventory, error) {
+	dir, err := os.MkdirTemp("", "farm-backup-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	return Restore(ctx, r, dir, RestoreOptions{Keys: keys, Secret: credential.NewFounder().Text()})
+}
+
+// ReadNamespace returns one namespace of a backup, for [tasks.Namespace.Import]. It loads and checks
+// the whole backup in a temporary folder. The error is tasks.ErrNotFound if the namespace is missing.
+func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...Key) (*tasks.Contents, error) {
+	dir, err := os.MkdirTemp("", "farm-backup-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	var c *tasks.Contents
+	_, err = unpack(ctx, r, keys, func(h *fsm.BackupHeader, snapshot io.Reader) error {
+		m, err := fsm.LoadBackup(ctx, dir, h, snapshot)
+		if err != nil {
+			return err
+		}
+		m.View(func(s *scheduler.State) {
+			if n := s.Namespace(name); n != nil && n.Exists() {
+				c = &tasks.Contents{Version: n.Version, Items: map[string][]byte{}}
+				s.Items(name, 0, func(key string, value []byte, _ uint64) { c.Items[key] = value })
+			}
+		})
+		return m.Close()
+	})
+	if err == nil && c == nil {
+		err = fmt.Errorf("%w: the backup has no namespace %s", tasks.ErrNotFound, name)
+	}
+	return c, err
+}

@@ -1,0 +1,166 @@
+package replica
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/fsm"
+	"farm/scheduler"
+)
+
+// Limits of backups.
+const (
+	MaxBackups  = fsm.MaxBackups // backups that a node sends at the same time
+	BackupStall = time.Minute    // time after which a node gives up a reader that takes no data
+	// BackupGrowth is the space in bytes that a backup may occupy in the state file. A larger state
+	// allows its own size. A backup never gets more than half of the free space on the disk.
+	BackupGrowth = 1 << 30
+)
+
+const (
+	backupPiece = 256 << 10 // bytes in one message
+	// backupRest is the pause after each piece, as a multiple of the time that the node took to read
+	// it. So the reads take at most a quarter of one processor, and of the time of the disk.
+	backupRest       = 3
+	backupCheckEvery = 100 * time.Millisecond
+)
+
+// Backup implements api.FarmServer. Any node that reaches the leader can send a backup.
+func (n *service) Backup(_ *api.BackupRequest, s api.Farm_BackupServer) error {
+	ctx := s.Context()
+	who, err := n.callerOf(ctx)
+	if err != nil {
+		return err
+	}
+	if err := n.catchUp(ctx); err != nil {
+		return err
+	}
+	h, snapshot, err := n.fsm.OpenBackup(ctx)
+	if errors.Is(err, fsm.ErrManyBackups) {
+		return status.Errorf(codes.ResourceExhausted, "node %s is sending %d backups, which is the limit", n.id, MaxBackups)
+	} else if err != nil {
+		return status.Error(codes.Unavailable, err.Error())
+	}
+	defer snapshot.Close()
+	if h.Secured && who == (caller{}) { // the key of the authority must not travel in plain text
+		return errNoToken
+	}
+	h.Version, h.Taken = n.cfg.Version, n.backupDate()
+	log := n.log.With("by", who.by, "to", peerOf(ctx).String(), "index", h.Index)
+	log.Info("a backup begins", "bytes", h.Bytes)
+	data := io.MultiReader(bytes.NewReader(h.Encode()), snapshot)
+	if err := n.sendBackup(ctx, data, s.Send, BackupStall, n.backupRoom(h)); err != nil {
+		log.Warn("a backup was not completed", "because", reason(err))
+		return err
+	}
+	log.Info("a backup was sent")
+	return nil
+}
+
+// backupDate returns the calendar time. It reads a copy of the clock, because a reading makes the
+// clock trust itself, which only the clock of a leader may do.
+func (n *replica) backupDate() int64 {
+	n.farmClock.mu.Lock()
+	c := farmClock{clock: n.farmClock.clock}
+	n.farmClock.mu.Unlock()
+	return c.logTime() + c.clock.Shift()
+}
+
+// catchUp waits until the state of this node contains all changes that were acknowledged before.
+func (n *replica) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, HoldTime)
+	defer cancel()
+	confirmed := n.leaderApplied
+	if n.level() == scheduler.FirstLevel && !n.leads() {
+		confirmed = n.oldLeaderApplied
+	}
+	if goal := confirmed(ctx); goal == 0 || n.fsm.WaitApplied(ctx, goal) != nil || n.cluster() == "" {
+		return status.Errorf(codes.Unavailable, "node %s has no contact with a leader, or has not caught up", n.id)
+	}
+	return nil
+}
+
+// oldLeaderApplied is leaderApplied for a leader that may run release bd744d1, which confirms its
+// index only as part of a status.
+func (n *replica) oldLeaderApplied(ctx context.Context) uint64 {
+	c, err := n.peers.conn(n.leaderAPI())
+	if err != nil {
+		return 0
+	}
+	_, _, term := n.raft.Leader()
+	r, _ := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}})
+	v := r.GetStatus()
+	for _, node := range v.GetNodes() {
+		if node.Id == v.Leader && v.Term == term {
+			return node.Applied
+		}
+	}
+	return 0
+}
+
+// backupRoom returns the space that a backup may occupy in the state file, in bytes.
+func (n *replica) backupRoom(h *fsm.BackupHeader) uint64 {
+	room := uint64(max(BackupGrowth, h.Bytes))
+	if free, _, err := n.cfg.fileSystem(n.cfg.Data); err == nil {
+		room = min(room, free/2)
+	}
+	return room
+}
+
+// sendBackup sends data in pieces. It gives up if one piece takes longer than stall, or if the backup
+// occupies more than room bytes of the state file. send must return when the stream ends.
+func (n *replica) sendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, room uint64) error {
+	limit := n.fsm.PinnedBytes() + room
+	var idleChecks atomic.Int64
+	done := make(chan error, 1)
+	go func() {
+		done <- sendPieces(ctx, data, func(m *api.BackupData) error {
+			idleChecks.Store(0)
+			return send(m)
+		})
+	}()
+	tick := time.NewTicker(backupCheckEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-tick.C:
+		}
+		if time.Duration(idleChecks.Add(1))*backupCheckEvery > stall {
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the reader took no data for %v", n.id, stall)
+		}
+		if n.fsm.PinnedBytes() > limit {
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the changes during the backup need more than %d MiB of its disk: write the backup to a faster place", n.id, room>>20)
+		}
+	}
+}
+
+func sendPieces(ctx context.Context, data io.Reader, send func(*api.BackupData) error) error {
+	for {
+		begun := time.Now()
+		piece := make([]byte, backupPiece) // gRPC may still use the previous one
+		size, err := data.Read(piece)
+		took := time.Since(begun)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return status.Errorf(codes.Unavailable, "the node stops, or has replaced its state: %v", err)
+		}
+		if err := send(&api.BackupData{Data: piece[:size]}); err != nil {
+			return err
+		}
+		if !sleep(ctx, min(backupRest*took, backupCheckEvery)) {
+			return ctx.Err()
+		}
+	}
+}

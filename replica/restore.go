@@ -1,0 +1,104 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"farm/fsm"
+	"farm/internal/clock"
+	"farm/internal/credential"
+	"farm/replica/apiconv"
+	"farm/replica/consensus"
+	"farm/scheduler"
+)
+
+// RestoreConfig describes the first node of a farm that Restore creates.
+type RestoreConfig struct {
+	Data        string // data folder; missing or empty
+	ID          string // node ID; empty: a random one
+	FailRunning bool   // tasks that were running fail, instead of being queued again
+	// The backup of a secured farm needs either Secret or KeepTokens. With Secret, that is the only
+	// token with which clients can connect.
+	Secret     *credential.Token
+	KeepTokens bool
+	// Inspect, if set, receives the unchanged state of the backup. It must not keep references.
+	Inspect func(*scheduler.State)
+}
+
+func (c *RestoreConfig) validate(h *fsm.BackupHeader) error {
+	var problem string
+	switch {
+	case c.Data == "":
+		problem = "the path of the data folder is missing"
+	case c.ID != "" && !scheduler.ValidName(c.ID):
+		problem = fmt.Sprintf("%q is not a valid node ID", c.ID)
+	case c.Secret != nil && c.KeepTokens:
+		problem = "use either --secret or --keep-tokens"
+	case c.Secret != nil && !c.Secret.Founds():
+		problem = `--secret needs a new file from "farm secret create", not the token of an existing farm`
+	case h.Secured && c.Secret == nil && !c.KeepTokens:
+		problem = `the backup is of a secured farm: pass --secret with a new file from "farm secret create", or --keep-tokens`
+	case !h.Secured && c.KeepTokens:
+		problem = "the backup is of an open farm, which has no tokens to keep: --secret secures the new farm"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%w: %s", ErrConfig, problem)
+}
+
+// Restore creates a new farm from the snapshot of a backup. It fills the data folder of the only
+// member, which other nodes can join after its start. After an error the folder has no data. The error
+// can be ErrConfig, ErrNotEmpty, ErrDataInUse, or an error of fsm.LoadBackup.
+func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c RestoreConfig) error {
+	if err := c.validate(h); err != nil {
+		return err
+	}
+	return fillFolder(c.Data, func() error {
+		m, err := fsm.LoadBackup(ctx, c.Data, h, snapshot)
+		if err != nil {
+			return err
+		}
+		return errors.Join(c.refound(m, h), m.Close())
+	})
+}
+
+// refound gives a loaded backup a new identity, and writes the other files of its node.
+func (c *RestoreConfig) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
+	if c.Inspect != nil {
+		m.View(c.Inspect)
+	}
+	me := newIdentity(c.ID)
+	keys, err := openKeyring(c.Data, me.ID, c.Secret)
+	if err != nil {
+		return err
+	}
+	farm := &scheduler.Refounding{Cluster: "c-" + randomHex(8), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
+		NextTime: apiconv.NextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.key}}
+	if c.Secret != nil {
+		if knowsSecret(m, c.Secret) {
+			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, ErrConfig)
+		}
+		farm.Authority, farm.Admin = new(storedAuthority(keys.founder)), c.Secret.Secret.Fingerprint()
+	}
+	// The node records its addresses when it starts, like a node that has moved.
+	if err := m.Refound(farm, consensus.JoinAddress("", "", me.Instance)); err != nil {
+		return err
+	}
+	m.View(func(s *scheduler.State) { keys.learn(s.Trust()) })
+	return cmp.Or(keys.settle(), writeIdentity(identityPath(c.Data), me))
+}
+
+// knowsSecret reports whether a secret has belonged to the farm of a state, or to one from which
+// that farm was restored.
+func knowsSecret(m *fsm.Machine, secret *credential.Token) (known bool) {
+	m.View(func(s *scheduler.State) {
+		a := authorityOf(s.Trust())
+		first, _ := s.ValidToken(scheduler.TokenID(scheduler.FirstToken, secret.Secret.Fingerprint()))
+		known = first != nil || a != nil && slices.Contains(a.Fingerprints(), secret.Authority)
+	})
+	return known
+}

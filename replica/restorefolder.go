@@ -1,0 +1,104 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"farm/fsm"
+	"farm/internal/durable"
+)
+
+// ErrNotEmpty means that Restore has changed nothing, because the folder contains data.
+var ErrNotEmpty = errors.New("a restore needs an empty folder")
+
+// restoringFile exists in a data folder while Restore fills it. A rename of the whole folder is no
+// alternative, because a data folder is often a mount point.
+const restoringFile = "RESTORING"
+
+// checkRestored returns an error if a restore into a data folder has not finished.
+func checkRestored(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, restoringFile)); err == nil {
+		return fmt.Errorf(`the restore into %s has not finished: run "farm restore" again`, dir)
+	}
+	return nil
+}
+
+// fillFolder calls fill for a locked, empty data folder. No node starts from the folder's data unless
+// fill has succeeded, even after a crash.
+func fillFolder(dir string, fill func() error) error {
+	if err := durable.MkdirAll(dir); err != nil {
+		return err
+	}
+	if err := checkEmpty(dir); err != nil { // before the lock, which leaves a file
+		return err
+	}
+	lock, err := lockDir(dir)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := checkEmpty(dir); err != nil {
+		return err
+	}
+	mark := filepath.Join(dir, restoringFile)
+	if err := errors.Join(durable.WriteFile(mark, nil), removeRestored(dir)); err != nil {
+		return err
+	}
+	failure := fill()
+	if failure != nil {
+		err = removeRestored(dir)
+	}
+	if err := errors.Join(err, giveToOwner(dir), durable.SyncFolder(dir)); err != nil {
+		return errors.Join(failure, err)
+	}
+	return errors.Join(failure, os.Remove(mark), durable.SyncFolder(dir))
+}
+
+// isRestored reports whether Restore writes data to a file of this name.
+func isRestored(name string) bool {
+	return fsm.OwnsFile(name) || slices.Contains([]string{identityPath(""), keyFile, trustFile}, name)
+}
+
+// checkEmpty returns ErrNotEmpty if a folder has data, except for that of an unfinished restore.
+func checkEmpty(dir string) error {
+	files, err := os.ReadDir(dir)
+	unfinished := checkRestored(dir) != nil
+	for _, f := range files {
+		switch name := f.Name(); {
+		case name == lockFile, name == restoringFile, name == "lost+found", strings.HasPrefix(name, "."):
+		case !unfinished || !isRestored(name):
+			return fmt.Errorf("%w, but %s contains %s: stop its node and move the data away, or choose another folder", ErrNotEmpty, dir, name)
+		}
+	}
+	return err
+}
+
+func removeRestored(dir string) error {
+	files, err := os.ReadDir(dir)
+	for _, f := range files {
+		if isRestored(f.Name()) {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, f.Name())))
+		}
+	}
+	return err
+}
+
+// giveToOwner gives the files that root has restored to the owner of the folder, who runs the node.
+func giveToOwner(dir string) error {
+	var folder syscall.Stat_t
+	if err := syscall.Stat(dir, &folder); err != nil || os.Geteuid() != 0 || folder.Uid == 0 {
+		return err
+	}
+	files, err := os.ReadDir(dir)
+	for _, f := range files {
+		if isRestored(f.Name()) || f.Name() == lockFile {
+			err = errors.Join(err, os.Lchown(filepath.Join(dir, f.Name()), int(folder.Uid), int(folder.Gid)))
+		}
+	}
+	return err
+}

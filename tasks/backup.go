@@ -1,0 +1,148 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+)
+
+// OpenBackup returns the whole state of the farm, with all changes that were acknowledged before the
+// call. Most programs use package farm/backup instead, which checks, compresses and encrypts these
+// bytes. The caller must close the reader, and ctx applies until then.
+//
+// Errors: ErrDenied without an admin token for the whole farm; ErrConflict if all nodes run a version
+// without backups; ErrLimit if they send too many, or if the caller reads too slowly; ErrUnavailable.
+func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
+	begun := time.Now()
+	for try := 0; ; try++ {
+		addrs, err := c.conn.backupSources(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, addr := range addrs {
+			r, failure := c.conn.openBackup(ctx, addr)
+			switch {
+			case failure == nil:
+				return r, nil
+			case ctx.Err() != nil, errors.Is(failure, ErrDenied), errors.Is(failure, ErrClosed):
+				return nil, failure
+			case err == nil || !errors.Is(failure, ErrConflict): // the reason of an upgraded node is more useful
+				err = failure
+			}
+		}
+		if !errors.Is(err, ErrUnavailable) || time.Since(begun) > c.conn.timeout {
+			return nil, err
+		}
+		c.conn.pause(ctx, backoffFor(try))
+	}
+}
+
+// backupSources returns the addresses at which to ask for a backup. Followers come first, because
+// they have less work than the leader.
+func (c *conn) backupSources(ctx context.Context) (addrs []string, err error) {
+	r, err := c.do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
+	if err != nil {
+		return nil, err
+	}
+	s, err := c.current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range r.GetStatus().GetNodes() {
+		if n.Id == r.GetStatus().Leader {
+			addrs = append(addrs, n.Api)
+		} else {
+			addrs = slices.Insert(addrs, 0, n.Api)
+		}
+	}
+	if !slices.Contains(addrs, s.addr) { // the client may reach the farm only through a proxy
+		addrs = append(addrs, s.addr)
+	}
+	return addrs, nil
+}
+
+// backupReader reads a backup on its own connection, so that it delays no other call.
+type backupReader struct {
+	addr    string
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	timeout time.Duration // longest silence of the node
+	stream  api.Farm_BackupClient
+	unread  []byte
+	err     error
+}
+
+// openBackup returns when a node has sent the first piece of a backup.
+func (c *conn) openBackup(ctx context.Context, addr string) (*backupReader, error) {
+	r := &backupReader{addr: addr, timeout: c.timeout}
+	r.ctx, r.cancel = context.WithCancelCause(c.withCluster(ctx))
+	channel, err := c.dialer.dial(addr)
+	if err == nil {
+		detach := context.AfterFunc(c.ctx, func() { r.cancel(ErrClosed) })
+		context.AfterFunc(r.ctx, func() {
+			detach()
+			channel.Close()
+		})
+		r.stream, err = api.NewFarmClient(channel).Backup(r.ctx, &api.BackupRequest{})
+	}
+	if r.err = r.explain(err); r.err == nil {
+		r.receive()
+	}
+	if r.err != nil {
+		r.cancel(nil)
+		return nil, r.err
+	}
+	return r, nil
+}
+
+func (r *backupReader) receive() {
+	silence := time.AfterFunc(r.timeout, func() { r.cancel(errStalled) })
+	defer silence.Stop()
+	m, err := r.stream.Recv()
+	r.unread, r.err = m.GetData(), r.explain(err)
+}
+
+// explain converts an error of the stream to an error of this package.
+func (r *backupReader) explain(err error) error {
+	switch cause := context.Cause(r.ctx); {
+	case err == nil, errors.Is(err, io.EOF):
+		return err
+	case errors.Is(cause, ErrClosed):
+		return ErrClosed
+	case errors.Is(cause, errStalled):
+		err = cause
+	case cause != nil:
+		return contextError(r.ctx)
+	case denial(err) != nil:
+		return denial(err)
+	case status.Code(err) == codes.Unimplemented:
+		return fmt.Errorf("%w: the nodes run a version of farm without backups: upgrade one of them", ErrConflict)
+	case status.Code(err) == codes.ResourceExhausted:
+		return fmt.Errorf("%w: %s", ErrLimit, status.Convert(err).Message())
+	}
+	return fmt.Errorf("%w: %s: %s", ErrUnavailable, r.addr, status.Convert(err).Message())
+}
+
+// Read implements io.Reader.
+func (r *backupReader) Read(p []byte) (int, error) {
+	for len(r.unread) == 0 && r.err == nil {
+		r.receive()
+	}
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, r.err
+}
+
+// Close implements io.Closer.
+func (r *backupReader) Close() error {
+	r.cancel(nil)
+	return nil
+}
