@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"path"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -21,11 +22,21 @@ func (n *replica) checkCluster(ctx context.Context) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	mine := n.cluster()
 	for _, c := range md.Get(api.ClusterKey) {
+		if mine == "" && carriesWork(ctx) { // a stream would still be open when the node has joined another cluster
+			return status.Error(codes.Unavailable, "this node does not know its cluster yet")
+		}
 		if mine != "" && c != mine {
 			return status.Errorf(codes.FailedPrecondition, "this node belongs to cluster %s, but the call is for cluster %s", mine, c)
 		}
 	}
 	return nil
+}
+
+// carriesWork reports whether a call is for the service of clients or of workers.
+func carriesWork(ctx context.Context) bool {
+	method, _ := grpc.Method(ctx)
+	service := path.Base(path.Dir(method))
+	return service == api.Farm_ServiceDesc.ServiceName || service == api.Workers_ServiceDesc.ServiceName
 }
 
 // nameCluster returns connection options that add the cluster's ID to each call, as soon as the
