@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"errors"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/released"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -48,7 +50,7 @@ func buildAndRun(m *testing.M) int {
 }
 
 // slow contains the scenarios that take much longer than the others.
-var slow = []string{"oldest", "snapshots"}
+var slow = []string{"versions", "oldest", "snapshots"}
 
 // TestScenarios runs every scenario and injects each of its faults once. Log stores and
 // engines alternate, so that four consecutive seeds cover all combinations.
@@ -78,7 +80,12 @@ func TestScenarios(t *testing.T) {
 				runs = []string{"yaegi", "ssa"}[(uint64(i)/2+s/2)%2]
 			}
 			report, err := sc.Run(t.Context(), RunOptions{Binary: farmBinary, Seed: s, LogStore: log, Engine: runs, Logf: t.Logf})
-			if err != nil {
+			switch {
+			case errors.Is(err, released.ErrNoHistory):
+				t.Skip(err)
+			case report == nil:
+				t.Fatal(err)
+			case err != nil:
 				t.Error(err)
 			}
 			for _, v := range report.Violations {
@@ -95,6 +102,7 @@ func TestScenarios(t *testing.T) {
 func TestFaultsAreUsed(t *testing.T) {
 	used := map[string]bool{}
 	for _, s := range Scenarios() {
+		used[s.lastFault] = true
 		for _, f := range s.Faults {
 			used[f] = true
 			if _, ok := faults[f]; !ok {

@@ -40,6 +40,7 @@ type node struct {
 	id        string
 	host      int // number from which its addresses are computed
 	dir       string
+	build     build
 	proc      *process
 	conn      *credential.Channel // connection to the node itself, not to its proxy
 	smallDisk bool                // its folder is a separate small file system, which a test can fill
@@ -53,6 +54,7 @@ type clusterOptions struct {
 	args                  []string // additional arguments of farm node
 	smallDisk             bool     // put the folder of the last node on a small file system, if the system permits it
 	fixture               string   // name of an archive with the data of the first node
+	oldBinary             string   // if set, the nodes begin with this release, and the farm is open
 }
 
 // cluster is a farm of real processes. Any goroutine may call its methods, but only one at a
@@ -60,7 +62,7 @@ type clusterOptions struct {
 type cluster struct {
 	options clusterOptions
 	net     *network
-	token   credential.Token // secret of the farm
+	token   *credential.Token // secret of the farm; nil if it is open
 
 	mu        sync.Mutex
 	nodes     []*node    // members
@@ -71,8 +73,11 @@ type cluster struct {
 }
 
 func startCluster(ctx context.Context, o clusterOptions) (c *cluster, err error) {
-	c = &cluster{options: o, nodeByPID: map[int]string{}, token: credential.NewFounder()}
-	if err := errors.Join(os.MkdirAll(o.dir, 0o700), credential.WriteFile(credential.SecretPath(o.dir), c.token)); err != nil {
+	c = &cluster{options: o, nodeByPID: map[int]string{}}
+	if err := os.MkdirAll(o.dir, 0o700); err != nil {
+		return nil, err
+	}
+	if c.token, err = credential.LocalSecret(o.dir, o.oldBinary != ""); err != nil {
 		return nil, err
 	}
 	if c.net, err = newNetwork(c.pids, c.owner); err != nil {
@@ -130,6 +135,9 @@ func (c *cluster) newNode() (*node, error) {
 	}
 	id := "n" + strconv.Itoa(host+1)
 	n := &node{id: id, host: host, dir: filepath.Join(c.options.dir, id)}
+	if c.options.oldBinary != "" {
+		n.build = releasedBuild
+	}
 	if err := errors.Join(c.net.serve(id, host, apiPort), c.net.serve(id, host, raftPort)); err != nil {
 		return nil, err
 	}
@@ -146,9 +154,12 @@ func (c *cluster) spawn(n *node, env ...string) error {
 		return err
 	}
 	defer log.Close()
-	args := []string{"node", "--data", n.dir, "--id", n.id, "--slots", strconv.Itoa(nodeSlots), "--secret", credential.SecretPath(c.options.dir),
+	args := []string{"node", "--data", n.dir, "--id", n.id, "--slots", strconv.Itoa(nodeSlots),
 		"--listen", c.net.nodeAddr(n.host, apiPort), "--raft", c.net.nodeAddr(n.host, raftPort),
 		"--advertise", c.net.proxyAddr(n.host, apiPort), "--advertise-raft", c.net.proxyAddr(n.host, raftPort)}
+	if c.token != nil {
+		args = append(args, "--secret", credential.SecretPath(c.options.dir))
+	}
 	if n.host < len(c.founders) {
 		args = append(args, "--bootstrap-expect", strconv.Itoa(len(c.founders)))
 	}
@@ -158,7 +169,8 @@ func (c *cluster) spawn(n *node, env ...string) error {
 	if c.options.logStore != "" && c.options.fixture == "" {
 		args = append(args, "--log-store", c.options.logStore)
 	}
-	cmd := exec.Command(c.options.binary, append(args, c.options.args...)...)
+	binary, more := c.command(n)
+	cmd := exec.Command(binary, slices.Concat(args, more, c.options.args)...)
 	cmd.Env = append(os.Environ(), clock.Variable+"="+c.clockPath(n), failpoint.Variable+"=log.before-write:1:stall:"+c.stallPath(n))
 	cmd.Env = append(cmd.Env, env...)
 	cmd.Stdout, cmd.Stderr = log, log
@@ -220,6 +232,9 @@ func (c *cluster) dial(ctx context.Context, timeout time.Duration, nodes ...*nod
 		for _, n := range nodes {
 			addrs = append(addrs, c.net.proxyAddr(n.host, apiPort))
 		}
+	}
+	if c.token == nil {
+		return tasks.Options{Timeout: timeout, NoToken: true}.Dial(ctx, addrs...)
 	}
 	return tasks.Options{Timeout: timeout, Token: c.token.Text()}.Dial(ctx, addrs...)
 }

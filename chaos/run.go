@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/released"
 	"farm/tasks"
 )
 
@@ -26,6 +27,9 @@ type RunOptions struct {
 	Engine   string        // engine for all cells, yaegi or ssa; empty means the farm's default
 	Duration time.Duration // minimum time in which faults are injected; each is injected at least once
 	Keep     bool          // keep the run's folder even without violations
+	// OldBinary is the path of the farm command of the last release, for the scenario "versions". If it
+	// is empty, Run builds the command from the Git history.
+	OldBinary string
 	// Logf, if not nil, receives progress messages.
 	Logf func(format string, args ...any)
 }
@@ -72,6 +76,12 @@ func (s Scenario) Run(ctx context.Context, o RunOptions) (*Report, error) {
 	}
 	if o.LogStore == "" {
 		o.LogStore = "wal"
+	}
+	if s.fromRelease && o.OldBinary == "" {
+		var err error
+		if o.OldBinary, err = released.Binary(ctx); err != nil {
+			return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
+		}
 	}
 	dir, err := os.MkdirTemp(o.Dir, "farm-chaos-"+s.Name+"-")
 	if err != nil {
@@ -144,12 +154,16 @@ func (x *run) setUp(ctx context.Context) error {
 	if x.scenario.fixture != "" {
 		o.fixture = x.scenario.fixture + "-" + x.options.LogStore
 	}
+	if x.scenario.fromRelease {
+		o.oldBinary = x.options.OldBinary
+	}
 	x.cluster, err = startCluster(ctx, o)
 	if err != nil {
 		return err
 	}
 	x.load = &load{Traffic: x.scenario.Traffic, history: x.history, violate: x.violate, seed: x.options.Seed, engine: x.options.Engine,
 		requests: requests{tasks: map[string]tasks.Task{}, firstTimes: map[string]time.Time{}}}
+	x.load.plainPanics = x.scenario.fromRelease
 	for range 4 {
 		cl, err := x.cluster.dial(ctx, patience)
 		if err != nil {
@@ -205,6 +219,9 @@ func (x *run) injectFaults(ctx context.Context) error {
 			return err
 		}
 		x.lateReports(ctx)
+	}
+	if last := x.scenario.lastFault; last != "" {
+		return x.injectFault(ctx, last, r)
 	}
 	return nil
 }

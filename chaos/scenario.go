@@ -19,6 +19,8 @@ type Scenario struct {
 	workers       int      // number of handler workers
 	smallDisk     bool     // put one node's folder on a small file system
 	fixture       string   // name of an archive with the initial data
+	fromRelease   bool     // the nodes begin with the last release
+	lastFault     string   // name of a fault that cannot be undone, and follows all others
 	needsRefusals bool     // the run fails if farm did not refuse any late report
 	needsDamage   bool     // the run fails if farm did not find any damage
 	measuresGaps  bool     // measure the longest time without a finished cell
@@ -60,6 +62,8 @@ func Scenarios() []Scenario {
 		{Name: "damage", About: "files of stopped nodes are damaged", Faults: []string{"flip-log", "flip-state", "cut-log", "cut-state", "old-state"}, Traffic: busy, needsDamage: true},
 		{Name: "clock", About: "the clocks of one node and of all nodes are wrong for a while", Faults: []string{"clock-jumps"}, Traffic: Traffic{Clients: 16, Mix: mixWith(everyday, map[string]int{opDelayed: 20}), Pause: 30 * time.Millisecond}},
 		{Name: "upgrades", About: "nodes restart one by one, and leadership moves", Faults: []string{"rolling-restart", "stop-leader", "hand-over"}, Traffic: busy},
+		{Name: "versions", About: "nodes alternate between the last release and this build", Faults: []string{"swap-node", "swap-leader", "upgrade-and-return"}, Traffic: busy,
+			fromRelease: true, lastFault: "finish-upgrade"},
 		{Name: "members", About: "nodes join, leave and are replaced", Faults: []string{"add-node", "add-and-kill", "remove-node", "replace-node"}, Traffic: busy},
 		{Name: "snapshots", About: "a node needs entries that the log no longer contains", Faults: []string{"install-snapshot"}, Traffic: Traffic{Clients: 8, Mix: everyday, Pause: 20 * time.Millisecond},
 			args: []string{"--snapshot-entries", "400", "--snapshot-every", "500ms"}},

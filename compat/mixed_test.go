@@ -60,6 +60,7 @@ func TestMixedVersions(t *testing.T) {
 	}{{0, append(needLeader, needUpgrade...)}, {2, needUpgrade}} {
 		m.lead(phase.leader)
 		m.note("%s leads", m.describe(phase.leader))
+		m.checkBackup(phase.leader + 1)
 		t.Run("handlers/led by "+m.builds[phase.leader], func(t *testing.T) { conform.RunExcept(t, phase.except, m.nodes.Addrs()...) })
 		m.compare(load)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/chaos"
+	"farm/internal/released"
 )
 
 type chaosOptions struct {
@@ -42,6 +43,7 @@ func (a *app) chaosCommand() *cli.Command {
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb", Value: "wal", Destination: &o.LogStore},
 			&cli.GenericFlag{Name: "engine", Usage: "run all cells with `ENGINE`, vm or yaegi (default: vm)", Value: engineSetter(&o.Engine)},
 			&cli.StringFlag{Name: "dir", Usage: "make the temporary folders in `FOLDER`", Destination: &o.Dir},
+			&cli.StringFlag{Name: "old", Usage: "use `PROGRAM` as the last release in the scenario versions (default: build it from the Git history)", Destination: &o.OldBinary},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the folders even if no promise was broken", Destination: &o.Keep},
 			&cli.BoolFlag{Name: "list", Usage: "list the scenarios", Destination: &o.list},
 		}, jsonFlags()...),
@@ -111,6 +113,10 @@ func (a *app) runChaos(ctx context.Context, o *chaosOptions, scenarios []chaos.S
 	var errs []error
 	for _, s := range scenarios {
 		r, err := s.Run(ctx, o.RunOptions)
+		if errors.Is(err, released.ErrNoHistory) && o.scenario == "all" {
+			a.io.message("skipped without --old: %v", err)
+			continue
+		}
 		if r != nil {
 			reports = append(reports, r)
 			broken = broken || len(r.Violations) > 0
