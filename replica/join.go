@@ -21,7 +21,10 @@ const joinRetryPause = 100 * time.Millisecond
 // their cluster. joinOrFound returns when that is done, or when ctx ends.
 func (n *members) joinOrFound(ctx context.Context) error {
 	if n.raft.Bootstrapped() {
-		return n.rejoin(ctx)
+		if err := n.rejoin(ctx); err != nil {
+			return err
+		}
+		return n.recordFirstAddress(ctx)
 	}
 	waiting := newReminder(n.log, "this node is not a member of a farm yet")
 	for {

@@ -25,7 +25,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		})
 	}
 	each("p/", func(key string, b []byte) error {
-		if key != chunkKey(chunk.HashOf(b)) {
+		if len(b) == 0 || key != chunkKey(chunk.HashOf(b[1:])) { // the first byte is the format
 			return errors.New("the chunk does not match its hash")
 		}
 		return nil

@@ -1,11 +1,11 @@
 package scheduler
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
 
+	"farm/internal/chunk"
 	"farm/internal/wire"
 )
 
@@ -169,6 +169,6 @@ func (s *State) retire(t Token) {
 	const prefix = "restored-"
 	name := prefix + strings.TrimPrefix(t.Name, prefix)
 	t.Name, t.By, t.Generation = name[:min(len(name), MaxTokenName)], restoredBy, s.trust.Generation
-	t.Key = sha256.Sum256([]byte("this text is longer than a public key: " + t.ID))
+	t.Key = chunk.HashOf([]byte("this text is longer than a public key: " + t.ID))
 	s.tokens.put(&t)
 }
