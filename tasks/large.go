@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"farm/api"
@@ -19,6 +20,8 @@ const (
 	MaxItemBytes = 256 << 20
 	// maxPlainSet is the greatest size of JSON that travels in the request itself, in bytes.
 	maxPlainSet = 1 << 20
+	// maxImportChange is the greatest size of the keys, small values and manifests of an import, in bytes.
+	maxImportChange = 1 << 20
 	// maxExportTries is how often Export starts again because the namespace has changed.
 	maxExportTries = 5
 )
@@ -108,7 +111,7 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 		}
 	}
 	out := make([]*api.Item, len(keys))
-	for i, large := range chunk.SelectChunked(sizes, 0) {
+	for i, large := range selectImportChunks(keys, sizes) {
 		out[i] = &api.Item{Key: keys[i]}
 		if !large {
 			out[i].Value = items[keys[i]]
@@ -120,6 +123,31 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 		}
 	}
 	return out, nil
+}
+
+// selectImportChunks reports which items of an import travel in chunks. A namespace can have more small
+// values than fit into one change. Then the largest of them become chunks too.
+func selectImportChunks(keys []string, sizes []int) []bool {
+	const framing, manifest = 8, chunk.HashBytes + 8 // upper bounds for one item, in bytes
+	chunked := chunk.SelectChunked(sizes, 0)
+	var small []int
+	total := 0
+	for i, size := range sizes {
+		if chunked[i] {
+			size = manifest * (1 + size/chunk.MinBytes)
+		} else if size > manifest {
+			small = append(small, i)
+		}
+		total += framing + len(keys[i]) + size
+	}
+	slices.SortStableFunc(small, func(a, b int) int { return sizes[b] - sizes[a] })
+	for _, i := range small {
+		if total <= maxImportChange {
+			break
+		}
+		chunked[i], total = true, total-sizes[i]+manifest
+	}
+	return chunked
 }
 
 // storedItems reads the items of the namespace in their stored form, with the manifests of large
