@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 
+	"farm/api"
 	"farm/internal/released"
 )
 
@@ -87,9 +88,11 @@ func finishUpgrade(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	err = x.waitUntil(ctx, "the feature level rises", func() bool {
-		s, _ := x.cluster.status(ctx, n)
-		return s.GetLevel() > released.Level
+	err = x.waitUntil(ctx, "the feature level rises on "+n.id, func() bool {
+		ask, cancel := context.WithTimeout(ctx, askLimit)
+		defer cancel()
+		own, _ := api.NewFarmClient(n.conn).One(ask, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}})
+		return own.GetStatus().GetLevel() > released.Level
 	})
 	if err != nil {
 		return "", err
