@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -146,6 +147,12 @@ func TestSecuredFarm(t *testing.T) {
 		}
 		_, err = c.Retry(ctx, running.ID)
 		must(t, err)
+
+		second := t.TempDir()
+		_, err = Restore(ctx, bytes.NewReader(file), second, RestoreOptions{Secret: next.Text()})
+		must(t, err)
+		_, err = replica.Start(ctx, replica.Config{Data: second, Token: &next, Join: []string{addr}})
+		wantError(t, "a restore on a second machine", err, replica.ErrJoin)
 	})
 }
 
@@ -221,11 +228,22 @@ func testNamespace(t *testing.T, c *tasks.Client) {
 	rand.Read(large)
 	ns := c.Namespace("large")
 	must(t, ns.Set(ctx, "x", large))
+	for cell := range 2 { // more small values than fit into one change
+		source := "s := string(make([]byte, 1900))\n"
+		for i := range 290 {
+			source += fmt.Sprintf("v%d_%d := s + \"%[2]d\"\n", cell, i)
+		}
+		_, err := ns.Exec(ctx, source)
+		must(t, err)
+	}
 	file := save(t, c)
 	must(t, ns.Drop(ctx))
 	saved, err := ReadNamespace(ctx, bytes.NewReader(file), "large")
 	must(t, err)
 	must(t, ns.Import(ctx, saved.Items))
+	if i, err := ns.Exec(ctx, "len(v0_100)"); err != nil || string(i.Value) != "1903" {
+		t.Errorf("a small value: %+v, %v", i, err)
+	}
 	var got []byte
 	if must(t, ns.Get(ctx, "x", &got)); !bytes.Equal(got, large) {
 		t.Error("the value has changed")

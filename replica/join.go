@@ -20,11 +20,11 @@ const joinRetryPause = 100 * time.Millisecond
 // contacts the others. A new node founds a cluster with the nodes of Config.Join, or joins
 // their cluster. joinOrFound returns when that is done, or when ctx ends.
 func (n *members) joinOrFound(ctx context.Context) error {
+	if n.justRestored() {
+		return n.startRestored(ctx)
+	}
 	if n.raft.Bootstrapped() {
-		if err := n.rejoin(ctx); err != nil {
-			return err
-		}
-		return n.recordFirstAddress(ctx)
+		return n.rejoin(ctx)
 	}
 	waiting := newReminder(n.log, "this node is not a member of a farm yet")
 	for {

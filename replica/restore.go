@@ -12,7 +12,6 @@ import (
 	"farm/internal/clock"
 	"farm/internal/credential"
 	"farm/replica/apiconv"
-	"farm/replica/consensus"
 	"farm/scheduler"
 )
 
@@ -89,24 +88,6 @@ func (c *RestoreConfig) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
 	}
 	m.View(func(s *scheduler.State) { keys.learn(s.Trust()) })
 	return cmp.Or(keys.settle(), writeIdentity(identityPath(c.Data), me))
-}
-
-// unknownAddress returns the address that a restored node has until its first start.
-func unknownAddress(instance string) string { return consensus.JoinAddress("", "", instance) }
-
-// recordFirstAddress waits until a restored node has recorded its address, as a moved node does.
-func (n *members) recordFirstAddress(ctx context.Context) error {
-	for n.isConfigured(consensus.Server{ID: n.id, Address: unknownAddress(n.instance)}) {
-		if n.leaderAPI() != "" {
-			if done, err := n.checkContact(ctx); done || isLasting(err) {
-				return err
-			}
-		}
-		if !sleep(ctx, levelEvery) {
-			return fmt.Errorf("%w: no leader was elected: %w", ErrJoin, ctx.Err())
-		}
-	}
-	return nil
 }
 
 // knowsSecret reports whether a secret has belonged to the farm of a state, or to one from which
