@@ -54,7 +54,7 @@ func describe(h *fsm.BackupHeader, encrypted bool) Description {
 // Save writes a backup of a running farm to w. It contains all changes that were acknowledged before
 // the call. With keys, only the holders of their secret parts can read it. The errors are those of
 // [tasks.Client.OpenBackup] and of w.
-func Save(ctx context.Context, c *tasks.Client, w io.Writer, keys ...Key) (*Description, error) {
+func Save(ctx context.Context, c *tasks.Client, w io.Writer, keys ...AgeKey) (*Description, error) {
 	stream, err := c.OpenBackup(ctx)
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func Save(ctx context.Context, c *tasks.Client, w io.Writer, keys ...Key) (*Desc
 
 // pack checks, compresses and encrypts the bytes that a node sends. After an error the output has no
 // valid end.
-func pack(w io.Writer, from io.Reader, keys []Key) (*Description, error) {
+func pack(w io.Writer, from io.Reader, keys []AgeKey) (*Description, error) {
 	h, err := fsm.ReadBackupHeader(from)
 	if err != nil {
 		return nil, err

@@ -60,7 +60,7 @@ func connect(t testing.TB, token string, addrs ...string) *tasks.Client {
 	return c
 }
 
-func newKeys(t testing.TB) (secret, public Key) {
+func newKeys(t testing.TB) (secret, public AgeKey) {
 	s, p, err := NewKey()
 	must(t, err)
 	keys, err := ReadKeys(strings.NewReader("# comment\r\n" + s + "\r\n\n" + p))
@@ -68,7 +68,7 @@ func newKeys(t testing.TB) (secret, public Key) {
 	return keys[0], keys[1]
 }
 
-func save(t *testing.T, c *tasks.Client, keys ...Key) []byte {
+func save(t *testing.T, c *tasks.Client, keys ...AgeKey) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	_, err := Save(t.Context(), c, &b, keys...)
@@ -159,7 +159,7 @@ func TestSecuredFarm(t *testing.T) {
 func testWrongFiles(t *testing.T, c *tasks.Client) {
 	secret, public := newKeys(t)
 	other, _ := newKeys(t)
-	verify := func(b []byte, keys ...Key) error {
+	verify := func(b []byte, keys ...AgeKey) error {
 		_, err := Verify(t.Context(), bytes.NewReader(b), keys...)
 		return err
 	}
@@ -179,7 +179,7 @@ func testWrongFiles(t *testing.T, c *tasks.Client) {
 			wantError(t, name+" with a wrong bit", verify(changed, secret), ErrDamaged)
 		}
 	}
-	for _, keys := range [][]Key{nil, {public}, {other}} {
+	for _, keys := range [][]AgeKey{nil, {public}, {other}} {
 		wantError(t, "wrong key", verify(encrypted, keys...), ErrKey)
 	}
 	for _, b := range [][]byte{nil, []byte("text"), []byte(exportMagic), zstd.EncodeTo(nil, []byte("an archive of something else"))} {

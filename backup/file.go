@@ -26,7 +26,7 @@ const (
 
 // SaveFile is Save for a file that only its owner can read. The file appears, or replaces an older one,
 // when it is complete and on disk.
-func SaveFile(ctx context.Context, c *tasks.Client, path string, keys ...Key) (*Description, error) {
+func SaveFile(ctx context.Context, c *tasks.Client, path string, keys ...AgeKey) (*Description, error) {
 	if old, err := os.Stat(path); err == nil && !old.Mode().IsRegular() {
 		return nil, fmt.Errorf("%w: %s is not a regular file", tasks.ErrInvalid, path)
 	}
@@ -38,7 +38,7 @@ func SaveFile(ctx context.Context, c *tasks.Client, path string, keys ...Key) (*
 
 // SaveInFolder is SaveFile for a file that is named after the farm and the time. If keep is positive,
 // it then removes the oldest backups of this farm from the folder, so that keep of them remain.
-func SaveInFolder(ctx context.Context, c *tasks.Client, dir string, keep int, keys ...Key) (d *Description, path string, err error) {
+func SaveInFolder(ctx context.Context, c *tasks.Client, dir string, keep int, keys ...AgeKey) (d *Description, path string, err error) {
 	if err := durable.MkdirAll(filepath.Clean(dir)); err != nil {
 		return nil, "", err
 	}
@@ -57,7 +57,7 @@ func SaveInFolder(ctx context.Context, c *tasks.Client, dir string, keep int, ke
 	return d, path, nil
 }
 
-func saveAs(ctx context.Context, c *tasks.Client, dir string, keys []Key, path func(*Description) string) (*Description, error) {
+func saveAs(ctx context.Context, c *tasks.Client, dir string, keys []AgeKey, path func(*Description) string) (*Description, error) {
 	f, err := os.CreateTemp(dir, partialPrefix)
 	if wrong, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, fmt.Errorf("create a file in %s: %w", dir, wrong.Err)

@@ -12,8 +12,8 @@ import (
 // MaxKeyBytes is the greatest size of the text that ReadKeys accepts.
 const MaxKeyBytes = 64 << 10
 
-// Key is a key in the format of age. A public key can only encrypt, and a secret key can also decrypt.
-type Key struct {
+// AgeKey is a key in the format of age. A public key can only encrypt, and a secret key can also decrypt.
+type AgeKey struct {
 	public age.Recipient
 	secret age.Identity // nil in a public key
 }
@@ -29,7 +29,7 @@ func NewKey() (secret, public string, err error) {
 
 // ReadKeys reads at least one public or secret key, one on each line. It skips empty lines and lines
 // that begin with '#'. Its errors never contain the text.
-func ReadKeys(r io.Reader) (keys []Key, err error) {
+func ReadKeys(r io.Reader) (keys []AgeKey, err error) {
 	text, err := io.ReadAll(io.LimitReader(r, MaxKeyBytes+1))
 	if err != nil {
 		return nil, err
@@ -53,20 +53,20 @@ func ReadKeys(r io.Reader) (keys []Key, err error) {
 	return keys, nil
 }
 
-func parseKey(line string) (key Key, ok bool) {
+func parseKey(line string) (key AgeKey, ok bool) {
 	if id, err := age.ParseX25519Identity(line); err == nil {
-		return Key{id.Recipient(), id}, true
+		return AgeKey{id.Recipient(), id}, true
 	}
 	if id, err := age.ParseHybridIdentity(line); err == nil {
-		return Key{id.Recipient(), id}, true
+		return AgeKey{id.Recipient(), id}, true
 	}
 	if list, err := age.ParseRecipients(strings.NewReader(line)); err == nil {
-		return Key{public: list[0]}, true
+		return AgeKey{public: list[0]}, true
 	}
-	return Key{}, false
+	return AgeKey{}, false
 }
 
-func recipients(keys []Key) (list []age.Recipient) {
+func recipients(keys []AgeKey) (list []age.Recipient) {
 	for _, k := range keys {
 		if k.public != nil { // age refuses an empty list
 			list = append(list, k.public)
@@ -76,7 +76,7 @@ func recipients(keys []Key) (list []age.Recipient) {
 }
 
 // decrypt returns the content of an age file.
-func decrypt(r io.Reader, keys []Key) (io.Reader, error) {
+func decrypt(r io.Reader, keys []AgeKey) (io.Reader, error) {
 	var secrets []age.Identity
 	for _, k := range keys {
 		if k.secret != nil {

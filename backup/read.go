@@ -42,7 +42,7 @@ func (w *watchedReader) Read(p []byte) (n int, err error) {
 }
 
 // unpack decrypts and decompresses a backup, and calls use with its parts.
-func unpack(ctx context.Context, r io.Reader, keys []Key, use func(h *fsm.BackupHeader, snapshot io.Reader) error) (d Description, err error) {
+func unpack(ctx context.Context, r io.Reader, keys []AgeKey, use func(h *fsm.BackupHeader, snapshot io.Reader) error) (d Description, err error) {
 	file, content := &watchedReader{ctx: ctx, r: r}, &watchedReader{ctx: ctx}
 	defer func() {
 		switch {

@@ -20,7 +20,7 @@ import (
 
 // RestoreOptions configure a restore.
 type RestoreOptions struct {
-	Keys []Key // needed if the backup is encrypted
+	Keys []AgeKey // needed if the backup is encrypted
 	// FailInterrupted makes the tasks fail that were running. Otherwise they are queued again.
 	FailInterrupted bool
 
@@ -103,7 +103,7 @@ func RestoreLocal(ctx context.Context, r io.Reader, dir string, o RestoreOptions
 }
 
 // Verify checks a backup by restoring it into a temporary folder.
-func Verify(ctx context.Context, r io.Reader, keys ...Key) (*Inventory, error) {
+func Verify(ctx context.Context, r io.Reader, keys ...AgeKey) (*Inventory, error) {
 	dir, err := os.MkdirTemp("", "farm-backup-")
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func Verify(ctx context.Context, r io.Reader, keys ...Key) (*Inventory, error) {
 
 // ReadNamespace returns one namespace of a backup, for [tasks.Namespace.Import]. It loads and checks
 // the whole backup in a temporary folder. The error is tasks.ErrNotFound if the namespace is missing.
-func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...Key) (*tasks.Contents, error) {
+func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey) (*tasks.Contents, error) {
 	dir, err := os.MkdirTemp("", "farm-backup-")
 	if err != nil {
 		return nil, err

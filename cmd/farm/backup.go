@@ -49,7 +49,7 @@ func (a *app) backupCommand() *cli.Command {
 	}
 }
 
-func (a *app) runBackup(ctx context.Context, conn *connection, c *cli.Context, path string, keys []backup.Key) (err error) {
+func (a *app) runBackup(ctx context.Context, conn *connection, c *cli.Context, path string, keys []backup.AgeKey) (err error) {
 	var d *backup.Description
 	switch {
 	case path == "-":
@@ -78,7 +78,7 @@ func (a *app) backupVerifyCommand() *cli.Command {
 			"and schedules. The command needs no farm. FILE may be - for standard input.",
 		Flags: append([]cli.Flag{decryptFlag()}, jsonFlags()...),
 		Action: func(c *cli.Context) error {
-			return a.readBackup(c, func(r io.Reader, keys []backup.Key) error {
+			return a.readBackup(c, func(r io.Reader, keys []backup.AgeKey) error {
 				v, err := backup.Verify(c.Context, r, keys...)
 				if err != nil {
 					return err
@@ -110,7 +110,7 @@ func decryptFlag() cli.Flag {
 }
 
 // backupKeys returns the keys of --key.
-func backupKeys(c *cli.Context) (all []backup.Key, err error) {
+func backupKeys(c *cli.Context) (all []backup.AgeKey, err error) {
 	for _, value := range c.StringSlice("key") {
 		if strings.Contains(value, "AGE-SECRET-KEY-") {
 			return nil, usageErrorf("--key: put a secret key into a file, because other users can see command lines")
@@ -124,7 +124,7 @@ func backupKeys(c *cli.Context) (all []backup.Key, err error) {
 	return all, nil
 }
 
-func readBackupKeys(value string) ([]backup.Key, error) {
+func readBackupKeys(value string) ([]backup.AgeKey, error) {
 	f, err := os.Open(value)
 	switch {
 	case err == nil:
@@ -137,7 +137,7 @@ func readBackupKeys(value string) ([]backup.Key, error) {
 }
 
 // readBackup calls read with the backup that the only argument names, and with the keys of --key.
-func (a *app) readBackup(c *cli.Context, read func(io.Reader, []backup.Key) error) error {
+func (a *app) readBackup(c *cli.Context, read func(io.Reader, []backup.AgeKey) error) error {
 	args, err := wantArgs(c, 1, 1)
 	if err != nil {
 		return err

@@ -37,7 +37,7 @@ func (a *app) restoreCommand() *cli.Command {
 			if err := checkRestoreFlags(c); err != nil {
 				return err
 			}
-			return a.readBackup(c, func(r io.Reader, keys []backup.Key) error {
+			return a.readBackup(c, func(r io.Reader, keys []backup.AgeKey) error {
 				if c.IsSet("ns") {
 					return a.restoreNamespace(c, r, keys)
 				}
@@ -72,7 +72,7 @@ func checkRestoreFlags(c *cli.Context) error {
 	return nil
 }
 
-func (a *app) restoreFarm(c *cli.Context, r io.Reader, keys []backup.Key) error {
+func (a *app) restoreFarm(c *cli.Context, r io.Reader, keys []backup.AgeKey) error {
 	o := backup.RestoreOptions{Keys: keys, FailInterrupted: c.String("interrupted") == "fail", NodeID: c.String("id"), KeepTokens: c.Bool("keep-tokens")}
 	secret, err := tokenFromFlags(c, "secret")
 	if err != nil {
@@ -102,7 +102,7 @@ func (a *app) restoreFarm(c *cli.Context, r io.Reader, keys []backup.Key) error 
 	})
 }
 
-func (a *app) restoreNamespace(c *cli.Context, r io.Reader, keys []backup.Key) error {
+func (a *app) restoreNamespace(c *cli.Context, r io.Reader, keys []backup.AgeKey) error {
 	from := c.String("ns")
 	to := cmp.Or(c.String("as"), from)
 	return a.withFarm(c, func(ctx context.Context, conn *connection) error {
