@@ -20,6 +20,9 @@ const joinRetryPause = 100 * time.Millisecond
 // contacts the others. A new node founds a cluster with the nodes of Config.Join, or joins
 // their cluster. joinOrFound returns when that is done, or when ctx ends.
 func (n *members) joinOrFound(ctx context.Context) error {
+	if n.justRestored() {
+		return n.startRestored(ctx)
+	}
 	if n.raft.Bootstrapped() {
 		return n.rejoin(ctx)
 	}
@@ -115,7 +118,7 @@ func (n *members) checkAdvertised(ctx context.Context) {
 	case p.err != nil:
 		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.apiAddr, "because", reason(p.err))
 	case p.info.Instance != n.instance:
-		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.apiAddr, "node", p.info.Id)
+		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.apiAddr, "other", p.info.Id)
 	}
 }
 
