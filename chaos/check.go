@@ -56,6 +56,9 @@ func (x *run) check(ctx context.Context) error {
 	if err := x.checkQueueTasks(ctx, cl, ops, ends); err != nil {
 		return err
 	}
+	if err := x.checkLedgers(ctx, cl, ops, ends); err != nil {
+		return err
+	}
 	x.checkStale(ops)
 	if err := x.checkLinearizable(ops, ends); err != nil {
 		return err
@@ -77,7 +80,7 @@ func (x *run) count(ops []*Op) {
 	for _, o := range ops {
 		if o.acked() {
 			x.report.Acknowledged++
-			if o.Kind == opRead || o.Kind == opGet || o.Kind == opBigGet {
+			if o.Kind == opRead || o.Kind == opGet || o.Kind == opBigGet || o.Kind == opPull {
 				x.report.Reads++
 			}
 		}

@@ -61,6 +61,7 @@ func serve(ctx context.Context, name string, addrs []string) error {
 	defer c.Close()
 	mux := tasks.NewMux()
 	tasks.Handle(mux, handlerName, handle)
+	tasks.Handle(mux, transferHandler, handleTransfer)
 	return c.Serve(ctx, mux, tasks.WorkerOptions{Name: name, Slots: workerSlots, DrainTimeout: time.Second})
 }
 

@@ -27,7 +27,10 @@ type Op struct {
 	Task      string        `json:"task,omitempty"` // task ID, chosen by the client
 	Arg       int           `json:"arg,omitempty"`
 	Expected  int           `json:"expected,omitempty"` // value that a swap replaces
-	To        string        `json:"to,omitempty"`       // namespace that receives a payment
+	To        string        `json:"to,omitempty"`       // namespace that receives a payment or messages
+	Accounts  []int         `json:"accounts,omitempty"` // accounts in the ledger Namespace; a transfer goes from the first to the second
+	Seen      []Account     `json:"seen,omitempty"`     // states in which the call found Accounts
+	Sender    string        `json:"sender,omitempty"`   // ID of the task for whose messages the call waits
 	Call      time.Duration `json:"call"`               // time since the start of the run
 	Return    time.Duration `json:"return,omitempty"`
 	Outcome   string        `json:"outcome,omitempty"`
@@ -96,7 +99,7 @@ func (h *history) answer(o *Op, fill func(*Op)) {
 	h.longestGap = max(h.longestGap, o.Return-h.lastAck)
 	h.lastAck = o.Return
 	h.waiters = slices.DeleteFunc(h.waiters, func(w *ackWaiter) bool {
-		if o.Call < w.after || o.Kind == opRead {
+		if o.Call < w.after || o.Kind == opRead || o.Kind == opPull {
 			return false
 		}
 		w.at <- o.Return - w.after

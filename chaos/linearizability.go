@@ -64,22 +64,28 @@ func (x *run) checkLinearizable(ops []*Op, ends map[string]*tasks.Info) error {
 	n := 0
 	for ns, list := range spaces {
 		n += len(list)
-		result, info := porcupine.CheckOperationsVerbose(counterModel, list, linearLimit)
-		if result == porcupine.Ok {
-			continue
-		}
-		path := filepath.Join(x.dir, "linearizability-"+ns+".html")
-		if err := porcupine.VisualizePath(counterModel, info, path); err != nil {
+		if err := x.checkModel(counterModel, promiseReads, ns, list); err != nil {
 			return err
-		}
-		if result == porcupine.Unknown {
-			x.violate(promiseReads, "the check did not finish within %v for the %d calls on %s; see %s", linearLimit, len(list), ns, path)
-		} else {
-			x.violate(promiseReads, "the answers of the %d calls on %s are not linearizable; see %s", len(list), ns, path)
 		}
 	}
 	x.checked("%d calls on %d namespaces are linearizable", n, len(spaces))
 	return nil
+}
+
+// checkModel reports a violation of promise, with a picture, if the calls on an object are not
+// linearizable.
+func (x *run) checkModel(model porcupine.Model, promise, object string, calls []porcupine.Operation) error {
+	result, info := porcupine.CheckOperationsVerbose(model, calls, linearLimit)
+	if result == porcupine.Ok {
+		return nil
+	}
+	path := filepath.Join(x.dir, "linearizability-"+object+".html")
+	if result == porcupine.Unknown {
+		x.violate(promise, "the check did not finish within %v for the %d calls on %s; see %s", linearLimit, len(calls), object, path)
+	} else {
+		x.violate(promise, "the answers of the %d calls on %s are not linearizable; see %s", len(calls), object, path)
+	}
+	return porcupine.VisualizePath(model, info, path)
 }
 
 // modelOperation converts a call for the model. It returns false if the model does not cover the

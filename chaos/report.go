@@ -29,6 +29,7 @@ const (
 	promiseLimits      = "limits of queues hold"
 	promiseUnique      = "only one task holds a unique key"
 	promiseTimes       = "times and dependencies hold"
+	promiseWaits       = "a task waits until its condition holds, and no longer"
 	promiseTicks       = "a schedule submits once for each of its times"
 )
 

@@ -70,6 +70,8 @@ func Scenarios() []Scenario {
 		{Name: "big", About: "nodes die while large values arrive", Faults: []string{"kill-leader", "lossy-links", "kill-all", "crash-parts", "crash-parts"}, Traffic: Traffic{Clients: 12, Mix: map[string]int{opBig: 10, opBigGet: 10, opAdd: 5, opRead: 5}, Pause: 20 * time.Millisecond}},
 		{Name: "queues", About: "nodes and workers die while tasks use queues, schedules and handlers", Faults: []string{"kill-handler-worker", "kill-leader", "kill-all", "pause-leader", "kill-handler-worker"},
 			Traffic: Traffic{Clients: 24, Mix: map[string]int{opHandler: 10, opQueued: 40, opUnique: 20, opAfter: 10, opAdd: 5, opRead: 10, opAgain: 10}, Pause: 20 * time.Millisecond}, workers: 2},
+		{Name: "transfers", About: "nodes and workers fail during transactions, waits and messages", Faults: []string{"kill-leader", "kill-node", "kill-all", "pause-leader", "partition-leader", "lossy-links", "kill-handler-worker"},
+			Traffic: Traffic{Clients: 12, Mix: mixWith(banking, map[string]int{opAdd: 4, opRead: 4}), Pause: 30 * time.Millisecond}, workers: 2},
 		{Name: "oldest", About: "a farm starts with data of the oldest supported format", Faults: []string{"leave-oldest-format"}, Traffic: busy, Nodes: 1, fixture: "format-1"},
 		{Name: "failover", About: "measures how long farm pauses when nodes die, stop or are silent", Faults: append([]string{"kill-leader", "stop-leader", "kill-node"}, silences...),
 			Traffic: Traffic{Clients: 16, Mix: map[string]int{opAdd: 10, opRead: 10, opSet: 10}, Pause: 10 * time.Millisecond}, args: spareSlots, measuresGaps: true},

@@ -112,7 +112,7 @@ func (l *load) start(ctx context.Context) {
 	}
 	var kinds []string
 	for _, k := range []string{opAdd, opLong, opDelayed, opTwice, opRead, opMove, opPay, opBounce, opSet, opGet, opSwap, opAppend, opFail, opTimeout, opKill, opBig, opBigGet, opAgain, opText,
-		opHandler, opQueued, opUnique, opAfter} {
+		opHandler, opQueued, opUnique, opAfter, opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull} {
 		for range l.Mix[k] {
 			kinds = append(kinds, k)
 		}
@@ -149,6 +149,11 @@ func (l *load) finish() {
 
 // namespace returns the present namespace of a series. It creates the namespace if necessary.
 func (l *load) namespace(ctx context.Context, c *tasks.Client, series string, values map[string]any) (string, error) {
+	return l.present(series, func(name string) error { return l.createNamespace(ctx, c, name, values) })
+}
+
+// present returns the name of the present generation of a series. It calls create for a new one.
+func (l *load) present(series string, create func(name string) error) (string, error) {
 	l.mu.Lock()
 	g := l.namespaces[series]
 	if g == nil || g.used >= callsPerNamespace {
@@ -162,7 +167,7 @@ func (l *load) namespace(ctx context.Context, c *tasks.Client, series string, va
 	}
 	g.used++
 	l.mu.Unlock()
-	g.ready.Do(func() { g.err = l.createNamespace(ctx, c, g.name, values) })
+	g.ready.Do(func() { g.err = create(g.name) })
 	return g.name, g.err
 }
 
@@ -228,6 +233,8 @@ func (l *load) makeCall(ctx context.Context, id int, r *rand.Rand, kind string) 
 		l.pay(prepare, call, c, o, r)
 	case opHandler, opQueued, opUnique, opAfter:
 		l.queueCall(call, c, o, r)
+	case opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull:
+		l.ledgerCall(prepare, call, c, o, r)
 	default:
 		l.runTask(call, c, o)
 	}
@@ -245,7 +252,7 @@ func seriesOf(kind string, r *rand.Rand) (string, map[string]any) {
 		return fmt.Sprintf("word-%d", r.IntN(wordNamespaces)), map[string]any{"r": 0}
 	case opBig, opBigGet:
 		return "big-0", map[string]any{"s": ""}
-	case opAppend, opAgain, opHandler, opQueued, opUnique:
+	case opAppend, opAgain, opHandler, opQueued, opUnique, opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull:
 		return "", nil
 	case opAfter:
 		return fmt.Sprintf("after-%d", r.IntN(afterNamespaces)), map[string]any{"n": 0}
@@ -283,7 +290,7 @@ func cellSource(o *Op) string {
 func letter(n int) string { return string(rune('a' + n)) }
 
 // expectedFailure contains the cause with which the tasks of a kind must fail.
-var expectedFailure = map[string]string{opFail: "panic", opTimeout: "timeout", opKill: "panic", opBounce: "panic", opRefuse: "error"}
+var expectedFailure = map[string]string{opFail: "panic", opTimeout: "timeout", opKill: "panic", opBounce: "panic", opAbort: "panic", opRefuse: "error"}
 
 func (l *load) runTask(ctx context.Context, c *tasks.Client, o *Op) {
 	o.Task = tasks.NewID()
@@ -345,7 +352,11 @@ func (l *load) answer(o *Op, err error, i *tasks.Info) {
 		case err == nil:
 			o.Outcome = answered
 			o.Attempt = i.Attempt
-			if e := json.Unmarshal(i.Value, &o.Value); e != nil {
+			var result any = &o.Value
+			if o.onLedger() {
+				result = &o.Seen
+			}
+			if e := json.Unmarshal(i.Value, result); e != nil {
 				o.Error = e.Error()
 			}
 		case errors.As(err, &te) && i != nil:
