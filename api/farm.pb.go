@@ -1635,9 +1635,11 @@ type Work struct {
 	Files  map[string][]byte `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // files that the code can read, by name
 	// Engine that runs the code: "ssa" (the vm) or "yaegi". Empty: the engine of the namespace, or
 	// "ssa" if it has none.
-	Engine        string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`
-	Handler       string `protobuf:"bytes,30,opt,name=handler,proto3" json:"handler,omitempty"` // instead of source: name of the handler to call
-	Input         []byte `protobuf:"bytes,31,opt,name=input,proto3" json:"input,omitempty"`     // input of the handler, as JSON
+	Engine        string   `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`
+	Handler       string   `protobuf:"bytes,30,opt,name=handler,proto3" json:"handler,omitempty"`                        // instead of source: name of the handler to call
+	Input         []byte   `protobuf:"bytes,31,opt,name=input,proto3" json:"input,omitempty"`                            // input of the handler, as JSON
+	IsMessage     bool     `protobuf:"varint,260,opt,name=is_message,json=isMessage,proto3" json:"is_message,omitempty"` // call the function once, with inputs as its arguments
+	Encoded       [][]byte `protobuf:"bytes,261,rep,name=encoded,proto3" json:"encoded,omitempty"`                       // for a message: the inputs in farm's own encoding
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1738,6 +1740,20 @@ func (x *Work) GetHandler() string {
 func (x *Work) GetInput() []byte {
 	if x != nil {
 		return x.Input
+	}
+	return nil
+}
+
+func (x *Work) GetIsMessage() bool {
+	if x != nil {
+		return x.IsMessage
+	}
+	return false
+}
+
+func (x *Work) GetEncoded() [][]byte {
+	if x != nil {
+		return x.Encoded
 	}
 	return nil
 }
@@ -11836,7 +11852,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06result\"D\n" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\x9b\x03\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xd6\x03\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -11847,7 +11863,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\a \x03(\v2\x18.farm.v1.Work.FilesEntryR\x05files\x12\x16\n" +
 	"\x06engine\x18< \x01(\tR\x06engine\x12\x18\n" +
 	"\ahandler\x18\x1e \x01(\tR\ahandler\x12\x14\n" +
-	"\x05input\x18\x1f \x01(\fR\x05input\x1a7\n" +
+	"\x05input\x18\x1f \x01(\fR\x05input\x12\x1e\n" +
+	"\n" +
+	"is_message\x18\x84\x02 \x01(\bR\tisMessage\x12\x19\n" +
+	"\aencoded\x18\x85\x02 \x03(\fR\aencoded\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +

@@ -15,7 +15,8 @@ const transfer = `import ("ns/payer"; "ns/payee"); payer.n--; payee.n++`
 func (m *mixed) checkNoTransactions(leaderIsOld bool) {
 	m.t.Helper()
 	m.must(m.View("payer", "payee").Push(m.ctx, "n", 0))
-	for source, oldReason := range map[string]string{transfer: "is not allowed", `import "farm"; farm.Wait(false)`: "undefined: farm.Wait"} {
+	for source, oldReason := range map[string]string{transfer: "is not allowed", `import "farm"; farm.Wait(false)`: "undefined: farm.Wait",
+		`import "farm"; farm.Send("payee", "F", 1, 2)`: "undefined: farm.Send"} {
 		for range 3 {
 			_, err := m.Run(m.ctx, tasks.Task{Source: source})
 			if err == nil || !strings.Contains(err.Error(), api.NoTransactions) && !(leaderIsOld && strings.Contains(err.Error(), oldReason)) {

@@ -152,6 +152,8 @@ type Run struct {
 	// run. An element is empty if the JSON is exact. InputType is the Go type of these results.
 	Encoded   [][]byte `json:"encoded,omitempty"`
 	InputType string   `json:"inputType,omitempty"`
+	// Message makes one call, whose arguments are Inputs and Encoded.
+	Message bool `json:"message,omitempty"`
 	// Strict refuses inputs with unknown fields or with arrays of another length than the
 	// parameter's type.
 	Strict bool `json:"strict,omitempty"`

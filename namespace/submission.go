@@ -26,6 +26,7 @@ type Submission struct {
 	Source    string
 	Call      string
 	Inputs    []json.RawMessage
+	Encoded   [][]byte // not nil for a message: Inputs as encoded values, see Run.Message
 	Args      map[string]string
 	Files     map[string][]byte
 	Engine    string
@@ -38,6 +39,9 @@ type Submission struct {
 func (s *Submission) Size() int {
 	n := submissionCost + len(s.ID) + len(s.Namespace) + len(s.Source) + len(s.Call) + len(s.Handler) + len(s.Input) + s.Options.Size()
 	for _, in := range s.Inputs {
+		n += len(in) + inputCost
+	}
+	for _, in := range s.Encoded {
 		n += len(in) + inputCost
 	}
 	for k, v := range s.Args {

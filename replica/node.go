@@ -192,6 +192,7 @@ func (n *Node) startWorker() error {
 	})
 	var err error
 	n.worker, err = worker.New(worker.Setup{ID: n.id, Node: n.id, Incarnation: incarnation, Slots: n.cfg.Slots, Has: label.Capabilities(n.cfg.Labels), Dial: n.service.dialLeader, Parts: workerChunks{n.service},
+		Messages:     func() bool { return n.level() >= scheduler.Transactions },
 		LargeResults: func() bool { return n.level() >= scheduler.LargeResults }, Logger: n.log})
 	if err != nil {
 		return err

@@ -140,6 +140,9 @@ func testMessages(x teller) {
 		x.t.Error("the messages are not in order")
 	}
 	x.expect("n", []int{40}, "tally")
+
+	x.exec("tally", fmt.Sprintf(`import "farm"; func Step(left int) { if n = left; left > 0 { farm.Send("tally", "Step", left-1) } }; Step(%d)`, scheduler.MaxDepth+2), "")
+	x.exec("tally", "farm.Wait(n == 0)", "")
 }
 
 func testLargeImports(x teller) {
@@ -335,7 +338,7 @@ func TestTransactionsNeedTheLevel(t *testing.T) {
 	x := teller{Client: client, t: t, ctx: ctx}
 	x.exec("a", `import f "farm"; n := 1`, "")
 	errs := []error{x.Update(ctx, func(tx *tasks.Tx) error { return tx.Namespace("a").Set("n", 2) })}
-	for _, source := range []string{`import "ns/b"`, `f.Wait(false)`, "f.Submit(f.Task{Source: `import \"ns/a\"`})"} {
+	for _, source := range []string{`import "ns/b"`, `f.Wait(false)`, `f.Send("a", "F")`, "f.Submit(f.Task{Source: `import \"ns/a\"`})"} {
 		_, err := x.Run(ctx, tasks.Task{Namespace: "a", Source: source})
 		errs = append(errs, err)
 	}

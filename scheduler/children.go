@@ -17,10 +17,11 @@ import (
 
 // Limits of tasks that submit tasks.
 const (
-	MaxSubmits     = 500     // submissions in one report
-	MaxSubmitBytes = 5 << 18 // bytes of their bodies and names
-	MaxDepth       = 1000    // parents above a task
-	MaxDerived     = 40      // bytes of a derived ID after the first '/'
+	MaxSubmits      = 500       // submissions in one report
+	MaxSubmitBytes  = 5 << 18   // bytes of their bodies and names
+	MaxDepth        = 1000      // parents above a task
+	MaxMessageDepth = 1_000_000 // parents above a task in a namespace, such as the next step of a simulation
+	MaxDerived      = 40        // bytes of a derived ID after the first '/'
 )
 
 // spawnedVersion is the record format of a job that has tasks from other tasks.
@@ -56,7 +57,7 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		return nil, Result{Code: OK}
 	case len(submits) > MaxSubmits:
 		return nil, refuse(Limit, "the task submits %d tasks, the limit is %d", len(submits), MaxSubmits)
-	case t.Depth >= MaxDepth:
+	case t.Depth >= maxDepth(s.Level, submits):
 		return nil, refuse(Limit, "the task has %d parents, one above the other, which is the limit: it cannot submit tasks", t.Depth)
 	}
 	b := newBatch(s)
@@ -80,6 +81,14 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		}
 	}
 	return take, Result{Code: OK}
+}
+
+// maxDepth returns the number of parents that the submitted tasks can have.
+func maxDepth(level uint64, submits []*Submit) uint32 {
+	if level < Transactions || slices.ContainsFunc(submits, func(c *Submit) bool { return c.Namespace == "" }) {
+		return MaxDepth
+	}
+	return MaxMessageDepth
 }
 
 // nameSubmission names a submission in messages. Messages are part of the state, so a

@@ -197,6 +197,8 @@ func newRequest(a *attempts.Attempt) *request {
 		req.source, req.call, req.inputs = a.JobSpec.GetSource(), a.JobSpec.GetFoldCall(), a.Assign.Results
 		req.encoded, req.inputType = a.Assign.Encoded, a.Assign.ResultType
 		req.engine = a.JobSpec.GetEngine()
+	case wk.IsMessage:
+		req.call, req.inputs, req.encoded, req.message, req.strict = wk.Call, wk.Inputs, wk.Encoded, true, true
 	case wk.Set != nil:
 		req.set, req.value, req.strict = wk.Set.Key, wk.Set.Json, wk.Set.Strict
 	default:

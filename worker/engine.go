@@ -78,7 +78,7 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 		Engine:  req.engine,
 		Discard: req.namespace == "",
 		Encoded: req.encoded, InputType: req.inputType, Fold: req.forFold, Last: req.fold, Strict: req.strict,
-		Imports: req.imports, Omitted: req.omitted,
+		Imports: req.imports, Omitted: req.omitted, Message: req.message,
 	}
 	for _, in := range req.inputs {
 		r.Inputs = append(r.Inputs, in)
@@ -156,7 +156,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 	if len(resp.failed) > 0 {
 		return partialFailure(req, resp)
 	}
-	if req.fold && len(resp.results) > 0 {
+	if (req.fold || req.message) && len(resp.results) > 0 {
 		last := len(resp.results) - 1
 		resp.value = resp.results[last]
 		if len(resp.missingResults) > 0 && resp.missingResults[len(resp.missingResults)-1].index == last {
@@ -202,11 +202,15 @@ func encodeSubmission(s *namespace.Submission) (*api.Submit, error) {
 		inputs[i] = in
 	}
 	m := &api.Submit{Id: s.ID, Namespace: s.Namespace, Job: s.Job,
-		Work: &api.Work{Source: s.Source, Call: s.Call, Inputs: inputs, Args: s.Args, Files: s.Files, Engine: s.Engine, Handler: s.Handler, Input: s.Input}}
+		Work: &api.Work{Source: s.Source, Call: s.Call, Inputs: inputs, Args: s.Args, Files: s.Files, Engine: s.Engine, Handler: s.Handler, Input: s.Input,
+			IsMessage: s.Encoded != nil, Encoded: s.Encoded}}
 	return m, s.Options.FillRequest(m)
 }
 
 func inputMessage(req *request, i int, why string) string {
+	if req.message {
+		return why
+	}
 	return fmt.Sprintf("input %d: %s", req.first+uint64(i), why)
 }
 

@@ -205,11 +205,12 @@ type request struct {
 	source string
 	call   string
 	inputs [][]byte
-	// Only for a fold: the inputs in farm's own encoding, if JSON cannot represent all of
+	// For a fold or message: the inputs in farm's own encoding, if JSON cannot represent all of
 	// them, and their type.
 	encoded   [][]byte
 	inputType string
 	first     uint64 // position of the first input among all inputs of the job
+	message   bool   // the inputs are the arguments of one call
 	forFold   bool   // the results will be inputs of a fold
 	strict    bool   // refuse JSON with fields that a type does not have
 	fold      bool   // this is a fold: load the source only if the namespace does not contain it
@@ -244,7 +245,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendString(b, req.call)
 	b = appendBlobs(b, req.inputs)
 	b = wire.AppendUint(b, req.first)
-	b = wire.AppendBool(b, req.fold)
+	b = wire.AppendBool(wire.AppendBool(b, req.fold), req.message)
 	b = wire.AppendString(b, req.set)
 	b = wire.AppendBytes(b, req.value)
 	b = wire.AppendString(b, req.engine)
@@ -268,7 +269,7 @@ func readRequest(body []byte) (*request, error) {
 	req.args = readMap(r, r.String)
 	req.files = readItems(r)
 	req.source, req.call, req.inputs, req.first = r.String(), r.String(), readBlobs(r), r.Uint()
-	req.fold, req.set, req.value = r.Bool(), r.String(), r.Bytes()
+	req.fold, req.message, req.set, req.value = r.Bool(), r.Bool(), r.String(), r.Bytes()
 	req.engine, req.forFold, req.strict = r.String(), r.Bool(), r.Bool()
 	req.encoded, req.inputType = readBlobs(r), r.String()
 	req.results, req.missing = readItems(r), readItems(r)

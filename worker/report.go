@@ -231,6 +231,10 @@ func (w *Worker) fillSuccess(r *api.Complete, resp *response) *failure {
 	if f := fillSubmits(r, resp.submitted); f != nil {
 		return f
 	}
+	if slices.ContainsFunc(r.Submits, func(s *api.Submit) bool { return s.Work.IsMessage }) && (w.cfg.Messages == nil || !w.cfg.Messages()) {
+		r.Submits = nil
+		return &failure{kind: kindInvalid, message: api.NoTransactions, permanent: true}
+	}
 	n := 0
 	for k, v := range resp.delta.Put {
 		n += len(k) + len(v)

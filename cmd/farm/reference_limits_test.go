@@ -44,6 +44,7 @@ var limitTables = []struct {
 		{"tasks that one task submits", "scheduler.MaxSubmits", "number"},
 		{"source, inputs and arguments of these tasks together", "internal/taskopts.MaxSubmissionBytes", "bytes"},
 		{"length of a chain in which each task submits the next one", "scheduler.MaxDepth", "number"},
+		{"the same for messages and other tasks in namespaces", "scheduler.MaxMessageDepth", "number"},
 	}},
 	{"Transactions", []limit{
 		{"namespaces that one task imports", "scheduler.MaxImports", "number"},

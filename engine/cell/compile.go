@@ -80,7 +80,8 @@ type Unit struct {
 	New  []string
 	// In and Out are variables of the unit, not of the namespace. The caller sets In before the run
 	// and reads Out after it.
-	In, Out []Var
+	In, Out  []Var
+	Variadic bool // whether the last of In is a variadic parameter
 	// TypeChanges maps each type that the cell redefines to its position ("line:col") in the cell.
 	// Retyped lists the variables whose types use such a type. Overwritten lists the variables
 	// whose old values the cell cannot read; it is only set when the cell changes a declaration or
@@ -212,7 +213,7 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	if err != nil {
 		return nil, err
 	}
-	u.Env, u.In, u.Generated = env, in, true
+	u.Env, u.In, u.Generated, u.Variadic = env, in, true, sig.Variadic()
 	u.Vars = slices.DeleteFunc(u.Vars, func(v Var) bool { return slices.Contains(args, v.Name) })
 	return u, nil
 }

@@ -274,7 +274,8 @@ func (se *sourceEmitter) sourceDefs(lw *lowerer, fn *engineDecl) []Def {
 		ed := se.loweredCode(d)
 		maps.Copy(imports, ed.imports)
 		switch d.Kind {
-		case KindConst: // replaced by their values where they are used
+		case KindConst: // no code, but loaded functions contain its values, so they must not change
+			types = append(types, Def{Key: d.Key, Hash: hashOf("const", d.Source)})
 		case KindFunc:
 			funcs = append(funcs, Def{Key: d.Key, Hash: hashOf("func", d.Source), Code: ed.code})
 		case KindType:

@@ -133,7 +133,7 @@ type Unique struct {
 func Submit(t Task) string
 
 // Send calls a function of a namespace when the current task succeeds, and returns the ID of the task that
-// makes the call. The arguments travel as JSON. Messages from one namespace to another start in the order of sending.
+// makes the call. The arguments are copied. Messages from one namespace to another start in the order of sending.
 func Send(namespace, function string, args ...any) string
 
 // Wait returns if cond is true. Otherwise it ends the attempt without any effect. The task starts again from

@@ -281,11 +281,11 @@ func (p *Incremental) functionOf(recv, expr string, scope []types.Object) (*ssa.
 
 // ParseType returns the type with the given text, which must contain complete import paths.
 func (p *Incremental) ParseType(text string, scope []types.Object) (types.Type, reflect.Type, error) {
-	pkg, err := p.loadSnippet("type __type = "+text, scope)
+	pkg, err := p.loadSnippet("type __type = []"+text, scope) // an alias of a type from another file does not load
 	if err != nil {
 		return nil, nil, err
 	}
-	t := types.Unalias(pkg.Lookup("__type").Type())
+	t := types.Unalias(types.Unalias(pkg.Lookup("__type").Type()).(*types.Slice).Elem())
 	rt, err := p.ReflectType(t)
 	return t, rt, err
 }

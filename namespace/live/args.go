@@ -16,6 +16,9 @@ import (
 
 // setArgs decodes input i into the parameters of the function u.
 func (t *tx) setArgs(ctx context.Context, u *unit, i int) error {
+	if t.run.Message {
+		return t.setMessageArgs(ctx, u)
+	}
 	if len(u.In) == 0 {
 		return nil
 	}

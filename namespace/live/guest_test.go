@@ -224,7 +224,8 @@ func TestYaegiWaitsButDoesNotImport(t *testing.T) {
 		> import "ns/y" => !it uses the engine yaegi`)
 }
 
-// A function that the engine has loaded must not keep the old meaning of a name that joins a group.
+// A function that the engine has loaded must not keep the old meaning of a constant, or of a name that
+// joins a group.
 func TestNameJoinsGroup(t *testing.T) {
 	for _, engine := range ns.Engines() {
 		w := newTown(t)
@@ -232,6 +233,7 @@ func TestNameJoinsGroup(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.play(`
+			n> const F = 4; P() => 1
 			n> const (B = 1; F = 9); P() => 2
 			n> type (S string; T float64); P() => 2.25`)
 	}

@@ -321,6 +321,9 @@ func (l *Loaded) compile(r ns.Run) (main, call *unit, err error) {
 		}
 		env = main.Env
 	}
+	if r.Message && env.Find(r.Call) == nil {
+		return nil, nil, &ns.CompileError{Msgs: []string{fmt.Sprintf("namespace %s has no function %s", r.Task.Namespace, r.Call)}}
+	}
 	if r.Call != "" {
 		call, err = l.unit(unitKey{env: env.Hash(), call: r.Call}, env)
 	}

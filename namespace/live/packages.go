@@ -119,18 +119,6 @@ func (s *hostPackages) farmMembers() map[string]any {
 	}
 }
 
-// send is farm.Send.
-func (s *hostPackages) send(namespace, function string, args ...any) string {
-	if namespace == "" || function == "" {
-		panic("farm.Send: a message needs a namespace and a function")
-	}
-	t := farm.Task{Namespace: namespace, Call: function}
-	if len(args) > 0 {
-		t.Inputs = []string{encodeInput(args...)}
-	}
-	return s.submissions.Load().submit(t)
-}
-
 // wait is farm.Wait. Like os.Exit, it runs no deferred calls, so the code cannot recover from it.
 func (s *hostPackages) wait(cond bool) {
 	if !cond {

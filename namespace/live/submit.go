@@ -32,23 +32,26 @@ type submissions struct {
 }
 
 // submit implements farm.Submit. If the task is invalid, submit panics, and the run fails.
-func (s *submissions) submit(t farm.Task) string {
+func (s *submissions) submit(t farm.Task) string { return s.submitWith("farm.Submit", t, nil) }
+
+// submitWith is submit for the named function of package farm. encoded is as in ns.Submission.
+func (s *submissions) submitWith(function string, t farm.Task, encoded [][]byte) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.closed:
-		panic("farm.Submit: the task has already ended")
+		panic(function + ": the task has already ended")
 	case s.err == nil:
-		id, err := s.add(t)
+		id, err := s.add(t, encoded)
 		if err == nil {
 			return id
 		}
 		s.err = &ns.SubmitError{Number: len(s.list) + 1, Task: t.ID, Err: err}
 	}
-	panic("farm.Submit: " + s.err.Error())
+	panic(function + ": " + s.err.Error())
 }
 
-func (s *submissions) add(t farm.Task) (string, error) {
+func (s *submissions) add(t farm.Task, encoded [][]byte) (string, error) {
 	if len(s.list) == ns.MaxSubmissions {
 		return "", &ns.LimitError{What: "tasks that a task submits", Limit: ns.MaxSubmissions, Got: int64(len(s.list) + 1)}
 	}
@@ -56,6 +59,7 @@ func (s *submissions) add(t farm.Task) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	x.Encoded = encoded
 	n := s.bytes + x.Size()
 	if n > ns.MaxSubmissionBytes {
 		return "", &ns.LimitError{What: "bytes of the tasks that a task submits", Limit: ns.MaxSubmissionBytes, Got: int64(n)}

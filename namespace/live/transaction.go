@@ -368,7 +368,7 @@ func (t *tx) invalidateVars() {
 // callEach calls the function once for each input.
 func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
 	n := len(t.run.Inputs)
-	if n == 0 && len(u.In) == 0 {
+	if n == 0 && len(u.In) == 0 || t.run.Message {
 		n = 1
 	}
 	out := make([]ns.CallResult, 0, n)

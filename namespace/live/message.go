@@ -1,0 +1,86 @@
+package live
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"go/types"
+	"reflect"
+
+	"farm/engine/cell"
+	ns "farm/namespace"
+	"farm/namespace/internal/farm"
+	"farm/namespace/value"
+)
+
+// A message carries each argument twice. The encoded value is exact, but fits only a type with the
+// same name and structure. The JSON serves all other types.
+
+// send is farm.Send.
+func (s *hostPackages) send(namespace, function string, args ...any) string {
+	if namespace == "" || function == "" {
+		panic("farm.Send: a message needs a namespace and a function")
+	}
+	t, encoded := farm.Task{Namespace: namespace, Call: function}, make([][]byte, len(args))
+	for i, arg := range args {
+		encoded[i], _ = value.FromGo(arg) // JSON may omit the part that cannot be encoded
+		j, err := json.Marshal(arg)
+		if err != nil && encoded[i] != nil {
+			j, err = value.Marshal(encoded[i], 0, value.MarshalOptions{})
+		}
+		if err != nil {
+			panic(fmt.Sprintf("farm.Send: argument %d: %v", i+1, err))
+		}
+		t.Inputs = append(t.Inputs, string(j))
+	}
+	return s.submissions.Load().submitWith("farm.Send", t, encoded)
+}
+
+// setMessageArgs sets the parameters of a function from the arguments of a message.
+func (t *tx) setMessageArgs(ctx context.Context, u *unit) error {
+	fixed, given := len(u.In), len(t.run.Inputs)
+	if u.Variadic {
+		fixed--
+	}
+	if given < fixed || given > fixed && !u.Variadic {
+		return fmt.Errorf("wrong number of arguments: %s takes %d, the message has %d", t.run.Call, fixed, given)
+	}
+	for _, v := range u.In {
+		t.inst.vars[v.Name].clear()
+	}
+	for i := range given {
+		v := u.In[min(i, fixed)]
+		to := t.inst.vars[v.Name].v
+		if i >= fixed {
+			to.Set(reflect.Append(to, reflect.Zero(to.Type().Elem())))
+			v, to = cell.Var{Type: v.Type.(*types.Slice).Elem()}, to.Index(i-fixed)
+		}
+		if t.setExactly(v.Type, to, t.encodedInput(i)) {
+			continue
+		}
+		if err := t.setFromJSON(ctx, v, to, t.run.Inputs[i]); err != nil {
+			return fmt.Errorf("%w: argument %d of %s: %w", ns.ErrBadValue, i+1, t.run.Call, err)
+		}
+	}
+	return nil
+}
+
+// setExactly sets a parameter from an encoded value, and reports whether the types agree.
+func (t *tx) setExactly(typ types.Type, to reflect.Value, encoded []byte) bool {
+	codec, rt := t.codec(t.env, t.live.lim.Value), to.Type()
+	if engine, ok := codec.Engine.(value.FuncEngine); ok && types.IsInterface(typ) {
+		text, err := value.TypeString(encoded, 0)
+		if err == nil {
+			typ, rt, err = engine.TypeOf(text)
+		}
+		if err != nil || !rt.AssignableTo(to.Type()) {
+			return false
+		}
+	}
+	v := reflect.New(rt).Elem()
+	if codec.Decode(encoded, []value.Root{{Name: "argument", Type: typ, Value: v}}) != nil {
+		return false
+	}
+	to.Set(v)
+	return true
+}
