@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/localfarm"
+	"farm/tasks"
 )
 
 type devOptions struct {
@@ -27,7 +28,8 @@ func (a *app) devCommand() *cli.Command {
 		UsageText: "farm dev [-n 3] [--dir .farm]",
 		Description: "Run until Ctrl-C. Commands in the same folder, or in one below it, use this farm. The data stays in --dir for " +
 			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it.\n\n" +
-			"The farm is secured. Your commands and Go programs find its token by themselves, and other users are refused.",
+			"The farm is secured. Your commands and Go programs find its token by themselves, and other users are refused. " +
+			"The printed link opens the dashboard; it works once, and \"farm dashboard\" prints another.",
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "n", Usage: "start `N` nodes (default: as many as the folder has, or 3)", Destination: &o.nodes},
 			&cli.StringFlag{Name: "dir", Usage: "store data and logs in `FOLDER`", Value: localDir, Destination: &o.dir},
@@ -74,6 +76,7 @@ func (a *app) runDev(ctx context.Context, o *devOptions) error {
 		return err
 	}
 	fmt.Fprintf(a.io.out, "farm of %d nodes is ready at %s (data in %s, Ctrl-C stops it)\n", len(c.Nodes()), strings.Join(c.Addrs(), ","), o.dir)
+	defer a.startDevDashboard(ctx, c)()
 	for {
 		select {
 		case <-ctx.Done():
@@ -88,6 +91,28 @@ func (a *app) runDev(ctx context.Context, o *devOptions) error {
 				return errors.Join(err, c.Stop())
 			}
 		}
+	}
+}
+
+// startDevDashboard serves the dashboard of a local farm until stop. The link goes to standard
+// error, because scripts read the addresses from standard output.
+func (a *app) startDevDashboard(ctx context.Context, c *localfarm.Cluster) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		client, err := tasks.Options{Token: c.Token(), NoToken: c.Token() == ""}.Dial(ctx, c.Addrs()...)
+		if err == nil {
+			defer client.Close()
+			err = serveDashboard(ctx, client, 0, func(link string) { a.io.message("dashboard (the link works once): %s", link) })
+		}
+		if err != nil && ctx.Err() == nil {
+			a.io.message("%v; the farm runs without a dashboard", err)
+		}
+	}()
+	return func() {
+		cancel()
+		<-ended
 	}
 }
 

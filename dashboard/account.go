@@ -1,0 +1,82 @@
+package dashboard
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"sync"
+
+	"farm/tasks"
+)
+
+// account holds everything that the browsers of one token share. Tokens share nothing.
+type account struct {
+	ctx     context.Context // ends with the last login
+	close   context.CancelFunc
+	client  *tasks.Client
+	rights  permissions
+	answers answerCache
+	tails   tailSet
+	notices recent[notice]
+	bulks   recent[*bulkChange]
+	counts  recent[tasks.MatchCount] // counts that the user can continue
+	working chan struct{}            // has one element for each running bulkChange
+}
+
+// permissions selects the controls that pages offer. The farm itself checks each request.
+type permissions struct {
+	Name      string // ID of the token; empty in an open farm
+	Role      tasks.Role
+	Run       bool // change tasks, jobs, namespaces and schedules
+	Configure bool // change queues
+	Manage    bool // drain workers
+}
+
+// newAccount asks the farm for the rights of a client. The account ends with lifetime.
+func newAccount(ctx, lifetime context.Context, c *tasks.Client) (*account, error) {
+	status, err := c.PeekStatus(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	a := &account{client: c, rights: permissionsOf(status.Security.Token), working: make(chan struct{}, MaxBulkChanges)}
+	a.ctx, a.close = context.WithCancel(lifetime)
+	return a, nil
+}
+
+func permissionsOf(t *tasks.TokenInfo) permissions {
+	if t == nil {
+		return permissions{Run: true, Configure: true, Manage: true}
+	}
+	admin := t.Role == tasks.RoleAdmin
+	everywhere := slices.Contains(t.Namespaces, "*") && slices.Contains(t.Queues, "*") && slices.Contains(t.Handlers, "*")
+	return permissions{Name: t.ID, Role: t.Role, Run: admin || t.Role == tasks.RoleRun, Configure: admin, Manage: admin && everywhere}
+}
+
+const maxRecent = 64
+
+// recent keeps the newest maxRecent values under random IDs. The zero value is empty.
+type recent[T any] struct {
+	mu     sync.Mutex
+	ids    [maxRecent]string
+	values [maxRecent]T
+	next   int
+}
+
+func (r *recent[T]) add(value T) (id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	id = rand.Text()
+	r.ids[r.next], r.values[r.next] = id, value
+	r.next = (r.next + 1) % maxRecent
+	return id
+}
+
+// get returns the value with an ID, or the zero value.
+func (r *recent[T]) get(id string) (value T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i := slices.Index(r.ids[:], id); i >= 0 {
+		value = r.values[i]
+	}
+	return value
+}

@@ -1,0 +1,130 @@
+package dashboard
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// Sizes at which pages cut text, in bytes. Each cut is visible.
+const (
+	maxLine    = 160      // a cell of a table
+	maxMessage = 4 << 10  // an error, or the preview of a value
+	maxText    = 64 << 10 // output, source or a value
+)
+
+// address adds pairs of names and values to the query of an address. It omits empty values.
+func address(page string, pairs ...any) string {
+	for pair := range slices.Chunk(pairs, 2) {
+		separator := "?"
+		if strings.Contains(page, "?") {
+			separator = "&"
+		}
+		if value := fmt.Sprint(pair[1]); value != "" {
+			page += fmt.Sprint(separator, pair[0], "=", url.QueryEscape(value))
+		}
+	}
+	return page
+}
+
+// command returns a command line of farm. It quotes the arguments for a shell.
+func command(verb string, args ...string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,:/=@+"
+	words := []string{"farm", verb}
+	for _, arg := range args {
+		if arg == "" || strings.Trim(arg, plain) != "" {
+			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+		}
+		words = append(words, arg)
+	}
+	return strings.Join(words, " ")
+}
+
+// count formats an integer of any type with commas.
+func count(n any) string {
+	text := fmt.Sprint(n)
+	for i := len(text) - 3; i > 0 && text[i-1] != '-'; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+// plural returns an integer with a regular noun: "1 task", "2 tasks".
+func plural(n any, noun string) string {
+	if text := count(n); text != "1" {
+		return text + " " + noun + "s"
+	}
+	return "1 " + noun
+}
+
+func byteSize(n int64) string {
+	size, units := float64(n), []string{"B", "KiB", "MiB", "GiB"}
+	for size >= 1024 && len(units) > 1 {
+		size, units = size/1024, units[1:]
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[0]
+}
+
+func duration(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d < time.Millisecond:
+		return "<1 ms"
+	case d < time.Second:
+		return fmt.Sprintf("%d ms", d.Milliseconds())
+	case d < 10*time.Second:
+		return strings.TrimSuffix(fmt.Sprintf("%.1f", d.Seconds()), ".0") + " s"
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", d/time.Second)
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d min", d/time.Minute)
+	case d < 2*day:
+		return fmt.Sprintf("%d h", d/time.Hour)
+	}
+	return fmt.Sprintf("%d days", d/day)
+}
+
+// ago describes a time in the past or future by its distance from now.
+func ago(t time.Time) string {
+	d := time.Since(t).Truncate(time.Second)
+	switch {
+	case d > 0:
+		return duration(d) + " ago"
+	case d < 0:
+		return "in " + duration(-d)
+	}
+	return "now"
+}
+
+func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+
+// clip cuts text after at most limit bytes, and marks the cut.
+func clip(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	for limit > 0 && !utf8.RuneStart(text[limit]) {
+		limit--
+	}
+	return text[:limit] + "…"
+}
+
+func firstLine(text string) string {
+	line, _, more := strings.Cut(strings.TrimSpace(text), "\n")
+	if more {
+		line += " …"
+	}
+	return clip(line, maxLine)
+}
+
+// labelTexts returns sorted texts of the form KEY=VALUE.
+func labelTexts(labels map[string]string) (texts []string) {
+	for _, key := range slices.Sorted(maps.Keys(labels)) {
+		texts = append(texts, clip(key+"="+labels[key], maxLine))
+	}
+	return texts
+}

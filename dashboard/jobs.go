@@ -1,0 +1,167 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"farm/tasks"
+)
+
+const (
+	maxJobs      = 1000 // newest jobs in the list
+	chartResults = 1000 // results of a job that a page reads and draws
+)
+
+// jobRow is a job with its progress, in inputs or else in tasks.
+type jobRow struct {
+	*tasks.Job
+	Unit          string
+	Complete, All uint64
+	Elapsed       time.Duration
+	Rate          string        // units per second since the start; empty if none is complete
+	Remaining     time.Duration // 0 if it is not known
+}
+
+func newJobRow(j *tasks.Job, now time.Time) jobRow {
+	r := jobRow{Job: j, Unit: "input", Complete: j.Done, All: j.Inputs, Elapsed: cmp.Or(j.Finished, now).Sub(j.Created)}
+	if j.Inputs == 0 {
+		r.Unit, r.Complete, r.All = "task", j.Succeeded, j.Total
+	}
+	if r.Complete > 0 && r.Elapsed > 0 {
+		r.Rate = shortNumber(float64(r.Complete) / r.Elapsed.Seconds())
+		if settled := r.Complete + j.Failed; j.Finished.IsZero() && settled < r.All { // a failed task has at least one failed input
+			const longest = float64(100 * 365 * 24 * time.Hour)
+			r.Remaining = time.Duration(min(float64(r.Elapsed)*float64(r.All-settled)/float64(settled), longest))
+		}
+	}
+	return r
+}
+
+type jobListData struct {
+	State  string
+	States []string
+	List   paged[jobRow]
+	More   bool // the farm can have older jobs
+}
+
+func jobsPage(ctx context.Context, v *visit) (*screen, error) {
+	d := &jobListData{State: v.arg("state"), States: []string{"open", "running", "succeeded", "failed", "cancelled"}}
+	here := address("jobs", "state", d.State)
+	jobs, err := cached(ctx, v.account, here, briefly, func(ctx context.Context) ([]*tasks.Job, error) {
+		return v.client.Jobs(ctx, tasks.JobFilter{State: d.State, Limit: maxJobs})
+	})
+	if err != nil {
+		return nil, err
+	}
+	rows := make([]jobRow, len(jobs))
+	for i, j := range jobs {
+		rows[i] = newJobRow(j, time.Now())
+	}
+	d.More = len(jobs) == maxJobs
+	d.List, err = pageOf(v, here, rows)
+	return &screen{Title: "Jobs", Command: command("job list", filterForm{"state": d.State}.flags()...), Every: paceFor(len(jobs)), Data: d}, err
+}
+
+type jobData struct {
+	jobRow
+	Failures *jobFailures
+	Results  *jobResults // nil if the job is not a map, or farm no longer keeps its tasks
+}
+
+func jobPage(ctx context.Context, v *visit) (*screen, error) {
+	from, err := v.number("from")
+	if err != nil {
+		return nil, err
+	}
+	j, err := v.client.Job(ctx, v.arg("id"))
+	if err != nil {
+		return nil, err
+	}
+	d := &jobData{jobRow: newJobRow(j, time.Now())}
+	key := address("", "id", j.ID, "state", j.State, "retries", j.Retries, "created", j.Created.UnixNano())
+	lifetime := forLong
+	if j.Finished.IsZero() {
+		lifetime = paceFor(int(j.Total))
+	}
+	err = together(func() (err error) {
+		if failed := j.Failed + j.FoldFailed; failed > 0 {
+			d.Failures, err = cached(ctx, v.account, "failures"+key, lifetime, func(ctx context.Context) (*jobFailures, error) {
+				return loadFailures(ctx, v.client, j.ID)
+			})
+		}
+		return err
+	}, func() (err error) {
+		d.Results, err = cached(ctx, v.account, address("results"+key, "cursor", v.arg("cursor"), "from", from), lifetime, func(ctx context.Context) (*jobResults, error) {
+			return loadResults(ctx, v.client, j, v.arg("cursor"), from)
+		})
+		return err
+	})
+	return &screen{Title: "Job " + j.ID, Command: command("job show", j.ID), Every: normalPace, Data: d}, err
+}
+
+type jobFailures struct {
+	Rows []failedInput
+	More bool
+}
+
+type failedInput struct {
+	Position           uint64
+	Fold               bool
+	Task, Input, Error string
+}
+
+func loadFailures(ctx context.Context, c *tasks.Client, job string) (*jobFailures, error) {
+	list := &jobFailures{}
+	for f, err := range c.Failures(ctx, job) {
+		if list.More = errors.Is(err, tasks.ErrNotFound) || len(list.Rows) == PageRows; list.More {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		list.Rows = append(list.Rows, failedInput{f.Position, f.Fold, f.Task, clip(string(f.Input), maxLine), firstLine(f.Err.Error())})
+	}
+	return list, nil
+}
+
+type jobResults struct {
+	Value display
+	Pager pager
+}
+
+// loadResults draws the results that begin at a cursor, and lists those after the first from.
+func loadResults(ctx context.Context, c *tasks.Client, j *tasks.Job, cursor string, from int) (*jobResults, error) {
+	page, err := c.JobResultPage(ctx, j.ID, cursor, chartResults)
+	if err != nil || len(page.Results) == 0 {
+		return nil, optional(err)
+	}
+	values := make([]json.RawMessage, len(page.Results))
+	for i, r := range page.Results {
+		values[i] = r.Value
+	}
+	first := int(page.Results[0].Position)
+	p := newPager(address("job", "id", j.ID, "cursor", cursor), from, PageRows, len(values))
+	g := newGrid(first+from, values[p.First-1:p.Last])
+	g.Columns = append([]string{"input"}, g.Columns...)
+	for i, r := range page.Results[p.First-1 : p.Last] {
+		row := &g.Rows[i]
+		row.Task, row.State, row.Cells = r.Task, r.State, append([]string{clip(string(r.Input), maxLine)}, row.Cells...)
+	}
+	if p.Next == "" && page.Next != "" {
+		p.Next = address("job", "id", j.ID, "cursor", page.Next)
+	}
+	p.First, p.Last, p.Total = first+p.First, first+p.Last, max(int(j.Inputs), first+p.Total)
+	return &jobResults{display{Charts: chartsOf(first, values), Grid: g}, p}, nil
+}
+
+func retryJob(ctx context.Context, v *visit) (next, done string, err error) {
+	_, err = v.client.RetryJob(ctx, v.arg("id"))
+	return address("job", "id", v.arg("id")), "The failed inputs run again.", err
+}
+
+func cancelJob(ctx context.Context, v *visit) (next, done string, err error) {
+	_, err = v.client.CancelJob(ctx, v.arg("id"))
+	return address("job", "id", v.arg("id")), "The unfinished tasks of the job are cancelled.", err
+}

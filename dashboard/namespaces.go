@@ -1,0 +1,125 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/tasks"
+)
+
+func namespacesPage(ctx context.Context, v *visit) (*screen, error) {
+	find := strings.TrimSpace(v.arg("find"))
+	pattern := cmp.Or(find, "*")
+	if !strings.ContainsAny(pattern, "*?") {
+		pattern = "*" + pattern + "*"
+	}
+	here := address("namespaces", "find", find)
+	all, err := cached(ctx, v.account, here, briefly, func(ctx context.Context) ([]*tasks.NamespaceInfo, error) {
+		return v.client.Namespaces(ctx, pattern)
+	})
+	if err != nil {
+		return nil, err
+	}
+	list, err := pageOf(v, here, all)
+	return &screen{Title: "Namespaces", Command: command("ns list", pattern), Every: paceFor(len(all)), Data: struct {
+		Find string
+		List paged[*tasks.NamespaceInfo]
+	}{find, list}}, err
+}
+
+type namespaceData struct {
+	Name         string
+	Info         *tasks.NamespaceInfo // nil before the first change
+	Variables    paged[variableRow]
+	Declarations string
+	History      []versionRow
+	Cells        []*notebookCell
+}
+
+type versionRow struct {
+	tasks.NamespaceVersion
+	Changes *tasks.VersionChanges // nil if they are not known
+}
+
+// Undo returns the version before the newest one, or nil if it cannot be restored.
+func (d *namespaceData) Undo() *versionRow {
+	if len(d.History) < 2 || !d.History[1].Restorable {
+		return nil
+	}
+	return &d.History[1]
+}
+
+func namespacePage(ctx context.Context, v *visit) (*screen, error) {
+	d := &namespaceData{Name: strings.TrimSpace(v.arg("name"))}
+	if d.Name == "" {
+		return nil, fmt.Errorf("%w: the name of the namespace is missing", tasks.ErrInvalid)
+	}
+	ns := v.client.Namespace(d.Name)
+	err := together(
+		func() error { return d.loadContent(ctx, v, ns) },
+		func() error { return optional(d.loadHistory(ctx, ns)) },
+		func() (err error) {
+			d.Cells, err = v.notebook(ctx, d.Name)
+			return err
+		})
+	return &screen{Title: "Namespace " + d.Name, Command: command("repl", d.Name), Every: normalPace, Data: d}, err
+}
+
+func (d *namespaceData) loadContent(ctx context.Context, v *visit, ns *tasks.Namespace) (err error) {
+	if d.Info, err = ns.Show(ctx); errors.Is(err, tasks.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	var sources []string
+	for _, declaration := range d.Info.Declarations {
+		sources = append(sources, strings.TrimSpace(declaration.Source))
+	}
+	d.Declarations = clip(strings.Join(sources, "\n\n"), maxText)
+	list, err := pageOf(v, address("namespace", "name", d.Name), d.Info.Variables)
+	if err != nil {
+		return err
+	}
+	d.Variables.Pager = list.Pager
+	key := address("variables", "ns", d.Name, "created", d.Info.Created.UnixNano(), "version", d.Info.Version, "from", list.Pager.First)
+	d.Variables.Rows, err = cached(ctx, v.account, key, forLong, func(ctx context.Context) ([]variableRow, error) {
+		return previewVariables(ctx, ns, list.Rows)
+	})
+	return err
+}
+
+func (d *namespaceData) loadHistory(ctx context.Context, ns *tasks.Namespace) error {
+	history, err := ns.History(ctx)
+	if err != nil {
+		return err
+	}
+	changes, err := ns.Changes(ctx)
+	for _, version := range history {
+		row := versionRow{NamespaceVersion: version}
+		if i := slices.IndexFunc(changes, func(c tasks.VersionChanges) bool { return c.Version == version.Number }); i >= 0 {
+			row.Changes = &changes[i]
+		}
+		d.History = append(d.History, row)
+	}
+	return err
+}
+
+func restoreNamespace(ctx context.Context, v *visit) (next, done string, err error) {
+	version, err := v.number("version")
+	if err == nil {
+		err = v.client.Namespace(v.arg("name")).Restore(ctx, uint64(version))
+	}
+	return address("namespace", "name", v.arg("name")), fmt.Sprintf("Version %d is restored, as a new version.", version), err
+}
+
+func forkNamespace(ctx context.Context, v *visit) (next, done string, err error) {
+	from, to := v.arg("name"), strings.TrimSpace(v.arg("to"))
+	if err := v.client.Namespace(from).Fork(ctx, to); err != nil {
+		return address("namespace", "name", from), "", err
+	}
+	return address("namespace", "name", to), "This is a copy of " + from + ".", nil
+}

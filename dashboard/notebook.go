@@ -1,0 +1,90 @@
+package dashboard
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/tasks"
+)
+
+const (
+	notebookTasks = 10              // newest tasks of a namespace whose cells its page shows
+	cellWait      = 3 * time.Second // wait for the end of a cell before the page shows it as unfinished
+)
+
+// notebookCell is a cell that ran in a namespace. The dashboard stores no cells: it reads them
+// from the tasks of the farm, so they survive the browser, the dashboard and any node.
+type notebookCell struct {
+	ID, Source, Type, Waiting string
+	State                     tasks.State
+	Submitted                 time.Time
+	Lines                     []sourceLine
+	Outcome                   taskOutcome
+}
+
+// notebook returns the newest cells of a namespace, the oldest first.
+func (v *visit) notebook(ctx context.Context, name string) ([]*notebookCell, error) {
+	page, err := v.client.Search(ctx, tasks.Filter{Namespace: name, Limit: notebookTasks}, "")
+	if err != nil {
+		return nil, optional(err)
+	}
+	cells := make([]*notebookCell, len(page.Tasks))
+	var loads []func() error
+	for i, t := range page.Tasks {
+		loads = append(loads, func() (err error) {
+			load := func(ctx context.Context) (*notebookCell, error) { return v.loadCell(ctx, t) }
+			if t.State.Final() {
+				cells[i], err = cached(ctx, v.account, address("cell", "id", t.ID, "at", t.Finished.UnixNano()), forLong, load)
+			} else {
+				cells[i], err = load(ctx)
+			}
+			return optional(err)
+		})
+	}
+	err = together(loads...)
+	cells = slices.DeleteFunc(cells, func(c *notebookCell) bool { return c == nil })
+	slices.SortStableFunc(cells, func(a, b *notebookCell) int { return a.Submitted.Compare(b.Submitted) })
+	return cells, err
+}
+
+// loadCell returns nil for a task that is not a cell.
+func (v *visit) loadCell(ctx context.Context, t *tasks.Info) (*notebookCell, error) {
+	in, err := v.inputOf(ctx, t)
+	if in == nil || in.Kind != "cell" {
+		return nil, err
+	}
+	if t, err = v.client.Get(ctx, t.ID); err != nil {
+		return nil, err
+	}
+	c := &notebookCell{
+		ID: t.ID, Source: in.Source, Type: t.Type, Waiting: t.Waiting, State: t.State, Submitted: t.Submitted,
+		Lines: markSource(in.Source, t.Error), Outcome: v.outcomeOf(t, maxMessage),
+	}
+	marked := 0
+	for _, l := range c.Lines {
+		marked += len(l.Errors)
+	}
+	if marked > strings.Count(c.Outcome.Error, "\n") { // the source shows all messages
+		c.Outcome.Error = ""
+	}
+	return c, nil
+}
+
+func execCell(ctx context.Context, v *visit) (next, done string, err error) {
+	next = address("namespace", "name", v.arg("name"))
+	t := tasks.Task{ID: v.arg("id"), Namespace: v.arg("name"), Source: strings.ReplaceAll(v.arg("source"), "\r\n", "\n")}
+	if t.Namespace == "" || strings.TrimSpace(t.Source) == "" {
+		return next, "", fmt.Errorf("%w: a cell needs code and a namespace", tasks.ErrInvalid)
+	}
+	cell, err := v.client.Submit(ctx, t)
+	if err != nil {
+		return next, "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cellWait)
+	defer cancel()
+	_, _ = cell.Wait(ctx) // the page shows the outcome
+	return next, "", nil
+}

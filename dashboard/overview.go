@@ -1,0 +1,99 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/tasks"
+)
+
+// overviewWorkers is the number of workers on the overview.
+const overviewWorkers = 12
+
+type overviewData struct {
+	Health   *clusterHealth
+	Workers  []tasks.WorkerStatus
+	Summary  *tasks.Overview // nil if the farm cannot provide it
+	Queues   paged[queueRow]
+	Problems []string
+}
+
+type queueRow struct{ *tasks.QueueActivity }
+
+// sparkline is a small bar chart in a viewBox of 120 by 20.
+type sparkline struct {
+	Path  string
+	Total int
+}
+
+// Throughput returns the chart of succeeded tasks.
+func (q queueRow) Throughput() sparkline { return newSparkline(q.Succeeded) }
+
+// Failures returns the chart of failed attempts, including those that were retried.
+func (q queueRow) Failures() sparkline {
+	all := slices.Clone(q.Failed)
+	for i := range min(len(all), len(q.Retried)) {
+		all[i] += q.Retried[i]
+	}
+	return newSparkline(all)
+}
+
+func newSparkline(counts []int) (s sparkline) {
+	var path strings.Builder
+	for i, n := range counts {
+		if s.Total += n; n > 0 {
+			fmt.Fprintf(&path, "M%d 20v-%d", 1+120*i/len(counts), max(20*n/slices.Max(counts), 2))
+		}
+	}
+	s.Path = path.String()
+	return s
+}
+
+func overviewPage(ctx context.Context, v *visit) (*screen, error) {
+	h, err := v.health(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d := &overviewData{Health: h, Workers: h.Workers[:min(len(h.Workers), overviewWorkers)], Problems: slices.Clone(h.Problems)}
+	s := &screen{Title: "Overview", Command: "farm status", Every: normalPace, Data: d}
+	if h.Leaderless {
+		return s, nil
+	}
+	d.Summary, err = cached(ctx, v.account, "overview", briefly, v.client.Overview)
+	if errors.Is(err, errors.ErrUnsupported) {
+		d.Problems = append(d.Problems, "The leader runs an older version of farm. Upgrade all nodes to see the tasks.")
+		return s, nil
+	} else if err != nil {
+		return nil, err
+	}
+	d.Problems = append(d.Problems, taskProblems(d.Summary)...)
+	queues := make([]queueRow, len(d.Summary.Queues))
+	for i := range queues {
+		queues[i] = queueRow{&d.Summary.Queues[i]}
+	}
+	if len(queues) > PageRows { // a short list keeps its order, which is easier to read
+		slices.SortStableFunc(queues, func(a, b queueRow) int { return cmp.Compare(b.Queued+b.Parked, a.Queued+a.Parked) })
+	}
+	d.Queues, err = pageOf(v, "./", queues)
+	return s, err
+}
+
+func taskProblems(o *tasks.Overview) (problems []string) {
+	if o.Tasks.Failed > 0 {
+		problems = append(problems, plural(o.Tasks.Failed, "task")+" failed.")
+	}
+	stuck := 0
+	for _, g := range o.Waiting {
+		if g.Stuck {
+			stuck += g.Count
+		}
+	}
+	if stuck > 0 {
+		problems = append(problems, plural(stuck, "task")+" cannot start until somebody acts.")
+	}
+	return problems
+}

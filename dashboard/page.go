@@ -1,0 +1,182 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"farm/tasks"
+)
+
+const (
+	// PageRows is the number of rows of a list on one page.
+	PageRows = 50
+
+	loadTimeout   = 10 * time.Second // time for all requests of one page to the farm
+	actionTimeout = 30 * time.Second // the same for an action
+)
+
+// visit is one request of a signed-in browser.
+type visit struct {
+	*login
+	args url.Values
+}
+
+func newVisit(user *login, r *http.Request) *visit { return &visit{user, r.URL.Query()} }
+
+func (v *visit) arg(name string) string { return v.args.Get(name) }
+
+// number returns an argument that cannot be negative. A missing one is 0.
+func (v *visit) number(name string) (int, error) {
+	text := strings.TrimSpace(v.arg(name))
+	n, err := strconv.ParseUint(text, 10, 53)
+	if err != nil && text != "" {
+		return 0, fmt.Errorf("%w: %s must be a whole number from 0, not %.40q", tasks.ErrInvalid, name, text)
+	}
+	return int(n), nil
+}
+
+// pageRoute describes a page.
+type pageRoute struct {
+	template string
+	section  string // name of its entry in the navigation
+	load     func(context.Context, *visit) (*screen, error)
+}
+
+// screen is the argument of a template.
+type screen struct {
+	Title   string
+	Command string        // equivalent command line
+	Every   time.Duration // interval of live updates; 0: none
+	Data    any
+
+	// The server sets the other fields.
+	template string
+	Section  string
+	May      *permissions // nil if nobody is signed in
+	Notice   notice
+}
+
+// notice is the message about the outcome of an action.
+type notice struct {
+	Text string
+	Bad  bool
+}
+
+// open loads a page. After an error, the screen describes the error.
+func (p pageRoute) open(ctx context.Context, v *visit) (s *screen, status int) {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	s, err := p.load(ctx, v)
+	if status = statusOf(err); err == nil {
+		s.template = p.template
+	} else {
+		s = &screen{template: "error", Title: http.StatusText(status), Data: clip(err.Error(), maxMessage)}
+	}
+	if status == http.StatusServiceUnavailable {
+		s.Title, s.Command, s.Every = "The farm does not answer", "farm status", normalPace
+		s.Data = "No node with a leader has answered in time. This page continues when the farm is back."
+	}
+	s.Section, s.May = p.section, &v.rights
+	return s, status
+}
+
+func statusOf(err error) int {
+	switch {
+	case err == nil:
+		return http.StatusOK
+	case errors.Is(err, tasks.ErrNotFound):
+		return http.StatusNotFound
+	case errors.Is(err, tasks.ErrDenied):
+		return http.StatusForbidden
+	case errors.Is(err, tasks.ErrInvalid), errors.Is(err, tasks.ErrLimit):
+		return http.StatusBadRequest
+	case errors.Is(err, tasks.ErrConflict):
+		return http.StatusConflict
+	case unanswered(err):
+		return http.StatusServiceUnavailable
+	}
+	return http.StatusInternalServerError
+}
+
+// unanswered reports whether a request has ended without an answer of the farm.
+func unanswered(err error) bool {
+	return errors.Is(err, tasks.ErrUnavailable) || errors.Is(err, tasks.ErrClosed) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+}
+
+func servePage(w http.ResponseWriter, r *http.Request, p pageRoute, v *visit) {
+	s, status := p.open(r.Context(), v)
+	s.Notice = v.notices.get(v.arg("notice"))
+	writeScreen(w, status, s)
+}
+
+// actionFunc changes the farm. It returns the address of the next page, also after an error, and
+// the message for a success.
+type actionFunc func(context.Context, *visit) (next, done string, err error)
+
+func serveAction(w http.ResponseWriter, r *http.Request, act actionFunc, v *visit) {
+	ctx, cancel := context.WithTimeout(r.Context(), actionTimeout)
+	defer cancel()
+	next, message, err := act(ctx, v)
+	v.answers.clear()
+	if unanswered(err) {
+		message = "The farm has not answered in time. The change may still take effect."
+	} else if err != nil {
+		message = clip(err.Error(), maxMessage)
+	}
+	if message != "" { // the address has only an ID, so that no link can show a false message
+		next = address(next, "notice", v.notices.add(notice{message, err != nil}))
+	}
+	redirect(w, next)
+}
+
+// pager describes the visible part of a list.
+type pager struct {
+	First, Last, Total int    // rows, counted from 1
+	Previous, Next     string // addresses; empty at the ends
+}
+
+// newPager describes up to size rows after the first from. here is the address of the first page.
+func newPager(here string, from, size, total int) pager {
+	from = min(from, total)
+	p := pager{First: from + 1, Last: min(from+size, total), Total: total}
+	if from > 0 {
+		p.Previous = address(here, "from", max(from-size, 0))
+	}
+	if p.Last < total {
+		p.Next = address(here, "from", p.Last)
+	}
+	return p
+}
+
+// paged is one page of a list.
+type paged[T any] struct {
+	Rows  []T
+	Pager pager
+}
+
+// pageOf returns the rows that the argument "from" selects.
+func pageOf[T any](v *visit, here string, all []T) (paged[T], error) {
+	from, err := v.number("from")
+	p := newPager(here, from, PageRows, len(all))
+	return paged[T]{all[p.First-1 : p.Last], p}, err
+}
+
+// together loads parts of a page at the same time, so that their requests share messages. It
+// returns the error of the first part that has one.
+func together(parts ...func() error) error {
+	errs := make([]error, len(parts))
+	var running sync.WaitGroup
+	for i, load := range parts {
+		running.Go(func() { errs[i] = load() })
+	}
+	running.Wait()
+	return cmp.Or(errs...)
+}

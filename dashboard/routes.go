@@ -1,0 +1,54 @@
+package dashboard
+
+// pages are the answers to GET, by path.
+var pages = map[string]pageRoute{
+	"":           {"overview", "Overview", overviewPage},
+	"tasks":      {"tasks", "Tasks", tasksPage},
+	"confirm":    {"confirm", "Tasks", confirmPage},
+	"change":     {"change", "Tasks", changePage},
+	"task":       {"task", "Tasks", taskPage},
+	"result":     {"value", "Tasks", valuePage},
+	"jobs":       {"jobs", "Jobs", jobsPage},
+	"job":        {"job", "Jobs", jobPage},
+	"namespaces": {"namespaces", "Namespaces", namespacesPage},
+	"namespace":  {"namespace", "Namespaces", namespacePage},
+	"variable":   {"value", "Namespaces", valuePage},
+	"stream":     {"stream", "Task stream", streamPage},
+	"queues":     {"queues", "Queues", queuesPage},
+	"queue":      {"queue", "Queues", queuePage},
+	"schedules":  {"schedules", "Schedules", schedulesPage},
+	"nodes":      {"nodes", "Nodes", nodesPage},
+}
+
+// actions are the answers to POST, by path.
+var actions = map[string]actionFunc{
+	"task-retry":      retryTask,
+	"task-cancel":     cancelTask,
+	"task-remove":     removeTask,
+	"change-start":    startChange,
+	"change-stop":     stopChange,
+	"job-retry":       retryJob,
+	"job-cancel":      cancelJob,
+	"ns-exec":         execCell,
+	"ns-restore":      restoreNamespace,
+	"ns-fork":         forkNamespace,
+	"queue-pause":     pauseQueue,
+	"queue-resume":    resumeQueue,
+	"queue-set":       limitQueue,
+	"schedule-pause":  pauseSchedule,
+	"schedule-resume": resumeSchedule,
+	"schedule-run":    runSchedule,
+	"worker-drain":    drainWorker,
+	"worker-resume":   resumeWorker,
+}
+
+// anchor is a link with its text.
+type anchor struct{ Text, Address string }
+
+// sections returns the entries of the navigation.
+func sections() []anchor {
+	return []anchor{
+		{"Overview", "./"}, {"Tasks", "tasks"}, {"Jobs", "jobs"}, {"Namespaces", "namespaces"},
+		{"Task stream", "stream"}, {"Queues", "queues"}, {"Schedules", "schedules"}, {"Nodes", "nodes"},
+	}
+}

@@ -1,0 +1,59 @@
+package dashboard
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"farm/tasks"
+)
+
+// sourceLine is a line of a cell. Marked is the word at which its first error is.
+type sourceLine struct {
+	Before, Marked, After string
+	Errors                []string
+	Offset                int // position of Marked in the cell, in the UTF-16 units of a browser
+}
+
+// markSource splits a cell into lines, and attaches the messages that begin with LINE:COLUMN.
+func markSource(source string, failure *tasks.TaskError) (lines []sourceLine) {
+	offset := 0
+	for text := range strings.Lines(source) {
+		lines = append(lines, sourceLine{Before: strings.TrimRight(text, "\r\n"), Offset: offset})
+		offset += utf16Length(text)
+	}
+	if failure == nil || len(lines) == 0 {
+		return lines
+	}
+	for message := range strings.Lines(clip(failure.Message, maxMessage)) {
+		var line, column int
+		if _, err := fmt.Sscanf(strings.TrimPrefix(message, "cell:"), "%d:%d:", &line, &column); err != nil || line < 1 || column < 1 {
+			continue
+		}
+		if line > len(lines) { // something is missing at the end
+			line, column = len(lines), len(source)+1
+		}
+		_, text, _ := strings.Cut(message, ": ")
+		lines[line-1].mark(column-1, strings.TrimSpace(text))
+	}
+	return lines
+}
+
+// mark adds an error at a byte of the line.
+func (l *sourceLine) mark(at int, message string) {
+	if l.Errors = append(l.Errors, message); len(l.Errors) > 1 {
+		return
+	}
+	at = min(at, len(l.Before))
+	rest := l.Before[at:]
+	word := len(rest) - len(strings.TrimLeftFunc(rest, func(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r) }))
+	if word == 0 {
+		_, word = utf8.DecodeRuneInString(rest)
+	}
+	l.Before, l.Marked, l.After = l.Before[:at], rest[:word], rest[word:]
+	l.Offset += utf16Length(l.Before)
+}
+
+func utf16Length(text string) int { return len(utf16.Encode([]rune(text))) }

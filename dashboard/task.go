@@ -1,0 +1,156 @@
+package dashboard
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/tasks"
+)
+
+// maxChildren is the number of submitted tasks that the page of a task lists.
+const maxChildren = 10
+
+type taskData struct {
+	*tasks.Info
+	Outcome  taskOutcome
+	Input    *shownInput // nil if farm no longer keeps it
+	Source   []sourceLine
+	Timeline []milestone
+	Children *tasks.TaskPage
+	Changes  *tasks.VersionChanges // nil if the task has made no version that farm still keeps
+}
+
+// taskOutcome has the parts of a task that its page and a notebook both show.
+type taskOutcome struct {
+	Stdout, Stderr string
+	Cut            bool // the end of the output is missing
+	Error          string
+	Result         *display
+}
+
+func (v *visit) outcomeOf(t *tasks.Info, textLimit int) taskOutcome {
+	o := taskOutcome{
+		Stdout: clip(t.Stdout, textLimit), Stderr: clip(t.Stderr, textLimit),
+		Cut: t.StdoutCut || t.StderrCut || max(len(t.Stdout), len(t.Stderr)) > textLimit,
+	}
+	if t.State == tasks.Running {
+		o.Stdout = v.liveOutput(t)
+	}
+	if t.Error != nil {
+		o.Error = clip(strings.Join(append([]string{t.Error.Error()}, t.Error.Stack...), "\n    "), textLimit)
+	}
+	switch value := resultOf(t); {
+	case t.Missing != "":
+		o.Result = &display{Text: clip(t.Shown, maxMessage), Note: t.Missing}
+	case len(value) > maxPreviewBytes && !isPicture(value, t.Type):
+		o.Result = &display{Text: jsonText(value, maxLine), Note: "The result has " + byteSize(int64(len(value))) + "."}
+	case value != nil:
+		o.Result = new(preview(value, t.Type, address("picture", "task", t.ID), maxMessage))
+	}
+	return o
+}
+
+// resultOf returns the value of a task, or the list of its results.
+func resultOf(t *tasks.Info) json.RawMessage {
+	if t.Value != nil || len(t.Results) == 0 {
+		return t.Value
+	}
+	list, _ := json.Marshal(t.Results) // farm accepts only valid JSON as a result
+	return list
+}
+
+// shownInput is a tasks.TaskInput within the limits of a page.
+type shownInput struct {
+	Kind, Call, Source, Input string
+	Inputs                    *grid
+	Omitted                   int // inputs that Inputs lacks
+	Args                      []string
+	Files                     map[string]uint64
+}
+
+func (v *visit) inputOf(ctx context.Context, t *tasks.Info) (*shownInput, error) {
+	return cached(ctx, v.account, address("input", "id", t.ID, "at", stamp(t.Submitted)), forLong, func(ctx context.Context) (*shownInput, error) {
+		in, err := v.client.TaskInput(ctx, t.ID)
+		if err != nil {
+			return nil, optional(err)
+		}
+		s := &shownInput{Kind: in.Kind, Call: in.Call, Source: clip(in.Source, maxText), Input: jsonText(in.Input, maxText), Args: labelTexts(in.Args), Files: in.Files}
+		if n := min(len(in.Inputs), tasks.MaxChunk); n > 0 {
+			s.Inputs, s.Omitted = newGrid(int(in.First), in.Inputs[:n]), len(in.Inputs)-n
+		}
+		return s, nil
+	})
+}
+
+// optional returns nil if err means that the farm does not have a part of a page.
+func optional(err error) error {
+	if errors.Is(err, tasks.ErrNotFound) || errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+	return err
+}
+
+func taskPage(ctx context.Context, v *visit) (*screen, error) {
+	t, err := v.client.Get(ctx, strings.TrimSpace(v.arg("id")))
+	if err != nil {
+		return nil, err
+	}
+	d := &taskData{Info: t, Outcome: v.outcomeOf(t, maxText)}
+	err = together(func() (err error) {
+		if d.Input, err = v.inputOf(ctx, t); d.Input != nil {
+			d.Source = markSource(d.Input.Source, t.Error)
+		}
+		return err
+	}, func() error {
+		attempts, err := v.client.Attempts(ctx, tasks.AttemptFilter{Task: t.ID, Limit: PageRows})
+		d.Timeline = timelineOf(t, attempts)
+		return optional(err)
+	}, func() (err error) {
+		if t.State == tasks.Succeeded {
+			d.Children, err = v.client.Search(ctx, tasks.Filter{Parent: t.ID, Limit: maxChildren}, "")
+		}
+		return optional(err)
+	}, func() error { return optional(d.loadChanges(ctx, v)) })
+	s := &screen{Title: "Task " + t.ID, Command: command("task show", t.ID), Data: d}
+	if t.State == tasks.Running {
+		s.Every = quickPace
+	} else if t.State != tasks.Succeeded {
+		s.Every = normalPace
+	}
+	return s, err
+}
+
+func (d *taskData) loadChanges(ctx context.Context, v *visit) error {
+	if d.Namespace == "" || d.State != tasks.Succeeded {
+		return nil
+	}
+	versions, err := v.client.Namespace(d.Namespace).Changes(ctx)
+	if i := slices.IndexFunc(versions, func(c tasks.VersionChanges) bool { return c.Task == d.ID }); i >= 0 {
+		d.Changes = &versions[i]
+	}
+	return err
+}
+
+func retryTask(ctx context.Context, v *visit) (next, done string, err error) {
+	_, err = v.client.Retry(ctx, v.arg("id"))
+	return address("task", "id", v.arg("id")), "The task runs again.", err
+}
+
+func cancelTask(ctx context.Context, v *visit) (next, done string, err error) {
+	t, err := v.client.Cancel(ctx, v.arg("id"))
+	if err == nil && t.State == tasks.Running {
+		done = "The worker stops the task."
+	}
+	return address("task", "id", v.arg("id")), done, err
+}
+
+func removeTask(ctx context.Context, v *visit) (next, done string, err error) {
+	if err := v.client.Drop(ctx, v.arg("id")); err != nil {
+		return address("task", "id", v.arg("id")), "", err
+	}
+	return "tasks?state=failed", fmt.Sprintf("Task %s is removed.", v.arg("id")), nil
+}

@@ -1,0 +1,56 @@
+package dashboard
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"farm/tasks"
+)
+
+type taskListData struct {
+	Filter  filterForm
+	States  []tasks.State
+	Problem string // mistake in the filter
+	Later   bool   // this is not the first page
+	Changes []anchor
+	Page    *tasks.TaskPage
+	Count   *tasks.MatchCount // nil for a text search
+}
+
+func tasksPage(ctx context.Context, v *visit) (*screen, error) {
+	form := newFilterForm(v.args)
+	d := &taskListData{Filter: form, States: taskStates, Later: v.arg("cursor") != "", Changes: bulkLinks(form)}
+	s := &screen{Title: "Tasks", Command: command("task list", form.flags()...), Data: d}
+	err := d.search(ctx, v)
+	if statusOf(err) == http.StatusBadRequest { // keep the form, so that the user can correct it
+		d.Problem = clip(err.Error(), maxMessage)
+		return s, nil
+	}
+	if form["error"] == "" { // a text search reads many tasks, so only the user repeats it
+		s.Every = normalPace
+	}
+	return s, err
+}
+
+func (d *taskListData) search(ctx context.Context, v *visit) error {
+	filter, err := d.Filter.parse(time.Now())
+	if err != nil {
+		return err
+	}
+	filter.Limit = PageRows
+	cursor := v.arg("cursor")
+	d.Page, err = cached(ctx, v.account, address(d.Filter.At("tasks"), "cursor", cursor), briefly, func(ctx context.Context) (*tasks.TaskPage, error) {
+		return v.client.Search(ctx, filter, cursor)
+	})
+	switch {
+	case err != nil:
+	case cursor == "" && d.Page.Next == "":
+		d.Count = &tasks.MatchCount{Tasks: len(d.Page.Tasks)}
+	case filter.ErrorText == "":
+		d.Count, err = cached(ctx, v.account, d.Filter.At("count"), slowPace, func(ctx context.Context) (*tasks.MatchCount, error) {
+			return v.client.Count(ctx, filter, "")
+		})
+	}
+	return err
+}

@@ -1,0 +1,63 @@
+package dashboard
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/tasks"
+)
+
+// milestone is an entry in the timeline of a task.
+type milestone struct {
+	State        string // selects the colour
+	Text, Detail string
+	Worker       string
+	Time         time.Time // zero if it is not known
+}
+
+// timelineOf returns the history of a task. attempts can be nil.
+func timelineOf(t *tasks.Info, attempts *tasks.Timeline) []milestone {
+	line := []milestone{{Text: "Submitted", Time: t.Submitted}}
+	attempts = cmp.Or(attempts, &tasks.Timeline{})
+	if attempts.Omitted > 0 {
+		line = append(line, milestone{Text: plural(attempts.Omitted, "attempt") + " not shown"})
+	}
+	idle := t.Submitted // beginning of the current wait
+	for _, a := range slices.SortedStableFunc(slices.Values(attempts.Attempts), func(a, b tasks.AttemptSpan) int { return a.Number - b.Number }) {
+		if wait := a.Started.Sub(idle); !idle.IsZero() && wait >= time.Second && attempts.Omitted == 0 {
+			line = append(line, milestone{State: "queued", Text: "Waited " + duration(wait), Detail: pastWait(t, a)})
+		}
+		m := milestone{State: a.Outcome, Text: fmt.Sprintf("Attempt %d: %s", a.Number, a.Outcome), Detail: clip(a.Cause, maxMessage), Worker: a.Worker, Time: a.Started}
+		if !a.Started.IsZero() {
+			m.Text += ", " + duration(cmp.Or(a.Ended, attempts.Time).Sub(a.Started))
+		}
+		line, idle = append(line, m), a.Ended
+	}
+	if t.State == tasks.Queued {
+		line = append(line, milestone{State: "queued", Text: "Waiting", Detail: t.Waiting})
+	} else if t.State.Final() {
+		line = append(line, milestone{State: string(t.State), Text: "Ended: " + string(t.State), Time: t.Finished})
+	}
+	return line
+}
+
+// pastWait describes the wait before an attempt. farm stores no past reasons, so it names only
+// those that follow from the task.
+func pastWait(t *tasks.Info, a tasks.AttemptSpan) string {
+	var reasons []string
+	if a.Number > 1 {
+		reasons = append(reasons, "its next attempt")
+	} else if len(t.After) > 0 {
+		reasons = append(reasons, "its turn after "+plural(len(t.After), "other task"))
+	}
+	if !a.Assigned.IsZero() && a.Started.Sub(a.Assigned) >= time.Second {
+		reasons = append(reasons, "a slot of worker "+a.Worker)
+	}
+	if len(reasons) == 0 {
+		return ""
+	}
+	return "for " + strings.Join(reasons, " and ")
+}

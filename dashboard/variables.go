@@ -1,0 +1,108 @@
+package dashboard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"farm/tasks"
+)
+
+const (
+	// maxPreviewBytes is the stored size of the values that one page reads for previews.
+	maxPreviewBytes = 512 << 10
+	// jsonGrowth is the factor by which the JSON of a preview can exceed the stored size.
+	jsonGrowth = 8
+)
+
+type variableRow struct {
+	tasks.VariableInfo
+	Value display
+}
+
+// previewVariables reads the smallest variables, up to maxPreviewBytes together.
+func previewVariables(ctx context.Context, ns *tasks.Namespace, list []tasks.VariableInfo) ([]variableRow, error) {
+	rows, bySize := make([]variableRow, len(list)), make([]*variableRow, len(list))
+	for i, info := range list {
+		rows[i], bySize[i] = variableRow{info, display{Note: "Large: open the variable to see its value."}}, &rows[i]
+	}
+	slices.SortStableFunc(bySize, func(a, b *variableRow) int { return int(a.Bytes - b.Bytes) })
+	var loads []func() error
+	var total int64
+	for _, row := range bySize {
+		if total += row.Bytes; total <= maxPreviewBytes {
+			loads = append(loads, func() error { return row.load(ctx, ns) })
+		}
+	}
+	return rows, together(loads...)
+}
+
+func (r *variableRow) load(ctx context.Context, ns *tasks.Namespace) error {
+	value, err := ns.Peek(ctx, r.Name, maxText+jsonGrowth*int(r.Bytes))
+	switch {
+	case err == nil:
+		r.Value = preview(value.JSON, value.Type, address("picture", "ns", ns.Name(), "name", r.Name, "version", value.Version), 2*maxLine)
+	case unanswered(err):
+		return err
+	case !errors.Is(err, tasks.ErrLimit):
+		r.Value.Note = firstLine(err.Error())
+	}
+	return nil
+}
+
+// readValue returns the result of the task, or else the variable, that the arguments name.
+func readValue(ctx context.Context, v *visit) (*tasks.Variable, error) {
+	if v.arg("task") == "" {
+		return v.client.Namespace(v.arg("ns")).Peek(ctx, v.arg("name"), MaxValueBytes)
+	}
+	t, err := v.client.Get(ctx, v.arg("task"))
+	if err != nil {
+		return nil, err
+	}
+	value := resultOf(t)
+	switch {
+	case value == nil:
+		return nil, fmt.Errorf("%w: task %s has no result. %s", tasks.ErrNotFound, t.ID, t.Missing)
+	case len(value) > MaxValueBytes:
+		return nil, fmt.Errorf("%w: the result has more than %s", tasks.ErrLimit, byteSize(MaxValueBytes))
+	}
+	return &tasks.Variable{JSON: value, Type: t.Type}, nil
+}
+
+type valueData struct {
+	Owner anchor
+	Type  string
+	Value display
+	Pager pager
+}
+
+// valuePage shows a whole variable or result. It has no live updates, because values can be large.
+func valuePage(ctx context.Context, v *visit) (*screen, error) {
+	ns, name, task := v.arg("ns"), v.arg("name"), v.arg("task")
+	d := &valueData{Owner: anchor{"Namespace " + ns, address("namespace", "name", ns)}}
+	s := &screen{Title: "Variable " + name, Command: command("get", ns, name), Data: d}
+	page, query := "variable", address("", "ns", ns, "name", name, "task", task)
+	if task != "" {
+		page, s.Title, s.Command, d.Owner = "result", "Result", command("task wait", task), anchor{"Task " + task, address("task", "id", task)}
+	}
+	from, err := v.number("from")
+	if err != nil {
+		return nil, err
+	}
+	value, err := readValue(ctx, v)
+	if errors.Is(err, tasks.ErrLimit) {
+		d.Value.Note = "The value has more than " + byteSize(MaxValueBytes) + " as JSON. The command above prints all of it."
+		return s, nil
+	} else if err != nil {
+		return nil, err
+	}
+	d.Type = value.Type
+	if list := elementsOf(value.JSON); len(list) > 0 {
+		d.Pager = newPager(page+query, from, PageRows, len(list))
+		d.Value = display{Charts: chartsOf(0, list), Grid: newGrid(from, list[d.Pager.First-1:d.Pager.Last])}
+	} else {
+		d.Value = preview(value.JSON, value.Type, "picture"+query, maxText)
+	}
+	return s, nil
+}

@@ -1,0 +1,50 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"farm/api"
+	"farm/namespace/value"
+)
+
+// Peek is like Variable, but never runs a task, so it changes nothing and needs only RoleRead. It
+// ignores the JSON methods that cells have declared, and writes the fields of such types instead.
+// The error is ErrLimit if the JSON has more than maxBytes bytes; 0 means MaxJSON.
+func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Variable, err error) {
+	err = n.readVariable(ctx, key, func(r *api.Reply) error {
+		a := r.GetVariable()
+		if a.GetJson() != nil { // from a node of an older version
+			v, err = n.newVariable(ctx, key, r)
+			if err == nil && maxBytes > 0 && len(v.JSON) > maxBytes {
+				return fmt.Errorf("%w: its JSON has more than %d bytes", ErrLimit, maxBytes)
+			}
+			return err
+		}
+		unit, err := n.encodedValue(ctx, a)
+		if err != nil {
+			return err
+		}
+		v = &Variable{Type: a.GetType(), Version: a.GetVersion(), Age: time.Duration(r.Age)}
+		v.JSON, err = value.Marshal(unit, int(a.GetRoot()), value.MarshalOptions{MaxBytes: maxBytes})
+		return valueError(err)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("get %s in %s: %w", key, n.name, err)
+	}
+	return v, nil
+}
+
+// PeekStatus is like Status, but omits NodeStatus.Hash, for which each node must write its state
+// to disk. Use it to poll a busy farm.
+//
+// With stale, the node to which the client is connected answers, even without a leader. Only the
+// leader knows the State and Busy of workers.
+func (c *Client) PeekStatus(ctx context.Context, stale bool) (*Status, error) {
+	r, err := c.conn.do(ctx, &api.Call{Stale: stale, Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, false)
+	if err != nil {
+		return nil, fmt.Errorf("status: %w", err)
+	}
+	return newStatus(r.GetStatus()), nil
+}
