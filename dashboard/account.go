@@ -3,6 +3,7 @@ package dashboard
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"slices"
 	"sync"
 
@@ -14,6 +15,7 @@ type account struct {
 	ctx     context.Context // ends with the last login
 	close   context.CancelFunc
 	client  *tasks.Client
+	refused func() bool // asks the farm whether the token has expired or was revoked
 	rights  permissions
 	answers answerCache
 	tails   tailSet
@@ -40,6 +42,12 @@ func newAccount(ctx, lifetime context.Context, c *tasks.Client) (*account, error
 	}
 	a := &account{client: c, rights: permissionsOf(status.Security.Token), working: make(chan struct{}, MaxBulkChanges)}
 	a.ctx, a.close = context.WithCancel(lifetime)
+	a.refused = func() bool {
+		ctx, cancel := context.WithTimeout(a.ctx, loadTimeout)
+		defer cancel()
+		_, err := c.PeekStatus(ctx, true)
+		return errors.Is(err, tasks.ErrDenied)
+	}
 	return a, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -134,9 +135,22 @@ func (t *loginTable) expireUntil(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick:
-			t.mu.Lock()
-			t.removeLocked((*login).expired)
-			t.mu.Unlock()
+			t.expire()
 		}
 	}
+}
+
+// expire removes old logins, and those whose token the farm refuses. Their clients would otherwise
+// keep trying to connect.
+func (t *loginTable) expire() {
+	t.mu.Lock()
+	accounts := maps.Clone(t.accounts)
+	t.mu.Unlock()
+	refused := map[*account]bool{}
+	for _, a := range accounts {
+		refused[a] = a.refused()
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.removeLocked(func(l *login) bool { return l.expired() || refused[l.account] })
 }

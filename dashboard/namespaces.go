@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -75,11 +76,7 @@ func (d *namespaceData) loadContent(ctx context.Context, v *visit, ns *tasks.Nam
 	} else if err != nil {
 		return err
 	}
-	var sources []string
-	for _, declaration := range d.Info.Declarations {
-		sources = append(sources, strings.TrimSpace(declaration.Source))
-	}
-	d.Declarations = clip(strings.Join(sources, "\n\n"), maxText)
+	d.Declarations = declarationText(d.Info.Declarations)
 	list, err := pageOf(v, address("namespace", "name", d.Name), d.Info.Variables)
 	if err != nil {
 		return err
@@ -90,6 +87,21 @@ func (d *namespaceData) loadContent(ctx context.Context, v *visit, ns *tasks.Nam
 		return previewVariables(ctx, ns, list.Rows)
 	})
 	return err
+}
+
+func declarationText(list []tasks.DeclarationInfo) string {
+	var imports, others strings.Builder
+	for _, d := range list {
+		switch {
+		case d.Kind != "import":
+			fmt.Fprintf(&others, "\n%s\n", strings.TrimSpace(d.Source))
+		case d.Name == path.Base(d.Source):
+			fmt.Fprintf(&imports, "import %q\n", d.Source)
+		default:
+			fmt.Fprintf(&imports, "import %s %q\n", d.Name, d.Source)
+		}
+	}
+	return clip(strings.TrimSpace(imports.String()+others.String()), maxText)
 }
 
 func (d *namespaceData) loadHistory(ctx context.Context, ns *tasks.Namespace) error {

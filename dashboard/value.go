@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"farm/tasks"
 )
@@ -56,9 +57,21 @@ func preview(value json.RawMessage, goType, picture string, textLimit int) displ
 		return d
 	}
 	if c := newChart("value", 0, numbersOf(list)); c != nil {
-		return display{Charts: []*chart{c}, Text: clip(string(value), maxLine/2)}
+		return display{Charts: []*chart{c}, Text: listText(list)}
 	}
 	return display{Text: jsonText(value, textLimit)}
+}
+
+// listText returns the first elements of a list.
+func listText(list []json.RawMessage) string {
+	var texts []string
+	for _, element := range list[:min(len(list), 2*previewRows)] {
+		texts = append(texts, clip(string(element), maxLine))
+	}
+	if rest := len(list) - len(texts); rest > 0 {
+		texts = append(texts, "… "+count(rest)+" more")
+	}
+	return "[" + strings.Join(texts, ", ") + "]"
 }
 
 // jsonText returns at most limit bytes of a value, with indentation if it is long and fits.

@@ -76,7 +76,7 @@ func serveDashboard(ctx context.Context, c *tasks.Client, port int, ready func(l
 		return fmt.Errorf("dashboard: %w", err)
 	}
 	ready(link)
-	server := &http.Server{Handler: pages, ReadHeaderTimeout: pageReadTimeout, IdleTimeout: pageReadTimeout}
+	server := &http.Server{Handler: pages, ReadTimeout: pageReadTimeout}
 	context.AfterFunc(ctx, func() { _ = server.Close() }) // Serve reports errors of the listener
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("dashboard: %w", err)

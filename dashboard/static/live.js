@@ -3,6 +3,7 @@
 //
 //   - A section stays as it is while it has selected text or an open question.
 //   - Elements with data-keep, such as forms, never change.
+//   - Elements with data-still do not change under the pointer.
 //   - Rows of an element with data-rows keep their places under the pointer and the focus, and
 //     always with data-rows="hold". A button offers the new order.
 'use strict';
@@ -29,11 +30,10 @@ const live = (() => {
       return;
     }
     if ('keep' in old.dataset && 'keep' in fresh.dataset) return;
-    if (!force && old.matches('section, header') && inUse(old)) {
+    if (!force && (old.matches('[data-still]:hover') || old.matches('section, header') && inUse(old))) {
       held = true;
       return;
     }
-    if (!force && old.matches('[data-still]:hover')) return;
     if (old.matches('pre[data-follow]')) {
       mergeOutput(old, fresh, force);
       return;

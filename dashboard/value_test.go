@@ -1,0 +1,100 @@
+package dashboard
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"image"
+	"image/color"
+	"image/draw"
+	"image/png"
+	"io"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/tasks"
+)
+
+func TestTexts(t *testing.T) {
+	mixed := newGrid(7, elementsOf([]byte(`[{"z":9007199254740993,"a":"x"},{"a":null},5]`)))
+	start := time.Now()
+	job := newJobRow(&tasks.Job{Created: start, Inputs: 100, Done: 25}, start.Add(10*time.Second))
+	for _, c := range [][2]string{
+		{count(-123456), "-123,456"},
+		{plural(uint64(1_000_000), "task"), "1,000,000 tasks"},
+		{byteSize(1536), "1.5 KiB"},
+		{clip("aé", 2), "a…"},
+		{command("task list", "--error", "it's $x", "a b"), `farm task list --error 'it'\''s $x' 'a b'`},
+		{address("task", "id", "a/1&b", "empty", "", "from", 0), "task?id=a%2F1%26b&from=0"},
+		{fmt.Sprintf("%q %q %q", mixed.Columns, mixed.Rows[0].Cells, mixed.Rows[1].Cells), `["z" "a" "value"] ["9007199254740993" "x" ""] ["" "null" ""]`},
+		{job.Rate + " " + duration(job.Remaining), "2.5 30 s"},
+		{newChart("", 0, []float64{-math.MaxFloat64, math.NaN(), math.MaxFloat64}).Path, "M0 100V100M300 0V0"},
+		{newChart("", 0, []float64{3, 3}).Path, "M0 50V50L300 50"},
+		{fmt.Sprint(markSource("f(", &tasks.TaskError{Message: "9:1: incomplete"})), "[{f(   [incomplete] 2}]"},
+	} {
+		if c[0] != c[1] {
+			t.Errorf("got %s, want %s", c[0], c[1])
+		}
+	}
+}
+
+func TestChartKeepsAnOutlier(t *testing.T) {
+	values := make([]float64, 100_000)
+	values[54_321] = 1
+	if path := newChart("", 0, values).Path; !strings.Contains(path, "V0") || strings.Count(path, "L") >= chartColumns {
+		t.Error(path)
+	}
+}
+
+func TestStreamLayout(t *testing.T) {
+	at := func(s int64) time.Time { return time.Unix(s, 0) }
+	d := layOutStream(&tasks.Timeline{Time: at(110), Attempts: []tasks.AttemptSpan{
+		{Task: "running", Worker: "w", Started: at(50)},
+		{Worker: "w", Started: at(101), Ended: at(103)},
+		{Worker: "w", Started: at(102), Ended: at(105)}, // seems to need a third slot
+	}}, 10*time.Second, []tasks.WorkerStatus{{ID: "w", Slots: 2}})
+	got := d.Slowest[0].Task
+	for _, b := range d.Workers[0].Bars {
+		got += fmt.Sprintf(", %s+%s row %d", b.X, b.Width, b.Y/laneHeight)
+	}
+	if want := "running, 0.00%+100.00% row 0, 10.00%+20.00% row 1, 20.00%+30.00% row 1"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestPictures(t *testing.T) {
+	r, ink := image.Rect(1, 1, 4, 3), color.RGBA{200, 100, 50, 255}
+	for _, original := range []draw.Image{
+		image.NewRGBA(r), image.NewNRGBA(r), image.NewRGBA64(r), image.NewNRGBA64(r), image.NewGray(r), image.NewGray16(r), image.NewCMYK(r),
+		image.NewPaletted(r, color.Palette{color.Black, ink}),
+	} {
+		original.Set(3, 2, ink)
+		got := decodeImage(must(json.Marshal(original))(t), fmt.Sprintf("%T", original))
+		if got == nil || got.At(2, 1) != original.At(3, 2) {
+			t.Errorf("%T: %v", original, got)
+		}
+	}
+	var file bytes.Buffer
+	check(t, png.Encode(&file, image.NewGray(r)))
+	if !isPicture(must(json.Marshal(file.Bytes()))(t), "[]byte") || isPicture(must(json.Marshal([]byte("<svg/>")))(t), "[]byte") {
+		t.Error("a PNG file must be a picture, and an SVG file must not")
+	}
+}
+
+// FuzzValues checks that each value has a preview, and that each picture can be encoded.
+func FuzzValues(f *testing.F) {
+	f.Add(`[{"a":1},{"a":2,"b":[]},null,"NaN"]`, "")
+	f.Add(`{"Pix":"AAAA","Stride":4,"Rect":{"Max":{"X":1,"Y":1}}}`, "*image.RGBA")
+	f.Add(`{"Pix":"AAAA","Stride":4611686018427387904,"Rect":{"Max":{"X":1,"Y":5}}}`, "*image.Gray")
+	f.Add(`{"Pix":"////","Stride":3,"Rect":{"Max":{"X":3,"Y":1}},"Palette":[]}`, "image.Image")
+	f.Fuzz(func(t *testing.T, value, goType string) {
+		d := preview([]byte(value), goType, "picture", maxMessage)
+		d.Charts = chartsOf(0, elementsOf([]byte(value)))
+		must(render(&screen{template: "value", Data: valueData{Value: d}}, "main"))(t)
+		if picture := decodeImage([]byte(value), goType); picture != nil {
+			check(t, png.Encode(io.Discard, picture))
+		}
+	})
+}
