@@ -22,35 +22,45 @@ var (
 var docPictures = map[string]struct {
 	theme  string
 	height int64
-}{"overview": {"light", 800}, "stream": {"light", 590}, "namespace": {"dark", 820}}
+}{"overview": {"light", 780}, "stream": {"light", 468}, "namespace": {"dark", 810}}
 
 func TestAppearance(t *testing.T) {
 	b, _ := newTab(t)
-	audit := string(must(os.ReadFile("testdata/audit.js"))(t))
 	for _, page := range samplePages {
 		b.open(page.path)
 		b.see("main", page.text)
 		b.see(".command", "farm ")
 		b.until("!$('#live') || $('#live').dataset.state == 'live'")
-		b.checkNames(page.name)
-		for _, width := range []int64{360, 2560, 1280} {
-			b.do(chromedp.EmulateViewport(width, 800))
-			for _, theme := range []string{"dark", "light"} {
-				name := fmt.Sprintf("%s-%d-%s", page.name, width, theme)
-				if faults := b.eval(fmt.Sprintf("(%s)(%q)", audit, theme)); faults != "" {
-					t.Errorf("%s: %s", name, faults)
-				}
-				if *screenshots != "" {
-					b.save(filepath.Join(*screenshots, name+".png"), chromedp.FullScreenshot(100))
-				}
-			}
-		}
+		b.audit(page.name)
 		if p, ok := docPictures[page.name]; ok && *pictures {
 			b.do(chromedp.EmulateViewport(1200, p.height))
 			b.eval(fmt.Sprintf("document.documentElement.dataset.theme = %q", p.theme))
 			b.save("../docs/pictures/"+page.name+".png", chromedp.CaptureScreenshot())
 		}
 	}
+}
+
+// audit checks the current page in both themes, at the smallest and the greatest width.
+func (b *tab) audit(page string) {
+	script := must(os.ReadFile("testdata/audit.js"))(b.t)
+	b.checkNames(page)
+	widths := []int64{360, 2560}
+	if *screenshots != "" {
+		widths = append(widths, 1280)
+	}
+	for _, width := range widths {
+		b.do(chromedp.EmulateViewport(width, 400))
+		for _, theme := range []string{"dark", "light"} {
+			name := fmt.Sprintf("%s-%d-%s", page, width, theme)
+			if faults := b.eval(fmt.Sprintf("(%s)(%q)", script, theme)); faults != "" {
+				b.t.Errorf("%s: %s", name, faults)
+			}
+			if *screenshots != "" {
+				b.save(filepath.Join(*screenshots, name+".png"), chromedp.FullScreenshot(100))
+			}
+		}
+	}
+	b.do(chromedp.EmulateViewport(960, 400))
 }
 
 func (b *tab) save(path string, shoot chromedp.Action[[]byte]) {

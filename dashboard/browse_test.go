@@ -61,6 +61,7 @@ func TestChangeAllMatchingTasks(t *testing.T) {
 	b.press("#confirm", "Retry all")
 	b.see("#change", "70 tasks retried")
 	b.see("#change", "Done")
+	b.audit("change")
 	expect(tasks.Queued, 70)
 
 	b.open("tasks?queue=" + queue)
@@ -92,6 +93,7 @@ func TestRetryAndRemoveATask(t *testing.T) {
 	}
 	b.press("main", "Remove…")
 	b.see(":popover-open", "cannot undo")
+	b.audit("question")
 	must(f.Get(t.Context(), id+"-0"))(t)
 	b.press(":popover-open", "Remove")
 	b.see(".notice", "removed")
@@ -154,10 +156,13 @@ func TestNotebook(t *testing.T) {
 	b.see("[data-key=sales] td", "Porto")
 	b.see("#history li:first-child", "added total")
 
+	run("import \"fmt\"\nfunc f() {}\nfmt.Print(1); panic(total)\nf()")
+	b.until("$('#notebook mark').parentNode.innerText == 'fmt.Print(1); panic(total)'")
+
 	run("total++\n_ = \"é\" + missing")
 	b.see("#notebook mark", "missing")
 	b.open("namespace?name=" + name) // the cells come from the farm
-	b.press("[data-state=failed]", "Edit")
+	b.press("#notebook li:last-child", "Edit")
 	b.until("$('#source').value.slice($('#source').selectionStart) == 'missing'")
 
 	b.press("main", "Undo…")
@@ -219,6 +224,7 @@ func TestDashboardOfANodeBehindAProxy(t *testing.T) {
 	b.until("!$('main button')")
 	b.press("footer", "Sign out")
 	b.fill("[name=token]", token)
+	b.audit("login")
 	b.press("main", "Sign in")
 	b.see("#live", "Live")
 	must(f.RemoveToken(t.Context(), id))(t)

@@ -16,7 +16,8 @@ const (
 	// MaxBulkChanges is the number of changes of all matching tasks that a token can run at once.
 	MaxBulkChanges = 4
 
-	maxRefusals = 10 // reasons for refused tasks that a change keeps
+	maxRecounted = 1000 // queued tasks up to which a count is exact
+	maxRefusals  = 10   // reasons for refused tasks that a change keeps
 )
 
 // bulkVerb is a change that applies to all tasks of a filter.
@@ -86,6 +87,7 @@ func (r *bulkRequest) command() string { return command("task "+r.Verb.name(), r
 type confirmData struct {
 	bulkRequest
 	Count           *tasks.MatchCount
+	Rough           bool   // the count can be some seconds old
 	Start, Continue string // addresses
 }
 
@@ -104,6 +106,11 @@ func confirmPage(ctx context.Context, v *visit) (*screen, error) {
 	if d.Count, err = v.client.Count(ctx, r.filter, before.Next); err != nil {
 		return nil, err
 	}
+	if r.filter.State == tasks.Queued && r.filter.ErrorText == "" {
+		if err := d.recount(ctx, v.client, r.filter); err != nil {
+			return nil, err
+		}
+	}
 	d.Count.Tasks += before.Tasks
 	d.Count.Examined += before.Examined
 	d.Start = address(r.at("change-start"), "expected", d.Count.Tasks)
@@ -111,6 +118,19 @@ func confirmPage(ctx context.Context, v *visit) (*screen, error) {
 		d.Continue = address(r.at("confirm"), "counted", v.counts.add(*d.Count))
 	}
 	return &screen{Title: r.Verb.Label + " tasks", Command: r.command(), Data: d}, nil
+}
+
+// recount corrects the number of queued tasks with a search, because Count can miss the newest.
+func (d *confirmData) recount(ctx context.Context, c *tasks.Client, f tasks.Filter) error {
+	f.Limit = maxRecounted
+	page, err := c.Search(ctx, f, "")
+	if err != nil {
+		return err
+	}
+	if d.Rough = page.Next != ""; !d.Rough || len(page.Tasks) > d.Count.Tasks {
+		d.Count.Tasks = len(page.Tasks)
+	}
+	return nil
 }
 
 // bulkChange is a running or finished bulkRequest. It continues when the user leaves the page.

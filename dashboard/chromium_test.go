@@ -21,8 +21,9 @@ func startChromium(t *testing.T) context.Context {
 	}
 	check(t, err)
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(path), chromedp.DisableGPU, chromedp.WindowSize(1280, 900), chromedp.WSURLReadTimeout(patience),
+		chromedp.ExecPath(path), chromedp.DisableGPU, chromedp.WindowSize(960, 540), chromedp.WSURLReadTimeout(patience),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true), chromedp.Flag("disable-lcd-text", true),
+		chromedp.Flag("disable-features", "Translate,BackForwardCache,RenderDocument,SpareRendererForSitePerProcess"), // for cheaper navigations
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))...)
 	ctx, closeBrowser := chromedp.NewContext(ctx)
 	atExit = append(atExit, stop, closeBrowser)
@@ -37,13 +38,13 @@ type tab struct {
 	home string
 }
 
-// newTab opens a window. Exceptions and violations of the content security policy fail the test.
+// newTab returns the shared tab. Exceptions and violations of the content security policy fail the test.
 func newTab(t *testing.T) (*tab, *sampleFarm) {
 	f, first := sharedFarm(t), chromium == nil
 	if first {
 		chromium = startChromium(t)
 	}
-	ctx, cancel := chromedp.NewContext(chromium, chromedp.WithNewWindow(true))
+	ctx, cancel := context.WithCancel(chromium)
 	messages, ended := chromedp.Console(ctx), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -58,6 +59,7 @@ func newTab(t *testing.T) (*tab, *sampleFarm) {
 		<-ended
 	})
 	b := &tab{t, ctx, f.home}
+	t.Cleanup(func() { b.do(chromedp.Navigate("about:blank")) })
 	if first {
 		b.signIn(must(f.pages.Link(ctx, f.Client))(t))
 	}

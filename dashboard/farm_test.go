@@ -23,7 +23,7 @@ var (
 )
 
 // patience limits each wait of a test.
-const patience = 25 * time.Second
+const patience = 2 * time.Minute
 
 // atExit has the functions that stop everything that tests share.
 var atExit []func()

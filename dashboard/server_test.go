@@ -198,13 +198,13 @@ func TestFiltersAndMistakes(t *testing.T) {
 	u := f.signIn(t, f.nodes.Token())
 	for path, want := range map[string]string{
 		"tasks?key=acme":                          ">12 tasks<",
-		"tasks?key=acme&since=1d":                 ">12 tasks<",
+		"tasks?key=acme&since=24h":                ">12 tasks<",
 		"tasks?key=acme&until=24h":                ">0 tasks<",
 		"tasks?key=acme&worker=n1":                ">0 tasks<",
 		"tasks?label=zone=eu":                     ">1 task<",
 		"tasks?ns=shop&cause=compile":             ">1 task<",
 		"tasks?job=sweep":                         ">60 tasks<",
-		"tasks?error=converge":                    ">1 task<",
+		"tasks?error=converge&job=sweep":          ">1 task<",
 		"tasks?since=yesterday":                   "neither an age",
 		"tasks?label=gpu":                         "KEY=VALUE",
 		"tasks?state=bored":                       "not a state",
@@ -255,7 +255,7 @@ func between(page, start, end string) string {
 func TestShownCommandsWork(t *testing.T) {
 	f := sharedFarm(t)
 	u := f.signIn(t, f.nodes.Token())
-	all := filterForm{"state": "failed", "since": "1d", "until": "2026-01-31T12:00:00Z", "label": "a=b,c=d", "error": "it's"}
+	all := filterForm{"state": "failed", "since": "24h", "until": "2026-01-31T12:00:00Z", "label": "a=b,c=d", "error": "it's"}
 	for _, field := range filterFields {
 		all[field.Name] = cmp.Or(all[field.Name], "x")
 	}
@@ -272,6 +272,27 @@ func TestShownCommandsWork(t *testing.T) {
 		shell.Env = append(os.Environ(), "FARM_ADDR="+f.nodes.Addrs()[0], "FARM_TOKEN="+f.nodes.Token())
 		if out, err := shell.CombinedOutput(); err != nil || line == "" {
 			t.Errorf("%s: farm %s: %v: %s", path, line, err, out)
+		}
+	}
+}
+
+func TestTextSearchContinues(t *testing.T) {
+	f := sharedFarm(t)
+	u, queue := f.signIn(t, f.nodes.Token()), tasks.NewID()
+	f.fail(t, 2, "needle", tasks.Task{Queue: queue})
+	f.fail(t, 2000, "hay", tasks.Task{Queue: queue}) // as many as one request examines
+	f.fail(t, 1, "needle", tasks.Task{Queue: queue})
+	for page, texts := range map[string][]string{
+		"tasks":               {"1 task on this page", "2 tasks on this page"},
+		"confirm?verb=remove": {"Remove at least 1 failed task?", "Remove 3 failed tasks?"},
+	} {
+		path := address(page, "state", "failed", "queue", queue, "error", "needle")
+		for _, want := range texts {
+			_, content := u.get(path)
+			if got := between(content, "<h2>", "</h2>"); got != want {
+				t.Errorf("%s: got %q, want %q", path, got, want)
+			}
+			path = between(content, `rel="next" href="`, `"`)
 		}
 	}
 }

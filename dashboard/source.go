@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf16"
@@ -17,7 +18,8 @@ type sourceLine struct {
 	Offset                int // position of Marked in the cell, in the UTF-16 units of a browser
 }
 
-// markSource splits a cell into lines, and attaches the messages that begin with LINE:COLUMN.
+// markSource splits a cell into lines, and attaches the messages that begin with LINE:COLUMN,
+// or a panic whose stack has such a position.
 func markSource(source string, failure *tasks.TaskError) (lines []sourceLine) {
 	offset := 0
 	for text := range strings.Lines(source) {
@@ -27,7 +29,11 @@ func markSource(source string, failure *tasks.TaskError) (lines []sourceLine) {
 	if failure == nil || len(lines) == 0 {
 		return lines
 	}
-	for message := range strings.Lines(clip(failure.Message, maxMessage)) {
+	messages := clip(failure.Message, maxMessage)
+	if i := slices.IndexFunc(failure.Stack, func(frame string) bool { return strings.HasPrefix(frame, "cell:") }); i >= 0 {
+		messages = failure.Stack[i] + ": " + firstLine(failure.Error())
+	}
+	for message := range strings.Lines(messages) {
 		var line, column int
 		if _, err := fmt.Sscanf(strings.TrimPrefix(message, "cell:"), "%d:%d:", &line, &column); err != nil || line < 1 || column < 1 {
 			continue

@@ -82,6 +82,7 @@ func TestNodesDieWhileThePageIsOpen(t *testing.T) {
 	check(t, f.nodes.Kill(second))
 	b.see("#health", "No leader answers")
 	b.see("#nodes", "1 of 3 answer")
+	b.audit("no-leader")
 	check(t, together(func() error { return f.nodes.Restart(t.Context(), first) }, func() error { return f.nodes.Restart(t.Context(), second) }))
 	b.see("#nodes", "3 of 3 answer")
 	b.see("#failures", "connection refused")
