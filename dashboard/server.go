@@ -151,12 +151,12 @@ func (s *Server) post(w http.ResponseWriter, r *http.Request, name string) {
 		s.signIn(w, r)
 	case name == "link":
 		s.issueLink(w, r)
+	case actions[name] == nil && name != "logout":
+		http.Error(w, "The dashboard has no such action. Check the path of the address.", http.StatusNotFound)
 	case user == nil:
 		s.showLogin(w, r, http.StatusUnauthorized, "You are signed out, so nothing was changed.")
 	case name == "logout":
 		s.signOut(w, r, user)
-	case actions[name] == nil:
-		http.Error(w, "The dashboard has no such action.", http.StatusNotFound)
 	default:
 		serveAction(w, r, actions[name], &visit{user, r.Form})
 	}

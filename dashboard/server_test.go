@@ -100,6 +100,7 @@ func TestGuards(t *testing.T) {
 		expect(405, "DELETE", "ops.test", "/farm/"+name)
 	}
 	expect(401, "GET", "ops.test", "/farm/picture")
+	expect(404, "POST", "ops.test", "/other/link")
 	expect(303, "GET", "ops.test", "/farm")
 	expect(404, "GET", "ops.test", "/static/../templates/login.html")
 }
