@@ -84,7 +84,7 @@ func (a *app) nodeCommand() *cli.Command {
 			for _, reason := range ignored {
 				o.Logger.Warn("an environment variable has no effect", "reason", reason)
 			}
-			return a.runNode(c.Context, &o)
+			return o.logFailure(a.runNode(c.Context, &o))
 		},
 	}
 }
