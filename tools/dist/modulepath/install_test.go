@@ -15,7 +15,7 @@ import (
 )
 
 // The go command compiles all of farm again for each new module path or version. So without -full
-// these tests let it fetch and resolve the farm command, but only print the steps of the build.
+// these tests let it fetch and resolve all packages, but only print the steps of the build.
 
 // copyOfFarm returns a new repository with the files of the checkout, and the path of its module.
 func copyOfFarm(t *testing.T) (dir, path string) {
@@ -79,11 +79,12 @@ func TestUseFromAGitHost(t *testing.T) {
 	testcmd.Run(t, user, "go", "mod", "init", "shop")
 	testcmd.Run(t, user, "go", "mod", "edit", "-replace", path+"="+host+"/team/farm.git@v0.1.0")
 	testcmd.Run(t, user, "go", "mod", "tidy")
-	testcmd.Contains(t, testcmd.Run(t, user, "go", "run", "."), "succeeded")
+	testcmd.Run(t, user, "go", "build", "-n", ".")
 	testcmd.Run(t, user, "go", "get", "-tool", "farm/cmd/farm")
 	testcmd.Contains(t, testcmd.Run(t, user, "go", "tool"), "farm/cmd/farm")
 	testcmd.Run(t, user, "go", "build", "-n", "tool")
 	if *testcmd.Full {
+		testcmd.Contains(t, testcmd.Run(t, user, "go", "run", "."), "succeeded")
 		testcmd.Contains(t, testcmd.Run(t, user, "go", "tool", "farm", "version"), "farm v0.1.0 ")
 	}
 }
