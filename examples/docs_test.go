@@ -141,7 +141,7 @@ func TestPagesOnAFarm(t *testing.T) {
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "transactions", "security",
+	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "transactions", "backup", "security",
 		"coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}

@@ -26,7 +26,7 @@ func verbsByPath(commands []*cli.Command, path string) map[string]*cli.Command {
 		for k, v := range verbsByPath(c.Subcommands, at) {
 			out[k] = v
 		}
-		if len(c.Subcommands) == 0 || at == "node" {
+		if len(c.Subcommands) == 0 || at == "node" || at == "backup" {
 			out[at] = c
 		}
 	}
@@ -57,7 +57,8 @@ func TestExamplesOfVerbs(t *testing.T) {
 	}
 	const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV"
 	readOnly := []string{"dev", "node", "bench", "chaos", "verify", "node remove", "node recover", // verbs whose examples are only parsed
-		"login", "logout", "token create", "token list", "token remove", "audit", "secret recover", "secure", "rotate"}
+		"login", "logout", "token create", "token list", "token remove", "audit", "secret recover", "secure", "rotate",
+		"token authority", "dashboard", "backup", "backup verify", "restore"}
 	for path := range verbs {
 		lines := examples[path]
 		if len(lines) == 0 {

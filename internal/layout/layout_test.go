@@ -37,10 +37,10 @@ var places = []place{
 	{pkg: "fsm", uses: []string{"scheduler", "leaf"}},
 	{pkg: "replica/consensus", uses: []string{"leaf"}, tests: []string{"fsm", "scheduler"}},
 	{pkg: "replica/...", uses: []string{"replica/...", "fsm", "scheduler", "worker", "namespace", "api", "leaf"}, tests: []string{"tasks"}},
-	{pkg: "engine/...", uses: []string{"engine/..."}, tests: []string{"namespace", "namespace/live", "internal/gcpace"}},
-	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts"}, tests: []string{"internal/testcells"}},
+	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport"}, tests: []string{"namespace", "namespace/live", "internal/gcpace"}},
+	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport"}, tests: []string{"internal/testcells"}},
 	{pkg: "worker/...", uses: []string{"worker/...", "namespace/...", "engine/cell", "api", "leaf"}},
-	{pkg: "tasks/taskstest", uses: []string{"tasks", "replica/apiconv", "replica/leases", "scheduler", "api", "leaf"}, tests: []string{"tasks/..."}},
+	{pkg: "tasks/taskstest", uses: []string{"tasks", "replica/apiconv", "replica/leases", "replica/taskindex", "scheduler", "api", "leaf"}, tests: []string{"tasks/..."}},
 	{pkg: "tasks/...", uses: []string{"tasks/...", "namespace/value", "api", "leaf"}},
 	{pkg: "localfarm", uses: []string{"tasks", "api", "leaf"}},
 	{pkg: "bench", uses: []string{"localfarm", "tasks", "api", "leaf"}},
@@ -53,9 +53,13 @@ var places = []place{
 	{pkg: "chaos/sim/...", uses: []string{"chaos/sim/...", "replica/leases", "replica/logtime", "fsm", "scheduler", "api", "leaf"}},
 	{pkg: "chaos/...", uses: []string{"chaos/...", "tasks", "localfarm", "api", "leaf"}, tests: []string{"namespace", "namespace/live"}},
 	{pkg: "compat", tests: []string{"localfarm", "tasks", "tasks/taskstest/conform", "leaf"}},
+	{pkg: "coord"},
+	{pkg: "backup", uses: []string{"replica", "fsm", "scheduler", "tasks", "leaf"}, tests: []string{"worker", "localfarm"}},
+	{pkg: "dashboard", uses: []string{"tasks"}, tests: []string{"localfarm"}},
+	{pkg: "packaging/monitoring", tests: []string{"localfarm", "tasks", "leaf"}},
 	{pkg: "embedded", uses: []string{"replica", "worker", "tasks", "leaf"}},
 	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded"}, tests: []string{"localfarm", "tasks/taskstest"}},
-	{pkg: "cmd/...", uses: []string{"cmd/...", "chaos", "bench", "localfarm", "leaf", "replica", "worker", "namespace", "tasks", "api"}, tests: []string{"tasks/taskstest/conform"}},
+	{pkg: "cmd/...", uses: []string{"cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "leaf", "replica", "worker", "namespace", "tasks", "api"}, tests: []string{"tasks/taskstest/conform"}},
 }
 
 func isLeaf(pkg string) bool {
@@ -65,28 +69,32 @@ func isLeaf(pkg string) bool {
 // outside lists the packages that can import each external module. Every module in the
 // source code must have an entry. docs/develop/why/dependencies.md explains why farm uses the module.
 var outside = map[string][]string{
-	"github.com/hashicorp/raft":        {"fsm", "replica/...", "chaos/sim"},
-	"github.com/hashicorp/go-hclog":    {"fsm", "replica/consensus"},
-	"go.etcd.io/bbolt":                 {"fsm", "replica/consensus", "internal/boltfile"},
-	"github.com/hashicorp/raft-boltdb": {"replica/consensus"},
-	"github.com/hashicorp/raft-wal":    {"replica/consensus"},
-	"github.com/traefik/yaegi":         {"engine/yaegi", "engine/typeinfo/gen/blob", "namespace/value"},
-	"golang.org/x/tools":               {"engine/...", "namespace/gotest"},
-	"gonum.org/v1/gonum":               {"engine/vm/gonum", "namespace/live"},
-	"github.com/bufbuild/protocompile": {"api/generate"},
-	"google.golang.org/protobuf":       {"api/...", "replica", "replica/apiconv", "replica/leases", "worker", "tasks", "tasks/taskstest", "internal/...", "chaos/sim", "cmd/..."},
-	"google.golang.org/grpc":           {"api", "replica", "tasks", "tasks/taskstest", "worker", "internal/...", "localfarm", "chaos/...", "cmd/..."},
-	"github.com/urfave/cli":            {"cmd/..."},
-	"golang.org/x/net":                 {"replica"},
-	"golang.org/x/term":                {"cmd/...", "internal/lineedit"},
-	"golang.org/x/text":                {"internal/records", "cmd/..."},
-	"github.com/klauspost/compress":    {"internal/records"},
-	"golang.org/x/sys":                 {"..."},
-	"golang.org/x/sync":                {"..."},
+	"github.com/hashicorp/raft":           {"fsm", "replica/...", "chaos/sim"},
+	"github.com/hashicorp/go-hclog":       {"fsm", "replica/consensus"},
+	"go.etcd.io/bbolt":                    {"fsm", "replica/consensus", "internal/boltfile"},
+	"github.com/hashicorp/raft-boltdb":    {"replica/consensus"},
+	"github.com/hashicorp/raft-wal":       {"replica/consensus"},
+	"github.com/traefik/yaegi":            {"engine/yaegi", "engine/typeinfo/gen/blob", "namespace/value"},
+	"golang.org/x/tools":                  {"engine/...", "namespace/gotest"},
+	"gonum.org/v1/gonum":                  {"engine/vm/gonum", "namespace/live"},
+	"github.com/bufbuild/protocompile":    {"api/generate"},
+	"google.golang.org/protobuf":          {"api/...", "replica", "replica/apiconv", "replica/leases", "replica/taskindex", "worker", "tasks", "tasks/taskstest", "internal/...", "chaos/sim", "cmd/..."},
+	"google.golang.org/grpc":              {"api", "replica", "tasks", "tasks/taskstest", "worker", "internal/...", "localfarm", "chaos/...", "cmd/..."},
+	"github.com/urfave/cli":               {"cmd/..."},
+	"golang.org/x/net":                    {"replica"},
+	"golang.org/x/term":                   {"cmd/...", "internal/lineedit"},
+	"golang.org/x/text":                   {"internal/records", "cmd/..."},
+	"github.com/klauspost/compress":       {"internal/records", "backup"},
+	"filippo.io/age":                      {"backup"},
+	"github.com/prometheus/client_golang": {"replica/monitor"},
+	"go.opentelemetry.io/otel":            {"replica/monitor", "internal/traceparent"},
+	"golang.org/x/sys":                    {"..."},
+	"golang.org/x/sync":                   {"..."},
 }
 
 // testOnly lists modules that only tests and chaos can import.
-var testOnly = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/anishathalye/porcupine", "github.com/hashicorp/raft-boltdb"}
+var testOnly = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/anishathalye/porcupine", "github.com/hashicorp/raft-boltdb",
+	"go.opentelemetry.io/proto/otlp", "github.com/chromedp/chromedp", "github.com/chromedp/cdproto"}
 
 // pure lists the standard packages that the scheduler and its dependencies can use. None of
 // them gives access to clocks, random numbers, files, the network or goroutines.
