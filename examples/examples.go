@@ -13,6 +13,8 @@ import "embed"
 //go:embed etl/etl.go etl/orders.csv etl/run.sh
 //go:embed crawler-sim/crawler.go crawler-sim/start.jsonl
 //go:embed regression/run.sh
+//go:embed heat/strip.go heat/run.sh
+//go:embed descent/model.go descent/trainer.go descent/shard.go descent/run.sh
 var Files embed.FS
 
 // Example describes a folder of Files.
@@ -31,4 +33,6 @@ var All = []Example{
 	{"etl", "steps that depend on each other, a failure, a retry", "sh run.sh"},
 	{"crawler-sim", "a job that grows while it runs", "farm map --call Start --fold index:Add --in start.jsonl crawler.go"},
 	{"regression", "matrices of gonum in a namespace", "sh run.sh"},
+	{"heat", "namespaces that exchange messages, as with MPI", "sh run.sh"},
+	{"descent", "shared parameters, a barrier and a reduction", "sh run.sh"},
 }

@@ -15,14 +15,14 @@ import (
 	"farm/tasks"
 )
 
-// progress describes a variable whose sum over some namespaces grows to total while an example runs.
-type progress struct {
+// workCounter describes a variable whose sum over some namespaces grows to total while an example runs.
+type workCounter struct {
 	namespaces, variable string
 	total                int
 }
 
 // read returns the sum as a node knows it, or 0 while the variables do not exist.
-func (p progress) read(ctx context.Context, view *tasks.View) (sum int) {
+func (p workCounter) read(ctx context.Context, view *tasks.View) (sum int) {
 	values, _ := tasks.Pull[int](ctx, view.Stale(), p.variable)
 	for _, v := range values {
 		sum += v
@@ -46,7 +46,7 @@ func noError(t *testing.T, err error) {
 
 // run returns the output of a command that has lost the leader in the middle of its work. It repeats
 // the command if the work was over too soon.
-func (f *fragileFarm) run(t *testing.T, p progress, command ...string) string {
+func (f *fragileFarm) run(t *testing.T, p workCounter, command ...string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	view, err := f.client.Select(ctx, p.namespaces)
@@ -73,7 +73,7 @@ func (f *fragileFarm) run(t *testing.T, p progress, command ...string) string {
 
 // killLeaderDuring kills and restarts the leader after a fifth of the work. It reports whether much work
 // was left when the leader was dead.
-func (f *fragileFarm) killLeaderDuring(ctx context.Context, t *testing.T, p progress, view *tasks.View, ended <-chan struct{}) bool {
+func (f *fragileFarm) killLeaderDuring(ctx context.Context, t *testing.T, p workCounter, view *tasks.View, ended <-chan struct{}) bool {
 	for {
 		select {
 		case <-ended:
@@ -112,13 +112,13 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 	defer f.client.Close()
 
 	t.Run("bank", func(t *testing.T) {
-		out := f.run(t, progress{"account{0..999}", "Orders", 1600}, "./bank")
+		out := f.run(t, workCounter{"account{0..999}", "Orders", 1600}, "./bank")
 		if !strings.HasSuffix(out, "after 1600 orders the accounts hold 100000\n") || strings.Contains(out, "all 0 audits") {
 			t.Errorf("the bank prints\n%s", out)
 		}
 	})
 	t.Run("heat", func(t *testing.T) {
-		f.run(t, progress{"strip{0..3}", "Steps", 400}, "sh", here+"/heat/run.sh")
+		f.run(t, workCounter{"strip{0..3}", "Steps", 400}, "sh", here+"/heat/run.sh")
 		got, err := os.ReadFile(filepath.Join(f.dir, "plate.json"))
 		noError(t, err)
 		want, err := exec.CommandContext(t.Context(), filepath.Join(f.dir, "plain")).Output()
@@ -128,7 +128,7 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 		}
 	})
 	t.Run("descent", func(t *testing.T) {
-		out := f.run(t, progress{"model", "Round", 60}, "sh", here+"/descent/run.sh")
+		out := f.run(t, workCounter{"model", "Round", 60}, "sh", here+"/descent/run.sh")
 		if want := "weights after 60 rounds: [3.00 2.00 -1.00]\n"; !strings.HasSuffix(out, want) {
 			t.Errorf("the output is %q, want %q", out, want)
 		}

@@ -55,6 +55,13 @@ echo "== loganalysis"
 sh "$here/loganalysis/run.sh"
 echo "== etl"
 sh "$here/etl/run.sh"
+echo "== heat"
+sh "$here/heat/run.sh"
+echo "== descent"
+sh "$here/descent/run.sh"
+echo "== bank"
+(cd "$here" && go build -o "$dir/bank" ./bank)
+./bank
 echo "== regression"
 # This example starts its own farms, one after the other, in a folder without a farm.
 (mkdir regression.farm && cd regression.farm && sh "$here/regression/run.sh")
