@@ -58,7 +58,7 @@ var places = []place{
 	{pkg: "dashboard", uses: []string{"tasks"}, tests: []string{"localfarm"}},
 	{pkg: "packaging/monitoring", tests: []string{"localfarm", "tasks", "leaf"}},
 	{pkg: "embedded", uses: []string{"replica", "worker", "tasks", "leaf"}},
-	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded"}, tests: []string{"localfarm", "tasks/taskstest"}},
+	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest"}},
 	{pkg: "cmd/...", uses: []string{"cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "leaf", "replica", "worker", "namespace", "tasks", "api"}, tests: []string{"tasks/taskstest/conform"}},
 }
 

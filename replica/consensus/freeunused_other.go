@@ -2,5 +2,5 @@
 
 package consensus
 
-// giveBack does nothing, because only Linux supports it.
-func giveBack(string) error { return nil }
+// freeUnused does nothing, because only Linux supports it.
+func freeUnused(string) error { return nil }
