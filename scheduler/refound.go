@@ -142,13 +142,19 @@ func (s *State) refoundTrust(c *Refounding) Result {
 		t.Stage, t.Chain = StageSecured, nil
 		t.addAuthority(*c.Authority)
 	})
-	for _, t := range s.Tokens() {
+	earlier := s.Tokens()
+	for _, t := range earlier {
 		s.tokens.remove(t)
+	}
+	// The new token comes first, because the earlier ones can fill MaxTokens.
+	r := s.createToken(&CreateToken{Grant: adminGrant(FirstToken, c.Admin)})
+	for _, t := range earlier {
 		if t.May(MayRun).Code == OK { // other tokens own no work
 			s.retire(*t)
 		}
 	}
-	return s.createToken(&CreateToken{Grant: adminGrant(FirstToken, c.Admin)})
+	s.tokens.findNextExpiry(s.Clock)
+	return r
 }
 
 // keepRightsOfNodes adds a token for each member whose key has requested unfinished work, which would

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -81,6 +82,20 @@ func TestRestoredWorkKeepsItsRights(t *testing.T) {
 	if s.trust.Stage != StageSecured || len(s.trust.Chain) != 1 || string(s.trust.PrivateKey) != "third" {
 		t.Errorf("the trust is %+v", s.trust)
 	}
+}
+
+func TestRefoundAtLimitOfTokens(t *testing.T) {
+	s := newSecuredState(t)
+	for i := len(s.Tokens()); i < MaxTokens; i++ {
+		name := fmt.Sprint("user", i)
+		s.tokens.put(&Token{ID: name, Grant: adminGrant(name, testKey(name))})
+	}
+	c := refounding(100 * second)
+	c.Authority, c.Admin = &Authority{[]byte("new"), []byte("new")}, testKey("new")
+	if err := s.Refound(c); err != nil {
+		t.Fatal(err)
+	}
+	s.want(OK, TokenID(FirstToken, c.Admin), &Submit{ID: "x", Kind: Run})
 }
 
 func TestCheckRecordsFindsDamage(t *testing.T) {
