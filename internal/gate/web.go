@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"syscall"
 	"time"
 )
 
@@ -11,11 +12,23 @@ import (
 // replaces the oldest connection of the host that has the most, so that probes always get through.
 const MaxWebConnections = 512
 
+// filesPerWebConnection limits these connections to an eighth of the files that the process may
+// open. They need no token, and a node ends if it cannot open the next file of its log.
+const filesPerWebConnection = 8
+
+func webConnections() int {
+	var files syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
+		return MaxWebConnections
+	}
+	return int(min(MaxWebConnections, max(files.Cur/filesPerWebConnection, 1)))
+}
+
 // NewWeb returns a listener for an HTTP server that answers with and without TLS at one port. It
 // passes on every connection, because the server checks each request. The server must also limit
 // the time of handshakes and requests.
 func NewWeb(l net.Listener, config *tls.Config) net.Listener {
-	g := newGate(l, Settings{TLS: config}, MaxWebConnections)
+	g := newGate(l, Settings{TLS: config}, webConnections())
 	g.goroutines.Go(func() { g.run(g.passWeb) })
 	return g
 }

@@ -4,11 +4,27 @@ import (
 	"errors"
 	"io"
 	"net"
+	"syscall"
 	"testing"
 	"time"
 )
 
-func TestNewWebConnectionReplacesOldest(t *testing.T) {
+func TestNewWebConnectionReplacesOldest(t *testing.T) { overfillWeb(t, webConnections()) }
+
+func TestWebConnectionsLeaveFilesForTheNode(t *testing.T) {
+	var usual syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &usual); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 512, Max: usual.Max}); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Setrlimit(syscall.RLIMIT_NOFILE, &usual)
+	overfillWeb(t, 64)
+}
+
+// overfillWeb opens one connection more than limit, and expects that only the oldest one ends.
+func overfillWeb(t *testing.T, limit int) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -16,7 +32,7 @@ func TestNewWebConnectionReplacesOldest(t *testing.T) {
 	port := NewWeb(l, nil)
 	defer port.Close()
 	var clients, accepted []net.Conn
-	for range MaxWebConnections + 1 {
+	for range limit + 1 {
 		c, err := net.Dial("tcp", l.Addr().String())
 		if err != nil {
 			t.Fatal(err)
