@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"farm/replica/monitor"
 )
 
 const (
@@ -50,7 +52,15 @@ func (o *nodeOptions) setUpMonitoring(s streams) error {
 	default:
 		return usageErrorf("node: --log-format %q is not text or json", o.logFormat)
 	}
-	o.Traces.Endpoint = cmp.Or(o.Traces.Endpoint, endpointFromEnvironment())
+	if o.Traces.Endpoint == "" {
+		// The variables may be meant for other programs, so they must not stop a node.
+		inherited := monitor.TraceConfig{Endpoint: endpointFromEnvironment()}
+		if err := inherited.Validate(); err != nil {
+			o.Logger.Warn("this node ignores the OTLP endpoint in its environment, and sends no traces", "because", err)
+		} else {
+			o.Traces.Endpoint = inherited.Endpoint
+		}
+	}
 	switch {
 	case o.httpAddr == "off":
 	case o.httpAddr != "":

@@ -40,6 +40,16 @@ func TestTraceEndpointFromEnvironment(t *testing.T) {
 	}
 }
 
+func TestUnusableEndpointInEnvironmentOnlyWarns(t *testing.T) {
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "https://user:password@collector.invalid")
+	var log strings.Builder
+	o := nodeOptions{monitorOptions: monitorOptions{logLevel: "info", logFormat: "text"}}
+	err := o.setUpMonitoring(streams{err: &log})
+	if err != nil || o.Traces.Endpoint != "" || !strings.Contains(log.String(), "no traces") || strings.Contains(log.String(), "password") {
+		t.Errorf("endpoint %q, %v, log: %s", o.Traces.Endpoint, err, &log)
+	}
+}
+
 func TestLastErrorOfNodeIsJSON(t *testing.T) {
 	var log strings.Builder
 	o := nodeOptions{monitorOptions: monitorOptions{logLevel: "info", logFormat: "json"}}

@@ -20,12 +20,12 @@ var taskBuckets = []float64{.001, .005, .025, .1, .25, 1, 2.5, 10, 30, 120, 600,
 
 // taskCounters counts the events of tasks. Only the goroutine that applies entries may call count.
 type taskCounters struct {
-	finished, failures, retries *prometheus.CounterVec
-	lost                        prometheus.Counter
-	wait, run                   *prometheus.HistogramVec
-	queues                      map[string]*queueCounters
-	other                       *queueCounters // nil until it is needed
-	swept                       int64          // log time of the last search for idle queues
+	finished, failures, retries, reruns *prometheus.CounterVec
+	lost                                prometheus.Counter
+	wait, run                           *prometheus.HistogramVec
+	queues                              map[string]*queueCounters
+	other                               *queueCounters // nil until it is needed
+	swept                               int64          // log time of the last search for idle queues
 }
 
 // queueCounters has the series of one queue, so that a usual event needs no search by labels.
@@ -34,6 +34,7 @@ type queueCounters struct {
 	used      int64 // log time of the last event
 	finished  [scheduler.Cancelled + 1]prometheus.Counter
 	retries   prometheus.Counter
+	reruns    map[string]prometheus.Counter // by the result of the attempt
 	wait, run prometheus.Observer
 }
 
@@ -48,12 +49,13 @@ func newTaskCounters(r *prometheus.Registry) *taskCounters {
 		finished: counter("farm_tasks_finished_total", "Tasks that have ended: succeeded, failed or cancelled.", "queue", "state"),
 		failures: counter("farm_failures_total", "Failed tasks, and attempts that were retried, by the kind of their error.", "queue", "cause"),
 		retries:  counter("farm_retries_total", "Attempts that failed with retries left.", "queue"),
+		reruns:   counter("farm_reruns_total", "Attempts without effect or error: blocked, outdated or incomplete.", "queue", "cause"),
 		lost:     counter("farm_attempts_lost_total", "Attempts that had begun when their worker was lost.").WithLabelValues(),
 		wait:     histogram("farm_task_wait_seconds", "Time for which a task was waiting until a worker got it."),
 		run:      histogram("farm_task_run_seconds", "Time of an attempt, as its worker has measured it."),
 		queues:   map[string]*queueCounters{},
 	}
-	r.MustRegister(c.finished, c.failures, c.retries, c.lost, c.wait, c.run)
+	r.MustRegister(c.finished, c.failures, c.retries, c.reruns, c.lost, c.wait, c.run)
 	c.queue(scheduler.DefaultQueue, 0)
 	return c
 }
@@ -79,6 +81,8 @@ func (c *taskCounters) count(now int64, events []taskEvent) {
 			c.failures.WithLabelValues(q.label, e.cause).Inc()
 		case e.result == lost:
 			c.lost.Inc()
+		case e.result == blocked, e.result == outdated, e.result == incomplete:
+			q.reruns[e.result].Inc()
 		}
 	}
 }
@@ -105,6 +109,10 @@ func (c *taskCounters) newQueue(label string) *queueCounters {
 	for state := scheduler.Succeeded; state <= scheduler.Cancelled; state++ {
 		q.finished[state] = c.finished.WithLabelValues(label, state.String())
 	}
+	q.reruns = map[string]prometheus.Counter{}
+	for _, cause := range []string{blocked, outdated, incomplete} {
+		q.reruns[cause] = c.reruns.WithLabelValues(label, cause)
+	}
 	return q
 }
 
@@ -115,7 +123,7 @@ func (c *taskCounters) removeIdle(now int64) {
 			continue
 		}
 		delete(c.queues, name)
-		for _, v := range []*prometheus.MetricVec{c.finished.MetricVec, c.failures.MetricVec, c.retries.MetricVec, c.wait.MetricVec, c.run.MetricVec} {
+		for _, v := range []*prometheus.MetricVec{c.finished.MetricVec, c.failures.MetricVec, c.retries.MetricVec, c.reruns.MetricVec, c.wait.MetricVec, c.run.MetricVec} {
 			v.DeletePartialMatch(prometheus.Labels{"queue": name})
 		}
 	}

@@ -29,6 +29,11 @@ const (
 	retried   = "retried" // failed with retries left
 	postponed = "postponed"
 	lost      = "lost"
+
+	// These attempts have no effect and no error, and their task runs again.
+	blocked    = "blocked"    // its condition was false
+	outdated   = "outdated"   // a namespace that it had read has changed
+	incomplete = "incomplete" // it lacked a namespace
 )
 
 // taskEvent is a step in the life of a task that needs a worker.
@@ -145,6 +150,12 @@ func (e *taskEvent) describeReport(c *scheduler.Complete, now int64) {
 		e.result = t.State.String()
 	case c.Status == scheduler.Failure:
 		e.result, e.cause = retried, causeOf(t)
+	case c.Status == scheduler.Blocked:
+		e.result = blocked
+	case c.Status == scheduler.Success: // but the task is not final
+		e.result = outdated
+	case c.Status == scheduler.Incomplete:
+		e.result = incomplete
 	default:
 		e.result = postponed
 	}

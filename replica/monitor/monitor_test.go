@@ -11,6 +11,7 @@ import (
 	"time"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"farm/fsm"
 	"farm/internal/traceparent"
@@ -109,6 +110,35 @@ func TestFiguresOfATask(t *testing.T) {
 	o.expect(`failures_total{cause="expired",queue="q"} 1`, `tasks_finished_total{queue="q",state="succeeded"} 0`)
 }
 
+func TestFiguresOfReruns(t *testing.T) {
+	o := newObserved(t)
+	change := func(id string) {
+		c := report(id, 1, scheduler.Success, "")
+		o.apply(0, &scheduler.Submit{ID: id, Kind: scheduler.Run, Namespace: "read"})
+		n := o.state.Namespace("read")
+		c.Epoch, c.BaseVersion, c.Delta.Put = n.Epoch, n.Version, []scheduler.Item{{Key: "v", Value: []byte(id)}}
+		o.apply(0, c)
+	}
+	attempt := func(number uint32, status scheduler.Status) *scheduler.Complete {
+		c := report("a", number, status, "")
+		c.Access = &scheduler.Access{Reads: []scheduler.Stamp{o.state.Stamp("read")}}
+		return c
+	}
+	o.apply(0, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2}, submit("a", "q", atOnce))
+	change("first")
+	o.apply(0, attempt(1, scheduler.Incomplete))
+	o.apply(0, attempt(2, scheduler.Blocked))
+	o.apply(900)
+	o.expect(`tasks{queue="q",state="delayed"} 1`, `tasks{queue="q",state="waiting"} 0`, `queue_oldest_waiting_seconds{queue="q"} 0`)
+	change("second")
+	late := attempt(3, scheduler.Success)
+	late.Submits = []*scheduler.Submit{submit("a/1", "q", atOnce)}
+	change("third")
+	o.apply(0, late)
+	o.expect(`reruns_total{cause="incomplete",queue="q"} 1`, `reruns_total{cause="blocked",queue="q"} 1`, `reruns_total{cause="outdated",queue="q"} 1`,
+		`retries_total{queue="q"} 0`, `task_wait_seconds_sum{queue="q"} 0`, `tasks_finished_total{queue="q",state="succeeded"} 0`)
+}
+
 func TestWaitBeginsWhenTaskCanStart(t *testing.T) {
 	o := newObserved(t)
 	o.apply(0, submit("a", "retried", atOnce), submit("b", "dependent", scheduler.Timing{After: []string{"a"}, AfterWhen: scheduler.AllFinished}),
@@ -196,6 +226,30 @@ func TestTasksDoNotWaitForCollector(t *testing.T) {
 	}
 	if tracer.Close(); !strings.Contains(out.String(), "cannot export traces") {
 		t.Errorf("log: %s", &out)
+	}
+}
+
+func TestSpansOfOneEntryAreBounded(t *testing.T) {
+	o, recorder := newObserved(t), tracetest.NewSpanRecorder()
+	o.apply(0, &scheduler.OpenJob{ID: "job"})
+	for i := range MaxQueuedSpans + 10 {
+		o.apply(0, &scheduler.Submit{ID: fmt.Sprint(i), Kind: scheduler.Run, Job: "job"})
+	}
+	spans := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("")
+	o.observer.Tracer = &Tracer{spans: spans, sampler: sdktrace.AlwaysSample(), logTime: func() int64 { return 0 }}
+	if o.apply(1, &scheduler.CancelJob{ID: "job"}); len(recorder.Ended()) != MaxQueuedSpans {
+		t.Errorf("%d spans", len(recorder.Ended()))
+	}
+}
+
+func TestMalformedResourceAttributesOnlyWarn(t *testing.T) {
+	t.Setenv("OTEL_RESOURCE_ATTRIBUTES", "zone=a,production")
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	var out strings.Builder
+	tracer, err := NewTracer(TraceConfig{server.URL, 1}, "n1", "", nil, slog.New(slog.NewTextHandler(&out, nil)))
+	if tracer.Close(); err != nil || !strings.Contains(out.String(), "OTEL_RESOURCE_ATTRIBUTES") {
+		t.Errorf("%v, log: %s", err, &out)
 	}
 }
 

@@ -70,8 +70,15 @@ func (t *Tracer) RunSpan(s *scheduler.State, task *scheduler.TaskRecord) string 
 // record exports the spans that an entry ends. before is State.Order before the entry.
 func (t *Tracer) record(s *scheduler.State, before uint64, events []taskEvent) {
 	now, wall := max(t.logTime(), s.Clock), time.Now()
+	// One entry can end all tasks of a job. The state must not stay locked for spans that the
+	// queue would drop.
+	room := MaxQueuedSpans
 	export := func(e *taskEvent, op string, from, to int64) {
+		if room == 0 {
+			return
+		}
 		if origin := t.origin(s, e.task); origin.IsSampled() {
+			room--
 			t.export(origin, e, op, wall.Add(time.Duration(from-now)), wall.Add(time.Duration(to-now)))
 		}
 	}

@@ -69,8 +69,8 @@ func NewTracer(c TraceConfig, node, version string, logTime func() int64, log *s
 	}
 	service, err := resource.New(context.Background(), resource.WithAttributes(attribute.String("service.name", "farm"),
 		attribute.String("service.instance.id", node), attribute.String("service.version", version)), resource.WithFromEnv())
-	if err != nil {
-		return nil, fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w", err)
+	if err != nil { // the variable may be meant for other programs, so it must not stop a node
+		log.Warn("traces lack a part of OTEL_RESOURCE_ATTRIBUTES", "because", err)
 	}
 	exporter, err := otlptracehttp.New(context.Background(), otlptracehttp.WithEndpointURL(c.Endpoint))
 	if err != nil {
