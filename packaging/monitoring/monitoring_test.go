@@ -19,6 +19,7 @@ func TestWithPrometheus(t *testing.T) {
 	// An overloaded machine can really have a slow disk and elections.
 	f.await(`min(count_over_time(farm_node_info[1m])) > 1 unless on () ALERTS{alertname!~"FarmSlowDisk|FarmFrequentElections"}`)
 	f.failTasks()
+	f.await(f.block("promql") + " > 0")
 	f.checkDashboard()
 	f.checkMetrics()
 	f.failDisks()

@@ -18,7 +18,10 @@ import (
 	"farm/tasks"
 )
 
-const page = "../../docs/monitoring.md"
+const (
+	page      = "../../docs/monitoring.md"
+	setupPage = "../../docs/operate.md"
+)
 
 // watchedFarm is a secured farm of three processes, and a Prometheus that scrapes it.
 type watchedFarm struct {
@@ -53,7 +56,8 @@ func startWatched(t *testing.T) *watchedFarm {
 	t.Cleanup(func() { f.client.Close() })
 	t.Setenv("FARM_ADDR", strings.Join(f.cluster.Addrs(), ","))
 	t.Setenv("PATH", f.dir+":"+os.Getenv("PATH"))
-	f.run(f.block("sh shown"), "sh", "-e")
+	commands := regexp.MustCompile(`(?m)^farm .*`).FindAllString(f.block("sh shown"), -1) // the others install files
+	f.run(strings.Join(commands, "\n"), "sh", "-e")
 	f.startPrometheus()
 	return f
 }
@@ -62,7 +66,7 @@ func startWatched(t *testing.T) *watchedFarm {
 func (f *watchedFarm) startPrometheus() {
 	rules := f.read("alerts.yml")
 	config := regexp.MustCompile(`targets: .*`).ReplaceAllString(f.block("yaml"), "targets: ["+strings.Join(f.cluster.HTTPAddrs(), ", ")+"]")
-	f.write("prometheus.yml", config+"global: {scrape_interval: 500ms, evaluation_interval: 100ms}\n")
+	f.write("prometheus.yml", regexp.MustCompile(`global: .*`).ReplaceAllString(config, "global: {scrape_interval: 500ms, evaluation_interval: 100ms}"))
 	f.write("alerts.yml", rules)
 	f.run("", "promtool", "check", "config", "--lint-fatal", "prometheus.yml")
 	f.write("alerts.yml", regexp.MustCompile(`for: \w+`).ReplaceAllString(strings.Replace(rules, "> 600", "> 1", 1), "for: 0s"))
@@ -103,9 +107,10 @@ func (f *watchedFarm) write(name, text string) (path string) {
 	return f.path(name)
 }
 
-// block returns the first block of code in a language on the page.
+// block returns the first block of code in a language in the steps for Prometheus.
 func (f *watchedFarm) block(language string) string {
-	_, rest, _ := strings.Cut(f.read(page), "```"+language+"\n")
+	_, steps, _ := strings.Cut(f.read(setupPage), "## Graph the queue\n")
+	_, rest, _ := strings.Cut(steps, "```"+language+"\n")
 	code, _, _ := strings.Cut(rest, "```")
 	return code
 }
