@@ -19,11 +19,16 @@ func (s *State) enqueueNamespace(n *NamespaceRecord) {
 	}
 }
 
-// assignReady carries out tasks that need no worker. Then it assigns candidates to workers, the
-// best ones first, until no worker has room for the rest.
+// assignReady carries out tasks that need no worker. Then it assigns the others.
 func (s *State) assignReady() {
 	for s.followUp() {
 	}
+	s.assignCandidates()
+}
+
+// assignCandidates assigns candidates to workers, the best ones first, until no worker has room for
+// the rest.
+func (s *State) assignCandidates() {
 	for s.full == "" {
 		c, w := s.placement.next(s.Level)
 		switch {

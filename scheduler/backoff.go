@@ -40,12 +40,6 @@ func (s *State) retryAfterBackoff(t *TaskRecord) {
 		t.NotBefore = s.Clock + d
 	}
 	t.ready = s.Clock
-	if t.FoldOf != "" && t.IsTransaction() { // it leaves only its imports, so that no later result overtakes it
-		s.requeue(t)
-		t.sharing().Imports = nil
-		s.enqueue(t)
-		return
-	}
 	s.requeueWithSuccessors(t)
 }
 

@@ -101,7 +101,7 @@ func (h *history) checkDependents(s *State) error {
 
 func (s *State) awaitingIn(space string) (n int) {
 	for _, t := range s.tasks {
-		if t.awaiting && t.Namespace == space {
+		if t.awaiting && t.Home() == space {
 			n++
 		}
 	}

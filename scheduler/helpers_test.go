@@ -70,7 +70,7 @@ func (e Effect) describe() string {
 	if e.Worker != "" {
 		fmt.Fprintf(&b, " on %s/%d", e.Worker, e.Incarnation)
 	}
-	if e.Kind == Assigned && e.Task.Namespace != "" {
+	if e.Kind == Assigned && e.Task.Home() != "" {
 		fmt.Fprintf(&b, " epoch %d", e.Task.Epoch)
 	}
 	if e.Namespace != "" {
@@ -102,6 +102,8 @@ type traffic struct {
 	now  int64
 
 	nodes bool // includes full disks and starts of nodes
+
+	reads map[AttemptRef][]Stamp // of running transactions; nil without transactions, see share
 }
 
 func newTraffic(seed uint64, s *State) *traffic {
@@ -171,6 +173,13 @@ func (g *traffic) upload() Command {
 }
 
 func (g *traffic) command() Command {
+	if g.reads != nil {
+		return g.sharingCommand()
+	}
+	return g.plainCommand()
+}
+
+func (g *traffic) plainCommand() Command {
 	if len(g.s.placement.workers) == 0 && !g.one(4) {
 		return g.workerUp()
 	}
@@ -323,7 +332,7 @@ func (g *traffic) complete() Command {
 	}
 	tasks := g.s.assignedTo(w)
 	t := tasks[g.rnd.IntN(len(tasks))]
-	if n := g.s.namespaces[t.Namespace]; n != nil && !g.one(10) {
+	if n := g.s.namespaces[t.Home()]; n != nil && !g.one(10) {
 		t = n.tasks[0]
 	}
 	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: Success, Outcome: []byte("out"),
@@ -331,7 +340,7 @@ func (g *traffic) complete() Command {
 	if g.one(2) {
 		c.Duration /= 100
 	}
-	if n := g.s.namespaces[t.Namespace]; n != nil {
+	if n := g.s.namespaces[t.Home()]; n != nil {
 		c.Epoch, c.BaseVersion, c.Delta = n.Epoch, n.Version, g.change()
 	}
 	switch g.rnd.IntN(12) {

@@ -66,9 +66,8 @@ func (s *State) joinLine(n *NamespaceRecord, t *TaskRecord) {
 			s.placement.dequeueCandidate(candidate{task: first})
 		case first.heapIndex >= 0: // see delayNamespace
 			s.delayed.remove(first)
-		default:
-			s.placement.dequeueCandidate(candidate{namespace: n})
 		}
+		s.placement.dequeueCandidate(candidate{namespace: n}) // also if startDelayed has not reached first yet
 	}
 	n.insert(t)
 }

@@ -17,7 +17,7 @@ func checkWorkers(s *State) error {
 			if t.State != Running || s.tasks[t.ID] != t || !w.has(t) {
 				return fmt.Errorf("worker %s has task %s, which does not run", w.ID, t.ID)
 			}
-			if n := s.namespaces[t.Namespace]; n == nil || n.tasks[0] == t {
+			if n := s.namespaces[t.Home()]; n == nil || n.tasks[0] == t {
 				load++
 			}
 		}
@@ -154,7 +154,7 @@ func checkGroups(s *State) error {
 func checkReady(s *State) error {
 	want := 0
 	for _, t := range s.tasks {
-		if t.Namespace == "" && t.State == Queued && !t.awaiting && !slices.Contains(s.delayed.items, t) {
+		if t.Home() == "" && t.State == Queued && !t.awaiting && !t.Blocked() && t.behindIn() == nil && !slices.Contains(s.delayed.items, t) {
 			want++
 		}
 	}
@@ -162,7 +162,7 @@ func checkReady(s *State) error {
 		if len(n.tasks) > 0 && s.inBackoff(n.tasks[0]) != slices.Contains(s.delayed.items, n.tasks[0]) {
 			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, s.inBackoff(n.tasks[0]))
 		}
-		if n.running == 0 && len(n.tasks) > 0 && !s.inBackoff(n.tasks[0]) {
+		if n.running == 0 && len(n.tasks) > 0 && !s.inBackoff(n.tasks[0]) && !n.tasks[0].IsTransaction() {
 			want++
 			if n.tasks[0].Kind != Run {
 				return fmt.Errorf("task %s needs no worker and waits", n.tasks[0].ID)

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -103,6 +104,10 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 	if kind, _ := t.Verdict(); kind != "" {
 		return nil // it was not executed
 	}
+	if t.IsTransaction() {
+		h.followTransaction(t, c)
+		return nil
+	}
 	if t.Namespace == "" || t.State == Cancelled || t.State == Failed && t.Kind != Restore && t.Kind != Fork {
 		return nil
 	}
@@ -141,7 +146,7 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 
 // check compares all redundant data of the state.
 func (h *history) check(s *State) error {
-	for _, fn := range []func(*State) error{checkTasks, checkWorkers, checkReady, checkBuckets, h.flow.check, checkDue, checkSchedules, h.checkDependents, h.checkNamespaces, checkParts, checkJobs, checkOrdered, checkRetained, checkParked} {
+	for _, fn := range []func(*State) error{checkTasks, checkLines, checkBlocked, checkWorkers, checkReady, checkBuckets, h.checkFlow, checkDue, checkSchedules, h.checkDependents, h.checkNamespaces, checkParts, checkJobs, checkOrdered, checkRetained, checkParked} {
 		if err := fn(s); err != nil {
 			return err
 		}
@@ -153,14 +158,14 @@ func checkTasks(s *State) error {
 	running := 0
 	for id, t := range s.tasks {
 		places := 0
-		n := s.namespaces[t.Namespace]
-		if (n == nil) != (t.Namespace == "") {
+		n := s.namespaces[t.Home()]
+		if (n == nil) != (t.Home() == "") {
 			return fmt.Errorf("task %s is in no known namespace", id)
 		}
 		if n != nil {
 			places += count(n.tasks, func(x *TaskRecord) bool { return x == t })
 		}
-		if t.awaiting {
+		if t.awaiting || t.Blocked() || t.behindIn() != nil {
 			places++
 		}
 		if n == nil || !s.inBackoff(t) {
@@ -213,14 +218,15 @@ func checkLive(s *State) error {
 func (h *history) checkNamespaces(s *State) error {
 	for name, n := range s.namespaces {
 		for i, t := range n.tasks {
-			if (t.State == Running) != (i < n.running) || (i > 0 && n.tasks[i-1].Order >= t.Order) {
+			onHolder := t.State == Running && !t.IsTransaction()
+			if onHolder != (i < n.running) || i > 0 && n.tasks[i-1].State == t.State && n.tasks[i-1].Order >= t.Order {
 				return fmt.Errorf("namespace %s: its queue is wrong at %d", name, i)
 			}
-			if t.State == Running && (t.Worker != n.Worker || t.Incarnation != n.Incarnation || t.Epoch != n.Epoch) {
+			if onHolder && (t.Worker != n.Worker || t.Incarnation != n.Incarnation || t.Epoch != n.Epoch) {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if n.delayed != count(s.delayed.items, func(t *TaskRecord) bool { return t.Namespace == name && !s.inBackoff(t) })+s.awaitingIn(name) {
+		if n.delayed != count(s.delayed.items, func(t *TaskRecord) bool { return t.Home() == name && !s.inBackoff(t) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)
@@ -303,6 +309,9 @@ func TestInvariants(t *testing.T) {
 		s := mustLoad(plainRecords{})
 		g := newTraffic(rapid.Uint64().Draw(t, "seed"), s)
 		g.nodes = rapid.Bool().Draw(t, "nodes")
+		if rapid.Bool().Draw(t, "sharing") {
+			g.share()
+		}
 		h := newHistory()
 		twins := []*twin{s.twin()} // the first twin does not write its records before the end
 		steps := rapid.IntRange(1, 400).Draw(t, "steps")
@@ -327,19 +336,22 @@ func TestInvariants(t *testing.T) {
 
 // step applies a command to a state and its twins, and compares them.
 func step(t *rapid.T, s *State, g *traffic, h *history, twins []*twin) {
-	now := g.advance()
+	now, blocked := g.advance(), s.blockedStamps()
 	s.Advance(now)
 	if err := h.note(s, &Tick{}, s.effects); err != nil {
 		t.Fatalf("advance: %v", err)
 	}
-	began := len(s.effects)
+	if err := blocked.check(s); err != nil {
+		t.Fatalf("advance: %v", err)
+	}
+	began, blocked := len(s.effects), s.blockedStamps()
 	c := g.command()
 	encoded := c.AppendTo(nil)
 	was := s.expectedChildren(c)
 	r := s.Step(c)
 	h.answer = r.Code
 	text := fmt.Sprintf("%T %+v: %s", c, c, r.Code)
-	if err := was.check(s); err != nil {
+	if err := errors.Join(was.check(s), blocked.check(s)); err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
 	if err := h.note(s, c, s.effects[began:]); err != nil {
@@ -366,7 +378,7 @@ func step(t *rapid.T, s *State, g *traffic, h *history, twins []*twin) {
 
 // TestEverythingEnds checks that all tasks end if workers stay alive and each attempt succeeds.
 func TestEverythingEnds(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) { drain(t, rapid.Uint64().Draw(t, "seed")) })
+	rapid.Check(t, func(t *rapid.T) { drain(t, rapid.Uint64().Draw(t, "seed"), rapid.Bool().Draw(t, "sharing")) })
 }
 
 // TestEverythingEndsAgain repeats histories that once did not end.
@@ -374,14 +386,17 @@ func TestEverythingEndsAgain(t *testing.T) {
 	for _, seed := range []uint64{
 		0x646c9e432, // replaces a task that depends on a removed one
 	} {
-		drain(t, seed)
+		drain(t, seed, false)
 	}
 }
 
 // drain applies random commands of a seed, and then completes tasks until none is left.
-func drain(t interface{ Fatalf(string, ...any) }, seed uint64) {
+func drain(t interface{ Fatalf(string, ...any) }, seed uint64, sharing bool) {
 	s := mustLoad(plainRecords{})
 	g := newTraffic(seed, s)
+	if sharing {
+		g.share()
+	}
 	for range 100 {
 		s.Advance(g.advance())
 		s.Step(g.command())
@@ -398,6 +413,10 @@ func drain(t interface{ Fatalf(string, ...any) }, seed uint64) {
 		s.Advance(g.now)
 		if rounds > 10_000 {
 			t.Fatalf("%d tasks never end, the first is %+v", len(s.tasks), *s.Live("", "", 1)[0])
+		}
+		for _, x := range s.liveWhere((*TaskRecord).Blocked) {
+			change := Delta{Put: []Item{{Key: "a"}}}
+			s.Step(&Submit{ID: fmt.Sprint("wake", s.Order), Namespace: x.Namespaces()[0], Kind: Patch, Body: change.Encode()})
 		}
 		if at := s.NextDeadline(); at > 0 {
 			s.Advance(at)

@@ -10,7 +10,9 @@ import "cmp"
 func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string, r Result) {
 	a := c.Access
 	switch {
-	case a == nil && c.Status == Incomplete, a != nil && t.Home() != "" && c.Status != Incomplete:
+	case a != nil && s.Level < Transactions:
+		return false, "", noTransactions()
+	case a == nil && (c.Status == Incomplete || c.Status == Blocked && t.IsTransaction()), a != nil && t.Home() != "" && c.Status != Incomplete:
 		return false, "", refuse(Invalid, "the report does not fit the imports of the task")
 	case a == nil && c.Status == Blocked:
 		return true, "", s.blocked.allows(t)
@@ -62,9 +64,9 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 	s.touch(t)
 	x := t.sharing()
 	switch {
-	case c.Status == Blocked:
+	case by == "":
 		x.Conflicts = 0
-	case t.uses(by):
+	case t.uses(by): // also for a false condition: a busy import must not keep the task first in its lines
 		x.Conflicts++
 	}
 	if c.Access != nil {
@@ -72,6 +74,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 	}
 	if by == "" {
 		s.blocked.add(t)
+		s.assignCandidates() // before a queued change wakes t, which would overtake them each time
 		return
 	}
 	x.RerunBy = by

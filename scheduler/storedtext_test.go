@@ -85,14 +85,14 @@ func (s *sources) storedTexts(t *testing.T) (texts []string) {
 	return texts
 }
 
-// storesText reports whether a function adds a cause to a task, adds an audit event or sets
+// storesText reports whether a function gives a task a cause, adds an audit event or sets
 // the problem of a schedule.
 func storesText(fn *ast.FuncDecl) (stores bool) {
 	ast.Inspect(fn, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.CallExpr:
 			call, ok := n.Fun.(*ast.SelectorExpr)
-			stores = stores || ok && (call.Sel.Name == "addCause" || call.Sel.Name == "audit")
+			stores = stores || ok && slices.Contains([]string{"addCause", "endAttempt", "audit"}, call.Sel.Name)
 		case *ast.AssignStmt:
 			for _, x := range n.Lhs {
 				field, ok := x.(*ast.SelectorExpr)

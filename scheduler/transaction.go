@@ -133,6 +133,8 @@ func (t *TaskRecord) addImports(a *Access) {
 func (s *State) importsAllowed(c *Submit) Result {
 	list := c.Options.imports()
 	switch {
+	case len(list) > 0 && s.Level < Transactions:
+		return noTransactions()
 	case len(list) > MaxImports:
 		return tooManyImports(len(list))
 	case len(list) > 0 && c.Kind != Run && c.Kind != Commit, c.Kind == Commit && (len(list) == 0 || c.Namespace != ""):
@@ -155,12 +157,17 @@ func (s *State) importsAllowed(c *Submit) Result {
 	return Result{Code: OK}
 }
 
+func noTransactions() Result {
+	return refuse(Invalid, "transactions need feature level %d", Transactions)
+}
+
 func tooManyImports(n int) Result {
 	return refuse(Limit, "the task uses %d namespaces, the limit is %d", n, MaxImports)
 }
 
 // foldOptions returns the options of the task that folds the results of t into a namespace. Both
-// run the same program, so they have the same imports.
+// run the same program, so they have the same imports. A fold must have no backoff, during which
+// later results would overtake it.
 func foldOptions(t *TaskRecord, namespace string) *TaskOptions {
 	if !t.IsTransaction() || t.uses(namespace) {
 		return nil

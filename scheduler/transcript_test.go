@@ -31,16 +31,21 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	upload PART,PART [owner=W]          upload chunks; the name of a chunk is its content
 //	submit ID [ns=N] [patch|drop] [put=K:V,K:V] [parts=K:PART+PART,K:PART] [del=K] [require=K:V,K] [when=VERSION]
 //	       [job=J] [retries=N] [inputs=N] [prio=N] [delay=SECONDS] [body=BYTES] [restore=VERSION] [fork=NS] [needs=THING,THING] [queue=Q] [key=K] [unique=KEY,queued|running|SECONDS]
+//	       [reads=NS,NS] [writes=NS,NS] [backoff=SECONDS] [within=SECONDS] [input=POSITION]
+//	read ID NS ...                      a client or handler reads namespaces; transactions read when they are assigned
+//	commit ID [writes=NS,NS]            submit the reads of ID with these writes
+//	line NS ...                         show the lines of namespaces
 //	complete ID [attempt=N] [worker=W] [inc=N] [epoch=N] [base=N] [took=MILLISECONDS]
 //	       [put=K:V] [parts=K:PART+PART] [del=K] [fail=CAUSE] [wrong=CAUSE] [stopped] [snooze=SECONDS] [out=BYTES]
 //	       [result=PART+PART]               a large result
 //	       [submits=ID@JOB:NS,ID] [kind=N]  submitted tasks; an ID that begins with '/' is
 //	       appended to the ID of the task
+//	       [writes=NS,NS] [lacks=NS,NS] [incomplete] [blocked] [noaccess]   a write sets item "by" to ID
 //	       By default, the report is of the current attempt.
 //	return WORKER ID[/ATTEMPT] ...
 //	cancel ID, retry ID, discard ID
 //	level [to=N]                        raise the feature level, to the newest if N is not given
-//	open JOB [fold=N], seal JOB [total=N], stop JOB
+//	open JOB [fold=N] [ordered], seal JOB [total=N], stop JOB
 //	replace JOB task=ID by=ID,... [round=N] [more]
 //	tick
 //	show NAME ...                       show tasks, namespaces, workers or jobs
@@ -58,7 +63,7 @@ func TestTranscripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p := &player{s: mustLoad(plainRecords{}), t: t}
+			p := &player{s: mustLoad(plainRecords{}), t: t, reads: map[string][]Stamp{}}
 			is := p.play(string(was))
 			if *update {
 				if err := os.WriteFile(file, []byte(is), 0o644); err != nil {
@@ -80,6 +85,8 @@ type player struct {
 	s *State
 	t *testing.T
 	f fields
+
+	reads map[string][]Stamp // by task
 }
 
 // fields are the words of a command line.
@@ -164,7 +171,7 @@ func (p *player) do() (out []string) {
 			p.t.Fatal(err)
 		}
 		p.s.Advance(int64(n * float64(second)))
-		return p.s.take()
+		return p.take()
 	case "show":
 		for _, name := range p.f.words[1:] {
 			out = append(out, p.show(name))
@@ -175,6 +182,11 @@ func (p *player) do() (out []string) {
 			out = append(out, fmt.Sprintf("version %d at %v by %s, %d changed, restorable %v", v.Number, float64(v.Made)/float64(second), v.Task, v.Changed, v.Restorable))
 		}
 		return out
+	case "read":
+		p.reads[p.f.words[1]] = p.s.stamps(p.f.words[2:])
+		return nil
+	case "line":
+		return p.lines()
 	case "parts":
 		return p.parts()
 	case "queues":
@@ -201,7 +213,7 @@ func (p *player) do() (out []string) {
 	if r.Detail != "" {
 		answer += ": " + r.Detail
 	}
-	return append([]string{answer}, p.s.take()...)
+	return append([]string{answer}, p.take()...)
 }
 
 func (p *player) command() Command {
@@ -228,12 +240,14 @@ func (p *player) command() Command {
 		return p.submit(name)
 	case "complete":
 		return p.complete(name)
+	case "commit":
+		return p.access(name).CommitTask(name)
 	case "return":
 		return &Return{Worker: name, Incarnation: inc, Attempts: p.attempts(f.words[2:])}
 	case "cancel":
 		return &Cancel{ID: name}
 	case "open":
-		return &OpenJob{ID: name, Fold: f.text("fold", "")}
+		return &OpenJob{ID: name, Fold: f.text("fold", ""), Ordered: f.has("ordered")}
 	case "seal":
 		return &SealJob{ID: name, Total: uint64(f.number("total", 0))}
 	case "stop":
@@ -300,6 +314,12 @@ func (p *player) submit(id string) Command {
 	c := &Submit{ID: id, Namespace: f.text("ns", ""), Job: f.text("job", ""), Kind: Run, Retries: uint32(f.number("retries", 0)),
 		Inputs: uint64(f.number("inputs", 0)), Priority: int32(f.number("prio", 0)), Delay: f.number("delay", 0) * second, Body: make([]byte, f.number("body", 0)),
 		Options: &TaskOptions{Needs: f.list("needs"), Queue: f.text("queue", ""), Key: f.text("key", ""), Unique: f.unique()}}
+	o := c.Options
+	o.Sharing = importing(f.list("reads"), f.list("writes"))
+	o.Backoff, o.BackoffMax, o.Within = f.number("backoff", 0)*second, f.number("backoff", 0)*second, f.number("within", 0)*second
+	if first := f.number("input", -1); first >= 0 {
+		o.Span, c.Inputs = Span{uint64(first), 1}, 1
+	}
 	switch {
 	case f.has("patch"):
 		x := p.change()
@@ -345,6 +365,7 @@ func (p *player) complete(id string) Command {
 	case f.text("snooze", "") != "":
 		c.Status, c.Wait = Snoozed, f.number("snooze", 0)*second
 	}
+	p.addAccess(c)
 	for _, w := range f.list("submits") {
 		child, ns, _ := strings.Cut(w, ":")
 		child, job, _ := strings.Cut(child, "@")
@@ -398,6 +419,9 @@ func (p *player) show(name string) string {
 		}
 		if t.Parent != "" {
 			text += fmt.Sprintf(", of %s, depth %d", t.Parent, t.Depth)
+		}
+		if o := t.Options; o != nil && o.Sharing != nil {
+			text += fmt.Sprintf(", imports %v, %d conflicts, rerun by %q", o.ImportNames(), o.Sharing.Conflicts, o.Sharing.RerunBy)
 		}
 		return text
 	}

@@ -77,7 +77,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "unique", what: "a lost worker releases the unique key of its task", promise: "unique key", scenario: "queues",
-		edits: []edit{{"scheduler/worker.go", "		if t.Namespace == \"\" {\n			s.requeueWithSuccessors(t)\n", "		s.uniqueKeys.release(t, false)\n		if t.Namespace == \"\" {\n			s.requeueWithSuccessors(t)\n"}},
+		edits: []edit{{"scheduler/worker.go", "		if t.Home() == \"\" {\n			s.requeueWithSuccessors(t)\n", "		s.uniqueKeys.release(t, false)\n		if t.Home() == \"\" {\n			s.requeueWithSuccessors(t)\n"}},
 	},
 	{
 		name: "limit", what: "retries ignore the limits of queues", promise: "limits of queues", scenario: "queues",

@@ -35,8 +35,9 @@ type checker struct {
 	results         []byte        // encoded results of the present entry
 	effects         []byte
 	queues          expectedQueues
-	lastTicks       map[string]int64   // newest time of each schedule for which it submitted a task
-	changedTasks    []*expectedTask    // tasks that changed a namespace that must be compared
+	lastTicks       map[string]int64  // newest time of each schedule for which it submitted a task
+	changes         []namespaceChange // namespaces that must be compared
+	bank            bank
 	oldAttempts     map[attemptID]bool // attempts that were assigned before the feature level rose
 }
 
@@ -70,6 +71,7 @@ type expectedTask struct {
 	unique    *scheduler.UniqueKey
 	number    int // position in the order of submission
 	timing
+	expectedSharing
 	final  scheduler.TaskState
 	result string // outcome and causes after the end
 }
@@ -79,6 +81,7 @@ type expectedNamespace struct {
 	items        map[string]string
 	versions     []map[string]string // items of each version; the first is version 1
 	lastPosition int                 // position of the last task that took effect
+	createdAfter int                 // number of tasks that were submitted before version 1
 }
 
 func (d *expectedNamespace) version() uint64 { return uint64(len(d.versions)) }
@@ -104,7 +107,7 @@ type expectedJob struct {
 
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
-		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues()}
+		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank()}
 	var err error
 	if c.state, err = scheduler.Load(c.records); err != nil {
 		panic(err)
@@ -185,6 +188,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	}
 	c.checkBusySlots()
 	c.checkOverdue()
+	c.checkSharers()
 	if index%checkChunksEvery == 0 {
 		c.checkChunks()
 	}
@@ -264,6 +268,7 @@ type priorState struct {
 	slots    uint32
 	failed   uint32 // failures of the task that the command completes
 	valid    bool   // the command completes the current attempt, based on the committed version
+	outdated bool   // the command has read a namespace that has changed since
 }
 
 func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
@@ -290,7 +295,8 @@ func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
 			b.failed = t.Failures
 		}
 		b.valid = k != nil && k.current != nil && *k.current == (attemptID{x.Worker, x.Incarnation, x.Task, x.Attempt}) &&
-			c.workers[x.Worker] == x.Incarnation && (k.namespace == "" || k.epoch == x.Epoch && c.version(k.namespace) == x.BaseVersion)
+			c.workers[x.Worker] == x.Incarnation && (k.home() == "" || k.epoch == x.Epoch && c.version(k.namespace) == x.BaseVersion)
+		b.outdated = x.Access != nil && slices.ContainsFunc(x.Access.Reads, func(r scheduler.Stamp) bool { return r != c.state.Stamp(r.Namespace) })
 	}
 	return b
 }
@@ -313,6 +319,8 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 			c.w.stats.Refused++
 		} else if !b.valid {
 			c.w.fail("fence", "farm accepted the report of task %s attempt %d from %s/%d with epoch %d and base %d; the current attempt is %s", x.Task, x.Attempt, x.Worker, x.Incarnation, x.Epoch, x.BaseVersion, c.describeCurrent(x.Task))
+		} else if k := c.tasks[x.Task]; k.work.shares() && x.Status != scheduler.Failure {
+			c.followSharedReport(k, x, b)
 		} else if x.Status == scheduler.Success {
 			c.addChildren(c.tasks[x.Task])
 		} else if x.Status == scheduler.Failure {
@@ -447,6 +455,7 @@ func (c *checker) addSubmitted(x *scheduler.Submit) {
 	if o := x.Options; o != nil {
 		k.queue, k.key, k.needs, k.unique = cmp.Or(o.Queue, k.queue), o.Key, o.Needs, o.Unique
 	}
+	c.addImports(k, x)
 	ready := c.addTiming(k, x)
 	if x.Delay > 0 {
 		k.due = c.clock + x.Delay
@@ -459,7 +468,7 @@ func (c *checker) addSubmitted(x *scheduler.Submit) {
 
 // addChildren adds the tasks that a successful task submitted.
 func (c *checker) addChildren(k *expectedTask) {
-	if k.work.op != opSpawn || k.fold != "" {
+	if k.work.op != opSpawn && k.work.op != opSend || k.fold != "" {
 		return
 	}
 	list := children(k.work.op, k.id, k.job)
@@ -495,6 +504,9 @@ func (c *checker) addTask(k *expectedTask) {
 	c.tasks[k.id] = k
 	k.number = len(c.tasks)
 	c.unfinishedTasks++
+	if k.work.shares() {
+		c.bank.sharers = append(c.bank.sharers, k)
+	}
 	if k.job != "" && k.fold == "" {
 		c.jobs[k.job].tasks = append(c.jobs[k.job].tasks, k.id)
 	}
@@ -523,10 +535,11 @@ func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effec
 			c.jobEnded(e.Job)
 		}
 	}
-	for _, k := range c.changedTasks { // at the end, because tasks without a worker can follow in the same step
-		c.compareNamespace(k)
+	c.checkMoney()
+	for _, x := range c.changes { // at the end, because tasks without a worker can follow in the same step
+		c.compareNamespace(x.task, x.namespace)
 	}
-	c.changedTasks = c.changedTasks[:0]
+	c.changes = c.changes[:0]
 }
 
 // checkDuplicate checks that the task named by a duplicate submission exists.
@@ -553,6 +566,7 @@ func (c *checker) checkAssignment(e *scheduler.Effect) {
 		c.w.fail("delay", "task %s starts %d ns too early", k.id, k.due-c.clock)
 	}
 	c.checkStart(k)
+	c.checkTurn(k)
 	k.current = &attemptID{e.Worker, e.Incarnation, k.id, e.Attempt}
 	k.highest, k.epoch, k.started = e.Attempt, e.Task.Epoch, true
 	c.checkWorker(k, e.Worker)
@@ -575,10 +589,10 @@ func (c *checker) checkBusySlots() {
 			l = &load{spaces: map[string]bool{}}
 			loads[k.current.worker] = l
 		}
-		if k.namespace == "" || !l.spaces[k.namespace] {
+		if k.home() == "" || !l.spaces[k.home()] {
 			l.units++
 		}
-		l.spaces[k.namespace] = true
+		l.spaces[k.home()] = true
 	}
 	for _, w := range c.state.Workers() {
 		c.checkSuspects(w.ID)
@@ -605,7 +619,7 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 	case t.State == scheduler.Succeeded && c.clock < k.due:
 		c.w.fail("delay", "task %s ended before its time", t.ID)
 	}
-	k.final, k.current, k.result = t.State, nil, resultText(t)
+	k.final, k.current, k.result, k.blocked = t.State, nil, resultText(t), false
 	c.unfinishedTasks--
 	c.lastEnd = c.w.now
 	c.w.stats.Tasks++
@@ -664,16 +678,23 @@ func resultText(t *scheduler.TaskRecord) string {
 	return fmt.Sprintf("%s %q %q %d", t.State, resultOf(t), t.Causes, t.Finished)
 }
 
-// applySuccess applies the expected effects of a successful task to its namespace.
+// applySuccess applies the expected effects of a successful task to its namespaces.
 func (c *checker) applySuccess(k *expectedTask) {
+	if k.work.shares() {
+		c.applyTransfer(k)
+	}
 	if k.namespace == "" {
 		return
 	}
 	d := c.namespace(k.namespace)
-	if k.position < d.lastPosition {
+	if k.position < d.lastPosition && !k.waited && !k.backedOff {
 		c.w.fail("order", "task %s took effect in namespace %s after a task that was submitted later", k.id, k.namespace)
 	}
-	d.lastPosition = k.position
+	d.lastPosition = max(d.lastPosition, k.position)
+	if k.work.shares() {
+		return
+	}
+	version, money := d.version(), moneyIn(d.items)
 	switch k.kind {
 	case scheduler.Drop:
 		c.namespaces[k.namespace] = &expectedNamespace{lastPosition: d.lastPosition}
@@ -700,18 +721,19 @@ func (c *checker) applySuccess(k *expectedTask) {
 		x := changeOf(k.work.op, name, d.items)
 		d.apply(&x)
 	}
-	c.changedTasks = append(c.changedTasks, k)
+	c.bank.total += moneyIn(c.namespace(k.namespace).items) - money // drops, restores and forks
+	c.followChange(k, k.namespace, version)
 }
 
 // compareNamespace compares a namespace with its expected content.
-func (c *checker) compareNamespace(k *expectedTask) {
-	d := c.namespace(k.namespace)
-	are := namespaceItems(c.state, k.namespace)
+func (c *checker) compareNamespace(task, name string) {
+	d := c.namespace(name)
+	are := namespaceItems(c.state, name)
 	if !maps.Equal(are, d.items) {
-		c.w.fail("once", "after task %s namespace %s contains %q, want %q", k.id, k.namespace, are, d.items)
+		c.w.fail("once", "after task %s namespace %s contains %q, want %q", task, name, are, d.items)
 	}
-	if n := c.state.Namespace(k.namespace); n != nil && n.Version != d.version() {
-		c.w.fail("once", "after task %s namespace %s has version %d, want %d", k.id, k.namespace, n.Version, d.version())
+	if n := c.state.Namespace(name); n != nil && n.Version != d.version() {
+		c.w.fail("once", "after task %s namespace %s has version %d, want %d", task, name, n.Version, d.version())
 	}
 }
 
@@ -815,6 +837,7 @@ func (c *checker) cleanUp() {
 	}
 	c.resumeQueues()
 	c.pauseSchedules()
+	c.changeAwaited()
 	for _, w := range c.state.Workers() {
 		if name := "use " + w.ID; w.Drain {
 			if x := c.w.calls[name]; x != nil && x.answered {

@@ -29,12 +29,17 @@ func (w *world) inject(e *Event) {
 		if strings.Contains(e.ID, "/") || !scheduler.ValidName(e.ID) {
 			return
 		}
-		w.request("submit "+e.ID, func() scheduler.Command { return e.submitCommand(w.checker.version(e.NS)) })
+		w.request("submit "+e.ID, func() scheduler.Command {
+			if e.Op == opCommit {
+				return w.commitCommand(e)
+			}
+			return e.submitCommand(w.checker.version(e.NS))
+		})
 	case doSchedule:
 		w.request("schedule "+e.ID, func() scheduler.Command {
 			next := (w.checker.state.Today()/everyTick + 1) * everyTick
 			return &scheduler.PutSchedule{Name: e.ID, Spec: "x", CatchUp: scheduler.CatchUpNone, Next: next,
-				Task: &scheduler.Submit{Namespace: e.NS, Kind: scheduler.Run, Body: work{opAppend, 0}.body()}}
+				Task: &scheduler.Submit{Namespace: e.NS, Kind: scheduler.Run, Body: work{op: opAppend}.body()}}
 		})
 	case doCancel:
 		w.request("cancel "+e.ID, func() scheduler.Command { return &scheduler.Cancel{ID: e.ID} })

@@ -36,7 +36,15 @@
 //	durable   acknowledged tasks and final tasks exist
 //	once      a task ends once, and its result does not change; its changes and the tasks
 //	          that it submits take effect once if it succeeds, and otherwise not at all
-//	order     the tasks of a namespace take effect in the order of submission
+//	order     the tasks of a namespace take effect in the order of submission, except
+//	          for those that left the line to wait
+//	money     transfers between namespaces never change the total
+//	serial    a transaction with effects has read the state at its commit, and one without
+//	          has read the state of one entry during its attempt
+//	line      a transaction starts when no older task is in its lines, no task overtakes
+//	          it, and nothing else changes these namespaces while it runs
+//	starve    a transaction that has a place in all of its namespaces has no conflict
+//	wake      a task is blocked exactly until one of its namespaces changes
 //	fence     farm accepts reports only from the current attempt, based on the committed
 //	          version of the namespace
 //	space     farm restores only versions that exist

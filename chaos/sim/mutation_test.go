@@ -119,10 +119,8 @@ var mutations = []mutation{
 	switch {`,
 		`	switch {`}}, []string{"job", "once"}, "1"},
 	{"the newest task of a namespace runs first", false, []edit{{"scheduler/submit.go",
-		`	n.tasks = append(n.tasks, t)
-	s.enqueueNamespace(n)`,
-		`	n.tasks = append(n.tasks[:n.running:n.running], append([]*TaskRecord{t}, n.tasks[n.running:]...)...)
-	s.enqueueNamespace(n)`}}, []string{"order", "replicas"}, "1"},
+		`		s.joinLine(n, t)`,
+		`		n.tasks = append(n.tasks[:n.running:n.running], append([]*TaskRecord{t}, n.tasks[n.running:]...)...)`}}, []string{"order", "line", "replicas"}, "1"},
 	{"the state file contains a wrong index", true, []edit{{"fsm/flush.go",
 		`	return m.generation - 1, m.pos
 }`,
@@ -167,14 +165,14 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		x.assigned[t.ID] = t.Attempt
 		x.began[t.ID] = t.Attempt`}}, []string{"blame"}, "held-not-begun.txt"},
 	{"farm accepts the submissions of a refused report", true, []edit{{"scheduler/attempt.go",
-		`	n := s.namespaces[t.Namespace]
+		`	n := s.namespaces[t.Home()]
 	if n != nil && (n.tasks[0] != t`,
 		`	for _, x := range c.Submits {
 		if s.Task(x.ID) == nil {
 			s.createTask(x, t, t.By)
 		}
 	}
-	n := s.namespaces[t.Namespace]
+	n := s.namespaces[t.Home()]
 	if n != nil && (n.tasks[0] != t`}}, []string{"once", "durable"}, "1"},
 	{"farm accepts the submissions of a failed attempt", false, []edit{{"scheduler/attempt.go",
 		`	default:
@@ -273,6 +271,48 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`	x.recordBegun(m.Began)
 `,
 		``}}, []string{"blame", "live"}, "1"},
+	{"a commit does not validate its reads", true, []edit{{"scheduler/access.go",
+		`	return s.Outdated(a.Reads)
+`,
+		`	return ""
+`}}, []string{"serial"}, "1"},
+	{"a transaction commits only its first write", false, []edit{{"scheduler/access.go",
+		`!w.Delta.Empty() {`,
+		`i == 0 {`}}, []string{"money"}, "1"},
+	{"a transaction writes without a place", false, []edit{{"scheduler/access.go",
+		`first != nil && first != t {`,
+		`first != nil && false {`}}, []string{"line"}, "1"},
+	{"a change during an attempt does not wake its task", false, []edit{{"scheduler/rerun.go",
+		`return true, s.Outdated(a.Reads),`,
+		`return true, "",`}}, []string{"wake"}, "1"},
+	{"a change does not wake a lone task", false, []edit{{"scheduler/blocked.go",
+		`len(b.byNamespace[name]) > 0 {`,
+		`len(b.byNamespace[name]) > 1 {`}}, []string{"wake"}, "1"},
+	{"a drop wakes no task", false, []edit{{"scheduler/namespace.go",
+		`		s.noteDrop(n)
+		s.blocked.noteChange(n.Name)`,
+		`		s.noteDrop(n)`}}, []string{"wake"}, "1"},
+	{"a task wakes without a change", false, []edit{{"scheduler/namespace.go",
+		`	if c.Empty() {`,
+		`	if s.blocked.noteChange(n.Name); c.Empty() {`}}, []string{"wake"}, "1"},
+	{"a transaction leaves its lines when it starts", false, []edit{{"scheduler/assign.go",
+		`			s.assign(c.task, w)`,
+		`			s.assign(c.task, w)
+			s.leavePlaces(c.task)`}}, []string{"line"}, "1"},
+	{"a transaction returns to the end of its lines", false, []edit{{"scheduler/rerun.go",
+		`	x.RerunBy = by`,
+		`	x.RerunBy = by
+	s.renew(t)`}}, []string{"line", "order"}, "1"},
+	{"a transaction never queues for its reads", false, []edit{{"scheduler/line.go",
+		`x.Conflicts >= MaxConflicts`,
+		`x.Conflicts >= 1e6`}}, []string{"line", "starve"}, "1"},
+	{"the end of a transaction does not start the next task", false, []edit{{"scheduler/line.go",
+		`		s.enqueueNamespace(n)
+`,
+		``}}, []string{"live", "replicas"}, "1"},
+	{"a restart wakes blocked tasks", false, []edit{{"scheduler/transaction.go",
+		`uint64(x.Conflicts)), x.Blocked)`,
+		`uint64(x.Conflicts)), false)`}}, []string{"replicas", "disk"}, "1"},
 }
 
 // TestMutations checks that the simulation finds deliberate faults.

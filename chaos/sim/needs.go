@@ -172,12 +172,12 @@ func (c *checker) candidatesOf(worker string, task *expectedTask) (n int, more b
 		if k.current == nil || k.current.worker != worker {
 			continue
 		}
-		if k.namespace == "" || spaces[k.namespace] == 0 {
+		if k.home() == "" || spaces[k.home()] == 0 {
 			n++
 		}
-		spaces[k.namespace]++
+		spaces[k.home()]++
 	}
-	return n, task.namespace == "" || spaces[task.namespace] == 1
+	return n, task.home() == "" || spaces[task.namespace] == 1
 }
 
 // checkSnooze checks a task that postponed itself.

@@ -46,6 +46,9 @@ type Event struct {
 	Queue, Key string // of a task
 	Unique     string // unique key with its period: u1/queued, u1/running, u1/2s
 	Needs      string // comma-separated labels and handlers that a task needs
+
+	Reads, Writes string // imports of a task, one letter for each namespace
+	Omits         string // what the submission does not declare: omitImports or omitWrites
 }
 
 // The verbs of events, with the fields that they use.
@@ -124,6 +127,7 @@ func Draw(seed uint64) *Plan {
 	d.addQueues()
 	d.addNeeds()
 	d.addLevel()
+	d.addSharing()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }
@@ -354,6 +358,7 @@ func (e *Event) fields() []planField {
 	return []planField{
 		text("who", &e.Who), text("id", &e.ID), text("ns", &e.NS), text("op", &e.Op), text("job", &e.Job), text("arg", &e.Arg), text("after", &e.After), length("within", &e.Within), length("backoff", &e.Backoff),
 		text("queue", &e.Queue), text("key", &e.Key), text("unique", &e.Unique), text("needs", &e.Needs),
+		text("reads", &e.Reads), text("writes", &e.Writes), text("omits", &e.Omits),
 		{"n", func() string { return nonzero(e.N, e.N) }, func(s string) (err error) { e.N, err = strconv.ParseInt(s, 10, 64); return err }},
 		{"try", func() string { return nonzero(e.Try, e.Try) }, func(s string) (err error) { e.Try, err = strconv.Atoi(s); return err }},
 		{"for", func() string { return nonzero(e.For, e.For) }, func(s string) (err error) { e.For, err = time.ParseDuration(s); return err }},

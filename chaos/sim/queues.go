@@ -58,7 +58,7 @@ func (d *planner) addQueues() {
 
 // submitOptions returns the task options of a submit event.
 func (e *Event) submitOptions() *scheduler.TaskOptions {
-	o := &scheduler.TaskOptions{Queue: e.Queue, Key: e.Key, Timing: e.timingOf()}
+	o := &scheduler.TaskOptions{Queue: e.Queue, Key: e.Key, Timing: e.timingOf(), Sharing: e.sharing()}
 	o.Needs = splitList(e.Needs)
 	if o.None() && e.Unique == "" {
 		return nil

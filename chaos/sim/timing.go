@@ -112,6 +112,7 @@ func (c *checker) checkStart(k *expectedTask) {
 // addFailure computes the earliest start of the next attempt after a failure.
 func (c *checker) addFailure(k *expectedTask) {
 	k.failures++
+	k.backedOff = k.backedOff || k.backoff > 0 && len(k.imports) > 0
 	d := k.backoff
 	for n := 1; n < k.failures && n < 3; n++ {
 		d *= 2

@@ -18,16 +18,20 @@ import (
 type work struct {
 	op string
 	n  int
+
+	reads, writes string // as in Event
 }
 
-func (k work) body() []byte { return fmt.Appendf(nil, "%s %d", k.op, k.n) }
+func (e *Event) work() work { return work{e.Op, int(e.N), e.Reads, e.Writes} }
+
+func (k work) body() []byte { return fmt.Appendf(nil, "%s %d %q %q", k.op, k.n, k.reads, k.writes) }
 
 func readWork(body []byte) (k work) {
 	var sent api.Work
 	if len(body) > 0 && body[0] == '\n' && proto.Unmarshal(body, &sent) == nil { // another task submitted this one
 		body = []byte(sent.Source)
 	}
-	if _, err := fmt.Sscanf(string(body), "%s %d", &k.op, &k.n); err != nil {
+	if _, err := fmt.Sscanf(string(body), "%s %d %q %q", &k.op, &k.n, &k.reads, &k.writes); err != nil {
 		return work{op: opAppend}
 	}
 	return k
@@ -35,7 +39,7 @@ func readWork(body []byte) (k work) {
 
 func needsWorker(op string) bool {
 	switch op {
-	case opPatch, opDrop, opRestore, opFork:
+	case opPatch, opDrop, opRestore, opFork, opCommit:
 		return false
 	}
 	return true
@@ -60,6 +64,9 @@ const (
 
 // children returns the tasks that a task submits. They depend only on its ID.
 func children(op, name, job string) (list []child) {
+	if op == opSend {
+		return messages(name)
+	}
 	if op != opSpawn && op != opRefused {
 		return nil
 	}
@@ -89,7 +96,7 @@ func childOf(id string) child {
 		k.namespace = string(rune('a' + i))
 	}
 	if h%4 == 0 && strings.Count(id, "/") < maxDepth {
-		k.work = work{opSpawn, int(h / 4 % 2)}
+		k.work = work{op: opSpawn, n: int(h / 4 % 2)}
 	}
 	if h%7 == 0 {
 		k.delay = time.Duration(h%2000) * time.Millisecond
@@ -169,7 +176,7 @@ func (e *Event) submitCommand(version uint64) *scheduler.Submit {
 	case opFork:
 		c.Kind, c.Body = scheduler.Fork, scheduler.ForkBody(e.Arg)
 	default:
-		c.Body = work{e.Op, int(e.N)}.body()
+		c.Body = e.work().body()
 	}
 	return c
 }

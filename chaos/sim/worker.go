@@ -2,13 +2,13 @@ package sim
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"farm/api"
 	"farm/internal/attempts"
+	"farm/scheduler"
 )
 
 // worker is a worker that records its attempts and namespaces with package attempts, like
@@ -44,6 +44,7 @@ type execution struct {
 	*attempts.Attempt
 	worker    *worker
 	work      work
+	view      view // of a task that shares
 	cancelled bool
 	slotFree  bool
 }
@@ -305,6 +306,9 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	x := &execution{Attempt: a, worker: k, work: readWork(a.Assign.Work)}
 	k.tracker.Start(a, x, k.now())
 	k.running++
+	if x.work.shares() {
+		x.view = k.viewOf(x)
+	}
 	k.w.checker.started[attemptID{k.id, k.incarnation, a.Task, a.Number}] = true
 	d := k.w.randomDuration(k.rnd, k.w.plan.Task/2, 2*k.w.plan.Task)
 	switch x.work.op {
@@ -355,14 +359,12 @@ func (k *worker) report(x *execution) attempts.Report {
 		r.Ending, r.Cause, r.Done = api.Ending_PERMANENT, "for good", 0
 	case op == opSnooze && again:
 		r.Ending, r.Done, r.Wait = api.Ending_SNOOZED, 0, int64(snoozeTime(x.Task))
-	case (op == opFail || op == opSpawn) && again:
+	case (op == opFail || op == opSpawn || x.work.shares()) && again:
 		r.Ending, r.Cause, r.Done = api.Ending_FAILURE, "not yet", 0
+	case x.work.shares():
+		x.reportShared(&report)
 	case x.Namespace != nil:
-		report.Changes = k.changes(x)
-		for _, key := range slices.Sorted(maps.Keys(report.Changes.Put)) {
-			r.Put = append(r.Put, &api.Item{Key: key, Value: report.Changes.Put[key]})
-		}
-		r.Delete = report.Changes.Delete
+		addChanges(&report, k.changes(x))
 	}
 	k.enlarge(r)
 	k.lastReports = append(k.lastReports, r)
@@ -371,23 +373,38 @@ func (k *worker) report(x *execution) attempts.Report {
 }
 
 // changes returns the changes that a successful attempt makes to its namespace.
-func (k *worker) changes(x *execution) attempts.ItemDelta {
+func (k *worker) changes(x *execution) *scheduler.Delta {
 	name := x.Task
 	if x.Assign.Fold {
 		for _, r := range k.foldedResults(x.Assign) {
 			name = "fold-of-" + string(r)
 		}
 	}
+	return new(changeOf(x.work.op, name, x.cachedItems()))
+}
+
+func (x *execution) cachedItems() map[string]string {
 	items := map[string]string{}
 	for key, value := range x.Namespace.Items {
 		items[key] = string(value)
 	}
-	c := changeOf(x.work.op, name, items)
-	d := attempts.ItemDelta{Put: map[string][]byte{}, Delete: c.Delete}
+	return items
+}
+
+// addChanges adds the changes of a cached namespace to a report.
+func addChanges(r *attempts.Report, c *scheduler.Delta) {
+	r.Put, r.Delete = putItems(c), c.Delete
+	r.Changes = attempts.ItemDelta{Put: map[string][]byte{}, Delete: c.Delete}
 	for _, it := range c.Put {
-		d.Put[it.Key] = it.Value
+		r.Changes.Put[it.Key] = it.Value
 	}
-	return d
+}
+
+func putItems(c *scheduler.Delta) (items []*api.Item) {
+	for _, it := range c.Put {
+		items = append(items, &api.Item{Key: it.Key, Value: it.Value})
+	}
+	return items
 }
 
 // evict sometimes forgets a namespace, like a worker whose memory is full.

@@ -44,6 +44,10 @@ type EventCounts struct {
 	Snoozed   int // attempts that postponed their task
 	Retried   int // retries of final tasks
 	Resized   int // changes of a worker's slots
+	Transfers int // transactions that changed namespaces
+	Observed  int // transactions that only read
+	Reruns    int // attempts that had a conflict or lacked an import
+	Woken     int // wake-ups of blocked tasks
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -59,6 +63,10 @@ func (s *EventCounts) add(o EventCounts) {
 	s.Snoozed += o.Snoozed
 	s.Retried += o.Retried
 	s.Resized += o.Resized
+	s.Transfers += o.Transfers
+	s.Observed += o.Observed
+	s.Reruns += o.Reruns
+	s.Woken += o.Woken
 	s.Snapshots += o.Snapshots
 }
 

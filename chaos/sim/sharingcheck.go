@@ -1,0 +1,239 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"farm/scheduler"
+)
+
+// bank is the checker's knowledge of transactions and money.
+type bank struct {
+	total    int                     // expected money of all accounts
+	balances map[scheduler.Stamp]int // cache of the money in the state
+	sharers  []*expectedTask         // tasks whose work shares, in the order of submission
+	commits  map[string]clientCommit // by task ID
+}
+
+func newBank() bank {
+	return bank{balances: map[scheduler.Stamp]int{}, commits: map[string]clientCommit{}}
+}
+
+// clientCommit is a transaction that a client has computed.
+type clientCommit struct {
+	work work
+	saw  string // fingerprint of its reads
+}
+
+// namespaceChange names a namespace in which a task has succeeded.
+type namespaceChange struct{ task, namespace string }
+
+// expectedSharing is the expected state of a task that shares.
+type expectedSharing struct {
+	imports   map[string]bool // imports that the log has named so far; true for written ones
+	conflicts int
+	blocked   bool
+	waited    bool     // it has left its lines for a condition
+	backedOff bool     // it has left its lines for a backoff
+	saw       string   // fingerprint of the reads of its last report
+	couldSee  []string // fingerprints of its namespaces after the entries of its attempt
+}
+
+// home returns the namespace with which a task is placed on a worker.
+func (k *expectedTask) home() string {
+	if len(k.imports) > 0 {
+		return ""
+	}
+	return k.namespace
+}
+
+// uses returns all namespaces that the work of a task reads or writes.
+func (k *expectedTask) uses() []string { return letters(k.namespace + k.work.reads + k.work.writes) }
+
+func (k *expectedTask) addImport(name string, written bool) {
+	if k.imports == nil {
+		k.imports = map[string]bool{}
+	}
+	if name != k.namespace {
+		k.imports[name] = k.imports[name] || written
+	}
+}
+
+// addImports records the imports of a submission.
+func (c *checker) addImports(k *expectedTask, x *scheduler.Submit) {
+	if x.Options == nil || x.Options.Sharing == nil {
+		return
+	}
+	for _, im := range x.Options.Sharing.Imports {
+		k.addImport(im.Name, im.Written)
+	}
+	if x.Kind == scheduler.Commit {
+		k.work, k.saw = c.bank.commits[x.ID].work, c.bank.commits[x.ID].saw
+	}
+}
+
+// contentsFor returns the expected contents of the namespaces of a task.
+func (c *checker) contentsFor(k *expectedTask) contents {
+	all := contents{}
+	for _, name := range k.uses() {
+		all[name] = c.namespace(name).items
+	}
+	return all
+}
+
+// needsPlace reports whether a task must stand in the line of a namespace. That is not certain for
+// an import that is younger than the task.
+func (c *checker) needsPlace(k *expectedTask, name string) bool {
+	written, imported := k.imports[name]
+	if !imported {
+		return name == k.namespace
+	}
+	d := c.namespace(name)
+	return (written || k.conflicts >= scheduler.MaxConflicts) && d.version() > 0 && d.createdAfter < k.number
+}
+
+// checkTurn checks that a task that starts is not blocked, and that it overtakes no task in a line
+// if one of the two is a transaction.
+func (c *checker) checkTurn(k *expectedTask) {
+	if k.couldSee = nil; k.blocked {
+		c.w.fail("wake", "task %s runs again, although none of its namespaces has changed", k.id)
+	}
+	if len(c.bank.sharers) == 0 {
+		return
+	}
+	for _, t := range c.state.Live("", "", len(c.tasks)) {
+		o := c.tasks[t.ID]
+		if o == nil || o == k || len(k.imports)+len(o.imports) == 0 || !o.isAheadOf(k) {
+			continue
+		}
+		for _, name := range k.uses() {
+			if c.needsPlace(k, name) && c.needsPlace(o, name) {
+				c.w.fail("line", "task %s starts, although task %s is ahead of it in namespace %s", k.id, o.id, name)
+			}
+		}
+	}
+}
+
+// isAheadOf reports whether k is certainly ahead of another task in the lines that they share.
+func (k *expectedTask) isAheadOf(o *expectedTask) bool {
+	switch {
+	case k.current != nil:
+		return true
+	case k.blocked, k.backedOff, k.waited && o.home() != "": // the step that wakes k can first assign o in advance
+		return false
+	}
+	return k.position > 0 && k.position < o.position
+}
+
+// followSharedReport follows an accepted report that is not a failure.
+func (c *checker) followSharedReport(k *expectedTask, x *scheduler.Complete, b priorState) {
+	k.saw = x.Cause
+	t := c.state.Task(k.id)
+	switch {
+	case t.State == scheduler.Succeeded:
+		c.addChildren(k)
+		return
+	case t.Failures != b.failed && c.state.Level >= scheduler.Transactions && len(k.uses()) > 0:
+		c.w.fail("blame", "a valid report of task %s counts as a failure: %q", k.id, t.Causes)
+	case t.State.Final():
+		return
+	case x.Status == scheduler.Blocked && !b.outdated:
+		if k.saw != c.contentsFor(k).fingerprint() {
+			c.w.fail("wake", "task %s waits because of contents that are not the current ones", k.id)
+		}
+		k.blocked, k.waited, k.conflicts = true, true, 0
+		return
+	case !slices.ContainsFunc(k.uses(), func(name string) bool { return !c.needsPlace(k, name) }):
+		c.w.fail("starve", "task %s runs again, although it has a place in all of its namespaces", k.id)
+	case x.Status != scheduler.Incomplete && len(k.imports) > 0:
+		k.conflicts++
+	}
+	c.w.stats.Reruns++
+	for _, r := range x.Access.Reads {
+		k.addImport(r.Namespace, false)
+	}
+	for i := range x.Access.Writes {
+		k.addImport(x.Access.Writes[i].Namespace, true)
+	}
+}
+
+// applyTransfer checks the reads of a task that has succeeded, and runs it on the expected namespaces.
+func (c *checker) applyTransfer(k *expectedTask) {
+	now := c.contentsFor(k)
+	writes := now.transfer(k.id, k.namespace+k.work.writes)
+	if len(writes) == 0 && k.work.op != opSend {
+		if c.w.stats.Observed++; !slices.Contains(k.couldSee, k.saw) {
+			c.w.fail("serial", "task %s has observed a state of %q that did not exist during its attempt", k.id, k.uses())
+		}
+		return
+	}
+	if c.w.stats.Transfers++; k.saw != now.fingerprint() {
+		c.w.fail("serial", "task %s has committed, although it has not read the current state of %q", k.id, k.uses())
+	}
+	for i := range writes {
+		d := c.namespace(writes[i].Namespace)
+		d.apply(&writes[i].Delta)
+		c.followChange(k, writes[i].Namespace, d.version()-1)
+	}
+}
+
+// followChange follows the success of a task in a namespace that had the version was before.
+func (c *checker) followChange(by *expectedTask, name string, was uint64) {
+	c.changes = append(c.changes, namespaceChange{by.id, name})
+	switch d := c.namespace(name); was {
+	case d.version():
+		return
+	case 0:
+		d.createdAfter = len(c.tasks)
+	}
+	for _, k := range c.bank.sharers {
+		switch {
+		case k.current != nil && len(k.imports) > 0 && c.needsPlace(k, name):
+			c.w.fail("line", "task %s changes namespace %s while transaction %s runs there", by.id, name, k.id)
+		case k.blocked && slices.Contains(k.uses(), name):
+			k.blocked = false
+			c.w.stats.Woken++
+		}
+	}
+}
+
+// checkMoney checks the total of all accounts in the state.
+func (c *checker) checkMoney() {
+	if len(c.bank.sharers) == 0 {
+		return
+	}
+	total := 0
+	for _, name := range letters(accounts) {
+		stamp := c.state.Stamp(name)
+		if _, known := c.bank.balances[stamp]; !known {
+			c.bank.balances[stamp] = moneyIn(namespaceItems(c.state, name))
+		}
+		total += c.bank.balances[stamp]
+	}
+	if total != c.bank.total {
+		c.w.fail("money", "the accounts hold %d in total, want %d", total, c.bank.total)
+	}
+}
+
+// checkSharers checks after an entry which tasks are blocked, and notes what observers can see.
+func (c *checker) checkSharers() {
+	for _, k := range c.bank.sharers {
+		switch {
+		case k.final != 0:
+		case c.state.Task(k.id).Blocked() != k.blocked:
+			c.w.fail("wake", "task %s of %q is blocked: %v, want %v", k.id, k.uses(), !k.blocked, k.blocked)
+		case k.current != nil && k.namespace+k.work.writes == "":
+			k.couldSee = append(k.couldSee, c.contentsFor(k).fingerprint())
+		}
+	}
+}
+
+// changeAwaited changes a namespace of each blocked task, so that its condition becomes true some time.
+func (c *checker) changeAwaited() {
+	for _, k := range c.bank.sharers {
+		if k.blocked {
+			names := k.uses()
+			c.w.inject(&Event{Do: doSubmit, ID: fmt.Sprintf("%s-wake%d", k.id, k.highest), NS: names[int(k.highest)%len(names)], Op: opPatch, Arg: "wake"})
+		}
+	}
+}

@@ -1,0 +1,285 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/wire"
+)
+
+// This file adds transactions and blocked tasks to the random traffic, the invariants and the
+// transcripts.
+
+func (s *State) stamps(names []string) (list []Stamp) {
+	for _, name := range names {
+		list = append(list, s.Stamp(name))
+	}
+	return list
+}
+
+// importing returns the Sharing of a submission, or nil without imports.
+func importing(reads, writes []string) *Sharing {
+	if len(reads)+len(writes) == 0 {
+		return nil
+	}
+	x := &Sharing{}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(reads, writes)))) {
+		x.Imports = append(x.Imports, Import{Name: name, Written: slices.Contains(writes, name)})
+	}
+	return x
+}
+
+// ---- random traffic ----
+
+// share adds transactions and waits to the traffic. Most states get the necessary level at once.
+func (g *traffic) share() {
+	g.reads = map[AttemptRef][]Stamp{}
+	if !g.one(8) {
+		g.s.Step(&RaiseLevel{Transactions})
+	}
+}
+
+// others returns random namespaces, which rarely include own.
+func (g *traffic) others(own string) []string {
+	return slices.DeleteFunc(g.selection("n0", "n1", "n2", "n3"), func(name string) bool { return name == own && !g.one(20) })
+}
+
+func (g *traffic) sharingCommand() Command {
+	for _, t := range g.s.tasks {
+		if a := (AttemptRef{t.ID, t.Attempt}); t.State == Running && t.IsTransaction() && g.reads[a] == nil {
+			g.reads[a] = g.s.stamps(t.Namespaces())
+		}
+	}
+	var c Command
+	switch {
+	case g.one(25):
+		g.ids++
+		return g.access(g.s.stamps(g.others(""))).CommitTask(fmt.Sprint("t", g.ids))
+	case g.s.running > 0 && g.one(2):
+		c = g.complete()
+	default:
+		c = g.plainCommand()
+	}
+	switch c := c.(type) {
+	case *Submit:
+		g.addImports(c)
+	case *PutSchedule:
+		g.addImports(c.Task)
+	case *Complete:
+		g.addAccess(c)
+	}
+	return c
+}
+
+func (g *traffic) addImports(c *Submit) {
+	if c.Options == nil {
+		c.Options = &TaskOptions{}
+	}
+	if !g.one(10) { // a task without a fitting worker stops all of its lines
+		c.Options.Needs = nil
+	}
+	if c.Kind == Run && g.one(2) || g.one(30) {
+		names := g.others(c.Namespace)
+		c.Options.Sharing = importing(names, g.selection(names...))
+	}
+}
+
+// access returns an access that writes some of its reads. It is rarely invalid.
+func (g *traffic) access(reads []Stamp) *Access {
+	a := &Access{Reads: reads}
+	for _, r := range reads {
+		if g.one(2) {
+			a.Writes = append(a.Writes, Write{r.Namespace, g.change()})
+		}
+	}
+	if g.one(20) {
+		a.Writes = append(a.Writes, Write{[]string{"", "a/b", "n0", "n4"}[g.rnd.IntN(4)], g.change()})
+	}
+	slices.SortStableFunc(a.Writes, func(a, b Write) int { return strings.Compare(a.Namespace, b.Namespace) })
+	return a
+}
+
+func (g *traffic) addAccess(c *Complete) {
+	t := g.s.tasks[c.Task]
+	reads := g.reads[AttemptRef{t.ID, t.Attempt}]
+	switch k := g.rnd.IntN(20); {
+	case k < 4:
+		c.Status = Blocked
+	case k < 6:
+		c.Status, reads = Incomplete, slices.Concat(reads, g.s.stamps(g.others(t.Namespace)))
+	case k < 7, k < 12 && len(t.Namespaces()) == 0: // like a handler
+		reads = g.s.stamps(g.others(""))
+	}
+	if reads != nil && !g.one(30) {
+		c.Access = g.access(reads)
+	}
+	if g.one(2) {
+		c.Submits = nil
+	}
+	for _, child := range c.Submits {
+		g.addImports(child)
+	}
+}
+
+// ---- invariants ----
+
+// followTransaction applies a transaction that has ended to the expected namespaces.
+func (h *history) followTransaction(t *TaskRecord, c Command) {
+	if t.State != Succeeded {
+		return
+	}
+	var a *Access
+	if t.Kind == Commit {
+		a = readAccess(wire.NewReader(t.Body))
+	} else if a = c.(*Complete).Access; a == nil {
+		return
+	}
+	for i := range a.Writes {
+		h.namespace(a.Writes[i].Namespace).change(&a.Writes[i].Delta)
+	}
+}
+
+// checkFlow checks the queues. They also count their blocked tasks as awaiting.
+func (h *history) checkFlow(s *State) error {
+	add := func(n int) {
+		for _, t := range s.liveWhere((*TaskRecord).Blocked) {
+			t.bucket.subqueue.queue.awaiting += n
+		}
+	}
+	add(-1)
+	defer add(1)
+	return h.flow.check(s)
+}
+
+// checkLines checks that transactions stand in the right lines, and only in those.
+func checkLines(s *State) error {
+	for id, t := range s.tasks {
+		var is, want []string
+		if t.IsTransaction() && !t.Blocked() && !t.awaiting && t.NotBefore <= s.Clock {
+			want = t.placeNames()
+		}
+		for _, n := range t.places {
+			if is = append(is, n.Name); s.namespaces[n.Name] != n || !slices.Contains(n.tasks, t) {
+				return fmt.Errorf("task %s is missing in the line of %s", id, n.Name)
+			}
+		}
+		if !slices.Equal(is, want) {
+			return fmt.Errorf("task %s has places in %q, want %q", id, is, want)
+		}
+		if t.State == Queued && (s.WaitsFor(t) == "" || s.WaitReasons().Of(t).Text == "") {
+			return fmt.Errorf("task %s waits without a reason", id)
+		}
+		if s.Level < Transactions && t.Options != nil && t.Options.Sharing != nil {
+			return fmt.Errorf("task %s has an option that level %d lacks", id, s.Level)
+		}
+	}
+	return checkLineMembers(s)
+}
+
+func checkLineMembers(s *State) error {
+	for name, n := range s.namespaces {
+		for _, t := range n.tasks {
+			if s.tasks[t.ID] != t || t.Home() != name && !slices.Contains(t.places, n) {
+				return fmt.Errorf("task %s does not belong in the line of %s", t.ID, name)
+			}
+		}
+	}
+	return nil
+}
+
+// checkBlocked compares the lists of blocked tasks with the tasks.
+func checkBlocked(s *State) error {
+	want := map[string][]*TaskRecord{}
+	for _, t := range s.liveWhere((*TaskRecord).Blocked) {
+		for _, name := range t.Namespaces() {
+			want[name] = append(want[name], t)
+		}
+	}
+	for name, list := range want {
+		if !slices.Equal(list, s.blocked.byNamespace[name]) {
+			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), name, len(s.blocked.byNamespace[name]))
+		}
+	}
+	if len(want) != len(s.blocked.byNamespace) || len(s.blocked.changed)+len(s.commits) > 0 {
+		return fmt.Errorf("blocked tasks, changes or commits are left over")
+	}
+	return nil
+}
+
+// awaitedStamps has the stamps of the namespaces of each blocked task before a step.
+type awaitedStamps map[*TaskRecord][]Stamp
+
+func (s *State) blockedStamps() awaitedStamps {
+	all := awaitedStamps{}
+	for _, t := range s.liveWhere((*TaskRecord).Blocked) {
+		all[t] = s.stamps(t.Namespaces())
+	}
+	return all
+}
+
+// check checks that the step has lost no wake-up.
+func (all awaitedStamps) check(s *State) error {
+	for t, was := range all {
+		if t.Blocked() && !slices.Equal(was, s.stamps(t.Namespaces())) {
+			return fmt.Errorf("task %s is still blocked after a change", t.ID)
+		}
+	}
+	return nil
+}
+
+// ---- transcripts ----
+
+// take is State.take. It also notes what assigned transactions read, and checks the lines.
+func (p *player) take() []string {
+	for _, e := range p.s.effects {
+		if e.Kind != Assigned {
+			continue
+		}
+		if delete(p.reads, e.Task.ID); e.Task.IsTransaction() {
+			p.reads[e.Task.ID] = p.s.stamps(e.Task.Namespaces())
+		}
+	}
+	for _, check := range []func(*State) error{checkTasks, checkLines, checkBlocked, checkReady} {
+		if err := check(p.s); err != nil {
+			p.t.Errorf("%v: %v", p.f.words, err)
+		}
+	}
+	return p.s.take()
+}
+
+func (p *player) access(id string) *Access {
+	a := &Access{Reads: slices.Clone(p.reads[id])}
+	for _, name := range p.f.list("lacks") {
+		a.Reads = append(a.Reads, Stamp{Namespace: name})
+	}
+	for _, name := range p.f.list("writes") {
+		a.Writes = append(a.Writes, Write{name, Delta{Put: []Item{{Key: "by", Value: []byte(id)}}}})
+	}
+	return a
+}
+
+func (p *player) addAccess(c *Complete) {
+	switch {
+	case p.f.has("blocked"):
+		c.Status = Blocked
+	case p.f.has("incomplete") || p.f.list("lacks") != nil:
+		c.Status = Incomplete
+	}
+	if a := p.access(c.Task); len(a.Reads)+len(a.Writes) > 0 && !p.f.has("noaccess") {
+		c.Access = a
+	}
+}
+
+func (p *player) lines() (out []string) {
+	for _, name := range p.f.words[1:] {
+		text := name + ":"
+		for _, t := range p.s.namespaceOrEmpty(name).tasks {
+			if text += " " + t.ID; t.State == Running {
+				text += " (runs)"
+			}
+		}
+		out = append(out, text)
+	}
+	return out
+}
