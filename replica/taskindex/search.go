@@ -114,11 +114,8 @@ func (q *searcher) add(s *scheduler.State, t *scheduler.TaskRecord) {
 		q.list.Count++
 		return
 	}
-	brief := q.request.GetList().GetBrief()
-	v, size := apiconv.ListedTask(t, brief)
-	if brief {
-		v.Waiting = s.WaitsFor(t)
-	}
+	v, size := apiconv.ListedTask(t, q.request.GetList().GetBrief())
+	v.Waiting = s.WaitsFor(t)
 	q.list.Tasks, q.bytes = append(q.list.Tasks, v), q.bytes+size
 }
 
@@ -140,6 +137,9 @@ func (q *searcher) visitFinished(s *scheduler.State, p place) (work int, more bo
 		return 0, false
 	}
 	t := s.Task(p.id)
+	if t == nil { // a mistake in the index must not end the node
+		return 1, true
+	}
 	q.add(s, t)
 	q.cursor.finished = p
 	q.work += recordWork(t)
