@@ -30,6 +30,7 @@ type checker struct {
 	hashes          map[uint64]string          // hash of all records by index, as first reported by a node
 	clock           int64
 	lastPosition    int           // last expectedTask.position
+	lastNumber      int           // last expectedTask.number
 	unfinishedTasks int           // number of unfinished tasks
 	lastEnd         time.Duration // when the last task became final
 	results         []byte        // encoded results of the present entry
@@ -69,7 +70,7 @@ type expectedTask struct {
 	retries   int        // number of retries of the final task
 	needs     []string
 	unique    *scheduler.UniqueKey
-	number    int // position in the order of submission
+	number    int // position in the order of submissions and retries
 	timing
 	expectedSharing
 	final  scheduler.TaskState
@@ -81,7 +82,7 @@ type expectedNamespace struct {
 	items        map[string]string
 	versions     []map[string]string // items of each version; the first is version 1
 	lastPosition int                 // position of the last task that took effect
-	createdAfter int                 // number of tasks that were submitted before version 1
+	createdAfter int                 // checker.lastNumber at version 1
 }
 
 func (d *expectedNamespace) version() uint64 { return uint64(len(d.versions)) }
@@ -502,7 +503,8 @@ func (c *checker) addChildren(k *expectedTask) {
 
 func (c *checker) addTask(k *expectedTask) {
 	c.tasks[k.id] = k
-	k.number = len(c.tasks)
+	c.lastNumber++
+	k.number = c.lastNumber
 	c.unfinishedTasks++
 	if k.work.shares() {
 		c.bank.sharers = append(c.bank.sharers, k)

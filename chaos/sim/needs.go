@@ -207,6 +207,8 @@ func (c *checker) taskRetried(id string) {
 	}
 	k.final, k.result, k.due, k.failures, k.position, k.started = 0, "", 0, 0, 0, false
 	k.retries++
+	c.lastNumber++
+	k.number = c.lastNumber
 	c.unfinishedTasks++
 	if u := k.unique; u != nil && u.While != scheduler.WhilePeriod {
 		c.queues.holders[u.Key] = &keyHolder{k, u.While, 0}

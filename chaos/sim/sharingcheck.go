@@ -184,7 +184,7 @@ func (c *checker) followChange(by *expectedTask, name string, was uint64) {
 	case d.version():
 		return
 	case 0:
-		d.createdAfter = len(c.tasks)
+		d.createdAfter = c.lastNumber
 	}
 	for _, k := range c.bank.sharers {
 		switch {
