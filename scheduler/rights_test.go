@@ -240,6 +240,9 @@ func TestTokensAreDeterministic(t *testing.T) {
 			s.create(Grant{Name: "bob", Role: RoleRun, Namespaces: []string{"*1"}, Queues: allNames}, 0)}
 		running := mustLoad(s.settled())
 		g := newTraffic(seed, running)
+		if seed%2 == 0 {
+			g.share()
+		}
 		for range 300 {
 			now := g.advance()
 			running.Advance(now)

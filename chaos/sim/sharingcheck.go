@@ -103,7 +103,7 @@ func (c *checker) checkTurn(k *expectedTask) {
 	}
 	for _, t := range c.state.Live("", "", len(c.tasks)) {
 		o := c.tasks[t.ID]
-		if o == nil || o == k || len(k.imports)+len(o.imports) == 0 || !o.isAheadOf(k) {
+		if o == nil || o == k || t.Blocked() || len(k.imports)+len(o.imports) == 0 || !o.isAheadOf(k) {
 			continue
 		}
 		for _, name := range k.uses() {
