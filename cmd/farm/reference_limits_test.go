@@ -44,6 +44,7 @@ var limitTables = []struct {
 		{"tasks that one task submits", "scheduler.MaxSubmits", "number"},
 		{"source, inputs and arguments of these tasks together", "internal/taskopts.MaxSubmissionBytes", "bytes"},
 		{"length of a chain in which each task submits the next one", "scheduler.MaxDepth", "number"},
+		{"the same for messages and other tasks in namespaces", "scheduler.MaxMessageDepth", "number"},
 	}},
 	{"Transactions", []limit{
 		{"namespaces that one task imports", "scheduler.MaxImports", "number"},
@@ -107,6 +108,25 @@ var limitTables = []struct {
 		{"connections without a valid key, at each port", "internal/gate.MaxStrangers", "number"},
 		{"time of such a connection", "internal/gate.StrangerTime", "time"},
 		{"data that such a connection can send", "internal/gate.StrangerBytes", "bytes"},
+	}},
+	{"Monitoring, searches and the dashboard", []limit{
+		{"connections to the HTTP port", "internal/gate.MaxWebConnections", "number"},
+		{"header of an HTTP request", "replica.MaxHTTPHeader", "bytes"},
+		{"its body", "replica.MaxHTTPBody", "bytes"},
+		{"scrapes of a node at the same time", "replica/monitor.MaxScrapes", "number"},
+		{"queues with their own counters", "replica/monitor.MaxCountedQueues", "number"},
+		{"spans that wait for the collector", "replica/monitor.MaxQueuedSpans", "number"},
+		{"log lines about tasks in a second", "replica/monitor.MaxTaskLines", "number"},
+		{"tasks that one request of a text search examines", "replica/taskindex.MaxExamined", "number"},
+		{"causes, and reasons for waiting, in the overview", "replica/taskindex.MaxGroups", "number"},
+		{"slow or failed attempts that a node remembers, and as many others", "replica/taskindex.RecentAttempts", "number"},
+		{"tokens that are signed in at a node", "dashboard.MaxTokens", "number"},
+		{"browsers and links of one token", "dashboard.MaxLogins", "number"},
+	}},
+	{"Backups", []limit{
+		{"backups that a node sends at the same time", "fsm.MaxBackups", "number"},
+		{"time for which the reader of a backup may take no data", "replica.BackupStall", "time"},
+		{"file with keys for backups", "backup.MaxKeyBytes", "bytes"},
 	}},
 	{"Workers and nodes", []limit{
 		{"memory of a process that runs cells", "worker.DefaultMemoryBytes", "bytes"},
