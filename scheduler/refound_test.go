@@ -25,6 +25,9 @@ func TestRefoundAnyState(t *testing.T) {
 		s.Step(&FoundCluster{"old"})
 		g := newTraffic(rapid.Uint64().Draw(t, "seed"), s)
 		g.nodes = true
+		if rapid.Bool().Draw(t, "transactions") {
+			g.share()
+		}
 		for range 150 {
 			s.Advance(g.advance())
 			s.Step(g.command())
@@ -37,7 +40,8 @@ func TestRefoundAnyState(t *testing.T) {
 			t.Fatal(err)
 		}
 		s = mustLoad(s.settled())
-		if err := errors.Join(checkTasks(s), checkWorkers(s), checkReady(s), checkBuckets(s), checkSchedules(s), checkParts(s), checkJobs(s), checkParked(s)); err != nil {
+		if err := errors.Join(checkTasks(s), checkWorkers(s), checkReady(s), checkBuckets(s), checkSchedules(s), checkParts(s), checkJobs(s), checkParked(s),
+			checkLines(s), checkBlocked(s)); err != nil {
 			t.Fatal(err)
 		}
 		if s.Cluster() != "new" || s.RestoredFrom() != c.Taken || s.Level < RestoredFarms || s.Epoch < epochGap || len(s.Workers()) > 0 || s.Full() != "" || s.StartOf("n1", "i") != (Start{}) {
