@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -24,6 +25,9 @@ func TestRefoundAnyState(t *testing.T) {
 		s.Step(&FoundCluster{"old"})
 		g := newTraffic(rapid.Uint64().Draw(t, "seed"), s)
 		g.nodes = true
+		if rapid.Bool().Draw(t, "transactions") {
+			g.share()
+		}
 		for range 150 {
 			s.Advance(g.advance())
 			s.Step(g.command())
@@ -36,7 +40,8 @@ func TestRefoundAnyState(t *testing.T) {
 			t.Fatal(err)
 		}
 		s = mustLoad(s.settled())
-		if err := errors.Join(checkTasks(s), checkWorkers(s), checkReady(s), checkBuckets(s), checkSchedules(s), checkParts(s), checkJobs(s), checkParked(s)); err != nil {
+		if err := errors.Join(checkTasks(s), checkWorkers(s), checkReady(s), checkBuckets(s), checkSchedules(s), checkParts(s), checkJobs(s), checkParked(s),
+			checkLines(s), checkBlocked(s)); err != nil {
 			t.Fatal(err)
 		}
 		if s.Cluster() != "new" || s.RestoredFrom() != c.Taken || s.Level < RestoredFarms || s.Epoch < epochGap || len(s.Workers()) > 0 || s.Full() != "" || s.StartOf("n1", "i") != (Start{}) {
@@ -81,6 +86,20 @@ func TestRestoredWorkKeepsItsRights(t *testing.T) {
 	if s.trust.Stage != StageSecured || len(s.trust.Chain) != 1 || string(s.trust.PrivateKey) != "third" {
 		t.Errorf("the trust is %+v", s.trust)
 	}
+}
+
+func TestRefoundAtLimitOfTokens(t *testing.T) {
+	s := newSecuredState(t)
+	for i := len(s.Tokens()); i < MaxTokens; i++ {
+		name := fmt.Sprint("user", i)
+		s.tokens.put(&Token{ID: name, Grant: adminGrant(name, testKey(name))})
+	}
+	c := refounding(100 * second)
+	c.Authority, c.Admin = &Authority{[]byte("new"), []byte("new")}, testKey("new")
+	if err := s.Refound(c); err != nil {
+		t.Fatal(err)
+	}
+	s.want(OK, TokenID(FirstToken, c.Admin), &Submit{ID: "x", Kind: Run})
 }
 
 func TestCheckRecordsFindsDamage(t *testing.T) {
