@@ -110,7 +110,7 @@ var limitTables = []struct {
 		{"data that such a connection can send", "internal/gate.StrangerBytes", "bytes"},
 	}},
 	{"Monitoring, searches and the dashboard", []limit{
-		{"connections to the HTTP port", "internal/gate.MaxWebConnections", "number"},
+		{"connections to the HTTP port, or an eighth of the limit of open files", "internal/gate.MaxWebConnections", "number"},
 		{"header of an HTTP request", "replica.MaxHTTPHeader", "bytes"},
 		{"its body", "replica.MaxHTTPBody", "bytes"},
 		{"scrapes of a node at the same time", "replica/monitor.MaxScrapes", "number"},
