@@ -79,6 +79,9 @@ func (g *traffic) addImports(c *Submit) {
 	if !g.one(10) { // a task without a fitting worker stops all of its lines
 		c.Options.Needs = nil
 	}
+	if c.Kind == Run && g.one(2) { // long enough to be overtaken meanwhile
+		c.Retries, c.Options.Backoff, c.Options.BackoffMax = 3, 4*second, 8*second
+	}
 	if c.Kind == Run && g.one(2) || g.one(30) {
 		names := g.others(c.Namespace)
 		c.Options.Sharing = importing(names, g.selection(names...))
@@ -110,6 +113,8 @@ func (g *traffic) addAccess(c *Complete) {
 		c.Status, reads = Incomplete, slices.Concat(reads, g.s.stamps(g.others(t.Namespace)))
 	case k < 7, k < 12 && len(t.Namespaces()) == 0: // like a handler
 		reads = g.s.stamps(g.others(""))
+	case k >= 16:
+		c.Status = Failure
 	}
 	if reads != nil && !g.one(30) {
 		c.Access = g.access(reads)
