@@ -178,10 +178,10 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 			owner = t.By
 		}
 	})
-	switch {
-	case refusal != nil:
-		return leases.FailedReport(c, "invalid", refusal), nil
-	case c.Access == nil || !x.HasHandlers():
+	if refusal != nil {
+		c = leases.FailedReport(c, "invalid", refusal)
+	}
+	if c.Access == nil || !x.HasHandlers() {
 		return c, nil
 	}
 	planned, err := n.planAccess(c.Access, owner, x.token)

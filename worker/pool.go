@@ -177,7 +177,7 @@ func (w *Worker) runAttempts(c *child) {
 		}
 		res, ready := w.fetchInputs(c.process, cr)
 		if ready && a.Assign.Shared != nil {
-			res = w.runShared(cr, exchange)
+			res = w.runShared(c.process, cr, exchange)
 		} else if ready {
 			res = exchange()
 		}

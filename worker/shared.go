@@ -3,10 +3,12 @@ package worker
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -21,9 +23,9 @@ import (
 // headBytes is the size of the beginning of a large value, after the header of its item.
 const headBytes = 16 << 10
 
-// sharedTries is the number of tries to fetch a large value of a transaction. The value can have
-// disappeared if the transaction only reads its namespace.
-const sharedTries = 6
+// maxMisses is the number of answers without a chunk after which a value counts as replaced. One is
+// not enough, because a new leader can still be applying the log.
+const maxMisses = 6
 
 // addShared adds the small items of a transaction to its request.
 func (req *request) addShared(shared *api.Shared) {
@@ -42,14 +44,16 @@ func (req *request) addShared(shared *api.Shared) {
 }
 
 // runShared runs a transaction. exchange sends its request to the child.
-func (w *Worker) runShared(cr *childRequest, exchange func() result) result {
+func (w *Worker) runShared(p *process, cr *childRequest, exchange func() result) result {
 	if why := cr.attempt.Assign.Shared.Refusal; why != "" {
 		return result{response: &response{failure: &failure{kind: kindLimit, message: why, permanent: true}}}
 	}
 	var needed []namespace.ItemName
+	deadline := time.Now().Add(cr.timeout)
+	fetch := func(m *api.Manifest, whole bool) ([]byte, error) { return w.fetchSharedItem(p, deadline, m, whole) }
 	for {
-		if f := w.fetchShared(cr, needed); f != nil {
-			return result{response: &response{failure: f}}
+		if f := w.fetchShared(cr, needed, fetch); f != nil {
+			return result{response: &response{failure: f}, interruption: p.endExchange()}
 		}
 		res := exchange()
 		if needed != nil || res.interruption != notInterrupted || res.response == nil || len(res.response.neededValues) == 0 {
@@ -61,7 +65,7 @@ func (w *Worker) runShared(cr *childRequest, exchange func() result) result {
 }
 
 // fetchShared adds the large items to a request: those in needed, and the beginning of the others.
-func (w *Worker) fetchShared(cr *childRequest, needed []namespace.ItemName) *failure {
+func (w *Worker) fetchShared(cr *childRequest, needed []namespace.ItemName, fetch func(m *api.Manifest, whole bool) ([]byte, error)) *failure {
 	req, size := cr.request, uint64(0)
 	req.omitted = nil
 	for _, n := range cr.attempt.Assign.Shared.Namespaces {
@@ -84,26 +88,32 @@ func (w *Worker) fetchShared(cr *childRequest, needed []namespace.ItemName) *fai
 				return &failure{kind: kindLimit, message: fmt.Sprintf("the transaction uses more than %d bytes of large values", limit), permanent: true}
 			}
 			var err error
-			if items[it.Key], err = w.fetchSharedItem(cr, it.Parts, whole); err != nil {
-				return &failure{kind: kindIncomplete, message: fmt.Sprintf("cannot fetch %s of namespace %s: %v", it.Key, name.Namespace, err)}
+			if items[it.Key], err = fetch(it.Parts, whole); err != nil {
+				kind := kindTimeout
+				if errors.Is(err, chunk.ErrMismatch) {
+					kind = kindIncomplete
+				}
+				return &failure{kind: kind, message: fmt.Sprintf("cannot fetch %s of namespace %s: %v", it.Key, name.Namespace, err)}
 			}
 		}
 	}
 	return nil
 }
 
-// fetchSharedItem returns a large item, or only its beginning.
-func (w *Worker) fetchSharedItem(cr *childRequest, parts *api.Manifest, whole bool) (b []byte, err error) {
+// fetchSharedItem returns a large item, or only its beginning. It repeats failed transfers until the
+// attempt ends. The error is chunk.ErrMismatch if the farm no longer has the value, which can happen
+// in a namespace that the transaction only reads.
+func (w *Worker) fetchSharedItem(p *process, deadline time.Time, parts *api.Manifest, whole bool) (b []byte, err error) {
 	m, err := transfer.DecodeManifest(parts)
 	if err != nil || w.cfg.Parts == nil || len(m.Chunks) == 0 {
 		return nil, chunk.ErrMismatch
 	}
-	ctx, cancel := context.WithTimeout(w.runContext, cr.timeout)
+	ctx, cancel := context.WithDeadline(w.runContext, deadline)
 	defer cancel()
 	get := func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return w.cfg.Parts.Get(ctx, hashes, have)
 	}
-	for try, delay := 1, transferDelayMin; ; try++ {
+	for delay, misses := transferDelayMin, 0; ; {
 		if whole {
 			b, err = transfer.Assemble(*m, m.Size, get)
 		} else if err = get(m.Chunks[:1], func(_ chunk.Hash, first []byte) {
@@ -111,7 +121,10 @@ func (w *Worker) fetchSharedItem(cr *childRequest, parts *api.Manifest, whole bo
 		}); err == nil && b == nil {
 			err = chunk.ErrMismatch
 		}
-		if err == nil || try == sharedTries || !waitAndDouble(ctx, &delay) {
+		if errors.Is(err, chunk.ErrMismatch) {
+			misses++
+		}
+		if err == nil || misses == maxMisses || p.endExchange() != notInterrupted || !waitAndDouble(ctx, &delay) {
 			return b, err
 		}
 	}

@@ -146,7 +146,7 @@ func (a *app) readBackup(c *cli.Context, read func(io.Reader, []backup.AgeKey) e
 	if err != nil {
 		return err
 	}
-	name, in := "standard input", io.Reader(a.io.in)
+	name, in := "standard input", a.io.in
 	if args[0] != "-" {
 		f, err := os.Open(args[0])
 		if err != nil {
