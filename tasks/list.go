@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"farm/api"
 )
@@ -21,10 +20,23 @@ const indexPoll = 200 * time.Millisecond
 var errIndexing = errors.New("the leader is still building its index")
 
 // list calls fn once for each task that matches a filter, until it returns false. It makes as many
-// requests as necessary; Filter.Limit is only their size.
+// requests as necessary. Filter.Limit is the number of tasks that fn wants, or 0 for all.
 func (c *Client) list(ctx context.Context, f Filter, brief bool, fn func(*api.Task) bool) error {
+	wanted := f.Limit
 	if f.Limit <= 0 || f.Limit > maxPage {
 		f.Limit = maxPage
+	}
+	if !f.needsIndex() {
+		// One answer from the records shows one state, with finished tasks in the exact order of
+		// their ends. A search does neither, so it serves only lists that need more answers.
+		first, next, err := c.recordPage(ctx, f, brief, "")
+		if err != nil {
+			return fmt.Errorf("list tasks: %w", err)
+		}
+		if next == "" || wanted > 0 && len(first) >= wanted {
+			slices.Values(first)(fn)
+			return nil
+		}
 	}
 	seen := map[string]bool{} // a task can end between two requests, and listRecords starts again
 	once := func(t *api.Task) bool {
@@ -76,27 +88,32 @@ func (c *Client) listIndexed(ctx context.Context, f Filter, brief bool, fn func(
 
 // listRecords lists tasks without an index: the node reads each one. All versions of farm can do that.
 func (c *Client) listRecords(ctx context.Context, f Filter, brief bool, fn func(*api.Task) bool) error {
-	q, err := f.wire()
-	if err != nil {
-		return err
-	}
-	q.Limit, q.Brief = wireLimit(f.Limit), brief
-	for {
-		r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: q}}, false)
-		if err != nil {
-			return err
-		}
-		for _, t := range r.GetTasks().GetTasks() {
-			if f.Parent != "" && t.GetParent() != f.Parent || f.By != "" && t.GetBy() != f.By {
-				continue // older nodes ignore this condition
-			}
+	for from := ""; ; {
+		page, next, err := c.recordPage(ctx, f, brief, from)
+		for _, t := range page {
 			if !fn(t) {
 				return nil
 			}
 		}
-		q = proto.CloneOf(q) // gRPC may still read the old message
-		if q.From = r.GetTasks().GetNext(); q.From == "" {
-			return nil
+		if from = next; from == "" {
+			return err
 		}
 	}
+}
+
+// recordPage makes one request of listRecords.
+func (c *Client) recordPage(ctx context.Context, f Filter, brief bool, from string) (page []*api.Task, next string, err error) {
+	q, err := f.wire()
+	if err != nil {
+		return nil, "", err
+	}
+	q.From, q.Limit, q.Brief = from, wireLimit(f.Limit), brief
+	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: q}}, false)
+	if err != nil {
+		return nil, "", err
+	}
+	page = slices.DeleteFunc(r.GetTasks().GetTasks(), func(t *api.Task) bool { // older nodes ignore these conditions
+		return f.Parent != "" && t.GetParent() != f.Parent || f.By != "" && t.GetBy() != f.By
+	})
+	return page, r.GetTasks().GetNext(), nil
 }

@@ -17,17 +17,29 @@ func listReply(list *api.TaskList, ids ...string) *api.Reply {
 	return &api.Reply{Result: &api.Reply_Tasks{Tasks: list}}
 }
 
-// dialSearchable returns a client of a node that lists the tasks a and b without its index.
+// dialSearchable returns a client of a node that lists the tasks a and b without its index, one
+// in each answer.
 func dialSearchable(t *testing.T, search func(*api.SearchTasks) *api.Reply) *Client {
 	return dialFake(t, Options{}, startFake(t, func(n *fakeNode, s *fakeStream, c *api.Call) *api.Reply {
 		switch {
 		case c.GetSearchTasks() != nil:
 			return search(c.GetSearchTasks())
+		case c.GetListTasks().GetFrom() != "", c.GetListTasks().GetKey() == "b":
+			return listReply(&api.TaskList{}, "b")
 		case c.GetListTasks() != nil:
-			return listReply(&api.TaskList{}, "a", "b")
+			return listReply(&api.TaskList{Next: "b"}, "a")
 		}
 		return defaultAnswer(n, s, c)
 	}))
+}
+
+func TestListSearchesOnlyIfOneAnswerIsNotEnough(t *testing.T) {
+	c := dialSearchable(t, func(*api.SearchTasks) *api.Reply { return listReply(&api.TaskList{}, "searched") })
+	for want, f := range map[string]Filter{"a": {Limit: 1}, "b": {Key: "b"}, "searched": {Limit: 2}} {
+		if list, err := c.List(testContext(t), f); err != nil || len(list) != 1 || list[0].ID != want {
+			t.Errorf("%v, %v; want task %s", list, err, want)
+		}
+	}
 }
 
 // An older node takes over after the first page. It would ignore new conditions, and so select too

@@ -13,7 +13,8 @@ import (
 
 // TaskPage is one page of a search.
 type TaskPage struct {
-	// Tasks are in the order of Client.List. They have no results and no output.
+	// Tasks are in the order of Client.List, but those that ended at the same time are ordered by
+	// ID. They have no results and no output.
 	Tasks []*Info
 	// Next is the cursor of the next page; empty at the end. A search for Filter.ErrorText can
 	// continue after a page with few or no tasks.
