@@ -19,7 +19,7 @@ type AttemptFilter struct {
 type Timeline struct {
 	Attempts []AttemptSpan // by start
 	// Omitted is the number of attempts beyond the limit. The list prefers running attempts, then
-	// failed and lost ones, then the longest.
+	// failed and lost ones, then the longest. With AttemptFilter.Task it prefers the newest.
 	Omitted  int
 	Time     time.Time // present time of the farm
 	Complete time.Time // the node may have forgotten attempts that ended up to this time
@@ -35,10 +35,10 @@ type AttemptSpan struct {
 	// recorded its end. Started is Ended minus the duration that the worker measured, or Assigned
 	// if it has reported none. Short attempts of one slot can therefore seem to overlap.
 	Assigned, Started, Ended time.Time
-	// Outcome is running, succeeded, failed, cancelled, postponed, lost (with its worker) or
-	// returned (to the queue, without blame).
+	// Outcome is running, succeeded, failed, cancelled, postponed, lost (with its worker), returned
+	// (to the queue, without blame), blocked (in farm.Wait) or rerun (because of a namespace).
 	Outcome string
-	Cause   string // reason why it failed or was lost
+	Cause   string // reason why it failed, was lost or needed a rerun
 }
 
 // Attempts returns running and recent attempts. Each node remembers, since its start, the last

@@ -16,6 +16,8 @@ const (
 // Values of api.AttemptSpan.Outcome, besides the states of a task.
 const (
 	postponed = "postponed"
+	blocked   = "blocked"
+	rerun     = "rerun"
 	lost      = "lost"
 	returned  = "returned"
 )
@@ -27,6 +29,7 @@ type span struct {
 	number                   uint32
 	assigned, started, ended int64
 	outcome, cause           string
+	rerunBy                  string // namespace that is the reason for the outcome rerun
 }
 
 // spanOf returns the current or last attempt of a task, without its end.
@@ -96,10 +99,17 @@ func (d *contents) Unassigned(t *scheduler.TaskRecord) {
 		if c.Duration > 0 {
 			a.started = max(a.assigned, a.ended-c.Duration)
 		}
-		if a.outcome = postponed; c.Status == scheduler.Success {
+		switch c.Status {
+		case scheduler.Blocked:
+			a.outcome = blocked
+		case scheduler.Incomplete:
+			a.outcome = rerun
+		case scheduler.Success:
 			a.outcome = scheduler.Succeeded.String()
 			l.add(&a)
 			return
+		default:
+			a.outcome = postponed
 		}
 	}
 	l.ending = append(l.ending, endingSpan{a, t})
@@ -112,6 +122,9 @@ func (d *contents) settleAttempts() {
 		a := &d.attempts.ending[i]
 		if a.record.State == scheduler.Cancelled {
 			a.outcome = scheduler.Cancelled.String()
+		}
+		if o := a.record.Options; a.outcome == rerun && o != nil && o.Sharing != nil {
+			a.rerunBy, a.scope = o.Sharing.RerunBy, scopeOf(a.record) // the attempt may have revealed an import
 		}
 		if a.findCause(a.record); a.cause != "" && !a.record.State.Final() {
 			d.activity.add(a.ended, &a.scope, seriesRetried)

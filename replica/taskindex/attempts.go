@@ -60,8 +60,12 @@ func (r *reader) eachSpan(fn func(*span)) {
 	eachInSteps(r, &r.data.attempts.quick.spans, fn)
 }
 
-// compareSpans puts running attempts first, then those with a cause, then the longest.
-func compareSpans(a, b *span) int {
+// compare puts running attempts first, then those with a cause, then the longest. Of the attempts of
+// one task, it puts the newest first.
+func (p *spanPicker) compare(a, b *span) int {
+	if p.request.Task != "" {
+		return cmp.Compare(b.number, a.number)
+	}
 	return cmp.Or(trueFirst(a.ended == 0, b.ended == 0), trueFirst(a.cause != "", b.cause != ""), cmp.Compare(b.ended-b.started, a.ended-a.started))
 }
 
@@ -76,7 +80,7 @@ func (p *spanPicker) add(a *span) {
 	case !accepts(q.Job, a.job) || !accepts(q.Worker, a.worker) || !accepts(q.Queue, a.scope.Queue) || !p.sees(&a.scope):
 		return
 	}
-	if p.matched++; p.least != nil && compareSpans(a, p.least) >= 0 {
+	if p.matched++; p.least != nil && p.compare(a, p.least) >= 0 {
 		return
 	}
 	if p.spans = append(p.spans, new(*a)); len(p.spans) == 2*p.limit {
@@ -86,7 +90,7 @@ func (p *spanPicker) add(a *span) {
 
 func (p *spanPicker) trim() {
 	if len(p.spans) > p.limit {
-		slices.SortFunc(p.spans, compareSpans)
+		slices.SortFunc(p.spans, p.compare)
 		p.spans, p.least = p.spans[:p.limit], p.spans[p.limit-1]
 	}
 }
@@ -128,7 +132,9 @@ func (p *spanPicker) addTask(id string) {
 // storedSpans returns the attempts that a record mentions, by number.
 func storedSpans(t *scheduler.TaskRecord) map[uint32]span {
 	last := spanOf(t)
-	if last.ended, last.outcome = t.Finished, t.State.String(); t.State == scheduler.Queued {
+	if last.ended, last.outcome = t.Finished, t.State.String(); t.Blocked() {
+		last.outcome = blocked
+	} else if t.State == scheduler.Queued {
 		last.outcome = returned
 	}
 	last.findCause(t)
@@ -147,6 +153,9 @@ func storedSpans(t *scheduler.TaskRecord) map[uint32]span {
 func (a *span) view() *api.AttemptSpan {
 	v := &api.AttemptSpan{Task: a.task, Number: a.number, Worker: a.worker, Job: a.job, Queue: a.scope.Queue, Namespace: a.scope.Namespace,
 		Assigned: a.assigned, Started: a.started, Ended: a.ended, Outcome: a.outcome, Cause: a.cause}
+	if a.rerunBy != "" && a.cause == "" {
+		v.Cause = "namespace " + a.rerunBy + " had changed, or the attempt lacked it"
+	}
 	for _, need := range a.scope.Needs {
 		if handler, ok := strings.CutPrefix(need, scheduler.NeedHandler); ok {
 			v.Handler = handler

@@ -89,7 +89,7 @@ func BenchmarkQueries(b *testing.B) {
 	b.Run("census", func(b *testing.B) {
 		for b.Loop() {
 			f.pass(time.Minute)
-			f.index.newReader(b.Context(), nil, f.now).census()
+			f.index.newReader(b.Context(), nil, f.now).renewCensus()
 		}
 	})
 	b.Run("build", func(b *testing.B) {

@@ -11,6 +11,9 @@ const (
 	// far longer than counting a task takes, so counting needs a fixed, small part of a processor,
 	// however many tasks and queries there are.
 	censusAgePerTask = int64(20 * time.Microsecond)
+	// censusGrace is the multiple of that time up to which a query still uses the census, and leaves
+	// the new count to Run. A page that repeats its query therefore does not wait for a count.
+	censusGrace = 4
 	// censusKept is the time after which the memory of a census is released.
 	censusKept = int64(time.Minute)
 )
@@ -39,14 +42,42 @@ type submission struct {
 
 // census returns a recent census. If one step can count all tasks, the census is always new.
 func (r *reader) census() *census {
+	c, lifetime := r.lastCensus()
+	switch {
+	case c == nil || r.now-c.taken >= censusGrace*lifetime:
+		return r.renewCensus()
+	case r.now-c.taken >= lifetime:
+		select {
+		case r.index.recount <- r.now:
+		default:
+		}
+	}
+	return c
+}
+
+// lastCensus returns the census that queries can share, or nil, and the age at which the next is due.
+func (r *reader) lastCensus() (c *census, lifetime int64) {
+	r.step(func(s *scheduler.State) {
+		if old := r.data.census.Load(); old != nil {
+			if n := min(liveTasks(s), len(old.rows)); n > stepTasks {
+				c, lifetime = old, int64(n)*censusAgePerTask
+			}
+		}
+	})
+	return c, lifetime
+}
+
+func liveTasks(s *scheduler.State) int { return int(s.Counts().Queued + s.Counts().Running) }
+
+// renewCensus takes a census, unless another reader has just done so.
+func (r *reader) renewCensus() *census {
 	r.index.counting.Lock()
 	defer r.index.counting.Unlock()
-	c, live := &census{taken: r.now}, 0
-	r.step(func(s *scheduler.State) { c.last, live = s.Order, int(s.Counts().Queued+s.Counts().Running) })
-	old := r.data.census.Load()
-	if old != nil && min(live, len(old.rows)) > stepTasks && r.now-old.taken < int64(min(live, len(old.rows)))*censusAgePerTask {
-		return old
+	if c, lifetime := r.lastCensus(); c != nil && r.now-c.taken < lifetime {
+		return c
 	}
+	c, live := &census{taken: r.now}, 0
+	r.step(func(s *scheduler.State) { c.last, live = s.Order, liveTasks(s) })
 	c.rows = make([]liveRow, 0, live)
 	after := uint64(0)
 	for more := true; more && after < c.last && r.err == nil; {

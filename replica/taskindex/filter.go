@@ -76,8 +76,12 @@ func (f *filter) hasTime(at int64) bool { return f.since <= at && at < f.until }
 
 // hasLive reports whether an unfinished task matches all conditions but the text.
 func (f *filter) hasLive(t *scheduler.TaskRecord, reasons scheduler.WaitReasons) bool {
+	wait := reasons.Of(t)
+	if !accepts(f.waiting, wait.Text) || f.text != "" && len(t.Causes) == 0 { // first, because no census spares this check
+		return false
+	}
 	var buffer [maxNames]name
-	traits := traitsOf(t, reasons.Of(t))
+	traits := traitsOf(t, wait)
 	return f.hasTime(t.Submitted) && containsAll(appendNames(buffer[:0], t, ""), f.names) && f.hasTraits(&traits)
 }
 

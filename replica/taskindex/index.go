@@ -28,6 +28,7 @@ import (
 type Index struct {
 	view     func(func(*scheduler.State))
 	replaced chan struct{} // holds a token if data needs Build
+	recount  chan int64    // holds the log time at which a query has used a census that is due
 
 	// The lock of the state guards data. A reader of the state must hold mu as well. It locks mu
 	// first, so that a log entry waits for at most one step.
@@ -51,7 +52,7 @@ type contents struct {
 // New returns an empty index. view must call its argument with the state while no entry is applied,
 // or not at all if the node has stopped.
 func New(view func(func(*scheduler.State))) *Index {
-	return &Index{view: view, replaced: make(chan struct{}, 1)}
+	return &Index{view: view, replaced: make(chan struct{}, 1), recount: make(chan int64, 1)}
 }
 
 // Applied must be called after each log entry, while nobody else uses the state.
@@ -105,7 +106,8 @@ func (d *contents) Removed(id string, finished int64) {
 	}
 }
 
-// Run calls Build at once and after each installed snapshot, until the context ends.
+// Run calls Build at once and after each installed snapshot, and renews a census that queries
+// still use, until the context ends.
 func (x *Index) Run(ctx context.Context) {
 	for {
 		x.Build(ctx)
@@ -113,6 +115,8 @@ func (x *Index) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-x.replaced:
+		case now := <-x.recount:
+			x.newReader(ctx, nil, now).renewCensus()
 		}
 	}
 }

@@ -214,3 +214,28 @@ func TestSlowAttemptOutlivesQuickOnes(t *testing.T) {
 		t.Errorf("a token for another queue sees %d and %d attempts", len(l.Spans), l.Omitted)
 	}
 }
+
+func TestTaskEndsDuringASearch(t *testing.T) {
+	for end := range 5 {
+		f, step := withWorker(t), 0
+		f.apply(submit("t", inMail))
+		f.beforeStep = func() {
+			if step++; step == end {
+				f.apply(f.report("t", ""))
+			}
+		}
+		if ids, _ := f.searchAll(&api.SearchTasks{}, nil); len(ids) != 1 {
+			t.Errorf("with an end before step %d: %v", end, ids)
+		}
+	}
+}
+
+func TestAttemptsOfTaskKeepTheNewest(t *testing.T) {
+	f := withWorker(t)
+	f.apply(&scheduler.Submit{ID: "t", Kind: scheduler.Run, Retries: 1})
+	f.apply(f.report("t", "error: x"))
+	f.apply(f.report("t", ""))
+	if l := f.attempts(&api.ListAttempts{Task: "t", Limit: 1}, nil); l.Spans[0].Number != 2 || l.Omitted != 1 {
+		t.Errorf("%v", l)
+	}
+}

@@ -63,8 +63,9 @@ type searcher struct {
 	limit   int
 	cursor  cursor
 	list    *api.TaskList
-	bytes   int // size of the listed tasks
-	work    int // sum of recordWork
+	listed  map[string]bool // IDs in list; a task that ends between two steps is found twice
+	bytes   int             // size of the listed tasks
+	work    int             // sum of recordWork
 }
 
 func (r *reader) search(request *api.SearchTasks) *api.Reply {
@@ -77,7 +78,7 @@ func (r *reader) search(request *api.SearchTasks) *api.Reply {
 	if err := cmp.Or(err1, err2); err != nil {
 		return apiconv.Failure(api.Code_INVALID, "%v", err)
 	}
-	q := &searcher{reader: r, request: request, filter: f, limit: int(limit), cursor: from, list: &api.TaskList{}}
+	q := &searcher{reader: r, request: request, filter: f, limit: int(limit), cursor: from, list: &api.TaskList{}, listed: map[string]bool{}}
 	if from.finished.id == "" && !f.state.Final() && f.cause == "" {
 		q.searchLive()
 	}
@@ -114,6 +115,10 @@ func (q *searcher) add(s *scheduler.State, t *scheduler.TaskRecord) {
 		q.list.Count++
 		return
 	}
+	if q.listed[t.ID] {
+		return
+	}
+	q.listed[t.ID] = true
 	v, size := apiconv.ListedTask(t, q.request.GetList().GetBrief())
 	v.Waiting = s.WaitsFor(t)
 	q.list.Tasks, q.bytes = append(q.list.Tasks, v), q.bytes+size
@@ -154,10 +159,7 @@ func (q *searcher) searchLive() {
 		q.visitOrders(q.runningOrders())
 		return
 	case !q.needsTasks():
-		q.census().each(q.filter, q.cursor.order, func(uint64) bool {
-			q.list.Count++
-			return true
-		})
+		q.countLive()
 		return
 	}
 	after, more := q.visitAfter(q.cursor.order)
@@ -169,10 +171,23 @@ func (q *searcher) searchLive() {
 	}
 }
 
+// countLive counts the unfinished tasks of the census. A count up to a time also has the tasks that
+// have arrived since, because it announces how many a change of all matching tasks affects.
+func (q *searcher) countLive() {
+	c := q.census()
+	c.each(q.filter, q.cursor.order, func(uint64) bool {
+		q.list.Count++
+		return true
+	})
+	for after, more := max(c.last, q.cursor.order), q.request.Until != 0; more; {
+		after, more = q.visitAfter(after)
+	}
+}
+
 // visitCensus visits the promising tasks of the census, and returns the Order up to which it reaches.
 func (q *searcher) visitCensus(after uint64) uint64 {
 	c, f := q.census(), *q.filter
-	f.state = 0 // it may have changed since
+	f.state, f.waiting, f.text = 0, "", "" // these may have changed since
 	var orders []uint64
 	c.each(&f, after, func(order uint64) bool {
 		if orders = append(orders, order); len(orders) == stepTasks {
