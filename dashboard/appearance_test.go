@@ -40,27 +40,31 @@ func TestAppearance(t *testing.T) {
 	}
 }
 
-// audit checks the current page in both themes, at the smallest and the greatest width.
+// audit checks the current page in both themes, at the smallest and the greatest width. It leaves
+// the window narrow, which is the cheapest to draw.
 func (b *tab) audit(page string) {
 	script := must(os.ReadFile("testdata/audit.js"))(b.t)
-	b.checkNames(page)
-	widths := []int64{360, 2560}
+	widths := []int64{2560, 360}
 	if *screenshots != "" {
-		widths = append(widths, 1280)
+		widths = slices.Insert(widths, 1, 1280)
 	}
 	for _, width := range widths {
-		b.do(chromedp.EmulateViewport(width, 400))
+		b.do(chromedp.EmulateViewport(width, windowHeight))
+		// One script checks both themes, so that the browser draws nothing in between.
+		if faults := b.eval(fmt.Sprintf("['dark', 'light'].flatMap(%s).join('; ')", script)); faults != "" {
+			b.t.Errorf("%s, %d pixels: %s", page, width, faults)
+		}
+		if width == widths[0] { // a narrow page hides the heads of tables
+			b.checkNames(page)
+		}
+		if *screenshots == "" {
+			continue
+		}
 		for _, theme := range []string{"dark", "light"} {
-			name := fmt.Sprintf("%s-%d-%s", page, width, theme)
-			if faults := b.eval(fmt.Sprintf("(%s)(%q)", script, theme)); faults != "" {
-				b.t.Errorf("%s: %s", name, faults)
-			}
-			if *screenshots != "" {
-				b.save(filepath.Join(*screenshots, name+".png"), chromedp.FullScreenshot(100))
-			}
+			b.eval(fmt.Sprintf("document.documentElement.dataset.theme = %q", theme))
+			b.save(filepath.Join(*screenshots, fmt.Sprintf("%s-%d-%s.png", page, width, theme)), chromedp.FullScreenshot(100))
 		}
 	}
-	b.do(chromedp.EmulateViewport(960, 400))
 }
 
 func (b *tab) save(path string, shoot chromedp.Action[[]byte]) {

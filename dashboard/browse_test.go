@@ -136,6 +136,13 @@ func TestCancelAndRetryAJob(t *testing.T) {
 	b.see("#results td", "333")
 }
 
+func (b *tab) runCell(source string) {
+	b.t.Helper()
+	b.until("$('#prompt').ariaBusy != 'true'")
+	b.fill("#source", source)
+	b.do(chromedp.KeyEvent("\r", chromedp.KeyModifiers(chromedp.ModifierShift)))
+}
+
 func TestNotebook(t *testing.T) {
 	b, f := newTab(t)
 	name := tasks.NewID()
@@ -146,20 +153,15 @@ func TestNotebook(t *testing.T) {
 	b.see("h1", name)
 	b.see("[data-key=sales] td", "Lisbon")
 	b.until("$('[data-key=heat] img').naturalWidth == 240 && $('[data-key=demand] path').getBBox().height == 100")
-	run := func(source string) {
-		b.until("$('#prompt').ariaBusy != 'true'")
-		b.fill("#source", source)
-		b.do(chromedp.KeyEvent("\r", chromedp.KeyModifiers(chromedp.ModifierShift)))
-	}
-	run(`sales[0].City = "Porto"; total := 6 * 7; total`)
+	b.runCell(`sales[0].City = "Porto"; total := 6 * 7; total`)
 	b.see("#notebook .value", "42")
 	b.see("[data-key=sales] td", "Porto")
 	b.see("#history li:first-child", "added total")
 
-	run("import \"fmt\"\nfunc f() {}\nfmt.Print(1); panic(total)\nf()")
+	b.runCell("import \"fmt\"\nfunc f() {}\nfmt.Print(1); panic(total)\nf()")
 	b.until("$('#notebook mark').parentNode.innerText == 'fmt.Print(1); panic(total)'")
 
-	run("total++\n_ = \"é\" + missing")
+	b.runCell("total++\n_ = \"é\" + missing")
 	b.see("#notebook mark", "missing")
 	b.open("namespace?name=" + name) // the cells come from the farm
 	b.press("#notebook li:last-child", "Edit")

@@ -33,11 +33,15 @@ func cached[T any](ctx context.Context, a *account, key string, lifetime time.Du
 		go func() {
 			ctx, cancel := context.WithTimeout(a.ctx, loadTimeout) // the first caller can leave before the others
 			defer cancel()
-			if answer.value, answer.err = ask(ctx); answer.err != nil {
+			answer.err = guarded(func() (err error) {
+				answer.value, err = ask(ctx)
+				return err
+			})
+			if answer.err != nil {
 				a.answers.remove(key, answer.ready)
 			} else {
 				ready := answer.ready // the timer must not keep a value that the cache has dropped
-				time.AfterFunc(lifetime, func() { a.answers.remove(key, ready) })
+				time.AfterFunc(lifetime/haste, func() { a.answers.remove(key, ready) })
 			}
 			close(answer.ready)
 		}()

@@ -14,6 +14,9 @@ import (
 // chromium is the context of the browser that all tests share. It is signed in.
 var chromium context.Context
 
+// windowHeight is small, because the browser lays out the whole page but draws only the window.
+const windowHeight = 200
+
 func startChromium(t *testing.T) context.Context {
 	path, err := exec.LookPath("chromium")
 	if err != nil && os.Getenv("FARM_TEST_TOOLS") != "required" {
@@ -24,6 +27,7 @@ func startChromium(t *testing.T) context.Context {
 		chromedp.ExecPath(path), chromedp.DisableGPU, chromedp.WindowSize(960, 540), chromedp.WSURLReadTimeout(patience),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true), chromedp.Flag("disable-lcd-text", true),
 		chromedp.Flag("disable-features", "Translate,BackForwardCache,RenderDocument,SpareRendererForSitePerProcess"), // for cheaper navigations
+		chromedp.Flag("disable-smooth-scrolling", true), chromedp.Flag("force-prefers-reduced-motion", true),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))...)
 	ctx, closeBrowser := chromedp.NewContext(ctx)
 	atExit = append(atExit, stop, closeBrowser)
@@ -60,6 +64,7 @@ func newTab(t *testing.T) (*tab, *sampleFarm) {
 	})
 	b := &tab{t, ctx, f.home}
 	t.Cleanup(func() { b.do(chromedp.Navigate("about:blank")) })
+	b.do(chromedp.EmulateViewport(960, windowHeight))
 	if first {
 		b.signIn(must(f.pages.Link(ctx, f.Client))(t))
 	}

@@ -29,6 +29,9 @@ const patience = 2 * time.Minute
 var atExit []func()
 
 func TestMain(m *testing.M) {
+	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
+		haste = 5
+	}
 	m.Run()
 	for _, stop := range slices.Backward(atExit) {
 		stop()
@@ -84,6 +87,7 @@ func sharedFarm(t testing.TB) *sampleFarm {
 	dir := must(os.MkdirTemp("", "farm-dashboard-"))(t)
 	atExit = append(atExit, func() { os.RemoveAll(dir) })
 	check(t, os.Setenv("FARM_CONFIG_DIR", dir))
+	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -ldflags=-s") // links faster
 	ctx, cancel := context.WithCancel(context.Background())
 	atExit = append(atExit, cancel)
 	f := &sampleFarm{binary: must(localfarm.Build(dir))(t), lines: make(chan string, 1)}

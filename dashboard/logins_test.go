@@ -66,3 +66,10 @@ func TestPagesShareAnswers(t *testing.T) {
 		}
 	})
 }
+
+func TestPanicEndsOnlyItsPage(t *testing.T) {
+	_, err := cached(t.Context(), emptyAccount(t), "key", briefly, func(context.Context) (int, error) { panic("expected by the test") })
+	if err == nil || together(func() error { panic("expected by the test") }) == nil {
+		t.Error("a panic has not become an error")
+	}
+}

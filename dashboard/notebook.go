@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	notebookTasks = 10              // newest tasks of a namespace whose cells its page shows
-	cellWait      = 3 * time.Second // wait for the end of a cell before the page shows it as unfinished
+	notebookTasks = 10                     // finished tasks of a namespace whose cells its page shows, and unfinished ones
+	blockedPoll   = 250 * time.Millisecond // interval at which it asks whether a new cell waits in farm.Wait
+	cellWait      = 3 * time.Second        // wait for the end of a cell before the page shows it as unfinished
 )
 
 // notebookCell is a cell that ran in a namespace. The dashboard stores no cells: it reads them
@@ -27,13 +28,13 @@ type notebookCell struct {
 
 // notebook returns the newest cells of a namespace, the oldest first.
 func (v *visit) notebook(ctx context.Context, name string) ([]*notebookCell, error) {
-	page, err := v.client.Search(ctx, tasks.Filter{Namespace: name, Limit: notebookTasks}, "")
+	list, err := v.newestTasks(ctx, name)
 	if err != nil {
 		return nil, optional(err)
 	}
-	cells := make([]*notebookCell, len(page.Tasks))
+	cells := make([]*notebookCell, len(list))
 	var loads []func() error
-	for i, t := range page.Tasks {
+	for i, t := range list {
 		loads = append(loads, func() (err error) {
 			load := func(ctx context.Context) (*notebookCell, error) { return v.loadCell(ctx, t) }
 			if t.State.Final() {
@@ -48,6 +49,30 @@ func (v *visit) notebook(ctx context.Context, name string) ([]*notebookCell, err
 	cells = slices.DeleteFunc(cells, func(c *notebookCell) bool { return c == nil })
 	slices.SortStableFunc(cells, func(a, b *notebookCell) int { return a.Submitted.Compare(b.Submitted) })
 	return cells, err
+}
+
+// newestTasks returns the tasks of a notebook. A search begins with the unfinished tasks. These can
+// wait in farm.Wait while later ones end, so they must not displace the finished ones.
+func (v *visit) newestTasks(ctx context.Context, name string) ([]*tasks.Info, error) {
+	page, err := v.client.Search(ctx, tasks.Filter{Namespace: name, Limit: notebookTasks}, "")
+	if err != nil {
+		return nil, err
+	}
+	unfinished := slices.DeleteFunc(slices.Clone(page.Tasks), func(t *tasks.Info) bool { return t.State.Final() })
+	if page.Next == "" || len(unfinished) == 0 {
+		return page.Tasks, nil
+	}
+	var finished []*tasks.Info
+	for _, state := range []tasks.State{tasks.Succeeded, tasks.Failed, tasks.Cancelled} {
+		if page, err = v.client.Search(ctx, tasks.Filter{Namespace: name, State: state, Limit: notebookTasks}, ""); err != nil {
+			return nil, err
+		}
+		finished = append(finished, page.Tasks...)
+	}
+	slices.SortFunc(finished, func(a, b *tasks.Info) int { return b.Finished.Compare(a.Finished) })
+	list := slices.Concat(unfinished, finished[:min(len(finished), notebookTasks)])
+	slices.SortFunc(list, func(a, b *tasks.Info) int { return strings.Compare(a.ID, b.ID) })
+	return slices.CompactFunc(list, func(a, b *tasks.Info) bool { return a.ID == b.ID }), nil // a task can end between two searches
 }
 
 // loadCell returns nil for a task that is not a cell.
@@ -85,6 +110,24 @@ func execCell(ctx context.Context, v *visit) (next, done string, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cellWait)
 	defer cancel()
-	_, _ = cell.Wait(ctx) // the page shows the outcome
+	go func() {
+		defer cancel()
+		_, _ = cell.Wait(ctx) // the page shows the outcome
+	}()
+	v.awaitBlocked(ctx, cell.ID)
 	return next, "", nil
+}
+
+// awaitBlocked returns when a task waits in farm.Wait, or ctx ends.
+func (v *visit) awaitBlocked(ctx context.Context, id string) {
+	for tick := time.Tick(blockedPoll); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+			if t, err := v.client.Get(ctx, id); err == nil && t.Blocked {
+				return
+			}
+		}
+	}
 }

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -175,8 +177,20 @@ func together(parts ...func() error) error {
 	errs := make([]error, len(parts))
 	var running sync.WaitGroup
 	for i, load := range parts {
-		running.Go(func() { errs[i] = load() })
+		running.Go(func() { errs[i] = guarded(load) })
 	}
 	running.Wait()
 	return cmp.Or(errs...)
+}
+
+// guarded turns a panic of load into an error. The pages can run in the process of a node, and
+// package http protects only the goroutine of the request.
+func guarded(load func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			slog.Error("a page of the dashboard has panicked", "panic", p, "stack", string(debug.Stack()))
+			err = fmt.Errorf("internal error of the dashboard: %v", p)
+		}
+	}()
+	return load()
 }

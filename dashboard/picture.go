@@ -122,6 +122,11 @@ func servePicture(w http.ResponseWriter, r *http.Request, v *visit) {
 }
 
 func loadPicture(ctx context.Context, v *visit) ([]byte, error) {
+	release, err := reserveValue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	value, err := readValue(ctx, v)
 	if err != nil {
 		return nil, err

@@ -153,9 +153,17 @@ func colourBars(bars []streamBar) (legend []streamBar) {
 		legend = append(legend, streamBar{Work: work, Class: classes[work]})
 	}
 	for i, b := range bars {
-		if bars[i].Class = classes[b.Work]; b.Outcome == "failed" || b.Outcome == "lost" {
+		switch b.Outcome {
+		case "failed", "lost":
 			bars[i].Class = "failed"
+		case "blocked", "rerun":
+			bars[i].Class = "void"
+		default:
+			bars[i].Class = classes[b.Work]
 		}
+	}
+	if slices.ContainsFunc(bars, func(b streamBar) bool { return b.Class == "void" }) {
+		legend = append(legend, streamBar{Work: "blocked or rerun, without effect", Class: "void"})
 	}
 	return legend
 }

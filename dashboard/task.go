@@ -11,8 +11,10 @@ import (
 	"farm/tasks"
 )
 
-// maxChildren is the number of submitted tasks that the page of a task lists.
-const maxChildren = 10
+const (
+	maxChildren   = 10 // submitted tasks that the page of a task lists
+	maxNamespaces = 16 // namespaces of a task in which its page looks for changes
+)
 
 type taskData struct {
 	*tasks.Info
@@ -21,7 +23,13 @@ type taskData struct {
 	Source   []sourceLine
 	Timeline []milestone
 	Children *tasks.TaskPage
-	Changes  *tasks.VersionChanges // nil if the task has made no version that farm still keeps
+	Changes  []namespaceChanges // versions that the task has made and farm still keeps
+	Unread   int                // namespaces beyond maxNamespaces
+}
+
+type namespaceChanges struct {
+	Namespace string
+	tasks.VersionChanges
 }
 
 // taskOutcome has the parts of a task that its page and a notebook both show.
@@ -114,7 +122,7 @@ func taskPage(ctx context.Context, v *visit) (*screen, error) {
 			d.Children, err = v.client.Search(ctx, tasks.Filter{Parent: t.ID, Limit: maxChildren}, "")
 		}
 		return optional(err)
-	}, func() error { return optional(d.loadChanges(ctx, v)) })
+	}, func() error { return d.loadChanges(ctx, v) })
 	s := &screen{Title: "Task " + t.ID, Command: command("task show", t.ID), Data: d}
 	if t.State == tasks.Running {
 		s.Every = quickPace
@@ -125,13 +133,27 @@ func taskPage(ctx context.Context, v *visit) (*screen, error) {
 }
 
 func (d *taskData) loadChanges(ctx context.Context, v *visit) error {
-	if d.Namespace == "" || d.State != tasks.Succeeded {
+	if d.State != tasks.Succeeded {
 		return nil
 	}
-	versions, err := v.client.Namespace(d.Namespace).Changes(ctx)
-	if i := slices.IndexFunc(versions, func(c tasks.VersionChanges) bool { return c.Task == d.ID }); i >= 0 {
-		d.Changes = &versions[i]
+	names := d.Imports
+	if d.Namespace != "" {
+		names = slices.Concat([]string{d.Namespace}, names)
 	}
+	found := make([]namespaceChanges, min(len(names), maxNamespaces))
+	var loads []func() error
+	for i, name := range names[:len(found)] {
+		loads = append(loads, func() error {
+			versions, err := v.client.Namespace(name).Changes(ctx)
+			if k := slices.IndexFunc(versions, func(c tasks.VersionChanges) bool { return c.Task == d.ID }); k >= 0 {
+				found[i] = namespaceChanges{name, versions[k]}
+			}
+			return optional(err)
+		})
+	}
+	err := together(loads...)
+	d.Unread = len(names) - len(found)
+	d.Changes = slices.DeleteFunc(found, func(c namespaceChanges) bool { return c.Namespace == "" })
 	return err
 }
 

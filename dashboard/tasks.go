@@ -27,7 +27,11 @@ func tasksPage(ctx context.Context, v *visit) (*screen, error) {
 		d.Problem = clip(err.Error(), maxMessage)
 		return s, nil
 	}
-	if form["error"] == "" { // a text search reads many tasks, so only the user repeats it
+	switch {
+	case form["error"] != "": // a text search reads many tasks, so only the user repeats it
+	case form["waiting"] != "": // the node may have to look at each queued task
+		s.Every = slowPace
+	default:
 		s.Every = normalPace
 	}
 	return s, err

@@ -25,14 +25,17 @@ func timelineOf(t *tasks.Info, attempts *tasks.Timeline) []milestone {
 	if attempts.Omitted > 0 {
 		line = append(line, milestone{Text: plural(attempts.Omitted, "attempt") + " not shown"})
 	}
-	idle := t.Submitted // beginning of the current wait
+	idle, blocked := t.Submitted, false // beginning and kind of the current wait
 	for _, a := range slices.SortedStableFunc(slices.Values(attempts.Attempts), func(a, b tasks.AttemptSpan) int { return a.Number - b.Number }) {
 		if wait := a.Started.Sub(idle); !idle.IsZero() && wait >= time.Second && attempts.Omitted == 0 {
-			line = append(line, milestone{State: "queued", Text: "Waited " + duration(wait), Detail: pastWait(t, a)})
+			line = append(line, milestone{State: "queued", Text: "Waited " + duration(wait), Detail: pastWait(t, a, blocked)})
 		}
 		m := milestone{State: a.Outcome, Text: fmt.Sprintf("Attempt %d: %s", a.Number, a.Outcome), Detail: clip(a.Cause, maxMessage), Worker: a.Worker, Time: a.Started}
 		if !a.Started.IsZero() {
 			m.Text += ", " + duration(cmp.Or(a.Ended, attempts.Time).Sub(a.Started))
+		}
+		if blocked = a.Outcome == "blocked"; blocked {
+			m.Detail = "the condition of farm.Wait was false, so the attempt had no effect"
 		}
 		line, idle = append(line, m), a.Ended
 	}
@@ -46,11 +49,14 @@ func timelineOf(t *tasks.Info, attempts *tasks.Timeline) []milestone {
 
 // pastWait describes the wait before an attempt. farm stores no past reasons, so it names only
 // those that follow from the task.
-func pastWait(t *tasks.Info, a tasks.AttemptSpan) string {
+func pastWait(t *tasks.Info, a tasks.AttemptSpan, blocked bool) string {
 	var reasons []string
-	if a.Number > 1 {
+	switch {
+	case blocked:
+		reasons = append(reasons, "a change of a namespace")
+	case a.Number > 1:
 		reasons = append(reasons, "its next attempt")
-	} else if len(t.After) > 0 {
+	case len(t.After) > 0:
 		reasons = append(reasons, "its turn after "+plural(len(t.After), "other task"))
 	}
 	if !a.Assigned.IsZero() && a.Started.Sub(a.Assigned) >= time.Second {

@@ -24,6 +24,9 @@ const (
 	sendTimeout = 30 * time.Second
 )
 
+// haste divides the intervals of updates and the lifetimes of answers. Only tests change it.
+var haste time.Duration = 1
+
 // serveUpdates sends events about a page until the browser leaves:
 //
 //	page  the new content
@@ -59,7 +62,7 @@ func serveUpdates(w http.ResponseWriter, r *http.Request, p pageRoute, v *visit)
 			return
 		}
 		select {
-		case <-time.After(s.Every):
+		case <-time.After(s.Every / haste):
 		case <-ctx.Done():
 			return
 		case <-v.ended:

@@ -15,9 +15,10 @@ const (
 	// MaxValueBytes is the greatest size of a value that pages read, as JSON, in bytes.
 	MaxValueBytes = 16 << 20
 
-	maxColumns  = 16 // columns of a table of values
-	maxCharts   = 4  // charts for the columns of a table
-	previewRows = 5  // rows of the preview of a list
+	maxElements = 1_000_000 // elements of a list with a table or chart; each needs far more memory than its JSON
+	maxColumns  = 16        // columns of a table of values
+	maxCharts   = 4         // charts for the columns of a table
+	previewRows = 5         // rows of the preview of a list
 )
 
 // display is a value in the forms that suit it.
@@ -85,12 +86,25 @@ func jsonText(value json.RawMessage, limit int) string {
 	return clip(string(value[:min(len(value), limit+1)]), limit)
 }
 
-// elementsOf returns the elements of a list, or nil for another value.
+// elementsOf returns the elements of a list, or nil for another value or more than maxElements.
 func elementsOf(value json.RawMessage) (list []json.RawMessage) {
-	if !bytes.HasPrefix(value, []byte("[")) || json.Unmarshal(value, &list) != nil {
+	if !bytes.HasPrefix(value, []byte("[")) || tooLong(value) || json.Unmarshal(value, &list) != nil {
 		return nil
 	}
 	return list
+}
+
+// tooLong reports whether a list has more than maxElements.
+func tooLong(list json.RawMessage) bool {
+	if bytes.Count(list, []byte(",")) < maxElements {
+		return false
+	}
+	var element json.RawMessage
+	d, n := json.NewDecoder(bytes.NewReader(list)), 0
+	for _, err := d.Token(); err == nil && d.More() && n <= maxElements; n++ {
+		err = d.Decode(&element)
+	}
+	return n > maxElements
 }
 
 // numbersOf returns NaN for each value that is not a number.

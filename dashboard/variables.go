@@ -14,6 +14,8 @@ const (
 	maxPreviewBytes = 512 << 10
 	// jsonGrowth is the factor by which the JSON of a preview can exceed the stored size.
 	jsonGrowth = 8
+	// maxOpenValues is the number of whole values and pictures that a process prepares at once.
+	maxOpenValues = 2
 )
 
 type variableRow struct {
@@ -49,6 +51,19 @@ func (r *variableRow) load(ctx context.Context, ns *tasks.Namespace) error {
 		r.Value.Note = firstLine(err.Error())
 	}
 	return nil
+}
+
+// openValues has one element for each request that holds a result of readValue.
+var openValues = make(chan struct{}, maxOpenValues)
+
+// reserveValue waits until the caller may use readValue.
+func reserveValue(ctx context.Context) (release func(), err error) {
+	select {
+	case openValues <- struct{}{}:
+		return func() { <-openValues }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // readValue returns the result of the task, or else the variable, that the arguments name.
@@ -90,6 +105,11 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 	if err != nil {
 		return nil, err
 	}
+	release, err := reserveValue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	value, err := readValue(ctx, v)
 	if errors.Is(err, tasks.ErrLimit) {
 		d.Value.Note = "The value has more than " + byteSize(MaxValueBytes) + " as JSON. The command above prints all of it."

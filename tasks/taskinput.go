@@ -10,8 +10,8 @@ import (
 
 // TaskInput is the code and the data with which a task was submitted. Task describes the fields.
 type TaskInput struct {
-	// Kind is cell, call, handler or fold. For tasks that only change a namespace, it is change,
-	// remove, restore or fork, and the other fields are empty.
+	// Kind is cell, call, message, handler or fold. For tasks that only change a namespace, it is
+	// change, remove, restore or fork, and the other fields are empty.
 	Kind    string
 	Source  string // for a task of a job: the program of the job, if the token can see the job
 	Call    string
@@ -32,6 +32,9 @@ func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
 	w := r.GetWork().GetWork()
 	in := &TaskInput{Kind: r.GetWork().GetKind(), Source: w.GetSource(), Call: w.GetCall(), First: w.GetFirst(),
 		Handler: w.GetHandler(), Input: w.GetInput(), Args: w.GetArgs(), Files: r.GetWork().GetFiles()}
+	if w.GetIsMessage() {
+		in.Kind = "message"
+	}
 	for _, j := range w.GetInputs() {
 		in.Inputs = append(in.Inputs, j)
 	}

@@ -26,5 +26,5 @@
     const ratio = luminance(getComputedStyle(e).color) / luminance(background(e));
     if (Math.max(ratio, 1 / ratio) < 4.5) faults.add(`low contrast in ${e.tagName}.${e.className}`);
   }
-  return [...faults].join('; ');
+  return [...faults].map((fault) => `${theme}: ${fault}`);
 }
