@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 
 	"farm/tasks"
@@ -140,7 +141,8 @@ func (b *tab) runCell(source string) {
 	b.t.Helper()
 	b.until("$('#prompt').ariaBusy != 'true'")
 	b.fill("#source", source)
-	b.do(chromedp.KeyEvent("\r", chromedp.KeyModifiers(chromedp.ModifierShift)))
+	// One event, as from a keyboard. chromedp.KeyEvent would type a newline although the page prevents that.
+	must(chromedp.Call(b.ctx, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "keyDown", Key: "Enter", Text: "\r", Modifiers: 8 /* Shift */}))(b.t)
 }
 
 func TestNotebook(t *testing.T) {

@@ -49,6 +49,7 @@ func BenchmarkPages(b *testing.B) {
 	}
 	measure("middle-page", address("tasks?state=succeeded", "cursor", cursor))
 	measure("rare-key", "tasks?key=acme")
+	measure("rare-reason", "tasks?waiting=its+start+time")
 	measure("text-search", "tasks?error=nowhere")
 	measure("whole-stream", "stream?window=all")
 }

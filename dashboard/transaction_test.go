@@ -39,6 +39,7 @@ Money -= 100
 owner.Rent += 100
 farm.Send(%[1]q, "Thank", "for the flat")`, owner))
 	b.see("#notebook", "waits for a change of namespace")
+	b.until("$('#source').value == ''")
 	id := b.eval("$('#notebook [data-state=queued]').dataset.key")
 	b.audit("blocked-cell")
 	u := f.signIn(t, f.nodes.Token())
