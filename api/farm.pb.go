@@ -6263,7 +6263,7 @@ type AttemptSpan struct {
 	Assigned      int64                  `protobuf:"varint,8,opt,name=assigned,proto3" json:"assigned,omitempty"`
 	Started       int64                  `protobuf:"varint,9,opt,name=started,proto3" json:"started,omitempty"`
 	Ended         int64                  `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`
-	Outcome       string                 `protobuf:"bytes,11,opt,name=outcome,proto3" json:"outcome,omitempty"` // running, succeeded, failed, cancelled, postponed, lost or returned
+	Outcome       string                 `protobuf:"bytes,11,opt,name=outcome,proto3" json:"outcome,omitempty"` // running, succeeded, failed, cancelled, postponed, blocked, rerun, lost or returned
 	Cause         string                 `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

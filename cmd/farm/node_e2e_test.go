@@ -153,7 +153,8 @@ func TestNodeNamesLimits(t *testing.T) {
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		cmd := nodeWithLimit(ctx, t.TempDir(), limit)
+		// glibc reserves 64 MiB for each thread, which can use up the address space before farm checks it.
+		cmd := nodeWithLimit(ctx, t.TempDir(), "export MALLOC_ARENA_MAX=1; "+limit)
 		var errs bytes.Buffer
 		cmd.Stderr = &errs
 		_ = cmd.Run()

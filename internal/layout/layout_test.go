@@ -50,7 +50,7 @@ var places = []place{
 	{pkg: "internal/text", uses: []string{"api"}},
 	{pkg: "internal/taskopts", uses: []string{"api", "leaf"}},
 	{pkg: "internal/...", uses: []string{"leaf"}},
-	{pkg: "chaos/sim/...", uses: []string{"chaos/sim/...", "replica/leases", "replica/logtime", "fsm", "scheduler", "api", "leaf"}},
+	{pkg: "chaos/sim/...", uses: []string{"chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "api", "leaf"}},
 	{pkg: "chaos/...", uses: []string{"chaos/...", "tasks", "localfarm", "api", "leaf"}, tests: []string{"namespace", "namespace/live"}},
 	{pkg: "compat", tests: []string{"localfarm", "tasks", "tasks/taskstest/conform", "api", "leaf"}},
 	{pkg: "coord"},
@@ -59,7 +59,7 @@ var places = []place{
 	{pkg: "packaging/monitoring", tests: []string{"localfarm", "tasks", "leaf"}},
 	{pkg: "embedded", uses: []string{"replica", "worker", "tasks", "leaf"}},
 	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest"}},
-	{pkg: "cmd/...", uses: []string{"cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "leaf", "replica", "worker", "namespace", "tasks", "api"}, tests: []string{"tasks/taskstest/conform"}},
+	{pkg: "cmd/...", uses: []string{"cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "leaf", "replica", "replica/monitor", "worker", "namespace", "tasks", "api"}, tests: []string{"tasks/taskstest/conform"}},
 }
 
 func isLeaf(pkg string) bool {
