@@ -59,11 +59,11 @@ func (u *httpUser) read(r *http.Response) (status int, body string) {
 }
 
 func (u *httpUser) get(path string, headers ...string) (int, string) {
-	return u.read(u.send(http.MethodGet, path, nil, headers...))
+	return u.read(u.send(http.MethodGet, path, nil, headers...)) //nolint:bodyclose // read closes it
 }
 
 func (u *httpUser) post(path string, form url.Values) (int, string) {
-	return u.read(u.send(http.MethodPost, path, form))
+	return u.read(u.send(http.MethodPost, path, form)) //nolint:bodyclose // read closes it
 }
 
 func TestGuards(t *testing.T) {

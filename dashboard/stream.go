@@ -106,8 +106,8 @@ func layOutStream(line *tasks.Timeline, window time.Duration, workers []tasks.Wo
 	}
 	d.Forgotten = line.Complete.After(d.Start)
 	span := max(d.End.Sub(d.Start), shortestWindow)
-	for i := range time.Duration(axisIntervals) {
-		d.Axis = append(d.Axis, duration(span*(i+1)/axisIntervals))
+	for i := range axisIntervals {
+		d.Axis = append(d.Axis, duration(span*time.Duration(i+1)/axisIntervals))
 	}
 	d.Legend = colourBars(bars)
 	percent := func(t time.Time) float64 { return max(100*float64(t.Sub(d.Start))/float64(span), 0) }

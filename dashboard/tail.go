@@ -58,7 +58,10 @@ func (a *account) liveOutput(task *tasks.Info) string {
 
 // follow fills a tail until the task or ctx ends. After an error, the next reader starts again.
 func (s *tailSet) follow(ctx context.Context, c *tasks.Client, id string, t *outputTail) {
-	for event := range c.Watch(ctx, id) {
+	for event, err := range c.Watch(ctx, id) {
+		if err != nil {
+			break
+		}
 		if event.Output != nil {
 			s.mu.Lock()
 			t.add(event.Output)

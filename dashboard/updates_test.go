@@ -50,7 +50,7 @@ func TestStreamsLeaveConnectionsFree(t *testing.T) {
 	u := f.signIn(t, f.nodes.Token())
 	var open []io.Reader
 	for range maxStreams {
-		events := bufio.NewReader(u.send(http.MethodGet, "queues", nil, "Accept", eventStream).Body)
+		events := bufio.NewReader(u.send(http.MethodGet, "queues", nil, "Accept", eventStream).Body) //nolint:bodyclose // the stream stays open until the test ends
 		if line := must(events.ReadString('\n'))(t); line != "event:page\n" {
 			t.Fatalf("the stream begins with %q", line)
 		}
