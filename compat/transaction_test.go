@@ -11,7 +11,7 @@ import (
 const transfer = `import ("ns/payer"; "ns/payee"); payer.n--; payee.n++`
 
 // checkNoTransactions checks that a farm with a node of the release refuses transactions. If both the
-// leader and the worker run the release, the reason is that of its compiler.
+// leader and the worker run the release, its compiler gives the reason.
 func (m *mixed) checkNoTransactions(leaderIsOld bool) {
 	m.t.Helper()
 	m.must(m.View("payer", "payee").Push(m.ctx, "n", 0))

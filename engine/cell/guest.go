@@ -13,7 +13,7 @@ import (
 )
 
 // A guest is a namespace that a cell imports. For the type checker it is another package with the
-// path main. So its types differ from those of the cell, but their unexported fields are accessible.
+// path main. So its types differ from the cell's types, but their unexported fields are accessible.
 
 // Guest describes an imported namespace.
 type Guest struct {

@@ -78,7 +78,7 @@ func (cc *checkedCell) storedVar(x ast.Expr) types.Object {
 	return nil
 }
 
-// checkStore returns an error if t names a type of another namespace than that of the variable.
+// checkStore returns an error if t names a type that the variable's namespace does not declare.
 func (cc *checkedCell) checkStore(at ast.Expr, v types.Object, t types.Type) (err error) {
 	DeclaredTypes(t, func(o *types.TypeName) {
 		if o.Pkg() == v.Pkg() {

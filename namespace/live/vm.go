@@ -51,7 +51,7 @@ type vmEngine struct {
 	storedLiterals map[string]*cell.Literal       // literals in values that were encoded since the last call of Codec, by name
 
 	guests      map[string]*vmEngine    // imported namespaces, by alias
-	ownPackages map[*types.Package]bool // packages of the loaded units, without those of guests
+	ownPackages map[*types.Package]bool // packages of this namespace's loaded units
 }
 
 func emptyVMEngine(comp *cell.Compiler) *vmEngine {
