@@ -101,6 +101,8 @@ func TestTraceFollowsTasksAcrossRestart(t *testing.T) {
 	stopNode(t, n)
 
 	n, c = startTraced(t, cfg)
+	unsampled := traceparent.Into(ctx, "00-33333333333333333333333333333333-4444444444444444-00")
+	must(c.Run(unsampled, tasks.Task{Source: "1"})) // waits for the new worker; the old one would lose the child
 	mux := tasks.NewMux()
 	tasks.Handle(mux, "h", func(ctx context.Context, _ any) (string, error) {
 		if tasks.FromContext(ctx).Number == 1 {
@@ -113,12 +115,10 @@ func TestTraceFollowsTasksAcrossRestart(t *testing.T) {
 	defer stop()
 	served := make(chan error, 1)
 	go func() { served <- c.Serve(serving, mux, tasks.WorkerOptions{}) }()
-	unsampled := traceparent.Into(ctx, "00-33333333333333333333333333333333-4444444444444444-00")
 	must(c.Run(unsampled, task)) // another trace is no conflict
 	inHandler, err := tasks.Result[string](ctx, c, "a")
 	must(nil, err)
 	must(c.Wait(ctx, "child"))
-	must(c.Run(unsampled, tasks.Task{Source: "1"}))
 	must(c.Submit(ctx, tasks.Task{ID: "root", Handler: "missing"}))
 	must(c.Cancel(ctx, "root"))
 	stop()
