@@ -52,8 +52,8 @@ func describe(h *fsm.BackupHeader, encrypted bool) Description {
 }
 
 // Save writes a backup of a running farm to w. It contains all changes that were acknowledged before
-// the call. With keys, only the holders of their secret parts can read it. The errors are those of
-// [tasks.Client.OpenBackup] and of w.
+// the call. With keys, only the holders of their secret parts can read it. It returns the same errors as
+// [tasks.Client.OpenBackup] and w.
 func Save(ctx context.Context, c *tasks.Client, w io.Writer, keys ...AgeKey) (*Description, error) {
 	stream, err := c.OpenBackup(ctx)
 	if err != nil {

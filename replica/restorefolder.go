@@ -64,7 +64,7 @@ func isRestored(name string) bool {
 	return fsm.OwnsFile(name) || slices.Contains([]string{identityPath(""), keyFile, trustFile}, name)
 }
 
-// checkEmpty returns ErrNotEmpty if a folder has data, except for that of an unfinished restore.
+// checkEmpty returns ErrNotEmpty if a folder has data, unless an unfinished restore has left it.
 func checkEmpty(dir string) error {
 	files, err := os.ReadDir(dir)
 	unfinished := checkRestored(dir) != nil

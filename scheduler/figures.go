@@ -23,7 +23,7 @@ type LostAttempt struct {
 	Started, Ended int64 // log time
 }
 
-// noteLost records attempts for TakeLost. It drops those of earlier entries, in case nobody takes them.
+// noteLost records attempts for TakeLost. It drops attempts of earlier entries, in case nobody takes them.
 func (p *placement) noteLost(begun []*TaskRecord) {
 	if len(p.lost) > 0 && p.lost[0].Ended != p.now {
 		p.lost = nil

@@ -181,7 +181,7 @@ func TestStampsNeverRepeat(t *testing.T) {
 	}
 }
 
-// TestOneNamespaceKeepsItsRecords compares the records of ordinary tasks with those of the first level.
+// TestOneNamespaceKeepsItsRecords checks that ordinary tasks have the same records as at the first level.
 func TestOneNamespaceKeepsItsRecords(t *testing.T) {
 	records := func(level uint64) plainRecords {
 		s := mustLoad(plainRecords{})
