@@ -21,7 +21,7 @@ type call struct {
 	limited    *scheduler.Token // token of the call if it has patterns; set by authorize
 	reply      func(*api.Reply)
 	waitsUntil time.Time // end of the wait for a leader; zero before that wait
-	roomWait   *roomWait // set when the submission first waits for room in its queue
+	roomWait   *roomWait // of a submission that may wait for room; set by the leader
 }
 
 // answer sends a result from this node's state, and converts its times to calendar time. Results
@@ -95,11 +95,7 @@ func (n *service) handleWrite(c *call) {
 	case *api.Call_Submit:
 		n.submit(c, op.Submit)
 	case *api.Call_Cancel:
-		if n.waitingRoom.cancel(op.Cancel.GetId(), c.limited) {
-			c.task(&api.Task{Id: op.Cancel.GetId(), State: scheduler.Cancelled.String()})
-			return
-		}
-		n.operate(c, apiconv.OperationOf(c.Call))
+		n.cancelTask(c, op.Cancel.GetId())
 	case *api.Call_Set:
 		n.changeItem(c, op.Set, false)
 	case *api.Call_Delete:
@@ -148,16 +144,19 @@ func (n *service) operate(c *call, o *apiconv.Operation) {
 		n.forward(c)
 		return
 	}
-	n.propose(c.request(cmd), func(r scheduler.Result, err error) {
-		switch {
-		case err != nil:
-			n.retry(c, err)
-		case o.Accepted(r):
-			n.show(c, o.Reply)
-		default:
-			c.refuse(o.Explain(r))
-		}
-	})
+	n.propose(c.request(cmd), func(r scheduler.Result, err error) { n.answerOperation(c, o, r, err) })
+}
+
+// answerOperation answers a call with the result of its operation's command.
+func (n *service) answerOperation(c *call, o *apiconv.Operation, r scheduler.Result, err error) {
+	switch {
+	case err != nil:
+		n.retry(c, err)
+	case o.Accepted(r):
+		n.show(c, o.Reply)
+	default:
+		c.refuse(o.Explain(r))
+	}
 }
 
 // show answers a call from the state of this node.

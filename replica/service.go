@@ -21,7 +21,7 @@ type service struct {
 	hub           *hub
 	index         *taskindex.Index
 	setQueues     setQueues
-	waitingRoom   waitingRoom
+	waitingRoom   *waitingRoom
 	forwarder     *forwarder
 	leaderStreams leaderStreams
 	dispatch      *dispatcher
@@ -36,7 +36,7 @@ func newService(r *replica, m *members) *service {
 		return live
 	})
 	n.index = taskindex.New(func(fn func(*scheduler.State)) { n.fsm.View(fn) })
-	n.waitingRoom.recheck = make(chan struct{}, 1)
+	n.waitingRoom = newWaitingRoom()
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	n.dispatch = newDispatcher(n)
 	return n

@@ -12,9 +12,11 @@ func (n *service) submit(c *call, s *api.Submit) {
 		c.fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	if s.RoomWait > 0 && c.roomWait == nil && n.waitingRoom.mustWait(s) {
-		n.waitingRoom.add(c, "")
-		return
+	if s.RoomWait > 0 && c.roomWait == nil {
+		if c.roomWait = newRoomWait(s); n.waitingRoom.mustWait(s) {
+			n.waitingRoom.add(c, "")
+			return
+		}
 	}
 	if s.Job != "" {
 		n.fsm.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })

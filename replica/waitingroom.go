@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/replica/apiconv"
 	"farm/scheduler"
 )
 
@@ -19,8 +20,16 @@ type waitingRoom struct {
 	waiting atomic.Int64  // number of waiting submissions
 	recheck chan struct{} // holds a token when run must check the submissions again
 
-	mu     sync.Mutex
-	queues map[place][]*call
+	// releasing is held while submissions are on their way from the room to the log.
+	releasing sync.Mutex
+
+	mu            sync.Mutex
+	queues        map[place][]*call
+	cancellations map[string][]*cancellation // by task ID; they are in the log, but not yet applied
+}
+
+func newWaitingRoom() *waitingRoom {
+	return &waitingRoom{recheck: make(chan struct{}, 1), queues: map[place][]*call{}, cancellations: map[string][]*cancellation{}}
 }
 
 // place is the queue and namespace in which a submission needs room.
@@ -32,8 +41,15 @@ func placeOf(s *api.Submit) place {
 
 // roomWait describes the wait of a submission for room.
 type roomWait struct {
-	since, until time.Time // message of the scheduler that refused the submission
-	why          string
+	since, until time.Time
+	why          string      // message of the scheduler that refused the submission
+	timer        *time.Timer // fires at until; nil until the submission enters the room
+}
+
+// newRoomWait returns the wait of a submission that arrives now.
+func newRoomWait(s *api.Submit) *roomWait {
+	now := time.Now()
+	return &roomWait{since: now.Add(-time.Duration(s.RoomWaited)), until: now.Add(time.Duration(s.RoomWait))}
 }
 
 // mustWait reports whether other submissions wait for the same queue and namespace. A new one
@@ -50,14 +66,15 @@ func (r *waitingRoom) mustWait(s *api.Submit) bool {
 // add lets a submission wait. A submission that has waited before returns to its old position.
 func (r *waitingRoom) add(c *call, why string) {
 	s := c.GetSubmit()
-	if c.roomWait == nil {
-		now := time.Now()
-		c.roomWait = &roomWait{since: now.Add(-time.Duration(s.RoomWaited)), until: now.Add(time.Duration(s.RoomWait))}
-		time.AfterFunc(time.Duration(s.RoomWait), func() { signal(r.recheck) })
-	}
 	r.mu.Lock()
-	if r.queues == nil {
-		r.queues = map[place][]*call{}
+	defer r.mu.Unlock()
+	for _, x := range r.cancellations[s.Id] {
+		if x.withdraw(c) {
+			return
+		}
+	}
+	if c.roomWait.timer == nil {
+		c.roomWait.timer = time.AfterFunc(time.Until(c.roomWait.until), func() { signal(r.recheck) })
 	}
 	line := r.queues[placeOf(s)]
 	if c.roomWait.why = cmp.Or(why, c.roomWait.why); c.roomWait.why == "" && len(line) > 0 {
@@ -71,7 +88,6 @@ func (r *waitingRoom) add(c *call, why string) {
 	})
 	r.queues[placeOf(s)] = slices.Insert(line, at, c)
 	r.waiting.Add(1)
-	r.mu.Unlock()
 	signal(r.recheck) // tasks may have ended since the refusal
 }
 
@@ -105,23 +121,49 @@ func (r *waitingRoom) takeFinished(free func(place) int, now time.Time) (ready, 
 	return ready, late
 }
 
-// cancel removes the submission of a task, and reports whether it was waiting here.
-// A limited token can cancel only its own submissions.
-func (r *waitingRoom) cancel(id string, limited *scheduler.Token) bool {
-	if r.waiting.Load() == 0 {
+// cancellation is a request to cancel a task, whose submissions may still wait for room.
+type cancellation struct {
+	id       string
+	limited  *scheduler.Token // a limited token can cancel only its own submissions
+	withdrew bool
+}
+
+// withdraw refuses a submission if the cancellation applies to it. The caller must hold the room's mu.
+func (x *cancellation) withdraw(c *call) bool {
+	if c.GetSubmit().GetId() != x.id || x.limited != nil && x.limited.ID != c.By {
 		return false
 	}
+	c.fail(api.Code_CONFLICT, "task %s was cancelled while it waited for room", x.id)
+	x.withdrew = true
+	return true
+}
+
+// beginCancel withdraws the submissions of a task that wait, and those that enter the room before
+// endCancel.
+func (r *waitingRoom) beginCancel(x *cancellation) {
+	r.releasing.Lock()
+	defer r.releasing.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.cancellations[x.id] = append(r.cancellations[x.id], x)
 	for p, line := range r.queues {
-		if i := slices.IndexFunc(line, func(c *call) bool { return c.GetSubmit().GetId() == id && (limited == nil || limited.ID == c.By) }); i >= 0 {
-			line[i].fail(api.Code_CONFLICT, "task %s was cancelled while it waited for room", id)
-			r.queues[p] = slices.Delete(line, i, i+1)
-			r.waiting.Add(-1)
-			return true
+		kept := slices.DeleteFunc(line, x.withdraw)
+		r.waiting.Add(int64(len(kept) - len(line)))
+		if r.queues[p] = kept; len(kept) == 0 {
+			delete(r.queues, p)
 		}
 	}
-	return false
+}
+
+// endCancel ends a cancellation, and reports whether it has withdrawn a submission.
+func (r *waitingRoom) endCancel(x *cancellation) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	rest := slices.DeleteFunc(r.cancellations[x.id], func(other *cancellation) bool { return other == x })
+	if r.cancellations[x.id] = rest; len(rest) == 0 {
+		delete(r.cancellations, x.id)
+	}
+	return x.withdrew
 }
 
 // run submits the waiting submissions as soon as they have room. It returns when ctx ends.
@@ -139,6 +181,7 @@ func (r *waitingRoom) run(ctx context.Context, n *service) {
 				return left
 			}
 		}
+		r.releasing.Lock()
 		ready, late := r.takeFinished(free, time.Now())
 		for _, c := range late {
 			c.fail(api.Code_TIMEOUT, "%s", c.roomWait.why)
@@ -146,15 +189,31 @@ func (r *waitingRoom) run(ctx context.Context, n *service) {
 		if len(ready) > 0 {
 			n.handle(ready)
 		}
+		r.releasing.Unlock()
 	}
 }
 
 // refusedSubmit answers a submission that was refused. If the submission only lacks room and
 // its client is willing to wait, it waits instead.
 func (n *service) refusedSubmit(c *call, r scheduler.Result) {
-	if r.Full && c.GetSubmit().GetRoomWait() > 0 {
+	if r.Full && c.roomWait != nil {
 		n.waitingRoom.add(c, r.Detail)
 		return
 	}
 	c.refuse(r)
+}
+
+// cancelTask cancels a task and its earlier submissions. Each of them is either in the room, or in the
+// log before the cancellation. There it creates the task, or it is refused and returns to the room
+// before the cancellation ends, because results arrive in the order of the log.
+func (n *service) cancelTask(c *call, id string) {
+	x := &cancellation{id: id, limited: c.limited}
+	n.waitingRoom.beginCancel(x)
+	n.propose(c.request(&scheduler.Cancel{ID: id}), func(r scheduler.Result, err error) {
+		if withdrew := n.waitingRoom.endCancel(x); withdrew && err == nil && r.Code == scheduler.NotFound {
+			c.task(&api.Task{Id: id, State: scheduler.Cancelled.String()})
+			return
+		}
+		n.answerOperation(c, apiconv.OperationOf(c.Call), r, err)
+	})
 }
