@@ -30,7 +30,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -39,6 +38,7 @@ import (
 	"time"
 
 	"farm/internal/credential"
+	"farm/internal/ports"
 	"farm/replica"
 	"farm/tasks"
 	"farm/worker"
@@ -119,7 +119,9 @@ func Open(ctx context.Context, dir string, o Options) (*Farm, error) {
 	if !mainCalled.Load() {
 		return nil, ErrMain
 	}
-	places, err := loadAddrs(dir, o.Replicas)
+	var claim ports.Claim
+	defer claim.Release()
+	places, err := loadAddrs(dir, o.Replicas, &claim)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +181,7 @@ const addrsFile = "embedded.json"
 
 // loadAddrs returns the addresses of the replicas in a folder, or chooses them for a new
 // folder. A single replica gets free ports at each start.
-func loadAddrs(dir string, n int) ([]nodeAddrs, error) {
+func loadAddrs(dir string, n int, claim *ports.Claim) ([]nodeAddrs, error) {
 	if n != 0 && n != 1 && n != 3 {
 		return nil, fmt.Errorf("%w: %d; use 1 or 3", ErrReplicas, n)
 	}
@@ -204,7 +206,7 @@ func loadAddrs(dir string, n int) ([]nodeAddrs, error) {
 	places = make([]nodeAddrs, max(n, 1))
 	if len(places) == 1 {
 		places[0] = nodeAddrs{"127.0.0.1:0", "127.0.0.1:0"}
-	} else if err := chooseFreePorts(places); err != nil {
+	} else if err := chooseFreePorts(places, claim); err != nil {
 		return nil, err
 	}
 	if b, err = json.Marshal(places); err != nil {
@@ -214,22 +216,13 @@ func loadAddrs(dir string, n int) ([]nodeAddrs, error) {
 }
 
 // chooseFreePorts gives each replica addresses with free ports.
-func chooseFreePorts(places []nodeAddrs) error {
-	var held []net.Listener
-	defer func() {
-		for _, l := range held {
-			_ = l.Close()
-		}
-	}()
+func chooseFreePorts(places []nodeAddrs, claim *ports.Claim) error {
 	for i := range places {
-		for _, a := range []*string{&places[i].API, &places[i].Raft} {
-			l, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				return err
-			}
-			held = append(held, l)
-			*a = l.Addr().String()
+		addrs, err := claim.ReserveAny(2)
+		if err != nil {
+			return fmt.Errorf("embedded: %w", err)
 		}
+		places[i] = nodeAddrs{API: addrs[0], Raft: addrs[1]}
 	}
 	return nil
 }

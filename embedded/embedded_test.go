@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"farm/embedded"
+	"farm/internal/ports"
 	"farm/tasks"
 )
 
@@ -62,6 +64,9 @@ func TestOpenedAgain(t *testing.T) {
 			s, err := f.Client().Status(t.Context())
 			if err != nil || len(s.Nodes) != n || len(f.Addrs()) != n {
 				t.Errorf("%d replicas: %+v, %v", n, s, err)
+			}
+			if addr := netip.MustParseAddrPort(f.Addrs()[0]); n > 1 && addr.Port() >= ports.High {
+				t.Errorf("an outgoing connection can take %s while the farm is closed", addr)
 			}
 			if err := f.Close(); err != nil || f.Close() != nil {
 				t.Errorf("close: %v", err)

@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/ports"
 )
 
 // Errors of Start and Attach.
@@ -42,14 +43,12 @@ type clusterFile struct {
 }
 
 // The first farm on a machine gets two ports for each node, from firstPort on. Other farms
-// get random ports in [lowPort, highPort). These are below the ports of outgoing
-// connections, so they are probably still free at the next start.
+// get random ports.
 const (
-	firstPort         = 7400
-	lowPort, highPort = 10_000, 32_000
-	portTries         = 100
-	maxNodes          = 9
-	pollInterval      = 20 * time.Millisecond
+	firstPort    = 7400
+	portTries    = 100
+	maxNodes     = 9
+	pollInterval = 20 * time.Millisecond
 )
 
 // lockFile opens and locks a file without waiting. It returns ErrInUse if the file is
@@ -141,88 +140,48 @@ func Attach(ctx context.Context, dir string) (*Attachment, error) {
 
 // loadNodes returns the nodes of the folder and reserves their ports. The first call
 // chooses the nodes.
-func loadNodes(dir string, n int) ([]NodeAddresses, portClaim, error) {
+func loadNodes(dir string, n int, claim *ports.Claim) ([]NodeAddresses, error) {
 	path := filepath.Join(dir, "nodes.json")
 	var list []NodeAddresses
 	err := readJSON(path, &list)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		list, ports, err := chooseNodes(n)
+		list, err := chooseNodes(n, claim)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		return list, ports, writeJSON(path, list)
+		return list, writeJSON(path, list)
 	case err != nil:
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	case n != 0 && len(list) != n:
-		return nil, nil, fmt.Errorf("%w: %s has %d nodes, not %d", ErrNodes, dir, len(list), n)
+		return nil, fmt.Errorf("%w: %s has %d nodes, not %d", ErrNodes, dir, len(list), n)
 	}
-	ports, taken := claimPorts(list)
-	if taken != "" {
-		return nil, nil, fmt.Errorf("%w: %s; %s contains the ports", ErrPort, taken, path)
+	if taken := claim.Reserve(addrsOf(list)...); taken != "" {
+		return nil, fmt.Errorf("%w: %s; %s contains the ports", ErrPort, taken, path)
 	}
-	return list, ports, nil
+	return list, nil
 }
 
-// portClaim reserves ports, so that other farms of the same user do not choose them. It
-// also works while a node is not running.
-type portClaim []*os.File
-
-func (c portClaim) release() {
-	for _, f := range c {
-		unlock(f)
-	}
-}
-
-// claimPorts reserves the ports of all nodes. If one is in use, it returns that address in
-// taken. If the reservations cannot be stored, it only checks which ports are open.
-func claimPorts(list []NodeAddresses) (ports portClaim, taken string) {
-	var addrs []string
+func addrsOf(list []NodeAddresses) (addrs []string) {
 	for _, node := range list {
 		addrs = append(addrs, node.Raft, node.API)
 	}
-	return claimAddrs(addrs)
+	return addrs
 }
 
-func claimAddrs(addrs []string) (ports portClaim, taken string) {
-	dir := filepath.Join(os.TempDir(), fmt.Sprintf("farm-ports-%d", os.Getuid()))
-	_ = os.MkdirAll(dir, 0o700)
-	for _, a := range addrs {
-		_, port, _ := net.SplitHostPort(a)
-		f, err := lockFile(filepath.Join(dir, port), unix.LOCK_EX)
-		if err == nil {
-			ports = append(ports, f)
-		}
-		if errors.Is(err, ErrInUse) || !isFree(a) {
-			ports.release()
-			return nil, a
-		}
-	}
-	return ports, ""
-}
-
-func chooseNodes(n int) ([]NodeAddresses, portClaim, error) {
+func chooseNodes(n int, claim *ports.Claim) ([]NodeAddresses, error) {
 	base := firstPort
 	for range portTries {
 		list := make([]NodeAddresses, n)
 		for i := range list {
 			list[i] = NodeAddresses{ID: fmt.Sprintf("n%d", i+1), Raft: fmt.Sprintf("127.0.0.1:%d", base+2*i), API: fmt.Sprintf("127.0.0.1:%d", base+2*i+1)}
 		}
-		if ports, taken := claimPorts(list); taken == "" {
-			return list, ports, nil
+		if claim.Reserve(addrsOf(list)...) == "" {
+			return list, nil
 		}
-		base = lowPort + 2*rand.N((highPort-lowPort)/2-maxNodes)
+		base = ports.Low + 2*rand.N((ports.High-ports.Low)/2-maxNodes)
 	}
-	return nil, nil, fmt.Errorf("%w: there are no %d free ports between %d and %d", ErrPort, 2*n, lowPort, highPort)
-}
-
-func isFree(addr string) bool {
-	l, err := net.Listen("tcp", addr)
-	if err != nil {
-		return false
-	}
-	l.Close()
-	return true
+	return nil, fmt.Errorf("%w: there are no %d free ports between %d and %d", ErrPort, 2*n, ports.Low, ports.High)
 }
 
 func readJSON(path string, v any) error {

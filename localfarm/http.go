@@ -2,7 +2,6 @@ package localfarm
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 )
@@ -17,19 +16,17 @@ func (c *Cluster) HTTPAddrs() []string { return slices.Clone(c.http) }
 // chooseHTTP reserves an HTTP port for each node. No other node depends on that port, so the folder
 // does not store it, and a random port can replace the usual one.
 func (c *Cluster) chooseHTTP() error {
-	for i, n := range c.nodes {
+	for _, n := range c.nodes {
 		api, _ := netip.ParseAddrPort(n.API)
-		port := int(api.Port()) + httpOffset
-		for try := 0; len(c.http) == i; try++ {
-			if try == portTries {
-				return fmt.Errorf("%w: there is no free port for HTTP between %d and %d", ErrPort, lowPort, highPort)
+		addr := fmt.Sprint("127.0.0.1:", int(api.Port())+httpOffset)
+		if c.ports.Reserve(addr) != "" {
+			other, err := c.ports.ReserveAny(1)
+			if err != nil {
+				return fmt.Errorf("%w: %s, and %w", ErrPort, addr, err)
 			}
-			addr := fmt.Sprintf("127.0.0.1:%d", port)
-			if ports, taken := claimAddrs([]string{addr}); taken == "" {
-				c.ports, c.http = append(c.ports, ports...), append(c.http, addr)
-			}
-			port = lowPort + rand.N(highPort-lowPort)
+			addr = other[0]
 		}
+		c.http = append(c.http, addr)
 	}
 	return nil
 }

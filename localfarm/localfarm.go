@@ -21,6 +21,7 @@ import (
 
 	"farm/internal/credential"
 	"farm/internal/platform"
+	"farm/internal/ports"
 	"farm/tasks"
 )
 
@@ -63,7 +64,7 @@ type Cluster struct {
 	lock  *os.File
 	nodes []NodeAddresses
 	http  []string // HTTP address of each node
-	ports portClaim
+	ports ports.Claim
 	grace time.Duration // StopTimeout, except in tests
 
 	token    *credential.Token // nil in an open farm
@@ -132,7 +133,7 @@ func (c *Cluster) openFolder() error {
 			c.opt.Nodes = 3
 		}
 	}
-	if c.nodes, c.ports, err = loadNodes(c.opt.Dir, c.opt.Nodes); err != nil {
+	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, &c.ports); err != nil {
 		unlock(c.lock)
 	}
 	c.procs = make([]*nodeProcess, len(c.nodes))
@@ -472,7 +473,7 @@ func (c *Cluster) Stop() error {
 	if c.withdraw != nil {
 		c.withdraw()
 	}
-	c.ports.release()
+	c.ports.Release()
 	unlock(c.lock)
 	unlock(c.users)
 	return errors.Join(errs...)

@@ -3,8 +3,6 @@ package replica
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"sync"
@@ -17,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/ports/portstest"
 	"farm/scheduler"
 )
 
@@ -27,25 +26,10 @@ type testCluster struct {
 	nodes []*Node
 }
 
-// givenAddrs holds the results of freeAddr, whose nodes may not listen yet.
-var givenAddrs sync.Map
-
-// freeAddr returns an address on which nothing listens. The system does not use its port for
-// outgoing connections, so the address stays free until a node takes it.
+// freeAddr returns an address on which nothing listens, and reserves it until the test ends.
 func freeAddr(t testing.TB) string {
 	t.Helper()
-	for range 100 {
-		address := fmt.Sprintf("127.0.0.1:%d", 10_000+rand.IntN(22_000))
-		if _, given := givenAddrs.LoadOrStore(address, true); given {
-			continue
-		}
-		if l, err := net.Listen("tcp", address); err == nil {
-			l.Close()
-			return address
-		}
-	}
-	t.Fatal("found no free port")
-	return ""
+	return portstest.Reserve(t, 1)[0]
 }
 
 func startCluster(t testing.TB) *testCluster {

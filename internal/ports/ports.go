@@ -1,0 +1,90 @@
+// Package ports reserves TCP ports for nodes on this machine that must know each other's addresses
+// before they listen.
+package ports
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"syscall"
+)
+
+// Random ports are in [Low, High). The system takes the ports of outgoing connections from a higher
+// range, so these stay free while their node does not run.
+const Low, High = 10_000, 32_000
+
+// maxTries is the number of ports in use after which ReserveAny gives up.
+const maxTries = 100
+
+// A Claim keeps the other claims of the same user away from its ports, in all processes, also while
+// nothing listens on them. The zero value has no ports. A Claim is not safe for concurrent use.
+type Claim struct{ locks []*os.File }
+
+// Reserve adds the ports of all addresses to the claim. If one is in use, it adds none and returns
+// that address. If reservations cannot be stored, it only checks that nothing listens.
+func (c *Claim) Reserve(addrs ...string) (taken string) {
+	var added Claim
+	for _, addr := range addrs {
+		if errors.Is(added.lock(addr), syscall.EWOULDBLOCK) || !isFree(addr) {
+			added.Release()
+			return addr
+		}
+	}
+	c.locks = append(c.locks, added.locks...)
+	return ""
+}
+
+// ReserveAny adds n random ports to the claim, and returns their addresses on 127.0.0.1.
+func (c *Claim) ReserveAny(n int) (addrs []string, err error) {
+	for tries := 0; len(addrs) < n; {
+		if addr := fmt.Sprint("127.0.0.1:", Low+rand.N(High-Low)); c.Reserve(addr) == "" {
+			addrs = append(addrs, addr)
+		} else if tries++; tries == maxTries {
+			return nil, fmt.Errorf("there is no free port between %d and %d", Low, High)
+		}
+	}
+	return addrs, nil
+}
+
+// Release gives up all ports of the claim. So does the end of the process.
+func (c *Claim) Release() {
+	for _, f := range c.locks {
+		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // a child shares the lock until its exec
+		_ = f.Close()
+	}
+	c.locks = nil
+}
+
+// lock locks the file that stands for the port of an address.
+func (c *Claim) lock(addr string) error {
+	_, port, _ := net.SplitHostPort(addr)
+	dir := filepath.Join(os.TempDir(), fmt.Sprint("farm-ports-", os.Getuid()))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(filepath.Join(dir, port), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	c.locks = append(c.locks, f)
+	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+}
+
+func isFree(addr string) bool {
+	// A child that is forked now would keep the listener open until its exec, and the node could not
+	// bind the port. On macOS, Listen takes this lock itself.
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return false
+	}
+	l.Close()
+	return true
+}
