@@ -5588,7 +5588,7 @@ type SearchTasks struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	List    *ListTasks             `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
 	Worker  string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`   // worker that runs the task, or had the last attempt of a finished one
-	Cause   string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`     // FailureGroup.cause, or its text before the first colon
+	Cause   string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`     // a kind, or FailureGroup.cause with or without details in place of "#"
 	Text    string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`       // text in the error or the causes, in any case
 	Waiting string                 `protobuf:"bytes,5,opt,name=waiting,proto3" json:"waiting,omitempty"` // WaitingGroup.reason
 	// Calendar times between which a finished task ended, or another one was submitted. until is

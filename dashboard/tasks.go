@@ -28,7 +28,7 @@ func tasksPage(ctx context.Context, v *visit) (*screen, error) {
 		return s, nil
 	}
 	switch {
-	case form["error"] != "": // a text search reads many tasks, so only the user repeats it
+	case form["error"] != "" || d.Page != nil && d.Page.Examined > 0: // a text search reads many tasks, so only the user repeats it
 	case form["waiting"] != "": // the node may have to look at each queued task
 		s.Every = slowPace
 	default:
@@ -51,7 +51,7 @@ func (d *taskListData) search(ctx context.Context, v *visit) error {
 	case err != nil:
 	case cursor == "" && d.Page.Next == "":
 		d.Count = &tasks.MatchCount{Tasks: len(d.Page.Tasks)}
-	case filter.ErrorText == "":
+	case filter.ErrorText == "" && d.Page.Examined == 0:
 		d.Count, err = cached(ctx, v.account, d.Filter.At("count"), slowPace, func(ctx context.Context) (*tasks.MatchCount, error) {
 			return v.client.Count(ctx, filter, "")
 		})

@@ -25,8 +25,9 @@ type Filter struct {
 	// of farm.
 
 	Worker string // ID of the worker on which they run or ended
-	// Cause selects failed tasks. It is a FailureGroup.Cause, any text that would become one, or
-	// only the kind before the colon, such as "timeout".
+	// Cause selects failed tasks. It is a kind such as "timeout", a FailureGroup.Cause, or the first
+	// line of a cause, such as "error: HTTP 404 for #". There, "#" stands for any quoted text or word
+	// with a digit.
 	Cause     string
 	ErrorText string // text in their error or in Info.Causes, in any case
 	Waiting   string // WaitingGroup.Reason of queued tasks

@@ -16,10 +16,12 @@ type TaskPage struct {
 	// Tasks are in the order of Client.List, but those that ended at the same time are ordered by
 	// ID. They have no results and no output.
 	Tasks []*Info
-	// Next is the cursor of the next page; empty at the end. A search for Filter.ErrorText can
+	// Next is the cursor of the next page; empty at the end. A search that examines tasks can
 	// continue after a page with few or no tasks.
-	Next     string
-	Examined int // number of tasks in which the node has looked for Filter.ErrorText
+	Next string
+	// Examined is the number of tasks whose errors the node has read, for Filter.ErrorText or for a
+	// Filter.Cause that is more exact than a FailureGroup.Cause.
+	Examined int
 	// Indexing reports that the node has just started and is still reading its finished tasks.
 	// The older ones are missing until then.
 	Indexing bool
@@ -46,7 +48,7 @@ func (c *Client) Search(ctx context.Context, f Filter, cursor string) (*TaskPage
 // MatchCount is the number of tasks that match a filter.
 type MatchCount struct {
 	Tasks int
-	// Next is empty if the count is complete, which it always is without Filter.ErrorText.
+	// Next is empty if the count is complete, which it always is if Examined is 0.
 	// Otherwise pass it to Count, and add the results.
 	Next     string
 	Examined int  // see TaskPage

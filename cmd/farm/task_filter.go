@@ -24,7 +24,7 @@ func filterFlags(f *tasks.Filter) []cli.Flag {
 		&cli.StringFlag{Name: "handler", Usage: "select only tasks that call the handler `NAME`", Destination: &f.Handler},
 		labelFlag("select only tasks that need the label `KEY=VALUE`; may be repeated", &f.Labels),
 		&cli.StringFlag{Name: "worker", Usage: "select only tasks that run or ended on the worker `ID`", Destination: &f.Worker},
-		&cli.StringFlag{Name: "cause", Usage: "select only tasks that failed with `CAUSE`: a kind such as timeout, or \"KIND: MESSAGE\" with any numbers", Destination: &f.Cause},
+		&cli.StringFlag{Name: "cause", Usage: "select only tasks that failed with `CAUSE`: a kind such as timeout, or \"KIND: MESSAGE\", where # stands for any number or quoted text", Destination: &f.Cause},
 		&cli.StringFlag{Name: "error", Usage: "select only tasks with `TEXT` in the error of an attempt, in any case", Destination: &f.ErrorText},
 		&cli.StringFlag{Name: "waiting", Usage: "select only queued tasks that wait for `REASON`, as the dashboard names it", Destination: &f.Waiting},
 		pastTimeFlag("since", "select only tasks that ended (if unfinished: were submitted) since `TIME`: an age such as 2h, a date, or RFC 3339", &f.Since),

@@ -43,23 +43,52 @@ func kindOf(cause string) string {
 // problem. It keeps the beginning of the first line, and writes "#" for quoted text and for each
 // word with a digit. Generalizing the result again does not change it.
 func generalize(cause string) string {
-	cause, _, _ = strings.Cut(cause, "\n")
+	cause = firstLine(cause)
 	var out []byte
 	for cause != "" && len(out) < maxGeneralBytes {
 		part, detail := nextPart(cause)
 		if cause = cause[len(part):]; detail {
 			part = "#"
-			if n := len(out); n >= 2 && out[n-2] == '#' && out[n-1] == '.' { // as in 1.5s or 10.0.0.1
-				out = out[:n-2]
-			}
 		}
 		out = append(out, part...)
 	}
 	return strings.TrimSpace(strings.ToValidUTF8(string(out[:min(len(out), maxGeneralBytes)]), ""))
 }
 
-// nextPart returns the quoted text, word or other character with which s begins.
+func firstLine(s string) string {
+	line, _, _ := strings.Cut(s, "\n")
+	return strings.TrimSpace(line)
+}
+
+// matchesCause reports whether the first line of a cause equals a pattern, in which "#" stands for
+// any detail.
+func matchesCause(pattern, cause string) bool {
+	for cause = firstLine(cause); pattern != "" && cause != ""; {
+		want, _ := nextPart(pattern)
+		part, detail := nextPart(cause)
+		if want != part && (want != "#" || !detail) {
+			return false
+		}
+		pattern, cause = pattern[len(want):], cause[len(part):]
+	}
+	return pattern == cause
+}
+
+// nextPart is like nextWord, but joins details that have a dot between them, as in 1.5s or 10.0.0.1.
 func nextPart(s string) (part string, detail bool) {
+	part, detail = nextWord(s)
+	for detail && len(part)+1 < len(s) && s[len(part)] == '.' {
+		next, joins := nextWord(s[len(part)+1:])
+		if !joins {
+			break
+		}
+		part = s[:len(part)+1+len(next)]
+	}
+	return part, detail
+}
+
+// nextWord returns the quoted text, word or other character with which s begins.
+func nextWord(s string) (part string, detail bool) {
 	if s[0] == '"' {
 		if quoted, err := strconv.QuotedPrefix(s); err == nil {
 			return quoted, true

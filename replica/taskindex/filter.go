@@ -20,7 +20,8 @@ type filter struct {
 	token        *scheduler.Token
 	scope        scheduler.Scope
 	state        scheduler.TaskState
-	cause        string
+	cause        string // a kind, or the cause of a group
+	details      string // pattern for matchesCause, if the request asks for only a part of the group
 	waiting      string
 	text         string // in lower case
 	names        []name
@@ -35,6 +36,9 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 	}
 	f := &filter{token: r.token, cause: cmp.Or(generalize(q.Cause), q.Cause), waiting: q.Waiting, text: strings.ToLower(q.Text), until: math.MaxInt64,
 		scope: scheduler.Scope{By: l.GetBy(), Namespace: l.GetNamespace(), Queue: l.GetQueue(), Needs: slices.Compact(slices.Sorted(slices.Values(l.GetNeeds())))}}
+	if line := firstLine(q.Cause); line != f.cause {
+		f.details = line
+	}
 	for f.state.String() != l.GetState() {
 		if f.state++; f.state > scheduler.Cancelled {
 			return nil, fmt.Errorf("unknown state %.40q: use queued, running, succeeded, failed or cancelled", l.GetState())
@@ -83,6 +87,14 @@ func (f *filter) hasLive(t *scheduler.TaskRecord, reasons scheduler.WaitReasons)
 	var buffer [maxNames]name
 	traits := traitsOf(t, wait)
 	return f.hasTime(t.Submitted) && containsAll(appendNames(buffer[:0], t, ""), f.names) && f.hasTraits(&traits)
+}
+
+// readsErrors reports whether the filter has conditions that only hasError can check.
+func (f *filter) readsErrors() bool { return f.text != "" || f.details != "" }
+
+// hasError reports whether a task has the text and the details of the cause.
+func (f *filter) hasError(t *scheduler.TaskRecord) bool {
+	return (f.details == "" || matchesCause(f.details, lastCause(t))) && (f.text == "" || f.hasText(t))
 }
 
 // hasText reports whether the text is in a cause of the task or in its error.

@@ -76,6 +76,33 @@ func TestReplacedState(t *testing.T) {
 	}
 }
 
+// A cause with numbers or quoted text selects only the tasks that have them.
+func TestDetailsOfCauses(t *testing.T) {
+	f := withWorker(t)
+	long := "error: " + strings.Repeat("x", maxGeneralBytes)
+	for id, cause := range map[string]string{"a": `error: "x": HTTP 404 after 1.5s`, "b": `error: "x": HTTP 500 after 1.5s`,
+		"c": "error: \"y\": HTTP 404 after 2s\nmore", "d": long + " one", "e": long + " two"} {
+		f.run(id, cause, inMail)
+	}
+	for cause, want := range map[string]string{
+		"error":                           "abcde",
+		"error: #: HTTP # after #":        "abc",
+		"error: #: HTTP 404 after #":      "ac",
+		"error: #: HTTP 40 after #":       "",
+		"error: #: HTTP # after 1.6s":     "",
+		`error: "x": HTTP # after #`:      "ab",
+		`error: "x": HTTP 404 after 1.5s`: "a",
+		long[:maxGeneralBytes]:            "de",
+		long + " one":                     "d",
+	} {
+		ids, _ := f.searchAll(&api.SearchTasks{Cause: cause}, nil)
+		_, count := f.searchAll(&api.SearchTasks{Cause: cause, Count: true}, nil)
+		if slices.Sort(ids); strings.Join(ids, "") != want || count != len(want) {
+			t.Errorf("%s finds %v and counts %d, want %q", cause, ids, count, want)
+		}
+	}
+}
+
 // Each task has its own cause, and there are more than the index groups or one search examines.
 func TestManyCauses(t *testing.T) {
 	f := withWorker(t)

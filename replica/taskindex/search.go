@@ -93,7 +93,7 @@ func (r *reader) search(request *api.SearchTasks) *api.Reply {
 func (q *searcher) open() bool { return q.err == nil && q.list.Next == "" }
 
 // needsTasks reports whether the index alone cannot answer the request.
-func (q *searcher) needsTasks() bool { return !q.request.Count || q.filter.text != "" }
+func (q *searcher) needsTasks() bool { return !q.request.Count || q.filter.readsErrors() }
 
 // hasRoom reports whether the page has room for a task that the search has found. If not, it ends
 // the page.
@@ -104,10 +104,10 @@ func (q *searcher) hasRoom() bool {
 	return q.open()
 }
 
-// add lists or counts a task if it has the text. It matches the other conditions.
+// add lists or counts a task if its error matches. It matches the other conditions.
 func (q *searcher) add(s *scheduler.State, t *scheduler.TaskRecord) {
-	if q.filter.text != "" {
-		if q.list.Examined++; !q.filter.hasText(t) {
+	if q.filter.readsErrors() {
+		if q.list.Examined++; !q.filter.hasError(t) {
 			return
 		}
 	}
