@@ -33,7 +33,8 @@ func writeMarkedState(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
-	m.ApplyBatch(command(1, submit("live", "LIVEBODY"), submit("gone", "GONEBODY"), &scheduler.Cancel{ID: "gone"}))
+	m.ApplyBatch(command(1, submit("live", "LIVEBODY"), submit("gone", "GONEBODY"), &scheduler.Cancel{ID: "gone"},
+		submit("a", ""), &scheduler.Cancel{ID: "a"}, submit("z", ""), &scheduler.Cancel{ID: "z"})) // Open checks the first and the last
 	mustClose(t, m)
 	return dir
 }
@@ -92,6 +93,47 @@ func TestCorruptValue(t *testing.T) {
 		}
 		if err := m.Close(); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: close: %v", name, err)
+		}
+	}
+}
+
+// A changed bit in a key must not make its record, or those behind it, look absent.
+func TestCorruptKey(t *testing.T) {
+	dir := t.TempDir()
+	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
+	ids := []string{"ant", "bee", "cat", "dog", "eel"}
+	for i, id := range ids {
+		m.ApplyBatch(command(uint64(i+1), submit("live-"+id, ""), submit("gone-"+id, ""), &scheduler.Cancel{ID: "gone-" + id}))
+	}
+	mustClose(t, m)
+	path := filepath.Join(dir, stateFile)
+	good, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	good = append(bytes.TrimRight(good, "\x00"), make([]byte, 4096)...)
+	read := func(id string) (err error) {
+		m, err := Open(MachineOptions{Dir: dir, FlushEvery: never, Logger: quiet(), Fatal: func(error) {}})
+		if err != nil {
+			return err
+		}
+		defer m.Close()
+		defer func() { err, _ = recover().(error) }()
+		m.View(func(s *scheduler.State) { s.Task(id) })
+		return nil
+	}
+	for _, id := range ids {
+		for _, key := range []string{"q/live-" + id, "t/gone-" + id} {
+			for bit := range 8 * len(key) {
+				changed := []byte(key)
+				changed[bit/8] ^= 1 << (bit % 8)
+				if err := os.WriteFile(path, bytes.ReplaceAll(good, []byte(key), changed), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				if err := read(key[2:]); !errors.Is(err, ErrCorrupt) {
+					t.Fatalf("%q became %q: %v", key, changed, err)
+				}
+			}
 		}
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"farm/internal/boltfile"
-	"farm/internal/wire"
 	"farm/scheduler"
 )
 
@@ -173,10 +172,10 @@ func loadState(st *store) (*overlay, *scheduler.State, error) {
 	switch {
 	case errors.As(err, &newer):
 		return nil, nil, fmt.Errorf("fsm: %w: %w", ErrNewerFormat, err)
-	case errors.Is(err, wire.ErrCorrupt):
-		return nil, nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
-	case err != nil:
+	case errors.Is(err, ErrCorrupt):
 		return nil, nil, fmt.Errorf("fsm: load state: %w", err)
+	case err != nil: // the records are intact, but do not fit together
+		return nil, nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return ov, state, nil
 }

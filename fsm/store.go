@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -65,12 +64,6 @@ type store struct {
 	idle     []*storeReader    // unused readers of the newest commit
 	lastKeys map[string]string // prefix → last key with that prefix in the newest commit; filled on demand
 	streams  map[*snapshotStream]struct{}
-}
-
-// storeReader is a read transaction. Only one goroutine at a time uses it.
-type storeReader struct {
-	tx      *bbolt.Tx
-	records *bbolt.Bucket
 }
 
 // openStore opens the state file at path, or creates it.
@@ -225,7 +218,7 @@ func appendSealed[K string | []byte](b []byte, key K, value []byte) []byte {
 
 // unseal verifies the stored form of a value and returns the value, which shares memory with b and
 // is never nil. The error is ErrCorrupt.
-func unseal(key string, b []byte) ([]byte, error) {
+func unseal[K string | []byte](key K, b []byte) ([]byte, error) {
 	n := len(b) - crcBytes
 	if n < 0 || binary.LittleEndian.Uint32(b[n:]) != recordCRC(key, b[:n]) {
 		return nil, fmt.Errorf("%w: record %q does not match its checksum", ErrCorrupt, key)
@@ -236,136 +229,6 @@ func unseal(key string, b []byte) ([]byte, error) {
 func recordCRC[K string | []byte](key K, value []byte) uint32 {
 	return crc32.Update(crc32.Checksum([]byte(key), castagnoli), castagnoli, value)
 }
-
-// ---- reading ----
-
-func (s *store) acquire() *storeReader {
-	s.mu.Lock()
-	if n := len(s.idle); n > 0 {
-		r := s.idle[n-1]
-		s.idle = s.idle[:n-1]
-		s.mu.Unlock()
-		return r
-	}
-	s.mu.Unlock()
-	tx, err := s.db.Begin(false)
-	if err != nil {
-		s.reportAndPanic(fmt.Errorf("fsm: read state: %w", err))
-	}
-	return &storeReader{tx, tx.Bucket(recordsBucket)}
-}
-
-func (s *store) release(r *storeReader) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.idle = append(s.idle, r)
-}
-
-// refresh closes the readers of older commits. No reader may be in use.
-func (s *store) refresh() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, r := range s.idle {
-		r.tx.Rollback()
-	}
-	s.idle = s.idle[:0]
-	clear(s.lastKeys)
-}
-
-// report passes an error to the machine, which then stops. It does nothing while the store is not
-// live.
-func (s *store) report(err error) {
-	if s.live.Load() {
-		s.fail(err)
-	}
-}
-
-// reportAndPanic reports an error and panics. Reads that cannot return an error use it.
-func (s *store) reportAndPanic(err error) {
-	s.report(err)
-	panic(err)
-}
-
-// get returns a copy of the value of a record, or nil if the record does not exist.
-func (s *store) get(key string) []byte {
-	if key > s.lastWithPrefix(prefixOf(key)) {
-		return nil // the usual case: new IDs are greater than all existing ones
-	}
-	r := s.acquire()
-	defer s.release(r)
-	b := r.records.Get([]byte(key))
-	if b == nil {
-		return nil
-	}
-	v, err := unseal(key, b)
-	if err != nil {
-		s.reportAndPanic(err)
-	}
-	return append([]byte{}, v...)
-}
-
-// prefixOf returns the key up to and including its first slash, or "" if it has none.
-func prefixOf(key string) string {
-	return key[:strings.IndexByte(key, '/')+1]
-}
-
-// lastWithPrefix returns the last key that begins with prefix, or "" if there is none. It searches
-// the file only once after each commit.
-func (s *store) lastWithPrefix(prefix string) string {
-	s.mu.Lock()
-	last, known := s.lastKeys[prefix]
-	s.mu.Unlock()
-	if known {
-		return last
-	}
-	r := s.acquire()
-	defer s.release(r)
-	last = findLastKey(r.records.Cursor(), prefix)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.lastKeys[strings.Clone(prefix)] = last
-	return last
-}
-
-func findLastKey(c *bbolt.Cursor, prefix string) string {
-	var k []byte
-	if n := len(prefix); n == 0 {
-		k, _ = c.Last()
-	} else if k, _ = c.Seek([]byte(prefix[:n-1] + string(prefix[n-1]+1))); k == nil { // the first key after all keys with the prefix
-		k, _ = c.Last()
-	} else {
-		k, _ = c.Prev()
-	}
-	if !bytes.HasPrefix(k, []byte(prefix)) {
-		return ""
-	}
-	return string(k)
-}
-
-// scan calls fn for the records that begin with prefix and are not less than from, in ascending
-// order, until fn returns false. It reports whether fn always returned true. value returns a copy
-// of the record's value.
-func (s *store) scan(prefix, from string, fn func(key string, value func() []byte) bool) bool {
-	r := s.acquire()
-	defer s.release(r)
-	c := r.records.Cursor()
-	for k, b := c.Seek([]byte(max(prefix, from))); k != nil && bytes.HasPrefix(k, []byte(prefix)); k, b = c.Next() {
-		key := string(k)
-		more := fn(key, func() []byte {
-			v, err := unseal(key, b)
-			if err != nil {
-				s.reportAndPanic(err)
-			}
-			return append([]byte{}, v...)
-		})
-		if !more {
-			return false
-		}
-	}
-	return true
-}
-
-// ---- writing ----
 
 // commit writes changed records and the position that they reach in one synced transaction. After
 // an error the content of the file is unknown, so the machine must stop.

@@ -1,0 +1,165 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+
+	"go.etcd.io/bbolt"
+)
+
+// storeReader is a read transaction. Only one goroutine at a time uses it.
+type storeReader struct {
+	tx      *bbolt.Tx
+	records *bbolt.Bucket
+}
+
+func (s *store) acquire() *storeReader {
+	s.mu.Lock()
+	if n := len(s.idle); n > 0 {
+		r := s.idle[n-1]
+		s.idle = s.idle[:n-1]
+		s.mu.Unlock()
+		return r
+	}
+	s.mu.Unlock()
+	tx, err := s.db.Begin(false)
+	if err != nil {
+		s.reportAndPanic(fmt.Errorf("fsm: read state: %w", err))
+	}
+	return &storeReader{tx, tx.Bucket(recordsBucket)}
+}
+
+func (s *store) release(r *storeReader) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.idle = append(s.idle, r)
+}
+
+// refresh closes the readers of older commits. No reader may be in use.
+func (s *store) refresh() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.idle {
+		r.tx.Rollback()
+	}
+	s.idle = s.idle[:0]
+	clear(s.lastKeys)
+}
+
+// report passes an error to the machine, which then stops. It does nothing while the store is not
+// live.
+func (s *store) report(err error) {
+	if s.live.Load() {
+		s.fail(err)
+	}
+}
+
+// reportAndPanic reports an error and panics. Reads that cannot return an error use it.
+func (s *store) reportAndPanic(err error) {
+	s.report(err)
+	panic(err)
+}
+
+// get returns a copy of the value of a record, or nil if the record does not exist.
+func (s *store) get(key string) []byte {
+	if key > s.lastWithPrefix(prefixOf(key)) {
+		return nil // the usual case: new IDs are greater than all existing ones
+	}
+	r := s.acquire()
+	defer s.release(r)
+	k, v := s.seek(r.records.Cursor(), []byte(key))
+	if string(k) != key {
+		return nil
+	}
+	return append([]byte{}, v...)
+}
+
+// checked verifies the record at which a cursor stands, and returns its key and value.
+func (s *store) checked(key, stored []byte) (k, value []byte) {
+	if key == nil {
+		return nil, nil
+	}
+	value, err := unseal(key, stored)
+	if err != nil {
+		s.reportAndPanic(err)
+	}
+	return key, value
+}
+
+// seek moves a cursor to the first record whose key is not less than key, and returns it, or nil.
+// A damaged key can mislead the search, so a record counts as absent only between two intact ones.
+func (s *store) seek(c *bbolt.Cursor, key []byte) (k, value []byte) {
+	if k, value = s.checked(c.Seek(key)); !bytes.Equal(k, key) {
+		s.keyBefore(c, key, k)
+		c.Seek(key)
+	}
+	return k, value
+}
+
+// keyBefore moves a cursor back after a search for key has found next. It returns the greatest key
+// that is less than key, or nil.
+func (s *store) keyBefore(c *bbolt.Cursor, key, next []byte) (previous []byte) {
+	if next == nil {
+		previous, _ = s.checked(c.Last())
+	} else {
+		previous, _ = s.checked(c.Prev())
+	}
+	if previous != nil && bytes.Compare(previous, key) >= 0 || next != nil && bytes.Compare(next, key) < 0 {
+		s.reportAndPanic(fmt.Errorf("%w: the search for record %q ends between %q and %q", ErrCorrupt, key, previous, next))
+	}
+	return previous
+}
+
+// prefixOf returns the key up to and including its first slash, or "" if it has none.
+func prefixOf(key string) string {
+	return key[:strings.IndexByte(key, '/')+1]
+}
+
+// lastWithPrefix returns the last key that begins with prefix, or "" if there is none. It searches
+// the file only once after each commit.
+func (s *store) lastWithPrefix(prefix string) string {
+	s.mu.Lock()
+	last, known := s.lastKeys[prefix]
+	s.mu.Unlock()
+	if known {
+		return last
+	}
+	r := s.acquire()
+	defer s.release(r)
+	last = s.findLastKey(r.records.Cursor(), prefix)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastKeys[strings.Clone(prefix)] = last
+	return last
+}
+
+func (s *store) findLastKey(c *bbolt.Cursor, prefix string) string {
+	var k []byte
+	if n := len(prefix); n == 0 {
+		k, _ = s.checked(c.Last())
+	} else {
+		end := append([]byte(prefix[:n-1]), prefix[n-1]+1) // greater than all keys with the prefix
+		next, _ := s.checked(c.Seek(end))
+		k = s.keyBefore(c, end, next)
+	}
+	if !bytes.HasPrefix(k, []byte(prefix)) {
+		return ""
+	}
+	return string(k)
+}
+
+// scan calls fn for the records that begin with prefix and are not less than from, in ascending
+// order, until fn returns false. It reports whether fn always returned true. value returns a copy
+// of the record's value.
+func (s *store) scan(prefix, from string, fn func(key string, value func() []byte) bool) bool {
+	r := s.acquire()
+	defer s.release(r)
+	c := r.records.Cursor()
+	for k, v := s.seek(c, []byte(max(prefix, from))); k != nil && bytes.HasPrefix(k, []byte(prefix)); k, v = s.checked(c.Next()) {
+		if !fn(string(k), func() []byte { return append([]byte{}, v...) }) {
+			return false
+		}
+	}
+	return true
+}
