@@ -15,7 +15,6 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
-	"farm/internal/failpoint"
 	"farm/tasks"
 )
 
@@ -75,6 +74,7 @@ var faults = map[string]fault{
 	"crash-log":           {"kill a node before or after a write to its log", crashAt("log.before-write", "log.after-write")},
 	"crash-state":         {"kill a node before or after a write to its state file", crashAt("state.before-commit", "state.after-commit")},
 	"crash-vote":          {"kill a node before it stores a vote", crashAt("vote.before-write")},
+	"crash-successor":     {"hand leadership to a node that dies before it takes over", crashSuccessor},
 	"crash-complete":      {"kill the leader after it has received a task's outcome, before the outcome is in the log", crashAt("complete.before-propose")},
 	"crash-parts":         {"kill a node between the upload of a large value and its commit", crashUpload},
 	"crash-snapshot":      {"kill a node before it deletes old log entries", crashAt("snapshot.write")},
@@ -693,18 +693,26 @@ func stopLeader(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 
 func rollingRestart(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	before := processIDs(x.cluster.members())
-	for _, n := range x.cluster.members() {
-		if err := x.stop(ctx, n); err != nil {
-			return "", err
-		}
-		if err := x.cluster.spawn(n); err != nil {
-			return "", err
-		}
-		if err := x.cluster.awaitHealthy(ctx); err != nil {
-			return "", err
-		}
+	if err := x.restartInTurn(ctx, x.cluster.members()); err != nil {
+		return "", err
 	}
 	return fmt.Sprintf("processes %s → %s", before, processIDs(x.cluster.members())), nil
+}
+
+// restartInTurn restarts one node after the other with additional environment variables.
+func (x *run) restartInTurn(ctx context.Context, nodes []*node, env ...string) error {
+	for _, n := range nodes {
+		if err := x.stop(ctx, n); err != nil {
+			return err
+		}
+		if err := x.cluster.spawn(n, env...); err != nil {
+			return err
+		}
+		if err := x.cluster.awaitHealthy(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func addNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
@@ -828,50 +836,4 @@ func leaveOldest(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	}
 	_, err := x.cluster.addMember()
 	return fmt.Sprintf("removed the old node %s; %d others have its state", n.id, len(x.cluster.members())), err
-}
-
-// ---- failpoints ----
-
-// crashAt returns a fault that makes a node die at one of the named failpoints.
-func crashAt(points ...string) func(context.Context, *run, *rand.Rand) (string, error) {
-	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-		point := points[r.IntN(len(points))]
-		all := x.cluster.members()
-		n := all[r.IntN(len(all))]
-		at := 1 + r.IntN(20)
-		if point == "snapshot.write" || point == "vote.before-write" {
-			at = 1 + r.IntN(2)
-		}
-		if err := x.kill(n); err != nil {
-			return "", err
-		}
-		if err := x.cluster.spawn(n, fmt.Sprintf("%s=%s:%d", failpoint.Variable, point, at)); err != nil {
-			return "", err
-		}
-		if err := x.awaitCrash(ctx, n, point); err != nil {
-			return "", err
-		}
-		return fmt.Sprintf("%s died at failpoint %s, pass %d", n.id, point, at), x.cluster.spawn(n)
-	}
-}
-
-// awaitCrash waits until a node has died at its failpoint. Meanwhile it moves the leadership,
-// because some failpoints are only reached by a leader or during an election.
-func (x *run) awaitCrash(ctx context.Context, n *node, point string) error {
-	ctx, cancel := context.WithTimeout(ctx, healthLimit)
-	defer cancel()
-	for {
-		_, sig, err := x.cluster.awaitExit(ctx, n, 2*time.Second)
-		switch {
-		case err == nil && sig == syscall.SIGKILL:
-			return nil
-		case err == nil:
-			return fmt.Errorf("%s ended before it reached failpoint %s: %s", n.id, point, x.cluster.exitDescription(n))
-		case ctx.Err() != nil:
-			return fmt.Errorf("%s did not reach failpoint %s", n.id, point)
-		}
-		if x.cluster.leader(ctx) != n {
-			_ = x.handOver(ctx) // fails if the next leader dies at its failpoint
-		}
-	}
 }

@@ -57,7 +57,7 @@ func Scenarios() []Scenario {
 		{Name: "network", About: "connections are slow or lose data", Faults: []string{"slow-links", "lossy-links"}, Traffic: busy},
 		{Name: "disk", About: "disks are full, fail or hang", Faults: []string{"disk-full", "log-error", "state-error", "disk-stall"},
 			Traffic: Traffic{Clients: 24, Mix: mixWith(everyday, map[string]int{opBig: 5, opBigGet: 5}), Pause: 20 * time.Millisecond}, smallDisk: true},
-		{Name: "crashes", About: "nodes die at chosen points of a write", Faults: []string{"crash-log", "crash-state", "crash-vote", "crash-complete", "crash-snapshot"}, Traffic: busy,
+		{Name: "crashes", About: "nodes die at chosen points of a write", Faults: []string{"crash-log", "crash-state", "crash-vote", "crash-successor", "crash-complete", "crash-snapshot"}, Traffic: busy,
 			args: []string{"--snapshot-entries", "400", "--snapshot-every", "500ms"}},
 		{Name: "damage", About: "files of stopped nodes are damaged", Faults: []string{"flip-log", "flip-state", "cut-log", "cut-state", "old-state"}, Traffic: busy, needsDamage: true},
 		{Name: "clock", About: "the clocks of one node and of all nodes are wrong for a while", Faults: []string{"clock-jumps"}, Traffic: Traffic{Clients: 16, Mix: mixWith(everyday, map[string]int{opDelayed: 20}), Pause: 30 * time.Millisecond}},

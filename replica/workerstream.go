@@ -171,7 +171,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		return err
 	}
 	for _, cmd := range cmds {
-		done := func(scheduler.Result, error) {}
+		done := func(_ scheduler.Result, err error) { x.endIfFailed(err) }
 		if c, ok := cmd.(*scheduler.Complete); ok {
 			done = func(r scheduler.Result, err error) { x.handleRefusal(c, r, err) }
 			if len(c.Submits) > 0 {
@@ -221,8 +221,18 @@ func oversizedReport(c *scheduler.Complete) *scheduler.Complete {
 		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", maxEntry), Duration: c.Duration}
 }
 
+// endIfFailed ends the stream if a command of the worker may not have reached the log, so that the
+// worker repeats it on the next stream. Nothing else would: this node can still lead, for example
+// after a failed transfer of the leadership.
+func (x *session) endIfFailed(err error) {
+	if err != nil {
+		x.End(err)
+	}
+}
+
 // handleRefusal tells the worker if its report was refused.
 func (x *session) handleRefusal(c *scheduler.Complete, r scheduler.Result, err error) {
+	x.endIfFailed(err)
 	if err == nil && r.Code == scheduler.Missing {
 		x.d.n.log.Info("chunks of a report are missing", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
 		x.d.mu.Lock()
