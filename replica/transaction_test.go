@@ -110,6 +110,10 @@ func testWaiting(x teller) {
 	if x.must(err); list[0].Attempt != 1 || list[0].Waiting != "a change of namespace w1 or w0; tasks first and second wait for each other" {
 		x.t.Errorf("%+v", list[0])
 	}
+	o, err := x.Overview(x.ctx)
+	if x.must(err); !slices.ContainsFunc(o.Waiting, func(g tasks.WaitingGroup) bool { return g.Stuck && g.Count == 2 && g.Reason == "each other (farm.Wait)" }) {
+		x.t.Errorf("the overview does not show the cycle: %+v", o.Waiting)
+	}
 	x.must(x.Namespace("w1").Set(x.ctx, "n", 10))
 	info, err := x.Wait(x.ctx, "first")
 	if x.must(err); info.RerunBy != "w1" || len(info.Causes) > 0 {

@@ -79,13 +79,18 @@ func (b *blockedTasks) take(name string) []*TaskRecord {
 	return list
 }
 
-// maxCycleSteps is the number of tasks and namespaces that the search for a cycle examines.
-const maxCycleSteps = 512
+// Numbers of tasks and namespaces that the search for a cycle examines.
+const (
+	maxCycleSteps   = 512
+	shortCycleSteps = 32 // if it runs for every waiting task
+)
 
 // Cycle returns the IDs of blocked tasks that wait for each other, beginning with t, or nil. Each of
 // them imports a namespace that the next one would change, and in which no task is in line. A new
 // task can still end the cycle.
-func (s *State) Cycle(t *TaskRecord) []string {
+func (s *State) Cycle(t *TaskRecord) []string { return s.findCycle(t, maxCycleSteps) }
+
+func (s *State) findCycle(t *TaskRecord, maxSteps int) []string {
 	if !t.Blocked() {
 		return nil
 	}
@@ -94,12 +99,12 @@ func (s *State) Cycle(t *TaskRecord) []string {
 	search = func(from *TaskRecord) []string {
 		seen[from] = true
 		for _, im := range from.Options.imports() {
-			if steps++; steps > maxCycleSteps || s.Head(im.Name) != nil {
+			if steps++; steps > maxSteps || s.Head(im.Name) != nil {
 				return nil
 			}
 			for _, next := range s.blocked.byNamespace[im.Name] {
 				switch steps++; {
-				case steps > maxCycleSteps:
+				case steps > maxSteps:
 					return nil
 				case !next.supplies(im):
 				case next == t:

@@ -25,6 +25,8 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 	switch {
 	case t.State != Queued:
 		return WaitReason{}
+	case t.Blocked() && s.findCycle(t, shortCycleSteps) != nil:
+		return WaitReason{Text: "each other (farm.Wait)", Stuck: true}
 	case t.Blocked():
 		return WaitReason{Text: "a change of a namespace (farm.Wait)"}
 	case t.awaiting:
