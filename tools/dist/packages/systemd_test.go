@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"farm/tools/dist/internal/testcmd"
@@ -32,6 +34,21 @@ func TestUnitIsValidAndHardened(t *testing.T) {
 		t.Errorf("%v: %s", err, out)
 	}
 	testcmd.Run(t, "", "systemd-analyze", "security", "--offline=yes", "--threshold=20", file) // of 100
+}
+
+// The Go runtime ends a process in the same way after SIGABRT and after a panic.
+func TestUnitRestartsACrashedNode(t *testing.T) {
+	unit, a := testcmd.Read(t, unpacked(t, "packaging/farm.service")), freeAddresses(3)
+	node := exec.Command("sh", "-c", `ulimit -c 0; exec "$@"`, "sh", unpacked(t, "farm"), "node", "--data", t.TempDir(), "--listen", a[0], "--raft", a[1], "--http", a[2])
+	node.Env = append(unitValues(unit, "Environment"), "PATH=/usr/bin")
+	start(t, node)
+	awaitStatus(t, "http://"+a[2]+"/livez", http.StatusOK)
+	node.Process.Signal(syscall.SIGABRT)
+	node.Wait()
+	final := strings.Fields(unitValues(unit, "RestartPreventExitStatus")[0])
+	if slices.Contains(final, strconv.Itoa(node.ProcessState.ExitCode())) {
+		t.Errorf("a crash ends with %v, which prevents a restart", node.ProcessState)
+	}
 }
 
 // systemCalls replaces systemd's groups, such as @process, by their calls.
