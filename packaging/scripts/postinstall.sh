@@ -7,7 +7,8 @@ getent group farm >/dev/null || groupadd --system farm
 getent passwd farm >/dev/null ||
 	useradd --system --gid farm --home-dir /var/lib/farm --no-create-home --shell /usr/sbin/nologin farm
 
-if [ ! -d /var/lib/farm ]; then
+# An empty folder of root is usually a new disk. Any other folder keeps its owner.
+if [ ! -d /var/lib/farm ] || { [ -O /var/lib/farm ] && [ -z "$(ls -A -I lost+found /var/lib/farm/ || echo unreadable)" ]; }; then
 	install -d -o farm -g farm -m 700 /var/lib/farm
 	echo "To run a node, edit /etc/farm/node.toml, and then: systemctl enable --now farm"
 fi

@@ -19,7 +19,7 @@ type rootFolder struct {
 }
 
 func newRootFolder(t *testing.T) rootFolder {
-	programs := []string{"sh", "getent", "groupadd", "useradd", "install", "rm", "rmdir", "stat"}
+	programs := []string{"sh", "getent", "groupadd", "useradd", "install", "ls", "rm", "rmdir", "stat"}
 	testcmd.Need(t, append(programs, "chroot", "ldd")...)
 	needRoot(t)
 	r := rootFolder{t, t.TempDir()}
@@ -113,4 +113,19 @@ func TestRPM(t *testing.T) {
 		testcmd.Run(t, "", "rpm", append([]string{"--root", r.dir, "--nodeps", "--noplugins"}, args...)...)
 	}
 	r.lifecycle(func(v *release) { rpm("--upgrade", v.path(host, ".rpm")) }, func() { rpm("--erase", "farm") })
+}
+
+func TestInstallWithExistingDataFolder(t *testing.T) {
+	r := newRootFolder(t)
+	r.write("/postinstall", testcmd.Read(t, testcmd.Checkout+"/packaging/scripts/postinstall.sh"))
+	for prepare, want := range map[string]string{
+		"install -d /var/lib/farm":            "farm 700",
+		"install -d /var/lib/farm/lost+found": "farm 700", // a new disk
+		"install -d /var/lib/farm/raft":       "root 755", // a node that runs without the package
+		"install -d -o 4711 /var/lib/farm":    "UNKNOWN 755",
+	} {
+		if got := r.shell("root", "rm -rf /var/lib/farm; "+prepare+"; /postinstall configure >/dev/null; stat -c '%U %a' /var/lib/farm"); got != want {
+			t.Errorf("%s: the folder has %q, want %q", prepare, got, want)
+		}
+	}
 }
