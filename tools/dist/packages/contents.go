@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -14,15 +15,20 @@ import (
 // licensesFile has the licences of the code in the binary. Most of them require this.
 const licensesFile = "docs/third-party-licenses.txt"
 
-// shippedExtensions selects the files of the checkout, so that a stray secret or log stays out.
+// shippedExtensions selects the files of the checkout.
 var shippedExtensions = []string{".md", ".png", ".svg", ".yaml", ".yml", ".json", ".toml", ".service", ".timer", ".sh"}
 
 // sharedFiles returns the files that all platforms have. binary is a farm command for this machine.
 func sharedFiles(checkout, binary string) (fileTree, error) {
 	files, source := fileTree{}, os.DirFS(checkout)
-	for _, root := range []string{"README.md", "docs", "packaging"} {
+	roots := []string{"README.md", "docs", "packaging"}
+	untracked, err := untrackedFiles(checkout, roots)
+	if err != nil {
+		return nil, err
+	}
+	for _, root := range roots {
 		err := fs.WalkDir(source, root, func(name string, _ fs.DirEntry, err error) error {
-			if err != nil || !slices.Contains(shippedExtensions, path.Ext(name)) {
+			if err != nil || !slices.Contains(shippedExtensions, path.Ext(name)) || slices.Contains(untracked, name) {
 				return err
 			}
 			data, err := fs.ReadFile(source, name)
@@ -48,6 +54,16 @@ func sharedFiles(checkout, binary string) (fileTree, error) {
 	text, err := licenses(checkout)
 	files.add(licensesFile, text)
 	return files, err
+}
+
+// untrackedFiles returns the files below roots that Git does not track, such as a manifest with a
+// secret. A copy of the source without Git has none.
+func untrackedFiles(checkout string, roots []string) ([]string, error) {
+	if _, err := os.Stat(filepath.Join(checkout, ".git")); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	list, err := output(checkout, nil, "git", append([]string{"ls-files", "-z", "--others", "--"}, roots...)...)
+	return strings.Split(list, "\x00"), err
 }
 
 var licenseName = regexp.MustCompile(`(?i)^(licen[sc]e|copying|notice)`)

@@ -59,6 +59,30 @@ func TestReleasesAreReproducible(t *testing.T) {
 	}
 }
 
+func TestUntrackedFilesStayOut(t *testing.T) {
+	dir := t.TempDir()
+	for name, content := range map[string]string{
+		"README.md": "", "docs/install.md": "", "packaging/farm.yaml": "", ".gitignore": "local.toml",
+		"go.mod": "module shop", "cmd/farm/main.go": "package main",
+	} {
+		testcmd.Write(t, filepath.Join(dir, name), content)
+	}
+	want := func(name string, shipped bool) {
+		t.Helper()
+		files, err := sharedFiles(dir, "true")
+		if _, ok := files[name]; err != nil || ok != shipped {
+			t.Errorf("%s is shipped: %v, error: %v", name, ok, err)
+		}
+	}
+	want("packaging/farm.yaml", true) // without Git
+	testcmd.Commit(t, dir)
+	want("packaging/farm.yaml", true)
+	for _, name := range []string{"packaging/secret.yaml", "packaging/local.toml"} {
+		testcmd.Write(t, filepath.Join(dir, name), "token")
+		want(name, false)
+	}
+}
+
 func TestImage(t *testing.T) {
 	testcmd.Need(t, "skopeo", "umoci", "chroot")
 	needRoot(t)
