@@ -34,6 +34,7 @@ func TestMain(m *testing.M) {
 		}
 	}
 	os.Setenv("FARM_CONFIG_DIR", filepath.Join(tested.out, "config"))
+	syscall.Umask(0o022) // other users run programs in the root folders of tests
 	m.Run()
 }
 
