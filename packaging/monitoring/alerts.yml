@@ -12,12 +12,12 @@ groups:
           description: "Start the node. If it runs, read the error on Prometheus' page of targets: the token may have expired."
 
       - alert: FarmNoLeader
-        expr: max by (job) (farm_raft_is_leader) == 0
+        expr: max by (job) (farm_raft_is_leader) == 0 or max by (job) (up{job=~".*farm.*"}) == 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }} has no leader and does no work"
+          summary: "{{ $labels.job }} has no leader that Prometheus can reach"
           description: "Start or reconnect a majority of the nodes. If their data is gone, use `farm node recover` or restore a backup."
 
       - alert: FarmMemberUnreachable

@@ -94,6 +94,8 @@ func (f *watchedFarm) failNodes() {
 	f.must(f.cluster.Kill(leader))
 	f.awaitAlert("FarmNoLeader", "")
 	f.must(f.cluster.Kill(3 - leader - victim)) // a stop would wait for its cell
+	// The alert must stay when no node is left to report.
+	f.await(`ALERTS{alertname="FarmNoLeader"} and on () count(ALERTS{alertname="FarmNodeDown"} offset 500ms) == 3`)
 }
 
 // checkDashboard checks that each query of the dashboard finds data.
@@ -104,7 +106,7 @@ func (f *watchedFarm) checkDashboard() {
 			Targets     []struct{ Expr string }
 		}
 		Templating struct {
-			List []struct{ Type, Query string }
+			List []struct{ Name, Type, Query string }
 		}
 	}
 	f.must(json.Unmarshal([]byte(f.read("grafana.json")), &dashboard))
@@ -117,9 +119,12 @@ func (f *watchedFarm) checkDashboard() {
 			f.await("(" + variables.Replace(target.Expr) + ") >= 0") // excludes NaN
 		}
 	}
+	// The menus must also offer a queue in which no task has started.
+	choices := map[string]string{"job": "farm", "queue": "images"}
 	for _, v := range dashboard.Templating.List {
 		if v.Type == "query" {
-			f.await(regexp.MustCompile(`label_values\((.*), (\w+)\)`).ReplaceAllString(variables.Replace(v.Query), "$1 unless on ($2) vector(1)"))
+			f.await(regexp.MustCompile(`label_values\((.*), (\w+)\)`).ReplaceAllString(variables.Replace(v.Query),
+				`$1 and on ($2) label_replace(vector(1), "$2", "`+choices[v.Name]+`", "", "")`))
 		}
 	}
 }
