@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/ports/portstest"
 )
 
 func TestNodeCheck(t *testing.T) {
@@ -16,7 +18,7 @@ func TestNodeCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	ports := freePorts(3)
+	ports := portstest.Reserve(t, 3)
 	valid := []string{"--data", t.TempDir() + "/new/data", "--listen", ports[0], "--raft", ports[1]}
 	check := func(args string, code int, want string) {
 		t.Helper()

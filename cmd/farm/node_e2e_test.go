@@ -5,8 +5,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +15,7 @@ import (
 	"time"
 
 	"farm/internal/failpoint"
+	"farm/internal/ports/portstest"
 )
 
 // runningNode is a "farm node" process.
@@ -51,19 +50,6 @@ func (n *runningNode) stop() {
 	_ = n.Wait()
 }
 
-// freePorts returns addresses on which nothing listens. The ports are below the range that
-// the system uses for outgoing connections.
-func freePorts(count int) (addresses []string) {
-	for len(addresses) < count {
-		address := fmt.Sprintf("127.0.0.1:%d", 10_000+rand.IntN(22_000))
-		if l, err := net.Listen("tcp", address); err == nil {
-			defer l.Close()
-			addresses = append(addresses, address)
-		}
-	}
-	return addresses
-}
-
 // The node that founds a farm of three is killed at several points. After its restart the
 // farm must become ready.
 func TestFounderRestart(t *testing.T) {
@@ -75,7 +61,7 @@ func TestFounderRestart(t *testing.T) {
 			t.Parallel()
 			ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 			defer cancel()
-			ports, dir := freePorts(6), t.TempDir()
+			ports, dir := portstest.Reserve(t, 6), t.TempDir()
 			start := func(i int, crashPoint string) *runningNode {
 				id := "n" + string(rune('1'+i))
 				return startNode(ctx, t, crashPoint, "--id", id, "--data", filepath.Join(dir, id), "--listen", ports[i], "--raft", ports[3+i],

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"farm/internal/ports/portstest"
 )
 
 // fakeSystemd sets NOTIFY_SOCKET. The function that it returns waits for a message with a prefix.
@@ -53,7 +55,7 @@ func TestSystemdWaitsWhileANodeLoads(t *testing.T) {
 }
 
 func TestSystemdSeesTheFirstNodeReadyWithoutALeader(t *testing.T) {
-	expect, ports := fakeSystemd(t), freePorts(4)
+	expect, ports := fakeSystemd(t), portstest.Reserve(t, 4)
 	start := func(i int) *runningNode {
 		n := startNode(t.Context(), t, "", "--data", t.TempDir(), "--listen", ports[i], "--raft", ports[2+i], "--join", ports[0]+","+ports[1], "--bootstrap-expect", "2")
 		t.Cleanup(n.stop)

@@ -13,6 +13,7 @@ import (
 
 	"farm/internal/clock"
 	"farm/internal/credential"
+	"farm/internal/ports/portstest"
 	"farm/tasks"
 )
 
@@ -60,7 +61,7 @@ func TestSecuredFarm(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	admin, ports := newUser(t), freePorts(10)
+	admin, ports := newUser(t), portstest.Reserve(t, 10)
 	secret, clockFile, addrs := filepath.Join(admin.dir, "secret"), filepath.Join(admin.dir, "clock"), strings.Join(ports[:3], ",")
 	nodeArgs := func(i int, more ...string) []string {
 		id := fmt.Sprint("n", i+1)
@@ -172,7 +173,7 @@ func TestOpenFarmAdmitsThatItIsOpen(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a real node")
 	}
-	ports := freePorts(3)
+	ports := portstest.Reserve(t, 3)
 	node := startNode(t.Context(), t, "", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1])
 	awaitReady(t, node)
 	u := newUser(t, "FARM_ADDR="+ports[0])
