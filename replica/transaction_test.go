@@ -111,7 +111,9 @@ func testWaiting(x teller) {
 		x.t.Errorf("%+v", list[0])
 	}
 	o, err := x.Overview(x.ctx)
-	if x.must(err); !slices.ContainsFunc(o.Waiting, func(g tasks.WaitingGroup) bool { return g.Stuck && g.Count == 2 && g.Reason == "each other (farm.Wait)" }) {
+	if x.must(err); !slices.ContainsFunc(o.Waiting, func(g tasks.WaitingGroup) bool {
+		return g.Stuck && g.Count == 2 && g.Reason == "each other (farm.Wait)"
+	}) {
 		x.t.Errorf("the overview does not show the cycle: %+v", o.Waiting)
 	}
 	x.must(x.Namespace("w1").Set(x.ctx, "n", 10))

@@ -15,7 +15,10 @@ import (
 
 // Random ports are in [Low, High). The system takes the ports of outgoing connections from a higher
 // range, so these stay free while their node does not run.
-const Low, High = 10_000, 32_000
+const (
+	Low  = 10_000
+	High = 32_000
+)
 
 // maxTries is the number of ports in use after which ReserveAny gives up.
 const maxTries = 100
