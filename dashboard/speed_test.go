@@ -3,6 +3,7 @@ package dashboard
 import (
 	"flag"
 	"io"
+	"math"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -88,6 +89,10 @@ func BenchmarkThroughput(b *testing.B) {
 	b.ReportMetric(median(without), "calls/s")
 	b.ReportMetric(median(with), "watched-calls/s")
 	b.ReportMetric(median(loss), "loss-%")
+	// The true median is between these ranks with a probability of about 95 %.
+	rank := max(int(float64(len(loss))/2-math.Sqrt(float64(len(loss)))), 0)
+	b.ReportMetric(loss[rank], "low-loss-%")
+	b.ReportMetric(loss[len(loss)-1-rank], "high-loss-%")
 }
 
 // callsPerSecond keeps 256 calls of a handler in flight for one round.

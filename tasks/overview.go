@@ -9,7 +9,7 @@ import (
 )
 
 // Overview summarises the tasks that the client's token can see. If thousands of tasks are
-// unfinished, their numbers can be slightly old: up to 8 seconds for each 100,000 of them.
+// unfinished, their numbers can be slightly old: up to 10 seconds for each 100,000 of them.
 type Overview struct {
 	Time   time.Time       // present time of the farm
 	Tasks  TaskCounts      // tasks that farm keeps, unlike Status.Tasks

@@ -10,10 +10,10 @@ const (
 	// censusAgePerTask is the time for which queries share a census, for each task in it. It is
 	// far longer than counting a task takes, so counting needs a fixed, small part of a processor,
 	// however many tasks and queries there are.
-	censusAgePerTask = int64(20 * time.Microsecond)
+	censusAgePerTask = int64(50 * time.Microsecond)
 	// censusGrace is the multiple of that time up to which a query still uses the census, and leaves
 	// the new count to Run. A page that repeats its query therefore does not wait for a count.
-	censusGrace = 4
+	censusGrace = 2
 	// censusKept is the time after which the memory of a census is released.
 	censusKept = int64(time.Minute)
 )
