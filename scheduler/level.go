@@ -20,7 +20,7 @@ const (
 	FirstLevel = 1
 	// NewestLevel is the highest level that this build supports. No release has it yet, so
 	// it may still gain rules.
-	NewestLevel = 2
+	NewestLevel = 3
 
 	// OrderedFolds is the level from which jobs can be ordered. From this level on, results
 	// that are not folded yet do not expire.
