@@ -79,7 +79,7 @@ func (s Scenario) Run(ctx context.Context, o RunOptions) (*Report, error) {
 	}
 	if s.fromRelease && o.OldBinary == "" {
 		var err error
-		if o.OldBinary, err = released.Binary(ctx); err != nil {
+		if o.OldBinary, err = released.Last.Binary(ctx); err != nil {
 			return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
 		}
 	}

@@ -21,7 +21,7 @@ const (
 
 func (b build) String() string {
 	if b == releasedBuild {
-		return released.Version
+		return released.Last.Version
 	}
 	return "the current build"
 }
@@ -40,7 +40,7 @@ func (c *cluster) command(n *node) (binary string, args []string) {
 	case releasedBuild:
 		return c.options.oldBinary, nil
 	case heldBuild:
-		return c.options.binary, []string{"--hold-level", strconv.Itoa(released.Level)}
+		return c.options.binary, []string{"--hold-level", strconv.Itoa(released.Last.Level)}
 	}
 	return c.options.binary, nil
 }
@@ -92,7 +92,7 @@ func finishUpgrade(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		ask, cancel := context.WithTimeout(ctx, askLimit)
 		defer cancel()
 		own, _ := api.NewFarmClient(n.conn).One(ask, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}})
-		return own.GetStatus().GetLevel() > released.Level
+		return own.GetStatus().GetLevel() > uint64(released.Last.Level)
 	})
 	if err != nil {
 		return "", err

@@ -421,6 +421,15 @@ func (l *load) drainedWorker() {
 
 // ---- Checks ----
 
+// compare compares the states of the nodes. It holds back new waves during that time, but submitted
+// tasks continue.
+func (l *load) compare() {
+	l.t.Helper()
+	l.hold()
+	defer l.resume()
+	l.mixed.compare()
+}
+
 // finish stops the load and checks its results.
 func (l *load) finish() {
 	l.t.Helper()

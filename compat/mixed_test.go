@@ -14,80 +14,17 @@ import (
 
 	"farm/internal/clock"
 	"farm/internal/credential"
+	"farm/internal/released"
 	"farm/localfarm"
+	"farm/scheduler"
 	"farm/tasks"
-	"farm/tasks/taskstest/conform"
 )
 
-// mixedLimit limits the duration of the test on slow machines. It usually takes a minute.
+// mixedLimit limits the duration of a test on slow machines. The longest usually takes a minute.
 const mixedLimit = 4 * time.Minute
 
 // currentBuild is the name of this version in messages.
 const currentBuild = "the current build"
-
-// needUpgrade and needLeader name tests of package conform for features that the release does not
-// have. The first ones fail while any node runs the release, the second ones while the leader does.
-var (
-	needUpgrade = []string{"earlier attempts", "thousand watches"}
-	needLeader  = []string{"content", "states", "any bytes", "context", "last failure"}
-)
-
-// Nodes of the release and of this version compute the same state from the same log,
-// whichever node is the leader. A farm can be upgraded node by node, and then secured, while it works.
-//
-// This test fails if this version schedules differently from the release. Such a change
-// must take effect only when all nodes support it.
-func TestMixedVersions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
-	t.Setenv(credential.ConfigVariable, t.TempDir())
-	old := releaseBinary(t)
-	m := startMixed(t, old)
-	// A leader of the release forgets to stop a task that is cancelled while its worker connects. So the
-	// load begins when that leader has all workers.
-	m.lead(0)
-	m.until("the workers did not connect", func() bool {
-		s, err := m.Status(m.ctx)
-		m.must(err)
-		return !slices.ContainsFunc(s.Workers, func(w tasks.WorkerStatus) bool { return w.State != "ready" })
-	})
-	load := startLoad(m)
-
-	for _, phase := range []struct {
-		leader int
-		except []string
-	}{{0, append(needLeader, needUpgrade...)}, {2, needUpgrade}} {
-		m.lead(phase.leader)
-		m.note("%s leads", m.describe(phase.leader))
-		m.checkBackup(phase.leader + 1)
-		t.Run("handlers/led by "+m.builds[phase.leader], func(t *testing.T) { conform.RunExcept(t, phase.except, m.nodes.Addrs()...) })
-		m.checkNoTransactions(phase.leader == 0)
-		m.compare(load)
-	}
-	m.passDays(load)
-	load.nextWave()
-	m.compare(load)
-
-	for _, i := range []int{0, 1} {
-		m.checkLevelHeld()
-		m.checkStaysOpen()
-		m.upgrade(i)
-		m.note("%s is upgraded", m.nodes.Nodes()[i].ID)
-		load.nextWave()
-		m.compare(load)
-	}
-	m.awaitHigherLevel()
-	m.checkTransactions()
-	load.nextWave()
-	m.secure(old)
-	load.nextWave()
-	m.compare(load)
-
-	load.finish()
-	m.compare(load)
-	m.replay()
-}
 
 // mixed is a farm whose nodes run different versions.
 type mixed struct {
@@ -99,19 +36,34 @@ type mixed struct {
 	clock  string   // path of the file with the offset of the nodes' clocks
 	builds []string // version of each node
 	begun  time.Time
+
+	release released.Release
+	old     string // path of the farm command of the release
 }
 
-// startMixed starts two nodes of the release and one of this version.
-func startMixed(t *testing.T, releaseBinary string) *mixed {
+// Numbers of nodes of a mixed farm. The node between them also runs the release.
+const (
+	oldNode = 0
+	newNode = 2
+)
+
+// startMixed starts an open farm with two nodes of a release and one of this version. Any of them
+// can be the leader. TestUpgradeKeepsWork shows how a test uses it.
+func startMixed(t *testing.T, r released.Release) *mixed {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts real nodes")
+	}
+	t.Setenv(credential.ConfigVariable, t.TempDir())
+	old := releaseBinary(t, r)
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)
 	t.Cleanup(cancel)
 	ctx, fail := context.WithCancelCause(ctx)
-	m := &mixed{t: t, ctx: ctx, fail: fail, clock: filepath.Join(t.TempDir(), "clock"), builds: []string{release, release, currentBuild}, begun: time.Now()}
+	m := &mixed{t: t, ctx: ctx, fail: fail, clock: filepath.Join(t.TempDir(), "clock"), builds: []string{r.Version, r.Version, currentBuild}, begun: time.Now(), release: r, old: old}
 	var err error
 	m.nodes, err = localfarm.Start(ctx, localfarm.ClusterOptions{
 		Open: true,
-		Dir:  t.TempDir(), Binary: releaseBinary, Binaries: []string{"", "", current}, Args: []string{"--slots", "4"},
+		Dir:  t.TempDir(), Binary: old, Binaries: []string{"", "", current}, Args: []string{"--slots", "4"},
 		Env:    []string{clock.Variable + "=" + m.clock},
 		OnExit: func(i int, err error) { m.fail(m.ending(i, err)) },
 	})
@@ -237,8 +189,65 @@ func (m *mixed) upgrade(i int) {
 	m.builds[i] = currentBuild
 }
 
-// releaseLevel is the feature level of the release.
-const releaseLevel = 1
+// upgradeAll upgrades the remaining nodes and waits for the newest feature level. It compares the
+// states of the nodes before and afterwards.
+func (m *mixed) upgradeAll() {
+	m.t.Helper()
+	m.compare()
+	for i, build := range m.builds {
+		if build != currentBuild {
+			m.upgrade(i)
+		}
+	}
+	m.awaitNewestLevel()
+	m.compare()
+}
+
+// awaitWorkers waits until the workers of all nodes are connected with the leader and take tasks.
+func (m *mixed) awaitWorkers() {
+	m.t.Helper()
+	m.until("the workers did not connect", func() bool {
+		s, err := m.Status(m.ctx)
+		m.must(err)
+		return !slices.ContainsFunc(m.nodes.Nodes(), func(n localfarm.NodeAddresses) bool {
+			return !slices.ContainsFunc(s.Workers, func(w tasks.WorkerStatus) bool { return w.ID == n.ID && w.State == "ready" })
+		})
+	})
+}
+
+// on calls fn while only node i runs cells.
+func (m *mixed) on(i int, fn func()) {
+	m.t.Helper()
+	drainOthers := func(undo bool) {
+		for other, n := range m.nodes.Nodes() {
+			if other != i {
+				_, err := m.DrainWorker(m.ctx, n.ID, undo)
+				m.must(err)
+			}
+		}
+	}
+	m.awaitWorkers()
+	drainOthers(false)
+	fn()
+	drainOthers(true)
+}
+
+// expect runs a cell, and checks the JSON of its value. The namespace can be empty.
+func (m *mixed) expect(namespace, source, want string) {
+	m.t.Helper()
+	i, err := m.Run(m.ctx, tasks.Task{Namespace: namespace, Source: source})
+	if m.must(err); string(i.Value) != want {
+		m.t.Errorf("%s is %s on %s, want %s", source, i.Value, i.Worker, want)
+	}
+}
+
+// command runs a farm command of any version with the farm, and returns its output.
+func (m *mixed) command(binary string, args ...string) (string, error) {
+	cmd := exec.CommandContext(m.ctx, binary, args...)
+	cmd.Env = append(os.Environ(), "FARM_ADDR="+strings.Join(m.nodes.Addrs(), ","))
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
 
 // checkLevelHeld checks that the farm still has the feature level of the release. It waits
 // until the status names the nodes of the release as the reason.
@@ -246,28 +255,27 @@ func (m *mixed) checkLevelHeld() {
 	m.t.Helper()
 	var old []string
 	for i, n := range m.nodes.Nodes() {
-		if m.builds[i] == release {
+		if m.builds[i] != currentBuild {
 			old = append(old, n.ID)
 		}
 	}
 	m.until(fmt.Sprintf("the status does not say that %q hold back the feature level", old), func() bool {
 		s, err := m.Status(m.ctx)
 		m.must(err)
-		if s.Level != releaseLevel {
-			m.t.Fatalf("the feature level is %d while %q run release %s", s.Level, old, release)
+		if s.Level != m.release.Level {
+			m.t.Fatalf("the feature level is %d while %q run release %s", s.Level, old, m.release.Version)
 		}
 		return slices.Equal(slices.Sorted(slices.Values(s.HeldBackBy)), old)
 	})
 }
 
-// awaitHigherLevel waits until the farm has a feature level that the release does not
-// support.
-func (m *mixed) awaitHigherLevel() {
+// awaitNewestLevel waits until the farm has the feature level of this version.
+func (m *mixed) awaitNewestLevel() {
 	m.t.Helper()
 	m.until("the feature level did not rise after the last upgrade", func() bool {
 		s, err := m.Status(m.ctx)
 		m.must(err)
-		return s.Level > releaseLevel
+		return s.Level == scheduler.NewestLevel
 	})
 	m.note("the feature level has risen")
 }
@@ -290,12 +298,9 @@ func (m *mixed) passDays(load *load) {
 }
 
 // compare waits until all nodes have reported the hash of their state after the same log
-// entry, and fails if the hashes differ. It holds back new waves during that time, but
-// submitted tasks continue.
-func (m *mixed) compare(load *load) {
+// entry, and fails if the hashes differ.
+func (m *mixed) compare() {
 	m.t.Helper()
-	load.hold()
-	defer load.resume()
 	hashes := map[uint64]map[string]string{} // by log entry and node
 	m.until("the nodes did not reach the same log entry", func() bool {
 		s, err := m.Status(m.ctx)

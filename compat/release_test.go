@@ -7,13 +7,11 @@ import (
 	"farm/internal/released"
 )
 
-const release = released.Version
-
-// releaseBinary returns the path of the farm command of the release. If the Git history is
+// releaseBinary returns the path of the farm command of a release. If the Git history is
 // incomplete, it skips the test.
-func releaseBinary(t *testing.T) string {
+func releaseBinary(t *testing.T, r released.Release) string {
 	t.Helper()
-	binary, err := released.Binary(t.Context())
+	binary, err := r.Binary(t.Context())
 	if errors.Is(err, released.ErrNoHistory) {
 		t.Skip(err)
 	}

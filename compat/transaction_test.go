@@ -33,6 +33,7 @@ func (m *mixed) checkNoTransactions(leaderIsOld bool) {
 
 func (m *mixed) checkTransactions() {
 	m.t.Helper()
+	m.must(m.View("payer", "payee").Push(m.ctx, "n", 0))
 	_, err := m.Run(m.ctx, tasks.Task{Source: transfer})
 	m.must(err)
 	m.checkBalances(-1, 1)

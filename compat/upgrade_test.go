@@ -1,0 +1,97 @@
+package compat
+
+import (
+	"slices"
+	"testing"
+
+	"farm/internal/released"
+	"farm/scheduler"
+	"farm/tasks"
+	"farm/tasks/taskstest/conform"
+)
+
+// needUpgrade and needLeader name tests of package conform for features that a release does not
+// have. The first ones fail while any node runs the release, the second ones while the leader does.
+var (
+	needUpgrade = map[released.Release][]string{released.Level1: {"earlier attempts", "thousand watches"}}
+	needLeader  = map[released.Release][]string{released.Level1: {"content", "states", "any bytes", "context", "last failure"}}
+)
+
+// Both versions use the same namespace, and a task that waits during the upgrade continues afterwards.
+func TestUpgradeKeepsWork(t *testing.T) {
+	m := startMixed(t, released.Level2)
+	m.lead(oldNode)
+	m.on(newNode, func() { m.expect("shop", "stock := 1; stock", "1") })
+	m.on(oldNode, func() { m.expect("shop", "stock++; stock", "2") })
+	order, err := m.Submit(m.ctx, tasks.Task{Namespace: "shop", Source: `import "farm"; farm.Wait(stock >= 5); stock -= 5`})
+	m.must(err)
+
+	m.upgradeAll()
+	m.expect("shop", "stock += 4; stock", "6")
+	_, err = order.Wait(m.ctx)
+	m.must(err)
+	m.expect("shop", "stock", "1")
+	m.compare()
+	m.replay()
+}
+
+// Nodes of a release and of this version compute the same state from the same log,
+// whichever node is the leader. A farm can be upgraded node by node while it works. It can be secured
+// as soon as all its nodes support that.
+//
+// This test fails if this version schedules differently from the release. Such a change
+// must take effect only when all nodes support it.
+func TestMixedVersions(t *testing.T) {
+	for _, r := range released.All {
+		t.Run(r.Version, func(t *testing.T) { upgradeUnderLoad(t, r) })
+	}
+}
+
+func upgradeUnderLoad(t *testing.T, r released.Release) {
+	m := startMixed(t, r)
+	// A leader of bd744d1 forgets to stop a task that is cancelled while its worker connects. So the
+	// load begins when that leader has all workers.
+	m.lead(oldNode)
+	m.awaitWorkers()
+	load := startLoad(m)
+
+	for _, phase := range []struct {
+		leader int
+		except []string
+	}{{oldNode, slices.Concat(needLeader[r], needUpgrade[r])}, {newNode, needUpgrade[r]}} {
+		m.lead(phase.leader)
+		m.note("%s leads", m.describe(phase.leader))
+		m.checkBackup(phase.leader + 1)
+		t.Run("handlers/led by "+m.builds[phase.leader], func(t *testing.T) { conform.RunExcept(t, phase.except, m.nodes.Addrs()...) })
+		if r.Level < scheduler.Transactions {
+			m.checkNoTransactions(phase.leader == oldNode)
+		} else {
+			m.checkTransactions()
+		}
+		load.compare()
+	}
+	m.passDays(load)
+	load.nextWave()
+	load.compare()
+
+	for i := range newNode {
+		m.checkLevelHeld()
+		if r.Level < scheduler.Security {
+			m.checkStaysOpen()
+		}
+		m.upgrade(i)
+		m.note("%s is upgraded", m.nodes.Nodes()[i].ID)
+		load.nextWave()
+		load.compare()
+	}
+	m.awaitNewestLevel()
+	m.checkTransactions()
+	load.nextWave()
+	m.secure()
+	load.nextWave()
+	load.compare()
+
+	load.finish()
+	load.compare()
+	m.replay()
+}
