@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
+	"farm/internal/names"
 	"farm/namespace"
 	"farm/replica/apiconv"
 	"farm/replica/leases"
@@ -106,8 +107,8 @@ func checkStamps(s *scheduler.State, stamps []*api.Stamp, tokens ...string) erro
 }
 
 func checkNamespace(s *scheduler.State, name string, tokens ...string) *api.Error {
-	if !scheduler.ValidName(name) {
-		return apiError(api.Code_INVALID, "%.200q is not a valid name of a namespace", name)
+	if err := names.Name.Check("namespace name", name); err != nil {
+		return apiError(api.Code_INVALID, "%v", err)
 	}
 	for _, token := range tokens {
 		if r := s.PermitsNamespace(token, name); r.Code != scheduler.OK {

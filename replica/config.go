@@ -13,6 +13,7 @@ import (
 	"farm/fsm"
 	"farm/internal/credential"
 	"farm/internal/label"
+	"farm/internal/names"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -125,7 +126,7 @@ func (c *Config) Validate() error {
 		return bad("the settings for snapshots must not be negative: %d entries, %v", c.SnapshotEntries, c.SnapshotEvery)
 	}
 	if c.ID != "" && !scheduler.ValidName(c.ID) {
-		return bad("%q is not a valid node ID", c.ID)
+		return bad("%v", names.Name.Check("node ID", c.ID))
 	}
 	if c.BootstrapExpect < 0 || c.BootstrapExpect > 9 {
 		return bad("1 to 9 nodes can found a cluster, not %d", c.BootstrapExpect)

@@ -20,7 +20,7 @@ func (n *service) listJobs(c *call, q *api.ListJobs) {
 		limit = 100
 	}
 	if limit > MaxListed {
-		c.fail(api.Code_LIMIT, "a list can have at most %d jobs", MaxListed)
+		c.fail(api.Code_LIMIT, "the request asks for %d jobs, but a list can have at most %d", q.Limit, MaxListed)
 		return
 	}
 	l := apiconv.NewJobs(q.State, limit)

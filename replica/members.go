@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/names"
 	"farm/replica/consensus"
 	"farm/scheduler"
 )
@@ -53,7 +54,7 @@ func (n *members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 	cluster := n.cluster()
 	switch level := n.level(); {
 	case !scheduler.ValidName(q.Id):
-		return refuseMember(api.Code_INVALID, "%q is not a valid node ID", q.Id)
+		return refuseMember(api.Code_INVALID, "%v", names.Name.Check("node ID", q.Id))
 	case q.Cluster != "" && q.Cluster != cluster:
 		return refuseMember(api.Code_CONFLICT, "node %s belongs to cluster %s, but this is cluster %s", q.Id, q.Cluster, cluster)
 	case n.trust().Stage > scheduler.StageOpen && !n.trust().HasNode(q.Id): // the farm was secured while the request waited

@@ -35,7 +35,7 @@ func (n *service) listNamespaces(c *call, q *api.ListNamespaces) {
 		limit = 1000
 	}
 	if limit > MaxNamespacesList {
-		c.fail(api.Code_LIMIT, "a list can have at most %d namespaces", MaxNamespacesList)
+		c.fail(api.Code_LIMIT, "the request asks for %d namespaces, but a list can have at most %d", q.Limit, MaxNamespacesList)
 		return
 	}
 	if _, err := path.Match(q.Pattern, ""); err != nil {

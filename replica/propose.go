@@ -8,17 +8,25 @@ import (
 
 	"farm/internal/chunk/transfer"
 	"farm/internal/slowlink"
+	"farm/internal/validate"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/scheduler"
 )
 
 // propose puts a command into the log and passes its result to done. After an error, it is
-// unknown whether the command will be applied.
+// unknown whether the command will be applied. An invalid command gets its result without the log.
 func (n *replica) propose(cmd scheduler.Command, done func(scheduler.Result, error)) {
-	if err := n.raft.ProposeAsync(encode(cmd), withSchedulerResult(done)); err != nil {
+	if r := validate.Command(cmd, n.levelAndTime); r != nil {
+		done(r.Result(), nil)
+	} else if err := n.raft.ProposeAsync(encode(cmd), withSchedulerResult(done)); err != nil {
 		done(scheduler.Result{}, err)
 	}
+}
+
+// levelAndTime is the validate.Farm of this node.
+func (n *replica) levelAndTime() (level uint64, now int64) {
+	return n.level(), n.farmClock.calendarTime()
 }
 
 // encode returns the encoding of a command for the log. The commands of small tasks fit into
@@ -68,6 +76,10 @@ const overloadPause = 5 * time.Millisecond
 // proposeInTurn works like propose, but waits while the log is overloaded. If it returns an
 // error, it does not call done.
 func (n *replica) proposeInTurn(cmd scheduler.Command, done func(scheduler.Result, error)) error {
+	if r := validate.Command(cmd, n.levelAndTime); r != nil {
+		done(r.Result(), nil)
+		return nil
+	}
 	b := encode(cmd)
 	for {
 		err := n.raft.ProposeAsync(b, withSchedulerResult(done))

@@ -11,6 +11,7 @@ import (
 	"farm/fsm"
 	"farm/internal/clock"
 	"farm/internal/credential"
+	"farm/internal/names"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -34,7 +35,7 @@ func (c *RestoreConfig) validate(h *fsm.BackupHeader) error {
 	case c.Data == "":
 		problem = "the path of the data folder is missing"
 	case c.ID != "" && !scheduler.ValidName(c.ID):
-		problem = fmt.Sprintf("%q is not a valid node ID", c.ID)
+		problem = names.Name.Check("node ID", c.ID).Error()
 	case c.Secret != nil && c.KeepTokens:
 		problem = "use either --secret or --keep-tokens"
 	case c.Secret != nil && !c.Secret.Founds():

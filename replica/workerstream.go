@@ -14,6 +14,8 @@ import (
 
 	"farm/api"
 	"farm/internal/failpoint"
+	"farm/internal/names"
+	"farm/internal/validate"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/leases"
@@ -80,8 +82,11 @@ func receiveHello(ctx context.Context, g api.Workers_AttachServer) (*api.Hello, 
 		if f.err != nil {
 			return nil, f.err
 		}
-		if f.m.Hello == nil || !scheduler.ValidName(f.m.Hello.Worker) {
+		if f.m.Hello == nil {
 			return nil, status.Error(codes.InvalidArgument, "the first message of a worker must contain its name")
+		}
+		if err := names.Name.Check("worker name", f.m.Hello.Worker); err != nil {
+			return nil, status.Error(codes.InvalidArgument, err.Error())
 		}
 		return f.m.Hello, nil
 	case <-ctx.Done():
@@ -166,7 +171,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		}
 		m.Completes[i] = prepared
 	}
-	cmds, err := x.Commands(m)
+	cmds, err := validate.Reports(x.Session, m, d.n.levelAndTime)
 	if err != nil {
 		return err
 	}

@@ -110,9 +110,9 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 	switch there := s.Task(c.ID) != nil; {
 	case c.Kind != Run:
 		return refuse(Invalid, "a task can submit cells and calls only")
-	case b.has(c.ID) && !ValidName(c.ID):
+	case b.has(c.ID) && !s.validID(c.ID):
 		return refuse(Invalid, "the id %s is derived twice", c.ID)
-	case (there || b.has(c.ID)) && ValidName(c.ID):
+	case (there || b.has(c.ID)) && s.validID(c.ID):
 		return s.sameWork(c, b)
 	case there: // with a derived ID, the existing task does different work
 		return refuse(Conflict, "there is a task %s, of an earlier task %s", c.ID, t.ID)

@@ -140,7 +140,7 @@ func (s *State) openJob(c *OpenJob) Result {
 		return Result{Code: Duplicate}
 	}
 	switch {
-	case !ValidName(c.ID) || (c.Fold != "" && !ValidName(c.Fold)):
+	case !s.validID(c.ID) || (c.Fold != "" && !ValidName(c.Fold)):
 		return refuse(Invalid, "a job id or namespace is not a name: %q, %q", c.ID, c.Fold)
 	case len(c.Body) > MaxBodyBytes:
 		return refuse(Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), MaxBodyBytes)

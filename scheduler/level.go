@@ -64,6 +64,9 @@ const (
 	// Transactions is the level from which tasks can import namespaces and wait for conditions, see
 	// transaction.go and blocked.go.
 	Transactions = 2
+
+	// WideIDs is the level from which the IDs of tasks and jobs can contain ':' and '@'.
+	WideIDs = 3
 )
 
 // RaiseLevel raises the feature level.

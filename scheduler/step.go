@@ -1,6 +1,10 @@
 package scheduler
 
-import "fmt"
+import (
+	"fmt"
+
+	"farm/internal/names"
+)
 
 // Code is the kind of answer to a command.
 type Code uint8
@@ -243,17 +247,14 @@ func (s *State) foundCluster(c *FoundCluster) Result {
 	return Result{Code: OK}
 }
 
-// ValidName reports whether s is a valid name of a namespace, task, job or worker: 1 to
+// ValidName reports whether s is a valid name of a namespace, queue or worker: 1 to
 // MaxIDBytes letters, digits, '.', '_' and '-', beginning with a letter, digit or '_'.
-func ValidName(s string) bool {
-	if s == "" || len(s) > MaxIDBytes || s[0] == '.' || s[0] == '-' {
-		return false
+func ValidName(s string) bool { return names.Name.Valid(s) }
+
+// validID reports whether a user can give a task or job this ID.
+func (s *State) validID(id string) bool {
+	if s.Level < WideIDs {
+		return ValidName(id)
 	}
-	for i := range len(s) {
-		c := s[i]
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-') {
-			return false
-		}
-	}
-	return true
+	return names.ID.Valid(id)
 }

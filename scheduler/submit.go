@@ -59,7 +59,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 // the earlier submissions of the same report.
 func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 	switch {
-	case !ValidName(c.ID) && !derivedFrom(parent, c.ID) || (c.Namespace != "" && !ValidName(c.Namespace)):
+	case !s.validID(c.ID) && !derivedFrom(parent, c.ID) || (c.Namespace != "" && !ValidName(c.Namespace)):
 		return refuse(Invalid, "a task id or namespace is not a name: %q, %q", c.ID, c.Namespace)
 	case c.Kind < Run || c.Kind > Commit || c.Timeout < 0 || c.Delay < 0 || c.Delay > maxDelay || c.Retries > MaxRetries:
 		return refuse(Invalid, "a field of the task is out of range")

@@ -12,6 +12,7 @@ import (
 
 	"farm/api"
 	"farm/internal/leaderstream"
+	"farm/internal/names"
 	"farm/internal/taskopts"
 	"farm/internal/text"
 )
@@ -136,8 +137,8 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 	switch {
 	case l.over:
 		return "", fmt.Errorf("submit %s: %w: the attempt is over", t.ID, ErrClosed)
-	case !derived && !validName(t.ID):
-		return "", fmt.Errorf("submit: %w: %q is not a valid task ID", ErrInvalid, t.ID)
+	case !derived && !names.ID.Valid(t.ID):
+		return "", fmt.Errorf("submit: %w: %w", ErrInvalid, names.ID.Check("task ID", t.ID))
 	case t.Job != "" && t.Job != a.Job:
 		return "", fmt.Errorf("submit %s: %w: its job %s is not the job of the submitting task", t.ID, ErrInvalid, t.Job)
 	case len(l.submits) == taskopts.MaxSubmissions:

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"farm/internal/names"
 )
 
 // HandlerFunc is a handler with JSON as input and result. If it returns an error, the attempt has
@@ -115,8 +117,8 @@ func (m *Mux) add(h *handler, options []HandlerOption) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !validName(h.name) {
-		panic(fmt.Sprintf("tasks: %q is not a valid name for a handler", h.name))
+	if err := names.Name.Check("handler name", h.name); err != nil {
+		panic("tasks: " + err.Error())
 	}
 	if m.handlers[h.name] != nil {
 		panic(fmt.Sprintf("tasks: handler %q is registered twice", h.name))
@@ -152,22 +154,6 @@ func (m *Mux) wrapped() map[string]*handler {
 		out[name] = &x
 	}
 	return out
-}
-
-// maxName is the greatest length of a name.
-const maxName = 128
-
-// validName reports whether s is valid as a name in farm.
-func validName(s string) bool {
-	if s == "" || len(s) > maxName || s[0] == '.' || s[0] == '-' {
-		return false
-	}
-	for _, c := range []byte(s) {
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-') {
-			return false
-		}
-	}
-	return true
 }
 
 // DoNotRetry wraps an error of a handler so that the task fails without a further retry.

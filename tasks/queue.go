@@ -76,6 +76,10 @@ func ParseRate(text string) (Rate, error) {
 	return Rate{Count: n, Per: d}, nil
 }
 
+// maxQueueLimit is the highest concurrency, rate and burst. The client checks it too, because a request has
+// only 32 bits for these numbers.
+const maxQueueLimit = 1_000_000
+
 func (r *Rate) wire() *api.Rate {
 	if r == nil {
 		return nil
@@ -157,14 +161,14 @@ func (c *Client) SetQueue(ctx context.Context, name string, change QueueChange) 
 		if x.from == nil {
 			continue
 		}
-		if *x.from < 0 {
-			return nil, fmt.Errorf("set queue %s: %w: a concurrency cannot be negative", name, ErrInvalid)
+		if *x.from < 0 || *x.from > maxQueueLimit {
+			return nil, fmt.Errorf("set queue %s: %w: the concurrency is %d: use 0 to %d", name, ErrInvalid, *x.from, maxQueueLimit)
 		}
 		*x.to = new(uint32(*x.from))
 	}
 	for _, r := range []*Rate{change.Rate, change.KeyRate} {
-		if r != nil && (r.Count < 0 || r.Burst < 0 || r.Per < 0) {
-			return nil, fmt.Errorf("set queue %s: %w: a rate cannot be negative", name, ErrInvalid)
+		if r != nil && (min(r.Count, r.Burst) < 0 || max(r.Count, r.Burst) > maxQueueLimit) {
+			return nil, fmt.Errorf("set queue %s: %w: the rate has %d attempts and a burst of %d: use 0 to %d for each", name, ErrInvalid, r.Count, r.Burst, maxQueueLimit)
 		}
 	}
 	return c.queue(ctx, "set queue "+name, &api.Call{Op: &api.Call_SetQueue{SetQueue: q}})

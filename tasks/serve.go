@@ -18,6 +18,7 @@ import (
 	"farm/api"
 	"farm/internal/label"
 	"farm/internal/leaderstream"
+	"farm/internal/names"
 	"farm/internal/slowlink"
 	"farm/internal/text"
 )
@@ -82,19 +83,19 @@ func (o *WorkerOptions) defaults() error {
 			*d.is = d.other
 		}
 		if *d.is < 0 {
-			return fmt.Errorf("%w: Timeout, Grace and DrainTimeout cannot be negative", ErrInvalid)
+			return fmt.Errorf("%w: Timeout, Grace and DrainTimeout cannot be negative, but one is %v", ErrInvalid, *d.is)
 		}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	switch {
-	case !validName(o.Name):
-		return fmt.Errorf("%w: %q is not a valid name for a worker", ErrInvalid, o.Name)
+	case !names.Name.Valid(o.Name):
+		return fmt.Errorf("%w: %w", ErrInvalid, names.Name.Check("worker name", o.Name))
 	case o.Slots < 1 || o.Slots > MaxSlots:
 		return fmt.Errorf("%w: a worker has 1 to %d slots, not %d", ErrInvalid, MaxSlots, o.Slots)
 	case len(o.Labels) > maxLabels:
-		return fmt.Errorf("%w: a worker has at most %d labels", ErrLimit, maxLabels)
+		return fmt.Errorf("%w: the worker has %d labels; the limit is %d", ErrLimit, len(o.Labels), maxLabels)
 	}
 	for k, v := range o.Labels {
 		if err := label.Check(k, v); err != nil {
@@ -112,7 +113,7 @@ func workerName() string {
 		host = host[:32]
 	}
 	id := NewID()
-	if name := host + "-" + id[len(id)-12:]; validName(name) {
+	if name := host + "-" + id[len(id)-12:]; names.Name.Valid(name) {
 		return name
 	}
 	return "worker-" + id[len(id)-12:]

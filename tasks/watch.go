@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/names"
 )
 
 // Event is an event of a task. Exactly one field is set.
@@ -79,7 +80,7 @@ const maxID = 1 << 10
 // not available.
 func checkID(id string) error {
 	if len(id) > maxID || !utf8.ValidString(id) {
-		return fmt.Errorf("%w: %.100q is not a valid task ID", ErrInvalid, id)
+		return fmt.Errorf("%w: %w", ErrInvalid, names.ID.Check("task ID", id))
 	}
 	return nil
 }

@@ -28,11 +28,22 @@ const maxCompletions = 100
 var completionScripts = map[string]string{
 	"bash": `# farm completion for bash: source <(farm completion bash)
 _farm() {
-    local line
+    local line word last words=()
+    for word in "${COMP_WORDS[@]:1:COMP_CWORD}"; do # bash splits IDs at : and @
+        if [[ -n $last && ($word == [:@]* || $last == *[:@]) ]]; then
+            last+=$word
+            words[${#words[@]}-1]=$last
+        else
+            last=$word
+            words+=("$word")
+        fi
+    done
+    local kept=${last%"${2-$last}"}
     COMPREPLY=()
     while IFS= read -r line; do
-        COMPREPLY+=("${line%%$'\t'*}")
-    done < <("${COMP_WORDS[0]}" __complete -- "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
+        line=${line%%$'\t'*}
+        COMPREPLY+=("${line#"$kept"}")
+    done < <("${COMP_WORDS[0]}" __complete -- "${words[@]}" 2>/dev/null)
 }
 complete -o default -F _farm farm
 `,

@@ -112,3 +112,16 @@ func TestCompletionScripts(t *testing.T) {
 		})
 	}
 }
+
+// Bash splits a word at ':' and '@', and replaces only its end.
+func TestBashCompletesIDsWithMarks(t *testing.T) {
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip("needs bash")
+	}
+	script := completionScripts["bash"] + `farm() { printf '%sample\tqueued\n' "$5"; }
+COMP_WORDS=(farm task show mail : ann @ ex) COMP_CWORD=7; _farm farm @ex; echo "${COMPREPLY[@]}"
+COMP_WORDS=(farm task show mail :) COMP_CWORD=4; _farm farm ''; echo "${COMPREPLY[@]}"`
+	if out, err := exec.CommandContext(t.Context(), "bash", "--norc", "-c", script).CombinedOutput(); string(out) != "@example\nample\n" {
+		t.Errorf("%q, %v", out, err)
+	}
+}

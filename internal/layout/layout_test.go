@@ -33,7 +33,7 @@ type place struct {
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
 	{pkg: "api/..."},
-	{pkg: "scheduler", uses: []string{"internal/wire", "internal/chunk"}},
+	{pkg: "scheduler", uses: []string{"internal/wire", "internal/chunk", "internal/names"}},
 	{pkg: "fsm", uses: []string{"scheduler", "leaf"}},
 	{pkg: "replica/consensus", uses: []string{"leaf"}, tests: []string{"fsm", "scheduler"}},
 	{pkg: "replica/...", uses: []string{"replica/...", "fsm", "scheduler", "worker", "namespace", "api", "leaf"}, tests: []string{"tasks"}},
@@ -47,6 +47,7 @@ var places = []place{
 	{pkg: "internal/chunk/transfer", uses: []string{"api", "leaf"}},
 	{pkg: "internal/leaderstream", uses: []string{"api"}},
 	{pkg: "internal/attempts", uses: []string{"api", "leaf"}},
+	{pkg: "internal/validate", uses: []string{"scheduler", "replica/leases", "api", "leaf"}},
 	{pkg: "internal/text", uses: []string{"api"}},
 	{pkg: "internal/taskopts", uses: []string{"api", "leaf"}},
 	{pkg: "internal/...", uses: []string{"leaf"}},

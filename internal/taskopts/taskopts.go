@@ -9,6 +9,7 @@ import (
 	"crypto/sha256"
 	"encoding/base32"
 	"fmt"
+	"math"
 	"reflect"
 	"strconv"
 	"strings"
@@ -22,7 +23,7 @@ import (
 const (
 	DefaultBackoff = time.Second
 	// DefaultBackoffMax is the default of the longest wait. If Backoff is more than a
-	// sixteenth of it, the longest wait is 16 times Backoff instead.
+	// sixteenth of it, the longest wait is 16 times Backoff instead, up to MaxBackoff.
 	DefaultBackoffMax = 5 * time.Minute
 	defaultDoublings  = 4
 )
@@ -38,6 +39,7 @@ const (
 const (
 	MaxRetries = 1000
 	MaxAhead   = 366 * 24 * time.Hour // latest time, counted from now
+	MaxBackoff = 24 * time.Hour       // wait before a retry
 	MaxKeep    = 90 * 24 * time.Hour  // retention of a finished task
 )
 
@@ -95,7 +97,15 @@ func (o *Values) Check() error {
 			return optionError("Labels", "%v", err)
 		}
 	}
-	return o.Unique.check()
+	return cmp.Or(checkDate("At", o.At), checkDate("Deadline", o.Deadline), o.Unique.check())
+}
+
+// checkDate refuses the times that a request cannot hold. The farm checks the others with its calendar.
+func checkDate(option string, t time.Time) error {
+	if t.IsZero() || !t.Before(time.Unix(0, 0)) && t.Before(time.Unix(0, math.MaxInt64)) {
+		return nil
+	}
+	return optionError(option, "%s is out of range: use a time after 1970 and at most %d days ahead", t.Format(time.RFC3339), MaxAhead/(24*time.Hour))
 }
 
 func (u *UniqueKey) check() error {
@@ -135,10 +145,10 @@ func (o *Values) backoffRange() (first, most time.Duration) {
 		return 0, 0
 	}
 	first = cmp.Or(o.Backoff, DefaultBackoff)
-	if o.BackoffMax > 0 || first >= MaxAhead {
+	if o.BackoffMax > 0 || first >= MaxBackoff {
 		return first, max(first, o.BackoffMax)
 	}
-	return first, max(DefaultBackoffMax, min(first<<defaultDoublings, MaxAhead))
+	return first, max(DefaultBackoffMax, min(first<<defaultDoublings, MaxBackoff))
 }
 
 // FromRequest returns the options in a request. It is the inverse of FillRequest.

@@ -77,7 +77,7 @@ func TestBackoffMax(t *testing.T) {
 		{10 * time.Minute, 0, 160 * time.Minute},
 		{10 * time.Minute, 5 * time.Minute, 10 * time.Minute},
 		{10 * time.Minute, time.Hour, time.Hour},
-		{100 * 24 * time.Hour, 0, MaxAhead},
+		{2 * time.Hour, 0, MaxBackoff},
 	} {
 		var s api.Submit
 		if err := (&Values{Retries: 9, Backoff: c.first, BackoffMax: c.most}).FillRequest(&s); err != nil || time.Duration(s.BackoffMax) != c.want {

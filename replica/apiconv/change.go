@@ -13,7 +13,7 @@ const MaxChanged = 1000
 // TaskCommands returns the commands that a request asks for, one for each task.
 func TaskCommands(q *api.ChangeTasks) ([]scheduler.Command, error) {
 	if len(q.Ids) > MaxChanged {
-		return nil, fmt.Errorf("a request can change at most %d tasks", MaxChanged)
+		return nil, fmt.Errorf("the request changes %d tasks; the limit is %d", len(q.Ids), MaxChanged)
 	}
 	out := make([]scheduler.Command, len(q.Ids))
 	for i, id := range q.Ids {

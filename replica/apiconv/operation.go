@@ -141,7 +141,7 @@ func ShowKeyHolder(id string) View {
 func listTasks(q *api.ListTasks) View {
 	return func(s *scheduler.State) *api.Reply {
 		if q.Limit > MaxListed {
-			return Failure(api.Code_LIMIT, "a list can have at most %d tasks", MaxListed)
+			return Failure(api.Code_LIMIT, "the request asks for %d tasks, but a list can have at most %d", q.Limit, MaxListed)
 		}
 		list, err := tasks(s, q)
 		if err != nil {

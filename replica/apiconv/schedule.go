@@ -1,14 +1,17 @@
 package apiconv
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
 	"farm/internal/cron"
+	"farm/internal/names"
 	"farm/scheduler"
 )
 
@@ -19,16 +22,12 @@ const missedAfter = time.Minute
 // catchUpNames contains the names of the policies in the API.
 var catchUpNames = []string{scheduler.CatchUpNone: "none", scheduler.CatchUpOne: "one", scheduler.CatchUpAll: "all"}
 
-func catchUpOf(name string) (c scheduler.CatchUp) {
-	if name == "" {
-		return scheduler.CatchUpNone
+func catchUpOf(name string) (scheduler.CatchUp, error) {
+	i := slices.Index(catchUpNames, cmp.Or(name, "none"))
+	if i < 0 {
+		return 0, fmt.Errorf("unknown catch-up policy %s: use none, one or all", names.Quote(name))
 	}
-	for i, n := range catchUpNames {
-		if n == name {
-			c = scheduler.CatchUp(i)
-		}
-	}
-	return c // the scheduler refuses 0
+	return scheduler.CatchUp(i), nil
 }
 
 // schedulePlan computes the times of a schedule.
@@ -154,6 +153,10 @@ func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*sched
 	if err != nil {
 		return nil, err
 	}
+	catchUp, err := catchUpOf(s.CatchUp)
+	if err != nil {
+		return nil, err
+	}
 	task, err := Submit(s.Task)
 	if err != nil {
 		return nil, err
@@ -161,7 +164,7 @@ func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*sched
 	if old != nil {
 		now = max(now, old.Last) // a schedule fires only once for each time, even if the calendar is set back
 	}
-	c := &scheduler.PutSchedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: catchUpOf(s.CatchUp), Task: task,
+	c := &scheduler.PutSchedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: catchUp, Task: task,
 		Next: p.after(now), Replace: q.Replace}
 	keepBody(old, c)
 	return c, nil

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/names"
 	"farm/scheduler"
 )
 
@@ -15,13 +16,16 @@ import (
 var errNoWork = errors.New("the task has no work: give it source code or a handler")
 
 // Submit returns the command that submits a task for a client, another task or a schedule. An error
-// describes a mistake in the request. The scheduler checks the options.
+// describes a mistake in the request. Package validate checks the options.
 func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	if s.GetWork() == nil {
 		return nil, errNoWork
 	}
 	if err := checkHandler(s); err != nil {
 		return nil, err
+	}
+	if s.AfterWhen != "" && !slices.Contains(conditionNames, s.AfterWhen) {
+		return nil, fmt.Errorf("unknown condition %s for the dependencies: use all, any or finished", names.Quote(s.AfterWhen))
 	}
 	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(s.Work) // deterministic, because the scheduler compares bodies
 	if err != nil {
@@ -54,7 +58,7 @@ func checkHandler(s *api.Submit) error {
 	switch {
 	case w.Handler == "":
 	case !scheduler.ValidName(w.Handler):
-		return errors.New("invalid handler name: " + w.Handler)
+		return names.Name.Check("handler name", w.Handler)
 	case s.Namespace != "":
 		return errors.New("a task with a handler cannot have a namespace: handlers run in the worker's own process")
 	case w.Source != "" || w.Call != "" || w.Set != nil || len(w.Inputs) > 0 || len(w.Files) > 0:
@@ -107,8 +111,7 @@ func uniqueKey(u *scheduler.UniqueKey) *api.Unique {
 // conditionNames contains the values of Submit.AfterWhen in the API.
 var conditionNames = []string{scheduler.AllSucceeded: "all", scheduler.AnySucceeded: "any", scheduler.AllFinished: "finished"}
 
-// timingOf returns the times and dependencies of a submission. If the condition is unknown, AfterWhen
-// stays 0, and the scheduler refuses the task.
+// timingOf returns the times and dependencies of a submission.
 func timingOf(s *api.Submit) scheduler.Timing {
 	t := scheduler.Timing{Backoff: s.Backoff, BackoffMax: s.BackoffMax, Deadline: s.Deadline, Within: s.Within, At: s.At, Keep: s.Keep, After: s.After}
 	for w, name := range conditionNames {

@@ -29,7 +29,7 @@ type spanPicker struct {
 func (r *reader) listAttempts(q *api.ListAttempts) *api.Reply {
 	switch {
 	case q.Limit > MaxAttempts:
-		return apiconv.Failure(api.Code_LIMIT, "a list can have at most %d attempts", MaxAttempts)
+		return apiconv.Failure(api.Code_LIMIT, "the request asks for %d attempts, but a list can have at most %d", q.Limit, MaxAttempts)
 	case q.Window < 0:
 		return apiconv.Failure(api.Code_INVALID, "the window cannot be negative")
 	}

@@ -71,7 +71,7 @@ type searcher struct {
 func (r *reader) search(request *api.SearchTasks) *api.Reply {
 	limit := cmp.Or(request.GetList().GetLimit(), apiconv.DefaultListed)
 	if limit > apiconv.MaxListed {
-		return apiconv.Failure(api.Code_LIMIT, "a list can have at most %d tasks", apiconv.MaxListed)
+		return apiconv.Failure(api.Code_LIMIT, "the request asks for %d tasks, but a list can have at most %d", limit, apiconv.MaxListed)
 	}
 	f, err1 := r.newFilter(request)
 	from, err2 := parseCursor(request.GetList().GetFrom())

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/validate"
 	"farm/replica/apiconv"
 	"farm/replica/leases"
 	"farm/replica/taskindex"
@@ -134,6 +135,9 @@ func (n *fakeNode) tick() {
 
 // step applies a command and its effects. The caller must hold mu.
 func (n *fakeNode) step(c scheduler.Command) scheduler.Result {
+	if r := validate.Command(c, n.levelAndTime); r != nil {
+		return r.Result()
+	}
 	n.state.Advance(n.clock())
 	r := n.state.Step(c)
 	effects := slices.Clone(n.state.Effects())
@@ -155,6 +159,9 @@ func (n *fakeNode) step(c scheduler.Command) scheduler.Result {
 	}
 	return r
 }
+
+// levelAndTime is the validate.Farm of the node. The caller must hold mu.
+func (n *fakeNode) levelAndTime() (level uint64, now int64) { return n.state.Level, n.clock() }
 
 func jobKey(id string) string { return "/" + id }
 

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/validate"
 	"farm/replica/apiconv"
 	"farm/replica/leases"
 	"farm/scheduler"
@@ -123,7 +124,7 @@ func (n *fakeNode) handleMessage(x *workerSession, m *api.FromWorker) error {
 			l.send(&api.Event{Event: &api.Event_Progress{Progress: p}})
 		}
 	}
-	commands, err := x.Commands(m)
+	commands, err := validate.Reports(x.Session, m, n.levelAndTime)
 	if err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}

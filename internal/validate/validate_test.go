@@ -1,0 +1,142 @@
+package validate
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/scheduler"
+)
+
+type records map[string][]byte
+
+func (r records) Get(key string) []byte        { return r[key] }
+func (r records) Put(key string, value []byte) { r[key] = value }
+func (r records) Delete(key string)            { delete(r, key) }
+func (r records) Scan(prefix, from string, fn func(string, []byte) bool) {
+	for _, k := range slices.Sorted(maps.Keys(r)) {
+		if strings.HasPrefix(k, prefix) && k >= from && !fn(k, r[k]) {
+			return
+		}
+	}
+}
+
+const today = int64(1_800_000_000 * time.Second)
+
+// generator makes commands in which all fields are ordinary, except for at most one, which is at or
+// beyond the edge of its rule.
+type generator struct {
+	*rand.Rand
+	left int    // fields before the unusual one
+	text string // its value, as a message must show it
+}
+
+func field[T any](g *generator, show func(T) string, ordinary T, edges ...T) T {
+	if g.left--; g.left != -1 {
+		return ordinary
+	}
+	v := edges[g.IntN(len(edges))]
+	g.text = show(v)
+	return v
+}
+
+func (g *generator) name(ordinary string) string {
+	var random strings.Builder
+	for range 1 + g.IntN(4) {
+		random.WriteRune([]rune("aZ7_.-:@/ *é\n")[g.IntN(13)])
+	}
+	long := strings.Repeat("n", []int{64, 128, 256}[g.IntN(3)]+g.IntN(2))
+	return field(g, func(s string) string { return fmt.Sprintf("%.60q", s) }, ordinary, "", random.String(), "x"+random.String(), long)
+}
+
+func (g *generator) duration(ordinary, least, most int64) int64 {
+	return field(g, func(d int64) string { return time.Duration(d).String() }, ordinary, -1, least-1, least, most, most+1)
+}
+
+func (g *generator) count(ordinary, most uint32) uint32 {
+	return field(g, func(n uint32) string { return fmt.Sprint(n) }, ordinary, 0, most, most+1)
+}
+
+func (g *generator) date() int64 {
+	return field(g, func(t int64) string { return time.Unix(0, t).UTC().Format(time.RFC3339) }, 0, -1, today+scheduler.MaxAhead, today+scheduler.MaxAhead+1)
+}
+
+func (g *generator) list(prefix string, most uint32) (list []string) {
+	for i := range g.count(0, most) {
+		list = append(list, fmt.Sprintf("%s%04d", prefix, i))
+	}
+	return list
+}
+
+func (g *generator) task() *scheduler.Submit {
+	o := &scheduler.TaskOptions{Queue: g.name("q"), Key: g.name("k"), Needs: g.list("label:k=", scheduler.MaxNeeds),
+		Unique:  &scheduler.UniqueKey{Key: g.name("u"), While: scheduler.WhilePeriod, Period: g.duration(1, 1, scheduler.MaxUniqueFor)},
+		Sharing: &scheduler.Sharing{Imports: []scheduler.Import{{Name: g.name("other")}}},
+		Timing: scheduler.Timing{Backoff: g.duration(5, 0, scheduler.MaxBackoff), BackoffMax: g.duration(scheduler.MaxBackoff, 5, scheduler.MaxBackoff),
+			Within: g.duration(0, 0, scheduler.MaxAhead), Keep: g.duration(0, scheduler.MinKeep, scheduler.MaxKeep)}}
+	return &scheduler.Submit{Kind: scheduler.Run, Namespace: g.name("home"), Body: make([]byte, g.count(1, scheduler.MaxBodyBytes)), Options: o,
+		Timeout: g.duration(0, 0, scheduler.MaxAhead), Delay: g.duration(0, 0, scheduler.MaxAhead), Retries: g.count(0, scheduler.MaxRetries)}
+}
+
+func (g *generator) command() scheduler.Command {
+	switch g.IntN(6) {
+	case 0:
+		c := g.task()
+		o := c.Options
+		if c.ID, o.At, o.Deadline, o.After = g.name("t"), g.date(), g.date(), g.list("t", scheduler.MaxAfter); o.After != nil {
+			o.AfterWhen = scheduler.AllFinished
+		}
+		return c
+	case 1:
+		return &scheduler.PutSchedule{Name: g.name("s"), Spec: g.name("@daily"), Zone: g.name("UTC"), CatchUp: scheduler.CatchUpNone, Next: today, Task: g.task()}
+	case 2:
+		return &scheduler.OpenJob{ID: g.name("j"), Fold: g.name("f"), Body: make([]byte, g.count(1, scheduler.MaxBodyBytes))}
+	case 3:
+		period := []time.Duration{time.Millisecond, time.Second, time.Hour}[g.IntN(3)]
+		return &scheduler.SetQueue{Name: g.name("q"), Concurrency: new(g.count(1, scheduler.MaxLive)), KeyConcurrency: new(g.count(1, scheduler.MaxLive)),
+			Rate: &scheduler.Rate{Count: g.count(1, scheduler.MaxRateCount), Burst: g.count(1, scheduler.MaxRateCount),
+				Period: g.duration(int64(period), int64(time.Millisecond), scheduler.MaxRatePeriod)}}
+	case 4:
+		return &scheduler.WorkerUp{Worker: g.name("w"), Incarnation: 1, Slots: g.count(1, scheduler.MaxSlots), Has: g.list("handler:", scheduler.MaxHas)}
+	}
+	return &scheduler.CreateToken{Lifetime: g.duration(0, 0, scheduler.MaxTokenLifetime), Grant: scheduler.Grant{Name: g.name("ann"), Key: scheduler.Fingerprint{3},
+		Role: scheduler.Role(g.name("run")), Queues: []string{g.name("*")}, Handlers: g.list("h", scheduler.MaxPatterns)}}
+}
+
+// Command refuses exactly the commands that the scheduler finds invalid, with the same code, and its
+// message has the value and the rule.
+func TestAgreesWithScheduler(t *testing.T) {
+	refused := 0
+	for seed := range uint64(20_000) {
+		s, err := scheduler.Load(records{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Advance(today)
+		s.Step(&scheduler.RaiseLevel{Level: scheduler.WideIDs - seed%2})
+		s.Step(&scheduler.Secure{Stage: scheduler.StageSecured, Members: []scheduler.Member{{Node: "n", Key: scheduler.Fingerprint{1}}},
+			Authority: scheduler.Authority{PrivateKey: []byte{1}}, Admin: scheduler.Fingerprint{2}})
+		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+		g.left = g.IntN(20)
+		c := g.command()
+		got, want := Command(c, func() (uint64, int64) { return s.Level, s.Today() }), s.Step(c)
+		switch {
+		case got == nil && (want.Code == scheduler.OK || want.Code == scheduler.NotFound): // NotFound: a dependency
+			continue
+		case got == nil || got.Code != want.Code:
+			t.Fatalf("seed %d: %T with %s: %v, but the scheduler answers %v", seed, c, g.text, got, want)
+		case !strings.Contains(got.Message, g.text):
+			t.Fatalf("seed %d: the value %s is missing in: %s", seed, g.text, got.Message)
+		case !slices.ContainsFunc([]string{": use ", "the limit is ", "need feature level 3"}, func(rule string) bool { return strings.Contains(got.Message, rule) }):
+			t.Fatalf("seed %d: the rule is missing in: %s", seed, got.Message)
+		}
+		refused++
+	}
+	if refused < 2000 {
+		t.Errorf("only %d commands were invalid", refused)
+	}
+}
