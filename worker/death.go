@@ -3,6 +3,7 @@ package worker
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"strings"
 	"syscall"
 
@@ -26,11 +27,19 @@ var (
 	crashPrefixes = [][]byte{panicPrefix, fatalPrefix, cgoPrefix, faultPrefix}
 )
 
-// These texts follow fatalPrefix if no stack or memory is left.
-var (
-	stackMessage   = []byte("stack overflow")
-	memoryMessages = [][]byte{[]byte("out of memory"), []byte("cannot allocate"), []byte("cannot reserve"), []byte("failed to allocate")}
-)
+// stackMessage is the crash message if no stack is left.
+var stackMessage = []byte("fatal error: stack overflow")
+
+// noMemory matches the crash messages of a runtime to which the kernel has refused memory. The
+// garbage collector does not check each of its requests, and then faults in the first page. A nil
+// pointer outside of the runtime causes a panic instead.
+var noMemory = regexp.MustCompile(`out of memory|(cannot|failed to) (allocate|reserve|map pages)|pthread_create failed| addr=0x[0-9a-f]{1,3}(\s|[g-zA-Z[]|fatal)`)
+
+// lacksMemory reports whether a crash message shows exhausted memory. It searches all lines,
+// because several threads can fail and write at the same time.
+func lacksMemory(message []byte) bool {
+	return !bytes.HasPrefix(message, panicPrefix) && noMemory.Match(message)
+}
 
 const maxMessage = 2 << 10 // maximum size of an error message that comes from a child, in bytes
 
@@ -63,22 +72,16 @@ const exitRuntime = 2
 // runtimeFailure returns the reason why the Go runtime ended the process: a panic that
 // nobody recovered, or a fatal error. It returns nil if the process ended in another way.
 func (d *death) runtimeFailure(l Limits) *failure {
-	if !d.status.Exited() || d.status.ExitStatus() != exitRuntime || d.crashMessage == nil {
+	exited := d.status.Exited() && d.status.ExitStatus() == exitRuntime
+	// A signal ends the process if it reaches a thread that the runtime has not set up yet.
+	aborted := d.status.Signaled() && (d.status.Signal() == syscall.SIGABRT || d.status.Signal() == syscall.SIGSEGV)
+	switch {
+	case !exited && !aborted || d.crashMessage == nil:
 		return nil
-	}
-	if fatal, ok := bytes.CutPrefix(d.crashMessage, fatalPrefix); ok {
-		fatal, _, _ = bytes.Cut(fatal, []byte("\n"))
-		if bytes.HasPrefix(fatal, stackMessage) {
-			return &failure{kind: kindCrash, message: "stack overflow: a goroutine's stack exceeded " + formatSize(int64(l.StackBytes))}
-		}
-		for _, m := range memoryMessages {
-			if bytes.Contains(fatal, m) {
-				return &failure{kind: kindMemory, message: "out of memory: limit " + formatSize(l.MemoryBytes)}
-			}
-		}
-	}
-	if bytes.HasPrefix(d.crashMessage, cgoPrefix) {
-		return &failure{kind: kindMemory, message: "out of memory: limit " + formatSize(l.MemoryBytes) + " (no memory for another thread)"}
+	case bytes.HasPrefix(d.crashMessage, stackMessage):
+		return &failure{kind: kindCrash, message: "stack overflow: a goroutine's stack exceeded " + formatSize(int64(l.StackBytes))}
+	case lacksMemory(d.crashMessage):
+		return &failure{kind: kindMemory, message: "out of memory: limit " + formatSize(l.MemoryBytes)}
 	}
 	return &failure{kind: kindCrash, message: text.Clip(strings.TrimSpace(string(cutTrace(d.crashMessage))), maxMessage)}
 }

@@ -79,8 +79,8 @@ func runBombs(t *testing.T, engine string) {
 	bombs := map[string]struct{ source, kinds string }{
 		"goroutines":     {"for {\n\tgo func() { select {} }()\n}", kindTimeout + " " + kindMemory},
 		"busy ones":      {"for range 1000 {\n\tgo func() { for {} }()\n}\nselect {}", kindTimeout},
-		"memory":         {"b := []byte{1}\nfor {\n\tb = append(b, b...)\n}", kindMemory + " " + kindCrash},
-		"a map":          {"m := map[int][1000]byte{}\nfor i := 0; ; i++ {\n\tm[i] = [1000]byte{1}\n}", kindMemory + " " + kindTimeout + " " + kindCrash},
+		"memory":         {"b := []byte{1}\nfor {\n\tb = append(b, b...)\n}", kindMemory},
+		"a map":          {"m := map[int][1000]byte{}\nfor i := 0; ; i++ {\n\tm[i] = [1000]byte{1}\n}", kindMemory + " " + kindTimeout},
 		"strings":        {"import \"strings\"\nlen(strings.Repeat(\"x\", 1<<40))", kindMemory + " " + kindPanic},
 		"a slice":        {"n := 1 << 50\nlen(make([]int, n))", kindMemory + " " + kindPanic},
 		"format":         {"import \"fmt\"\nlen(fmt.Sprintf(\"%1000000d\", 1)) + len(fmt.Sprintf(\"%*d\", 1<<40, 1))", "none"},
@@ -211,9 +211,7 @@ func memoryLimits(t *testing.T, run func(name, source string, timeout time.Durat
 		t.Errorf("half of the memory: %v", c)
 	}
 	c := run("memory past", fmt.Sprint("use ", memory), time.Minute)
-	// A thread of the garbage collector can be the first one without memory. Then the
-	// runtime crashes with a fault.
-	if k := c.Outcome.Error.GetKind(); k != kindMemory && (k != kindCrash || !strings.HasPrefix(c.Outcome.Error.Message, string(faultPrefix))) {
+	if c.Outcome.Error.GetKind() != kindMemory {
 		t.Errorf("all of the memory: %v", c)
 	}
 }

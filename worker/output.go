@@ -3,6 +3,7 @@ package worker
 import (
 	"bytes"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -146,8 +147,7 @@ func (r *outputReader) add(i int, data []byte) {
 
 // addStderr adds data and looks for a crash message. The message can begin in the middle of
 // a line, because the cell may not have ended its own line. Only the first match in a line
-// counts. A line that begins with a tab belongs to the crash message before it, for example
-// a panic during a panic.
+// counts.
 func (r *outputReader) addStderr(c *streamCapture, data []byte) {
 	for len(data) > 0 {
 		line := data
@@ -157,7 +157,7 @@ func (r *outputReader) addStderr(c *streamCapture, data []byte) {
 		data = data[len(line):]
 		if at := findCrash(line); at >= 0 && !c.crashInLine {
 			c.crashInLine = true
-			if !bytes.Equal(line[:at], []byte{'\t'}) || c.crashMessage == nil {
+			if !c.continuesCrash(line[:at]) {
 				c.add(line[:at], r.limit)
 				r.flush(1)
 				c.crashMessage, c.crashOffset, c.crashTime = []byte{}, c.total, time.Now()
@@ -169,6 +169,13 @@ func (r *outputReader) addStderr(c *streamCapture, data []byte) {
 			c.crashInLine = false
 		}
 	}
+}
+
+// continuesCrash reports whether a crash message that follows before in its line belongs to the
+// previous one. That is true of a panic during a panic, of the signal that caused a crash, and of
+// further threads that find no memory.
+func (c *streamCapture) continuesCrash(before []byte) bool {
+	return c.crashMessage != nil && (string(before) == "\t" || string(before) == "[signal " || c.delayed() && lacksMemory(slices.Concat(c.crashMessage, before, []byte{'\n'})))
 }
 
 func (c *streamCapture) add(data []byte, limit int) {
