@@ -2257,12 +2257,13 @@ type Schedule struct {
 	Task          *Submit                `protobuf:"bytes,5,opt,name=task,proto3" json:"task,omitempty"`                      // task to submit; its ID is derived from the schedule's name and the time
 	Paused        bool                   `protobuf:"varint,6,opt,name=paused,proto3" json:"paused,omitempty"`
 	Created       int64                  `protobuf:"varint,7,opt,name=created,proto3" json:"created,omitempty"`
-	Next          int64                  `protobuf:"varint,8,opt,name=next,proto3" json:"next,omitempty"`                         // time of the next submission
-	Last          int64                  `protobuf:"varint,9,opt,name=last,proto3" json:"last,omitempty"`                         // time for which the last task was due
-	LastTask      string                 `protobuf:"bytes,10,opt,name=last_task,json=lastTask,proto3" json:"last_task,omitempty"` // ID of that task
-	Fired         uint64                 `protobuf:"varint,11,opt,name=fired,proto3" json:"fired,omitempty"`                      // number of submitted tasks
-	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`                   // reason why the last task could not be submitted; empty if it was
-	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                            // token that put the schedule, and whose rights its tasks have
+	Next          int64                  `protobuf:"varint,8,opt,name=next,proto3" json:"next,omitempty"`                                       // time of the next submission
+	Last          int64                  `protobuf:"varint,9,opt,name=last,proto3" json:"last,omitempty"`                                       // time for which the last task was due
+	LastTask      string                 `protobuf:"bytes,10,opt,name=last_task,json=lastTask,proto3" json:"last_task,omitempty"`               // ID of that task
+	Fired         uint64                 `protobuf:"varint,11,opt,name=fired,proto3" json:"fired,omitempty"`                                    // number of submitted tasks
+	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`                                 // reason why the last task could not be submitted; empty if it was
+	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                                          // token that put the schedule, and whose rights its tasks have
+	TokenExpires  int64                  `protobuf:"varint,181,opt,name=token_expires,json=tokenExpires,proto3" json:"token_expires,omitempty"` // time at which that token expires and the schedule stops; 0: never
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2386,6 +2387,13 @@ func (x *Schedule) GetBy() string {
 		return x.By
 	}
 	return ""
+}
+
+func (x *Schedule) GetTokenExpires() int64 {
+	if x != nil {
+		return x.TokenExpires
+	}
+	return 0
 }
 
 type ScheduleList struct {
@@ -2569,8 +2577,8 @@ func (*ListSchedules) Descriptor() ([]byte, []int) {
 type ChangeSchedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Change        string                 `protobuf:"bytes,2,opt,name=change,proto3" json:"change,omitempty"` // "pause", "resume", "remove", or "run", which submits the schedule's task now
-	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`         // for "run": ID that the client chooses; it becomes a part of the task's ID
+	Change        string                 `protobuf:"bytes,2,opt,name=change,proto3" json:"change,omitempty"` // "pause", "resume", "remove", "hand-over", or "run", which submits the schedule's task now
+	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`         // for "run": ID that the client chooses; it becomes a part of the task's ID. For "hand-over": ID of the token
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8018,6 +8026,7 @@ type WorkerInfo struct {
 	// as "no landlock, no seccomp". Empty if the leader does not know it yet.
 	Isolation     string   `protobuf:"bytes,7,opt,name=isolation,proto3" json:"isolation,omitempty"`
 	Has           []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"` // labels and handlers, in the same form as Submit.needs
+	By            string   `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`  // token of a worker for handlers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8106,6 +8115,13 @@ func (x *WorkerInfo) GetHas() []string {
 		return x.Has
 	}
 	return nil
+}
+
+func (x *WorkerInfo) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
 }
 
 type WatchRequest struct {
@@ -11916,7 +11932,7 @@ const file_farm_proto_rawDesc = "" +
 	"\brefusals\x18\x01 \x03(\v2\x10.farm.v1.RefusalR\brefusals\"E\n" +
 	"\aRefusal\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12$\n" +
-	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"\xbe\x02\n" +
+	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"\xe4\x02\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
@@ -11931,7 +11947,8 @@ const file_farm_proto_rawDesc = "" +
 	" \x01(\tR\blastTask\x12\x14\n" +
 	"\x05fired\x18\v \x01(\x04R\x05fired\x12\x18\n" +
 	"\aproblem\x18\f \x01(\tR\aproblem\x12\x0f\n" +
-	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"?\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02by\x12$\n" +
+	"\rtoken_expires\x18\xb5\x01 \x01(\x03R\ftokenExpires\"?\n" +
 	"\fScheduleList\x12/\n" +
 	"\tschedules\x18\x01 \x03(\v2\x11.farm.v1.ScheduleR\tschedules\"V\n" +
 	"\vPutSchedule\x12-\n" +
@@ -12424,7 +12441,7 @@ const file_farm_proto_rawDesc = "" +
 	"\rtrust_version\x18\xb5\x01 \x01(\x04R\ftrustVersion\".\n" +
 	"\x04Mark\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
-	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xbc\x01\n" +
+	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xcd\x01\n" +
 	"\n" +
 	"WorkerInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -12435,7 +12452,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bassigned\x18\x06 \x01(\rR\bassigned\x12\x1c\n" +
 	"\tisolation\x18\a \x01(\tR\tisolation\x12\x10\n" +
 	"\x03has\x18\n" +
-	" \x03(\tR\x03has\"S\n" +
+	" \x03(\tR\x03has\x12\x0f\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"S\n" +
 	"\fWatchRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rlarge_results\x18\x02 \x01(\bR\flargeResults\x12\x0e\n" +

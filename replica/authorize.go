@@ -3,7 +3,6 @@ package replica
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -13,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/replica/apiconv"
 	"farm/scheduler"
 )
 
@@ -22,7 +20,7 @@ import (
 //   - checkMethod checks the role for the gRPC method.
 //   - authorize checks the role and the names of a call, before the node reads or plans anything.
 //   - The scheduler checks each command when it applies it, see scheduler.As.
-//   - call.conceal removes objects from the answer to which the token does not apply.
+//   - call.answerLimited removes objects from the answer to which the token does not apply.
 
 // rule describes who may make a request.
 type rule struct {
@@ -32,6 +30,7 @@ type rule struct {
 	task      string
 	job       string
 	schedule  string
+	queue     string
 }
 
 const anyRight = ^scheduler.Right(0)
@@ -63,8 +62,10 @@ var methodRules = map[string]rule{
 func ruleOf(c *api.Call) rule {
 	const read, run = scheduler.MayRead, scheduler.MayRun
 	switch op := c.Op.(type) {
-	case *api.Call_Status, *api.Call_ListTasks, *api.Call_ListJobs, *api.Call_ListNamespaces, *api.Call_ListQueues, *api.Call_ListSchedules:
+	case *api.Call_Status, *api.Call_ListTasks, *api.Call_ListJobs, *api.Call_ListNamespaces, *api.Call_ListSchedules:
 		return rule{right: read}
+	case *api.Call_ListQueues:
+		return rule{right: read, queue: op.ListQueues.GetName()}
 	case *api.Call_Wait, *api.Call_GetTask:
 		return rule{right: read, task: cmp.Or(c.GetWait().GetId(), c.GetGetTask().GetId())}
 	case *api.Call_GetJob, *api.Call_ListFailures:
@@ -95,7 +96,7 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: run}
 
 	case *api.Call_SetQueue:
-		return rule{right: scheduler.MayConfigure}
+		return rule{right: scheduler.MayConfigure, queue: op.SetQueue.GetName()}
 	case *api.Call_Enroll:
 		return rule{right: scheduler.MayJoin, needsKey: true}
 	case *api.Call_DrainWorker, *api.Call_Secure:
@@ -162,6 +163,10 @@ func (r rule) check(s *scheduler.State, by string) (limited *scheduler.Token, re
 		return nil, result
 	case r.namespace != "":
 		result = t.CoversNamespace(r.namespace)
+	case r.right == scheduler.MayConfigure:
+		result = t.OwnsQueue(r.queue)
+	case r.queue != "":
+		result = t.CoversQueue(r.queue)
 	case r.job != "":
 		result = t.CoversJob(s.Job(r.job))
 	case r.schedule != "":
@@ -225,43 +230,6 @@ func (c *call) checkRule(s *scheduler.State) *api.Error {
 // request returns a command as the request of the call's token.
 func (c *call) request(cmd scheduler.Command) scheduler.Command {
 	return scheduler.WithToken(c.By, cmd)
-}
-
-// conceal removes the tasks, schedules and queues from an answer to which the token does not apply.
-// It returns false if that is true for the whole answer. Lists of namespaces and jobs are filtered
-// while they are read.
-func (c *call) conceal(r *api.Reply) bool {
-	t := c.limited
-	if t == nil {
-		return true
-	}
-	hiddenTask := func(x *api.Task) bool {
-		// Acknowledgements have no time, and contain nothing that the caller has not sent.
-		return x.Submitted != 0 && !t.Sees(scheduler.Scope{By: x.By, Namespace: x.Namespace, Queue: x.Queue, Needs: x.Needs, Imports: x.Imports})
-	}
-	hiddenSchedule := func(x *api.Schedule) bool {
-		return x.Task != nil && !t.Sees(scheduler.Scope{By: x.By, Namespace: x.Task.Namespace, Queue: cmp.Or(x.Task.Queue, scheduler.DefaultQueue), Needs: x.Task.Needs,
-			Imports: apiconv.ImportsOf(x.Task)})
-	}
-	hiddenQueue := func(x *api.Queue) bool { return t.CoversQueue(x.Name).Code != scheduler.OK }
-	switch x := r.Result.(type) {
-	case *api.Reply_Task:
-		return !hiddenTask(x.Task)
-	case *api.Reply_Job:
-		return t.SeesJob(x.Job.By)
-	case *api.Reply_Schedule:
-		return !hiddenSchedule(x.Schedule)
-	case *api.Reply_Tasks:
-		x.Tasks.Tasks = slices.DeleteFunc(x.Tasks.Tasks, hiddenTask)
-	case *api.Reply_Schedules:
-		x.Schedules.Schedules = slices.DeleteFunc(x.Schedules.Schedules, hiddenSchedule)
-	case *api.Reply_Queues:
-		x.Queues.Queues = slices.DeleteFunc(x.Queues.Queues, hiddenQueue)
-		return len(x.Queues.Queues) > 0 || c.GetListQueues().GetName() == ""
-	case *api.Reply_Status:
-		x.Status.Queues = slices.DeleteFunc(x.Status.Queues, hiddenQueue)
-	}
-	return true
 }
 
 // checkWatch returns an error unless the token by may watch a task.

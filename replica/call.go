@@ -27,14 +27,19 @@ type call struct {
 // answer sends a result from this node's state, and converts its times to calendar time. Results
 // from other nodes are converted already, so they go to reply directly.
 func (c *call) answer(r *api.Reply) {
-	if !c.conceal(r) {
-		c.fail(api.Code_DENIED, "token %s does not apply to the requested object", c.By)
+	if c.limited != nil {
+		c.answerLimited(r)
 		return
 	}
+	c.send(r)
+}
+
+// send is answer for a result that the token may see completely.
+func (c *call) send(r *api.Reply) {
 	if t := r.GetTask(); t.GetLargeResult() != nil && !c.LargeResults {
 		c.node.goroutines.Go(func() {
 			c.node.inlineResult(t)
-			c.answer(r)
+			c.send(r)
 		})
 		return
 	}

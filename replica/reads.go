@@ -41,6 +41,12 @@ func (n *service) answerRead(c *call) {
 		n.show(c, listChanges(op.ListChanges.GetNamespace()))
 	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts:
 		n.goroutines.Go(func() { n.askIndex(c) })
+	case *api.Call_ListTasks:
+		if c.limited != nil {
+			n.goroutines.Go(func() { n.listVisibleTasks(c) })
+			return
+		}
+		n.show(c, apiconv.OperationOf(c.Call).Reply)
 	case *api.Call_GetJob:
 		n.getJob(c, op.GetJob)
 	case *api.Call_ListJobs:
@@ -56,13 +62,17 @@ func (n *service) answerRead(c *call) {
 	}
 }
 
+// indexTime returns the log time for a query of the index. Only the leader knows it between two entries.
+func (n *service) indexTime() int64 {
+	if !n.leads() {
+		return 0
+	}
+	return n.farmClock.logTime()
+}
+
 // askIndex answers a call from the index of tasks.
 func (n *service) askIndex(c *call) {
-	now := int64(0)
-	if n.leads() { // only the leader knows the log time between two entries
-		now = n.farmClock.logTime()
-	}
-	r := n.index.Answer(n.ctx, c.Call, c.limited, now)
+	r := n.index.Answer(n.ctx, c.Call, c.limited, n.indexTime())
 	r.Seq = c.Seq
 	c.answer(r)
 }

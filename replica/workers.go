@@ -19,5 +19,9 @@ func (n *service) showWorker(id string) apiconv.View {
 }
 
 func workerView(w *scheduler.Worker, a leases.Connection) *api.WorkerInfo {
-	return apiconv.Worker(w, a.Up, a.Isolation)
+	v := apiconv.Worker(w, a.Up, a.Isolation)
+	if x, ok := a.Link.(*session); ok {
+		v.By = x.token
+	}
+	return v
 }

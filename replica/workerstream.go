@@ -50,11 +50,10 @@ func (n *service) Attach(g api.Workers_AttachServer) error {
 	if err := n.admitWorker(ctx, hello, token); err != nil {
 		return err
 	}
-	x, err := n.dispatch.openSession(hello, cancel)
+	x, err := n.dispatch.openSession(hello, token, cancel)
 	if err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
-	x.token = token
 	go whileReceiving(ctx, x.extendLease)
 	received := make(chan error, 1)
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
@@ -263,8 +262,8 @@ func (d *dispatcher) endPreviousSession(h *api.Hello) *scheduler.WorkerLost {
 }
 
 // openSession creates the worker's session, and queues the instructions that the worker has missed.
-func (d *dispatcher) openSession(h *api.Hello, cancel context.CancelCauseFunc) (*session, error) {
-	x := &session{d: d, cancel: cancel, lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
+func (d *dispatcher) openSession(h *api.Hello, token string, cancel context.CancelCauseFunc) (*session, error) {
+	x := &session{d: d, token: token, cancel: cancel, lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
 	var err error
 	// The state cannot change before the session exists, so the session misses no effect.
 	d.n.fsm.View(func(s *scheduler.State) {

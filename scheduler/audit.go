@@ -121,6 +121,10 @@ func (s *State) auditCommand(c Command) {
 	case *PutSchedule:
 		s.audit(userEvents, "schedule.put", c.Name, strings.TrimSpace(c.Spec+" "+c.Zone))
 	case *ChangeSchedule:
+		if c.Change == HandOver {
+			s.audit(adminEvents, "schedule.handover", c.Name, "to token "+c.ID)
+			return
+		}
 		s.audit(userEvents, "schedule."+[...]string{Pause: "pause", Resume: "resume", Remove: "remove", RunNow: "run"}[c.Change], c.Name, "")
 	case *CancelJob:
 		s.audit(userEvents, "job.cancel", c.ID, "")

@@ -67,6 +67,11 @@ const (
 
 	// WideIDs is the level from which the IDs of tasks and jobs can contain ':' and '@'.
 	WideIDs = 3
+	// lastingRights is the level from which accepted tasks keep the rights of a token that has expired, and
+	// from which schedules can be handed over.
+	lastingRights = 3
+	// scopedUniqueKeys is the level from which a unique key does not reveal its task to foreign tokens.
+	scopedUniqueKeys = 3
 )
 
 // RaiseLevel raises the feature level.

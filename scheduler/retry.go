@@ -51,7 +51,7 @@ func (s *State) retry(c *Retry) Result {
 	if c.Request != "" {
 		t.options().request = c.Request
 	}
-	s.uniqueKeys.holdAgain(t, s.Clock)
+	s.uniqueKeys.holdAgain(t, s.Clock, s.Level)
 	s.makeLive(t)
 	return Result{Code: OK, Order: t.Order}
 }

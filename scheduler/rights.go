@@ -61,10 +61,15 @@ func (s *State) stepAs(c *As) Result {
 
 // Permits checks that a token may request a command. An empty token may request all commands.
 func (s *State) Permits(token string, c Command) Result {
+	return s.permits(token, s.ValidToken, c)
+}
+
+// permits is Permits with a function that finds the token.
+func (s *State) permits(token string, find func(string) (*Token, Result), c Command) Result {
 	if token == "" {
 		return Result{Code: OK}
 	}
-	t, r := s.ValidToken(token)
+	t, r := find(token)
 	if r.Code != OK {
 		return r
 	}
@@ -89,15 +94,26 @@ func (s *State) PermitsNamespace(token, name string) Result {
 	if token == "" {
 		return Result{Code: OK}
 	}
-	t, r := s.ValidToken(token)
+	t, r := s.tokenOfWork(token)
 	if r.Code != OK {
 		return r
 	}
 	return t.CoversNamespace(name)
 }
 
+// tokenOfWork returns the token whose rights an accepted task has. Only a revocation ends these rights.
+func (s *State) tokenOfWork(id string) (*Token, Result) {
+	if t := s.tokens.byID[id]; t != nil && s.Level >= lastingRights {
+		return t, Result{Code: OK}
+	}
+	return s.ValidToken(id)
+}
+
 // rightFor returns the right that a command needs, or 0 if no token may request it.
 func rightFor(c Command) Right {
+	if x, ok := c.(*ChangeSchedule); ok && x.Change == HandOver {
+		return MayManage
+	}
 	switch c.(type) {
 	case *Submit, *Cancel, *Retry, *RemoveTask, *OpenJob, *SealJob, *CancelJob, *Replace, *PutSchedule, *ChangeSchedule:
 		return MayRun
@@ -122,7 +138,11 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 		return t.CoversTask(s.Task(c.ID))
 	case *Retry:
 		if x := s.Task(c.ID); x != nil {
-			return t.owns("task", c.ID, x.By)
+			r := t.owns("task", c.ID, x.By)
+			if u := x.Options.unique(); u != nil && u.While != WhilePeriod && s.Level >= scopedUniqueKeys {
+				return firstRefusal(r, s.coversUniqueKey(t, u.Key))
+			}
+			return r
 		}
 		return Result{Code: OK}
 	case *RemoveTask:
@@ -172,12 +192,25 @@ func (s *State) coversSubmit(t *Token, c *Submit) Result {
 		r = firstRefusal(r, t.CoversNamespace(wire.NewReader(c.Body).String()))
 	}
 	if u := c.Options.unique(); u != nil {
-		r = firstRefusal(r, t.CoversTask(s.Task(s.UniqueHolder(u.Key))))
+		r = firstRefusal(r, s.coversUniqueKey(t, u.Key))
 	}
 	if c.Options != nil {
 		for _, id := range c.Options.After[:min(len(c.Options.After), MaxAfter)] { // submit refuses more
 			r = firstRefusal(r, t.CoversTask(s.Task(id)))
 		}
+	}
+	return r
+}
+
+// coversUniqueKey checks that the token applies to the task that holds a unique key, if there is one.
+func (s *State) coversUniqueKey(t *Token, key string) Result {
+	h, held := s.uniqueKeys.holder(key)
+	if !held || h.expired(s.Clock) {
+		return Result{Code: OK}
+	}
+	r := t.CoversTask(s.Task(h.task))
+	if s.Level >= scopedUniqueKeys && (r.Code != OK || h.scope != nil && !t.Sees(*h.scope)) {
+		return refuse(Denied, "token %s does not apply to the task that holds the unique key %s: use another key", t.ID, key)
 	}
 	return r
 }

@@ -104,6 +104,31 @@ func (t *Token) CoversNamespace(name string) Result { return t.covers("namespace
 // CoversQueue checks that the token applies to a queue.
 func (t *Token) CoversQueue(name string) Result { return t.covers("queue", t.Queues, name) }
 
+// OwnsQueue checks that the token may change the settings of a queue, which affect all tasks in it. The token
+// must apply to all of these tasks, or have a pattern that sets the queue aside for it. Everybody shares the
+// default queue.
+func (t *Token) OwnsQueue(name string) Result {
+	if r := t.CoversQueue(name); r.Code != OK || matchesAll(t.Namespaces) && matchesAll(t.Handlers) {
+		return r
+	}
+	if slices.ContainsFunc(t.Queues, func(p string) bool { return matches(p, name) && !matches(p, DefaultQueue) }) {
+		return Result{Code: OK}
+	}
+	return refuse(Denied, "token %s applies only to some of the tasks that queue %s can have, so it cannot change that queue: "+
+		"use a token for all namespaces and handlers, or one whose --queue names a queue of its own", t.ID, name)
+}
+
+// SeesWorker returns the labels of a worker with those handlers to which the token applies, and reports
+// whether there is such a handler.
+func (t *Token) SeesWorker(has []string) (visible []string, sees bool) {
+	for i := range has {
+		if t.coversHandlers(has[i:i+1]).Code == OK {
+			visible = append(visible, has[i])
+		}
+	}
+	return visible, namesHandler(visible)
+}
+
 // coversHandlers checks the handlers in a list of labels and handlers.
 func (t *Token) coversHandlers(properties []string) Result {
 	for _, p := range properties {
@@ -140,8 +165,8 @@ func scopeOf(by string, kind Kind, namespace string, o *TaskOptions) Scope {
 	return x
 }
 
-// privateCell reports whether the task has neither a namespace nor a handler.
-func (x Scope) privateCell() bool { return x.Namespace == "" && !namesHandler(x.Needs) }
+// PrivateCell reports whether the task has neither a namespace nor a handler.
+func (x Scope) PrivateCell() bool { return x.Namespace == "" && !namesHandler(x.Needs) }
 
 // coversNames checks the namespaces, queue and handler of a task.
 func (t *Token) coversNames(x Scope) Result {
@@ -155,7 +180,7 @@ func (t *Token) coversNames(x Scope) Result {
 	if r.Code == OK && x.Queue != "" {
 		r = t.CoversQueue(x.Queue)
 	}
-	if r.Code == OK && len(t.Namespaces) == 0 && x.privateCell() {
+	if r.Code == OK && len(t.Namespaces) == 0 && x.PrivateCell() {
 		r = refuse(Denied, "token %s applies only to handlers, so it cannot run cells", t.ID)
 	}
 	return r
@@ -164,7 +189,7 @@ func (t *Token) coversNames(x Scope) Result {
 // Sees reports whether the token applies to an existing task or schedule. A private cell has no
 // name that a pattern could match, so other tokens see it only if they apply to all namespaces.
 func (t *Token) Sees(x Scope) bool {
-	return x.By == t.ID || t.coversNames(x).Code == OK && (!x.privateCell() || matchesAll(t.Namespaces))
+	return x.By == t.ID || t.coversNames(x).Code == OK && (!x.PrivateCell() || matchesAll(t.Namespaces))
 }
 
 // SeesJob reports whether the token applies to a job that the token by has opened.

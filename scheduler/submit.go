@@ -49,7 +49,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 		s.touchJob(j)
 	}
 	if t.Options.unique() != nil {
-		s.uniqueKeys.hold(t, s.Clock)
+		s.uniqueKeys.hold(t, s.Clock, s.Level)
 	}
 	s.addTask(t)
 	return t

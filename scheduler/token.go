@@ -169,7 +169,7 @@ func (s *State) createToken(c *CreateToken) Result {
 		return r
 	}
 	id := TokenID(c.Name, c.Key)
-	outdated := s.tokens.where(func(t *Token) bool { return t.Expired(s.Clock - ExpiredTokenRetention) })
+	outdated := s.outdatedTokens()
 	switch old := s.tokens.byKey[c.Key]; {
 	case s.trust.Stage < StageTokens:
 		return refuseOpen()
@@ -194,6 +194,27 @@ func (s *State) createToken(c *CreateToken) Result {
 	s.audit(adminEvents, "token.create", id, t.describe())
 	return Result{Code: OK}
 }
+
+// outdatedTokens returns the tokens that have expired long ago, and whose rights no work needs.
+func (s *State) outdatedTokens() []*Token {
+	list := s.tokens.where(func(t *Token) bool { return t.Expired(s.Clock - ExpiredTokenRetention) })
+	if len(list) == 0 || s.Level < lastingRights {
+		return list
+	}
+	needed := map[string]bool{}
+	for _, e := range s.live.entries {
+		if e.task != nil {
+			needed[e.task.By] = true
+		}
+	}
+	for _, x := range s.Schedules() {
+		needed[x.By] = true
+	}
+	return slices.DeleteFunc(list, func(t *Token) bool { return needed[t.ID] })
+}
+
+// Token returns the token with an ID, even if it has expired, or nil.
+func (s *State) Token(id string) *Token { return s.tokens.byID[id] }
 
 func (s *State) removeToken(c *RemoveToken) Result {
 	t := s.tokens.byID[c.ID]

@@ -67,8 +67,12 @@ func readUnique(r *wire.Reader) *UniqueKey {
 type holder struct {
 	task  string
 	while While
-	until int64 // only with WhilePeriod
+	until int64  // only with WhilePeriod
+	scope *Scope // of the task, which can be gone before the period ends; only with scopedVersion
 }
+
+// scopedVersion is the format of a holder with a scope.
+const scopedVersion = 2
 
 func (k *uniqueKeys) holder(key string) (h holder, there bool) {
 	rec := k.rec.Get("U/" + key)
@@ -76,10 +80,14 @@ func (k *uniqueKeys) holder(key string) (h holder, there bool) {
 		return h, false
 	}
 	r := wire.NewReader(rec)
-	if v := r.Byte(); v != recordVersion {
-		panic("scheduler: unique key: " + (&VersionError{"unique key record", v, recordVersion}).Error())
+	v := r.Byte()
+	if v != recordVersion && v != scopedVersion {
+		panic("scheduler: unique key: " + (&VersionError{"unique key record", v, scopedVersion}).Error())
 	}
-	h = holder{r.String(), While(r.Byte()), r.Int()}
+	h = holder{task: r.String(), while: While(r.Byte()), until: r.Int()}
+	if v == scopedVersion {
+		h.scope = &Scope{r.String(), r.String(), r.String(), readStrings(r), readStrings(r)}
+	}
 	if err := r.Done(); err != nil {
 		panic("scheduler: unique key: " + err.Error())
 	}
@@ -89,7 +97,7 @@ func (k *uniqueKeys) holder(key string) (h holder, there bool) {
 func (h *holder) expired(now int64) bool { return h.while == WhilePeriod && h.until <= now }
 
 // hold gives a new task its unique key. No other task can hold the key.
-func (k *uniqueKeys) hold(t *TaskRecord, now int64) {
+func (k *uniqueKeys) hold(t *TaskRecord, now int64, level uint64) {
 	u := t.Options.Unique
 	if h, there := k.holder(u.Key); there { // the key has expired
 		k.remove(u.Key, &h)
@@ -103,15 +111,20 @@ func (k *uniqueKeys) hold(t *TaskRecord, now int64) {
 		}
 	}
 	b := append(wire.AppendString([]byte{recordVersion}, h.task), byte(h.while))
-	k.rec.Put("U/"+u.Key, wire.AppendInt(b, h.until))
+	b = wire.AppendInt(b, h.until)
+	if u.While == WhilePeriod && level >= scopedUniqueKeys {
+		b[0] = scopedVersion
+		b = t.Scope().AppendKey(b)
+	}
+	k.rec.Put("U/"+u.Key, b)
 	k.add(1)
 }
 
 // holdAgain gives a retried task its unique key again. A key for a period does not belong to
 // the task any more.
-func (k *uniqueKeys) holdAgain(t *TaskRecord, now int64) {
+func (k *uniqueKeys) holdAgain(t *TaskRecord, now int64, level uint64) {
 	if u := t.Options.unique(); u != nil && u.While != WhilePeriod {
-		k.hold(t, now)
+		k.hold(t, now, level)
 	}
 }
 

@@ -7,6 +7,8 @@ import "cmp"
 type WaitReason struct {
 	Text  string // empty if the task is not queued
 	Stuck bool   // the task does not start until somebody acts
+	// Delayed and Limited report whether the task counts in the field of QueueInfo with that name.
+	Delayed, Limited bool
 }
 
 // WaitReasons finds the reasons of many tasks cheaply. It is valid until the state changes.
@@ -30,11 +32,11 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 	case t.Blocked():
 		return WaitReason{Text: "a change of a namespace (farm.Wait)"}
 	case t.awaiting:
-		return WaitReason{Text: "other tasks"}
+		return WaitReason{Text: "other tasks", Delayed: true}
 	case s.inBackoff(t):
-		return WaitReason{Text: "its next attempt, after a failure"}
+		return WaitReason{Text: "its next attempt, after a failure", Delayed: true}
 	case t.NotBefore > s.Clock:
-		return WaitReason{Text: "its start time"}
+		return WaitReason{Text: "its start time", Delayed: true}
 	case s.full != "" && t.Kind == Run:
 		return WaitReason{Text: "free disk space", Stuck: true}
 	case t.bucket == nil, n != nil && len(n.tasks) > 0 && n.tasks[0] != t:
@@ -46,11 +48,11 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 func (w WaitReasons) ofBucket(b *bucket) WaitReason {
 	switch q := b.subqueue.queue; {
 	case q.paused:
-		return WaitReason{Text: "its queue, which is paused", Stuck: true}
+		return WaitReason{Text: "its queue, which is paused", Limited: true, Stuck: true}
 	case b.key != nil && b.key.limiter.blocked:
-		return WaitReason{Text: "a limit of its key"}
+		return WaitReason{Text: "a limit of its key", Limited: true}
 	case q.limiter.blocked:
-		return WaitReason{Text: "a limit of its queue"}
+		return WaitReason{Text: "a limit of its queue", Limited: true}
 	}
 	set := b.subqueue.needs
 	reason, known := w.byNeeds[set]

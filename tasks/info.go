@@ -429,6 +429,7 @@ type WorkerStatus struct {
 	Isolation string
 	Labels    map[string]string
 	Handlers  []string // handlers that it offers; a worker with handlers executes no cells
+	By        string   // ID of the token of a worker for handlers
 }
 
 // TaskCounts counts tasks by state: unfinished tasks at present, and all tasks that ever ended.
@@ -481,6 +482,6 @@ func heldBackBy(s *Status) (ids []string) {
 
 func newWorker(w *api.WorkerInfo) WorkerStatus {
 	labels, handlers := label.SplitCapabilities(w.Has)
-	return WorkerStatus{ID: w.Id, Node: w.Node, Slots: int(w.Slots), Busy: int(w.Busy), State: w.State, Assigned: int(w.Assigned), Isolation: w.Isolation,
+	return WorkerStatus{ID: w.Id, Node: w.Node, Slots: int(w.Slots), Busy: int(w.Busy), State: w.State, Assigned: int(w.Assigned), Isolation: w.Isolation, By: w.By,
 		Labels: labels, Handlers: handlers}
 }

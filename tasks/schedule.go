@@ -58,6 +58,7 @@ type ScheduleInfo struct {
 	Submitted        int       // number of submitted tasks
 	Problem          string    // reason why farm skipped the newest time, such as a limit; empty if it did not
 	By               string    // ID of the token whose rights its tasks have; empty in an open farm
+	TokenExpires     time.Time // when that token expires, which stops the schedule; zero: never
 }
 
 // Schedule creates a schedule, or changes it if Replace is set. Creating the same schedule again
@@ -109,6 +110,16 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) (*ScheduleInfo
 	return c.schedule(ctx, name, scheduleChange(name, "resume", ""))
 }
 
+// HandOverSchedule gives the later tasks of a schedule the rights of another token, which is named as for
+// RemoveToken. It needs the role admin. Errors include ErrConflict if that token could not submit the task.
+func (c *Client) HandOverSchedule(ctx context.Context, name, token string) (*ScheduleInfo, error) {
+	id, err := c.findToken(ctx, token)
+	if err != nil {
+		return nil, fmt.Errorf("schedule %s: %w", name, err)
+	}
+	return c.schedule(ctx, name, scheduleChange(name, "hand-over", id))
+}
+
 // RemoveSchedule removes a schedule. Its submitted tasks stay. Errors include ErrNotFound.
 func (c *Client) RemoveSchedule(ctx context.Context, name string) error {
 	if _, err := c.GetSchedule(ctx, name); err != nil {
@@ -141,7 +152,8 @@ func (c *Client) schedule(ctx context.Context, name string, msg *api.Call) (*Sch
 
 func newSchedule(s *api.Schedule) *ScheduleInfo {
 	i := &ScheduleInfo{Name: s.GetName(), Spec: s.GetSpec(), Zone: s.GetZone(), CatchUp: CatchUp(s.GetCatchUp()), Paused: s.GetPaused(),
-		Created: unixTime(s.GetCreated()), Last: unixTime(s.GetLast()), LastTask: s.GetLastTask(), Submitted: int(s.GetFired()), Problem: s.GetProblem(), By: s.GetBy()}
+		Created: unixTime(s.GetCreated()), Last: unixTime(s.GetLast()), LastTask: s.GetLastTask(), Submitted: int(s.GetFired()), Problem: s.GetProblem(), By: s.GetBy(),
+		TokenExpires: unixTime(s.GetTokenExpires())}
 	if !i.Paused {
 		i.Next = unixTime(s.GetNext())
 	}

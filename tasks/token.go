@@ -124,8 +124,19 @@ func (c *Client) Tokens(ctx context.Context) (list []*TokenInfo, err error) {
 // token's connections end and its schedules submit nothing. Its accepted tasks still run, but
 // cannot submit others. A token cannot remove itself.
 func (c *Client) RemoveToken(ctx context.Context, idOrName string) (id string, err error) {
+	if id, err = c.findToken(ctx, idOrName); err == nil {
+		_, err = c.conn.do(ctx, &api.Call{Op: &api.Call_RemoveToken{RemoveToken: &api.RemoveToken{Id: id}}}, false)
+	}
+	if err != nil {
+		return "", fmt.Errorf("remove a token: %w", err)
+	}
+	return id, nil
+}
+
+// findToken returns the ID of the token with that ID, or of the only one with that name.
+func (c *Client) findToken(ctx context.Context, idOrName string) (id string, err error) {
 	if _, err := credential.Parse(idOrName); err == nil {
-		return "", fmt.Errorf("remove a token: %w: give the ID or the name of the token, and not its secret text", ErrInvalid)
+		return "", fmt.Errorf("%w: give the ID or the name of the token, and not its secret text", ErrInvalid)
 	}
 	list, err := c.Tokens(ctx)
 	if err != nil {
@@ -143,12 +154,9 @@ func (c *Client) RemoveToken(ctx context.Context, idOrName string) (id string, e
 	case len(ids) == 1:
 		id = ids[0]
 	case len(ids) == 0:
-		return "", fmt.Errorf("remove a token: %w: there is no token %s", ErrNotFound, idOrName)
+		return "", fmt.Errorf("%w: there is no token %s", ErrNotFound, idOrName)
 	default:
-		return "", fmt.Errorf("remove a token: %w: several tokens have the name %s: choose one of %s", ErrConflict, idOrName, strings.Join(ids, ", "))
-	}
-	if _, err := c.conn.do(ctx, &api.Call{Op: &api.Call_RemoveToken{RemoveToken: &api.RemoveToken{Id: id}}}, false); err != nil {
-		return "", fmt.Errorf("remove a token: %w", err)
+		return "", fmt.Errorf("%w: several tokens have the name %s: choose one of %s", ErrConflict, idOrName, strings.Join(ids, ", "))
 	}
 	return id, nil
 }

@@ -28,7 +28,7 @@ func (a *app) cronCommand() *cli.Command {
 					i, err := conn.ResumeSchedule(ctx, name)
 					return jsonSchedule(i), err
 				}),
-			a.cronRemoveCommand(), a.cronRunCommand()},
+			a.cronRemoveCommand(), a.cronRunCommand(), a.cronHandOverCommand()},
 	}
 }
 
@@ -39,6 +39,36 @@ func (a *app) cronRemoveCommand() *cli.Command {
 		})
 	cmd.Aliases = []string{"rm"}
 	return cmd
+}
+
+func (a *app) cronHandOverCommand() *cli.Command {
+	return &cli.Command{
+		Name: "hand-over", Usage: "give schedules the rights of another token", UsageText: "farm cron hand-over [flags] --to TOKEN NAME...",
+		Description: "A schedule stops when its token expires or is revoked, and continues with the new token. This needs the role admin.",
+		Flags:       a.clientFlags(&cli.StringFlag{Name: "to", Usage: "use the token with the public ID or name `TOKEN`"}),
+		Action: a.farmAction(1, -1, func(ctx context.Context, conn *connection, c *cli.Context, args []string) error {
+			if c.String("to") == "" {
+				return usageErrorf(`cron hand-over: --to must name a token from "farm token list"`)
+			}
+			return a.forEach(ctx, args, func(ctx context.Context, name string) (func() error, error) {
+				i, err := conn.HandOverSchedule(ctx, name, c.String("to"))
+				if err != nil {
+					return nil, err
+				}
+				return func() error {
+					defer a.warnTokenExpires(i)
+					return a.printObject(c, jsonSchedule(i), func() { a.io.message("schedule %s has the rights of token %s", i.Name, i.By) })
+				}, nil
+			})
+		}),
+	}
+}
+
+func (a *app) warnTokenExpires(i *tasks.ScheduleInfo) {
+	if !i.TokenExpires.IsZero() {
+		a.io.message(`schedule %s stops at %s, when token %s expires; an administrator can prevent that with "farm cron hand-over --to TOKEN %[1]s"`,
+			i.Name, i.TokenExpires.Format(time.RFC3339), i.By)
+	}
 }
 
 // cronOptions are the flags and arguments of "farm cron add".
@@ -109,6 +139,7 @@ func (a *app) runCronAdd(ctx context.Context, o *cronOptions) error {
 	if err != nil {
 		return err
 	}
+	defer a.warnTokenExpires(i)
 	if o.json {
 		return a.printJSON(jsonSchedule(i))
 	}
@@ -206,6 +237,7 @@ func (a *app) showSchedule(i *tasks.ScheduleInfo) {
 	line("last task", i.LastTask)
 	line("submitted", fmt.Sprint(i.Submitted))
 	line("by", i.By)
+	line("expires", jsonTime(i.TokenExpires))
 	line("problem", i.Problem)
 	a.showTemplate(&i.Task, line)
 }

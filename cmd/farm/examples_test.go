@@ -58,7 +58,7 @@ func TestExamplesOfVerbs(t *testing.T) {
 	const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV"
 	readOnly := []string{"dev", "node", "bench", "chaos", "verify", "node remove", "node recover", // verbs whose examples are only parsed
 		"login", "logout", "token create", "token list", "token remove", "audit", "secret recover", "secure", "rotate",
-		"token authority", "dashboard", "backup", "backup verify", "restore"}
+		"cron hand-over", "token authority", "dashboard", "backup", "backup verify", "restore"}
 	for path := range verbs {
 		lines := examples[path]
 		if len(lines) == 0 {

@@ -389,6 +389,7 @@ type scheduleJSON struct {
 	Submitted int           `json:"submitted" about:"number of submitted tasks"`
 	Problem   string        `json:"problem,omitempty" about:"reason why it could not submit the newest task"`
 	By        string        `json:"by,omitempty" about:"token whose rights its tasks have"`
+	Expires   string        `json:"token_expires,omitempty" about:"time at which that token expires, which stops the schedule"`
 	templateJSON
 }
 
@@ -428,7 +429,7 @@ func jsonSchedule(i *tasks.ScheduleInfo) any {
 	if i == nil {
 		return nil
 	}
-	return scheduleJSON{i.Name, i.Spec, i.Zone, i.CatchUp, i.Paused, jsonTime(i.Created), jsonTime(i.Next), jsonTime(i.Last), i.LastTask, i.Submitted, i.Problem, i.By,
+	return scheduleJSON{i.Name, i.Spec, i.Zone, i.CatchUp, i.Paused, jsonTime(i.Created), jsonTime(i.Next), jsonTime(i.Last), i.LastTask, i.Submitted, i.Problem, i.By, jsonTime(i.TokenExpires),
 		jsonTemplate(&i.Task)}
 }
 
@@ -455,7 +456,7 @@ var schemas = []schema{
 	{[]string{"map"}, "With `--fold` the last fold task, with `--detach` the job. Otherwise the results, which are always JSON.", nil},
 	{[]string{"job list", "job show", "job wait", "job retry", "job cancel"}, "One line for each job.", jobJSON{}},
 	{[]string{"job failures"}, "One line for each input without a result.", failureJSON{}},
-	{[]string{"cron add", "cron list", "cron show", "cron pause", "cron resume"}, "One line for each schedule.", scheduleJSON{}},
+	{[]string{"cron add", "cron list", "cron show", "cron pause", "cron resume", "cron hand-over"}, "One line for each schedule.", scheduleJSON{}},
 	{[]string{"get"}, "One line for each namespace.", variableJSON{}},
 	{[]string{"scatter"}, "One object.", scatterJSON{}},
 	{[]string{"gather"}, "One object.", gatherJSON{}},

@@ -122,24 +122,6 @@ func (a *app) tokenListCommand() *cli.Command {
 	}
 }
 
-func (a *app) tokenRemoveCommand() *cli.Command {
-	return &cli.Command{
-		Name: "remove", Aliases: []string{"rm"}, Usage: "revoke tokens", UsageText: "farm token remove [flags] ID|NAME...", Flags: a.clientFlags(),
-		Description: "The connections of the token end, and its schedules submit nothing. Its accepted tasks still run, but cannot " +
-			"submit others; \"farm task cancel --by ID\" cancels them. Nodes that have joined with the token stay members.",
-		Action: a.farmAction(1, -1, func(ctx context.Context, conn *connection, _ *cli.Context, args []string) error {
-			for _, name := range args {
-				id, err := conn.RemoveToken(ctx, name)
-				if err != nil {
-					return err
-				}
-				a.io.message("token %s is revoked", id)
-			}
-			return nil
-		}),
-	}
-}
-
 type tokenJSON struct {
 	ID         string   `json:"id" about:"public ID of the token"`
 	Token      string   `json:"token,omitempty" about:"only for a new token: its secret text"`

@@ -51,7 +51,7 @@ func Command(c scheduler.Command, farm Farm) *Refusal {
 		if c.Change == scheduler.RunNow && names.Name.Valid(c.Name) {
 			return newID("task ID", scheduler.RunID(c.Name, c.ID), farm)
 		}
-		return reference("schedule", c.Name)
+		return cmp.Or(reference("schedule", c.Name), reference("token", c.ID))
 	case *scheduler.Retry:
 		if len(c.Request) > scheduler.MaxIDBytes {
 			return invalid("the request ID %s has %d bytes; the limit is %d", names.Quote(c.Request), len(c.Request), scheduler.MaxIDBytes)

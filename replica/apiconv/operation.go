@@ -92,7 +92,7 @@ func OperationOf(c *api.Call) *Operation {
 		return &Operation{Reply: showSchedule(op.GetSchedule.Name)}
 	case *api.Call_ListSchedules:
 		return &Operation{Reply: func(s *scheduler.State) *api.Reply {
-			return &api.Reply{Result: &api.Reply_Schedules{Schedules: &api.ScheduleList{Schedules: schedules(s)}}}
+			return &api.Reply{Result: &api.Reply_Schedules{Schedules: &api.ScheduleList{Schedules: schedules(s, c.By)}}}
 		}}
 	}
 	return securityOperation(c)
@@ -211,7 +211,7 @@ func showSchedule(name string) View {
 		if x == nil {
 			return Failure(api.Code_NOT_FOUND, "there is no schedule %s", name)
 		}
-		return &api.Reply{Result: &api.Reply_Schedule{Schedule: schedule(x)}}
+		return &api.Reply{Result: &api.Reply_Schedule{Schedule: ownedSchedule(s, x)}}
 	}
 }
 

@@ -170,7 +170,8 @@ func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*sched
 	return c, nil
 }
 
-var changes = map[string]scheduler.ScheduleChange{"pause": scheduler.Pause, "resume": scheduler.Resume, "remove": scheduler.Remove, "run": scheduler.RunNow}
+var changes = map[string]scheduler.ScheduleChange{"pause": scheduler.Pause, "resume": scheduler.Resume, "remove": scheduler.Remove, "run": scheduler.RunNow,
+	"hand-over": scheduler.HandOver}
 
 // changeSchedule returns the command that changes a schedule. x is the existing schedule, or
 // nil. An error describes a mistake in the request.
@@ -178,7 +179,7 @@ func changeSchedule(q *api.ChangeSchedule, x *scheduler.Schedule, now int64) (*s
 	c := &scheduler.ChangeSchedule{Name: q.Name, Change: changes[q.Change], ID: q.Id}
 	switch {
 	case c.Change == 0:
-		return nil, fmt.Errorf("unknown change %q: use pause, resume, remove or run", q.Change)
+		return nil, fmt.Errorf("unknown change %q: use pause, resume, remove, run or hand-over", q.Change)
 	case c.Change == scheduler.Resume && x != nil:
 		p, err := newPlan(x.Spec, x.Zone)
 		if err != nil {
@@ -205,11 +206,24 @@ func schedule(x *scheduler.Schedule) *api.Schedule {
 		Next: x.Next, Last: x.Last, LastTask: x.LastTask, Fired: x.Fired, Problem: x.Problem, By: x.By}
 }
 
-// schedules describes all schedules for clients. It omits the work of their tasks, which can be
+// ownedSchedule is schedule with the expiry of the token.
+func ownedSchedule(s *scheduler.State, x *scheduler.Schedule) *api.Schedule {
+	v := schedule(x)
+	if owner := s.Token(x.By); owner != nil {
+		v.TokenExpires = token(s, owner).Expires
+	}
+	return v
+}
+
+// schedules describes the schedules that the token by sees. It omits the work of their tasks, which can be
 // large.
-func schedules(s *scheduler.State) (list []*api.Schedule) {
+func schedules(s *scheduler.State, by string) (list []*api.Schedule) {
+	reader := viewer(s, by)
 	for _, x := range s.Schedules() {
-		v := schedule(x)
+		if reader != nil && reader.CoversSchedule(x).Code != scheduler.OK {
+			continue
+		}
+		v := ownedSchedule(s, x)
 		v.Task.Work = nil
 		list = append(list, v)
 	}

@@ -1,6 +1,7 @@
 package apiconv
 
 import (
+	"cmp"
 	"fmt"
 	gotoken "go/token"
 	"strings"
@@ -31,6 +32,15 @@ func securityOperation(c *api.Call) *Operation {
 		}}
 	}
 	return nil
+}
+
+// viewer returns the token of a request, or nil if it has none. A token that has just ended applies to nothing.
+func viewer(s *scheduler.State, by string) *scheduler.Token {
+	if by == "" {
+		return nil
+	}
+	t, _ := s.ValidToken(by)
+	return cmp.Or(t, &scheduler.Token{ID: by})
 }
 
 // Fingerprint returns the fingerprint of a key in a request.

@@ -218,13 +218,14 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 type Connection struct {
 	Up        bool   // the worker's stream is open
 	Isolation string // how the worker confines its child processes, in its own words
+	Link      Link
 }
 
 // Connections returns the workers that have a session, by ID.
 func (r *Roster) Connections() map[string]Connection {
 	out := map[string]Connection{}
 	for id, x := range r.sessions {
-		out[id] = Connection{x.brokenSince.IsZero(), x.isolation}
+		out[id] = Connection{x.brokenSince.IsZero(), x.isolation, x.link}
 	}
 	return out
 }

@@ -31,6 +31,7 @@ type census struct {
 type liveRow struct {
 	order     uint64
 	submitted int64
+	key       string
 	class     uint32
 	nameEnd   uint32 // end of its range in census.names, which begins at the end of the previous row's
 }
@@ -105,7 +106,11 @@ func (c *census) add(t *scheduler.TaskRecord, wait scheduler.WaitReason) {
 		c.oldest[id] = submission{t.Submitted, t.ID}
 	}
 	c.names = appendNames(c.names, t, "")
-	c.rows = append(c.rows, liveRow{t.Order, t.Submitted, id, uint32(len(c.names))})
+	row := liveRow{order: t.Order, submitted: t.Submitted, class: id, nameEnd: uint32(len(c.names))}
+	if t.Options != nil {
+		row.key = t.Options.Key
+	}
+	c.rows = append(c.rows, row)
 }
 
 // each calls fn with the Order of each task that matched a filter, until fn returns false.

@@ -20,11 +20,12 @@ type traits struct {
 // anyNamespace is a name that only a pattern for all namespaces matches.
 var anyNamespace = []string{"*"}
 
-// scopeOf returns the scope of a task without the names of its imports, which would give almost each
-// transaction its own class. A token for some namespaces therefore finds only its own transactions.
+// scopeOf returns the scope of a task. For a private cell it leaves out the names of the imports, which
+// would give almost each transaction its own class. They make no difference, because only the cell's own
+// token and tokens for all namespaces see it.
 func scopeOf(t *scheduler.TaskRecord) scheduler.Scope {
 	x := t.Scope()
-	if t.IsTransaction() {
+	if t.IsTransaction() && x.PrivateCell() {
 		x.Imports = anyNamespace
 	}
 	return x

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/replica/apiconv"
 	"farm/scheduler"
 )
 
@@ -29,10 +30,10 @@ func (r *reader) overview() *api.Overview {
 	first := r.now/intervalTime - intervals + 1
 	o := overviewer{reader: r, queues: map[string]*api.QueueActivity{}, hidden: newQueueActivity(""),
 		out: &api.Overview{Time: r.now, Start: first * intervalTime, Interval: intervalTime, Tasks: map[string]uint64{}, Indexing: r.indexing}}
-	var queues []scheduler.QueueInfo
-	r.step(func(s *scheduler.State) { queues = s.Queues() })
+	var queues []*api.Queue
+	r.step(func(s *scheduler.State) { queues = apiconv.Queues(s, "") })
 	for _, q := range queues {
-		if r.token == nil || r.token.CoversQueue(q.Name).Code == scheduler.OK {
+		if r.token == nil || permanent(q) && r.token.CoversQueue(q.Name).Code == scheduler.OK {
 			o.queue(q.Name).Paused = q.Paused
 		}
 	}

@@ -1,0 +1,84 @@
+package replica
+
+import (
+	"cmp"
+	"slices"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// A token with patterns sees nothing outside them. Lists of tasks, jobs, schedules and namespaces are
+// filtered while they are read. The functions here filter the other answers.
+
+// concealed reports whether an answer describes an object to which the token does not apply. The object
+// can have changed since authorize checked it.
+func (c *call) concealed(r *api.Reply) bool {
+	t := c.limited
+	switch x := r.Result.(type) {
+	case *api.Reply_Task: // acknowledgements have no time, and contain nothing that the caller has not sent
+		v := x.Task
+		return v.Submitted != 0 && !t.Sees(scheduler.Scope{By: v.By, Namespace: v.Namespace, Queue: v.Queue, Needs: v.Needs, Imports: v.Imports})
+	case *api.Reply_Job:
+		return !t.SeesJob(x.Job.By)
+	case *api.Reply_Schedule:
+		v := x.Schedule.Task
+		return v != nil && !t.Sees(scheduler.Scope{By: x.Schedule.By, Namespace: v.Namespace, Queue: cmp.Or(v.Queue, scheduler.DefaultQueue),
+			Needs: v.Needs, Imports: apiconv.ImportsOf(v)})
+	}
+	return false
+}
+
+// answerLimited is answer for a token with patterns.
+func (c *call) answerLimited(r *api.Reply) {
+	switch {
+	case c.concealed(r):
+		c.fail(api.Code_DENIED, "token %s does not apply to the requested object", c.By)
+	case r.GetTasks() != nil: // an administrator can add tasks to the job of the token
+		r.GetTasks().Tasks = slices.DeleteFunc(r.GetTasks().Tasks, func(t *api.Task) bool { return c.concealed(&api.Reply{Result: &api.Reply_Task{Task: t}}) })
+		c.send(r)
+	case r.GetStatus() == nil && r.GetQueues() == nil:
+		c.send(r)
+	default:
+		c.node.goroutines.Go(func() { // counting reads the state
+			v := cmp.Or(r.GetStatus(), &api.Status{Queues: r.GetQueues().GetQueues()})
+			if err := c.limitStatus(v); err != nil {
+				c.fail(api.Code_UNAVAILABLE, "%v", err)
+				return
+			}
+			if list := r.GetQueues(); list != nil {
+				list.Queues = v.Queues
+			}
+			c.send(r)
+		})
+	}
+}
+
+// limitStatus removes foreign handlers, queues, keys and tasks from a status.
+func (c *call) limitStatus(v *api.Status) error {
+	t := c.limited
+	v.Workers = slices.DeleteFunc(v.Workers, func(w *api.WorkerInfo) bool {
+		var seen bool
+		w.Has, seen = t.SeesWorker(w.Has)
+		return !seen && w.Node == ""
+	})
+	if c.Stale && c.GetStatus() != nil && !c.GetStatus().Own { // each client asks for the members every second
+		v.Queues, v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = nil, 0, 0, 0, 0, 0
+		return nil
+	}
+	v.Queues = slices.DeleteFunc(v.Queues, func(q *api.Queue) bool { return t.CoversQueue(q.Name).Code != scheduler.OK })
+	return c.node.index.Recount(c.node.ctx, v, t, c.node.indexTime(), ruleOf(c.Call).queue != "")
+}
+
+// listVisibleTasks answers ListTasks from the index, because the position in a plain list can be the ID of
+// a foreign task.
+func (n *service) listVisibleTasks(c *call) {
+	search := &api.Call{Op: &api.Call_SearchTasks{SearchTasks: &api.SearchTasks{List: c.GetListTasks()}}}
+	r := n.index.Answer(n.ctx, search, c.limited, n.indexTime())
+	if r.GetTasks().GetIndexing() {
+		r = apiconv.Failure(api.Code_UNAVAILABLE, "the node is still reading its finished tasks")
+	}
+	r.Seq = c.Seq
+	c.answer(r)
+}

@@ -1,0 +1,103 @@
+package taskindex
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"farm/api"
+	"farm/scheduler"
+)
+
+// Recount replaces the counts and keys in a status by those of the tasks that a token sees, and removes
+// the queues that exist only because of other tasks. If one is true, the status has a single queue that the
+// client has named. It stays, and gets its busiest keys.
+func (x *Index) Recount(ctx context.Context, v *api.Status, token *scheduler.Token, now int64, one bool) error {
+	r := x.newReader(ctx, token, now)
+	var byState [scheduler.Cancelled + 1]uint64
+	queues := map[string]*queueCount{}
+	for _, q := range v.Queues {
+		q.Waiting, q.Running, q.Delayed, q.Limited, q.Parked, q.Busiest = 0, 0, 0, 0, new(uint64), nil
+		queues[q.Name] = &queueCount{Queue: q, keys: map[string]*api.QueueKey{}}
+	}
+	add := func(c *class) *queueCount {
+		if !r.sees(&c.scope) {
+			return nil
+		}
+		byState[c.state] += c.tasks
+		q := queues[c.scope.Queue]
+		if q != nil {
+			q.addClass(c)
+		}
+		return q
+	}
+	live := r.census()
+	queueOf := make([]*queueCount, len(live.classes.byID))
+	for id, c := range live.classes.byID {
+		queueOf[id] = add(c)
+	}
+	for _, row := range live.rows {
+		if q := queueOf[row.class]; q != nil && row.key != "" {
+			q.addKey(row.key, live.classes.byID[row.class])
+		}
+	}
+	if r.err == nil {
+		r.eachClass(func(c *class) { add(c) })
+	}
+	v.Queued, v.Running = byState[scheduler.Queued], byState[scheduler.Running]
+	v.Succeeded, v.Failed, v.Cancelled = byState[scheduler.Succeeded], byState[scheduler.Failed], byState[scheduler.Cancelled]
+	for _, q := range queues {
+		if q.Keys = uint64(len(q.keys)); one {
+			q.Busiest = q.busiest()
+		}
+	}
+	v.Queues = slices.DeleteFunc(v.Queues, func(q *api.Queue) bool {
+		return !one && !permanent(q) && q.Waiting+q.Running+q.Delayed+*q.Parked == 0
+	})
+	return r.err
+}
+
+// permanent reports whether a queue is listed even without tasks.
+func permanent(q *api.Queue) bool {
+	return q.Name == scheduler.DefaultQueue || q.Paused || max(q.Concurrency, q.KeyConcurrency, q.Rate.GetCount(), q.KeyRate.GetCount()) > 0
+}
+
+// queueCount counts tasks in the description of a queue.
+type queueCount struct {
+	*api.Queue
+	keys map[string]*api.QueueKey
+}
+
+func (q *queueCount) addClass(c *class) {
+	switch {
+	case c.state == scheduler.Failed:
+		*q.Parked += c.tasks
+	case c.state == scheduler.Running:
+		q.Running += c.tasks
+	case c.wait.Delayed:
+		q.Delayed += c.tasks
+	case c.state == scheduler.Queued:
+		if q.Waiting += c.tasks; c.wait.Limited {
+			q.Limited += c.tasks
+		}
+	}
+}
+
+// addKey counts one unfinished task of a class.
+func (q *queueCount) addKey(key string, c *class) {
+	if q.keys[key] == nil {
+		q.keys[key] = &api.QueueKey{Key: key}
+	}
+	if c.state == scheduler.Running {
+		q.keys[key].Running++
+	} else if !c.wait.Delayed {
+		q.keys[key].Waiting++
+	}
+}
+
+func (q *queueCount) busiest() []*api.QueueKey {
+	return slices.SortedFunc(maps.Values(q.keys), func(a, b *api.QueueKey) int {
+		return cmp.Or(cmp.Compare(b.Running+b.Waiting, a.Running+a.Waiting), cmp.Compare(a.Key, b.Key))
+	})[:min(len(q.keys), scheduler.MaxBusiest)]
+}
