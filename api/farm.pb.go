@@ -309,6 +309,7 @@ type Call struct {
 	//	*Call_RequireTokens
 	//	*Call_RotateAuthority
 	//	*Call_Enroll
+	//	*Call_ConfirmBackup
 	Op            isCall_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -827,6 +828,15 @@ func (x *Call) GetEnroll() *Enroll {
 	return nil
 }
 
+func (x *Call) GetConfirmBackup() *ConfirmBackup {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ConfirmBackup); ok {
+			return x.ConfirmBackup
+		}
+	}
+	return nil
+}
+
 type isCall_Op interface {
 	isCall_Op()
 }
@@ -1027,6 +1037,10 @@ type Call_Enroll struct {
 	Enroll *Enroll `protobuf:"bytes,187,opt,name=enroll,proto3,oneof"`
 }
 
+type Call_ConfirmBackup struct {
+	ConfirmBackup *ConfirmBackup `protobuf:"bytes,210,opt,name=confirm_backup,json=confirmBackup,proto3,oneof"`
+}
+
 func (*Call_Submit) isCall_Op() {}
 
 func (*Call_Wait) isCall_Op() {}
@@ -1124,6 +1138,8 @@ func (*Call_RequireTokens) isCall_Op() {}
 func (*Call_RotateAuthority) isCall_Op() {}
 
 func (*Call_Enroll) isCall_Op() {}
+
+func (*Call_ConfirmBackup) isCall_Op() {}
 
 type Reply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5594,7 +5610,7 @@ func (x *TaskList) GetIndexing() bool {
 // but not for ListTasks.
 type SearchTasks struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
-	List    *ListTasks             `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
+	List    *ListTasks             `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`       // its state can also be "retrying"
 	Worker  string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`   // worker that runs the task, or had the last attempt of a finished one
 	Cause   string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`     // a kind, or FailureGroup.cause with or without details in place of "#"
 	Text    string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`       // text in the error or the causes, in any case
@@ -5739,7 +5755,9 @@ type Overview struct {
 	Queues        []*QueueActivity       `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
 	Failures      []*FailureGroup        `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"` // the largest groups
 	Waiting       []*WaitingGroup        `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
-	Indexing      bool                   `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"` // as in TaskList
+	Indexing      bool                   `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`                                // as in TaskList
+	RetryingTasks uint64                 `protobuf:"varint,9,opt,name=retrying_tasks,json=retryingTasks,proto3" json:"retrying_tasks,omitempty"` // unfinished tasks with a failed attempt
+	Retrying      []*FailureGroup        `protobuf:"bytes,10,rep,name=retrying,proto3" json:"retrying,omitempty"`                                // their largest groups, each with one of its tasks and without a time
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5828,6 +5846,20 @@ func (x *Overview) GetIndexing() bool {
 		return x.Indexing
 	}
 	return false
+}
+
+func (x *Overview) GetRetryingTasks() uint64 {
+	if x != nil {
+		return x.RetryingTasks
+	}
+	return 0
+}
+
+func (x *Overview) GetRetrying() []*FailureGroup {
+	if x != nil {
+		return x.Retrying
+	}
+	return nil
 }
 
 type QueueActivity struct {
@@ -6027,9 +6059,10 @@ type WaitingGroup struct {
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Count         uint64                 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	Task          string                 `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`      // oldest task
-	Oldest        int64                  `protobuf:"varint,5,opt,name=oldest,proto3" json:"oldest,omitempty"` // submission of that task
-	Stuck         bool                   `protobuf:"varint,6,opt,name=stuck,proto3" json:"stuck,omitempty"`   // the tasks do not start until somebody acts
+	Task          string                 `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`         // oldest task
+	Oldest        int64                  `protobuf:"varint,5,opt,name=oldest,proto3" json:"oldest,omitempty"`    // submission of that task
+	Stuck         bool                   `protobuf:"varint,6,opt,name=stuck,proto3" json:"stuck,omitempty"`      // the tasks do not start until somebody acts
+	Blocked       bool                   `protobuf:"varint,10,opt,name=blocked,proto3" json:"blocked,omitempty"` // the tasks wait for the condition of farm.Wait
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6102,6 +6135,13 @@ func (x *WaitingGroup) GetOldest() int64 {
 func (x *WaitingGroup) GetStuck() bool {
 	if x != nil {
 		return x.Stuck
+	}
+	return false
+}
+
+func (x *WaitingGroup) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
 	}
 	return false
 }
@@ -7550,6 +7590,8 @@ type Status struct {
 	Asked         string                 `protobuf:"bytes,73,opt,name=asked,proto3" json:"asked,omitempty"`                                     // if GetStatus.own is set: ID of the node that answered
 	Security      *Security              `protobuf:"bytes,180,opt,name=security,proto3" json:"security,omitempty"`                              // not set by older nodes, whose farms are open
 	RestoredFrom  int64                  `protobuf:"varint,210,opt,name=restored_from,json=restoredFrom,proto3" json:"restored_from,omitempty"` // date of the backup from which the farm was created, in unix nanoseconds; 0 for other farms
+	Examined      bool                   `protobuf:"varint,211,opt,name=examined,proto3" json:"examined,omitempty"`                             // the leader has looked for problems; older nodes do not
+	Problems      []*Problem             `protobuf:"bytes,212,rep,name=problems,proto3" json:"problems,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7696,6 +7738,218 @@ func (x *Status) GetRestoredFrom() int64 {
 	return 0
 }
 
+func (x *Status) GetExamined() bool {
+	if x != nil {
+		return x.Examined
+	}
+	return false
+}
+
+func (x *Status) GetProblems() []*Problem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+// Problem is a reason why work fails, has stopped or is about to stop.
+type Problem struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Subject       string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"` // identifies the problem among those of its kind
+	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	Remedy        string                 `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Task          string                 `protobuf:"bytes,5,opt,name=task,proto3" json:"task,omitempty"`   // one affected task, or empty
+	Error         string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"` // first line of the error of that task, or empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Problem) Reset() {
+	*x = Problem{}
+	mi := &file_farm_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Problem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Problem) ProtoMessage() {}
+
+func (x *Problem) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Problem.ProtoReflect.Descriptor instead.
+func (*Problem) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *Problem) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Problem) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Problem) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *Problem) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *Problem) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *Problem) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+type LimitUsage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Object        string                 `protobuf:"bytes,2,opt,name=object,proto3" json:"object,omitempty"` // the fullest queue or namespace, for a limit of each
+	Used          uint64                 `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`
+	Max           uint64                 `protobuf:"varint,4,opt,name=max,proto3" json:"max,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitUsage) Reset() {
+	*x = LimitUsage{}
+	mi := &file_farm_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitUsage) ProtoMessage() {}
+
+func (x *LimitUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
+func (*LimitUsage) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *LimitUsage) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetObject() string {
+	if x != nil {
+		return x.Object
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetUsed() uint64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *LimitUsage) GetMax() uint64 {
+	if x != nil {
+		return x.Max
+	}
+	return 0
+}
+
+// ConfirmBackup tells the farm that a backup is stored completely. The reply is empty.
+type ConfirmBackup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Taken         int64                  `protobuf:"varint,1,opt,name=taken,proto3" json:"taken,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmBackup) Reset() {
+	*x = ConfirmBackup{}
+	mi := &file_farm_proto_msgTypes[85]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmBackup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmBackup) ProtoMessage() {}
+
+func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[85]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
+func (*ConfirmBackup) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{85}
+}
+
+func (x *ConfirmBackup) GetTaken() int64 {
+	if x != nil {
+		return x.Taken
+	}
+	return 0
+}
+
 type NodeInfo struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -7727,16 +7981,17 @@ type NodeInfo struct {
 	Newest    *NodeStart `protobuf:"bytes,63,opt,name=newest,proto3" json:"newest,omitempty"`                         // newest recorded start of the node that the request names
 	// Only in Status: how far the node's wall clock is ahead of calendar time; 0 if less than a
 	// second.
-	ClockAhead    int64  `protobuf:"varint,35,opt,name=clock_ahead,json=clockAhead,proto3" json:"clock_ahead,omitempty"`
-	Key           []byte `protobuf:"bytes,180,opt,name=key,proto3" json:"key,omitempty"`                                        // fingerprint of the node's key
-	TrustVersion  uint64 `protobuf:"varint,181,opt,name=trust_version,json=trustVersion,proto3" json:"trust_version,omitempty"` // version of the farm's keys that the node uses and has stored
+	ClockAhead    int64         `protobuf:"varint,35,opt,name=clock_ahead,json=clockAhead,proto3" json:"clock_ahead,omitempty"`
+	Key           []byte        `protobuf:"bytes,180,opt,name=key,proto3" json:"key,omitempty"`                                        // fingerprint of the node's key
+	TrustVersion  uint64        `protobuf:"varint,181,opt,name=trust_version,json=trustVersion,proto3" json:"trust_version,omitempty"` // version of the farm's keys that the node uses and has stored
+	NearLimits    []*LimitUsage `protobuf:"bytes,210,rep,name=near_limits,json=nearLimits,proto3" json:"near_limits,omitempty"`        // limits of the node that are nearly reached
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7748,7 +8003,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7761,7 +8016,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -7960,6 +8215,13 @@ func (x *NodeInfo) GetTrustVersion() uint64 {
 	return 0
 }
 
+func (x *NodeInfo) GetNearLimits() []*LimitUsage {
+	if x != nil {
+		return x.NearLimits
+	}
+	return nil
+}
+
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
 // on all nodes that have applied the entry.
 type Mark struct {
@@ -7972,7 +8234,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7984,7 +8246,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7997,7 +8259,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -8033,7 +8295,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8045,7 +8307,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8058,7 +8320,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -8135,7 +8397,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8147,7 +8409,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8160,7 +8422,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -8199,7 +8461,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8211,7 +8473,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8224,7 +8486,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -8311,7 +8573,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8323,7 +8585,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8336,7 +8598,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Output) GetTask() string {
@@ -8387,7 +8649,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8399,7 +8661,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8412,7 +8674,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Progress) GetTask() string {
@@ -8470,7 +8732,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8482,7 +8744,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8495,7 +8757,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -8577,7 +8839,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8589,7 +8851,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8602,7 +8864,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -8631,7 +8893,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8643,7 +8905,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8656,7 +8918,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Hello) GetWorker() string {
@@ -8729,7 +8991,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8741,7 +9003,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8754,7 +9016,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -8804,7 +9066,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8816,7 +9078,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8829,7 +9091,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Complete) GetTask() string {
@@ -8949,7 +9211,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8961,7 +9223,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8974,7 +9236,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Item) GetKey() string {
@@ -9016,7 +9278,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9028,7 +9290,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9041,7 +9303,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -9068,7 +9330,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9080,7 +9342,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9093,7 +9355,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -9120,7 +9382,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9132,7 +9394,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9145,7 +9407,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -9173,7 +9435,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9185,7 +9447,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9198,7 +9460,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -9231,7 +9493,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9243,7 +9505,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9256,7 +9518,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -9276,7 +9538,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9288,7 +9550,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9301,7 +9563,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -9328,7 +9590,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9340,7 +9602,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9353,7 +9615,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -9380,7 +9642,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9392,7 +9654,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9405,7 +9667,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -9433,7 +9695,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9445,7 +9707,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9458,7 +9720,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -9589,7 +9851,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9601,7 +9863,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9614,7 +9876,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -9659,7 +9921,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9671,7 +9933,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9684,7 +9946,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Assign) GetTask() string {
@@ -9840,7 +10102,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9852,7 +10114,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9865,7 +10127,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Dependency) GetTask() string {
@@ -9910,7 +10172,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9922,7 +10184,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9935,7 +10197,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -9971,7 +10233,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9983,7 +10245,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9996,7 +10258,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Shared) GetOwn() string {
@@ -10031,7 +10293,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10043,7 +10305,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10056,7 +10318,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -10085,7 +10347,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10097,7 +10359,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10110,7 +10372,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -10146,7 +10408,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10158,7 +10420,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10171,7 +10433,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -10207,7 +10469,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10219,7 +10481,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10232,7 +10494,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -10268,7 +10530,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10280,7 +10542,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10293,7 +10555,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Commit) GetId() string {
@@ -10321,7 +10583,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10333,7 +10595,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10346,7 +10608,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -10375,7 +10637,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10387,7 +10649,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10400,7 +10662,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -10435,7 +10697,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10447,7 +10709,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10460,7 +10722,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -10488,7 +10750,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10500,7 +10762,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10513,7 +10775,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -10546,7 +10808,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10558,7 +10820,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10571,7 +10833,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -10630,7 +10892,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10642,7 +10904,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10655,7 +10917,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -10709,7 +10971,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10721,7 +10983,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10734,7 +10996,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 type RemoveRequest struct {
@@ -10746,7 +11008,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10758,7 +11020,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10771,7 +11033,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -10792,7 +11054,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10804,7 +11066,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10817,7 +11079,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -10849,7 +11111,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10861,7 +11123,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10874,7 +11136,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 type TrustReply struct {
@@ -10886,7 +11148,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10898,7 +11160,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10911,7 +11173,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -10935,7 +11197,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10947,7 +11209,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10960,7 +11222,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Security) GetMode() string {
@@ -11012,7 +11274,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11024,7 +11286,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11037,7 +11299,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Token) GetId() string {
@@ -11136,7 +11398,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11148,7 +11410,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11161,7 +11423,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -11195,7 +11457,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11207,7 +11469,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11220,7 +11482,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -11239,7 +11501,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11251,7 +11513,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11264,7 +11526,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -11283,7 +11545,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11295,7 +11557,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11308,7 +11570,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -11328,7 +11590,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11340,7 +11602,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11353,7 +11615,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -11372,7 +11634,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11384,7 +11646,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11397,7 +11659,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -11421,7 +11683,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11433,7 +11695,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11446,7 +11708,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -11501,7 +11763,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11513,7 +11775,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11526,7 +11788,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -11545,7 +11807,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11557,7 +11819,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11570,7 +11832,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -11583,7 +11845,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11595,7 +11857,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11608,7 +11870,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -11630,7 +11892,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11642,7 +11904,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11655,7 +11917,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Enroll) GetNode() string {
@@ -11688,7 +11950,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11700,7 +11962,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11713,7 +11975,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -11726,7 +11988,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11738,7 +12000,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11751,7 +12013,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -11770,7 +12032,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xd1\x15\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x93\x16\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -11833,7 +12095,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06secure\x18\xb8\x01 \x01(\v2\x13.farm.v1.SecureFarmH\x00R\x06secure\x12@\n" +
 	"\x0erequire_tokens\x18\xb9\x01 \x01(\v2\x16.farm.v1.RequireTokensH\x00R\rrequireTokens\x12F\n" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
-	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enrollB\x04\n" +
+	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enroll\x12@\n" +
+	"\x0econfirm_backup\x18\xd2\x01 \x01(\v2\x16.farm.v1.ConfirmBackupH\x00R\rconfirmBackupB\x04\n" +
 	"\x02op\"\xa3\t\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
@@ -12221,7 +12484,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05since\x18\x06 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05until\x18\a \x01(\x03R\x05until\x12\x14\n" +
 	"\x05count\x18\b \x01(\bR\x05count\"\r\n" +
-	"\vGetOverview\"\xee\x02\n" +
+	"\vGetOverview\"\xc8\x03\n" +
 	"\bOverview\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x03R\x05start\x12\x1a\n" +
@@ -12230,7 +12493,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x06queues\x18\x05 \x03(\v2\x16.farm.v1.QueueActivityR\x06queues\x121\n" +
 	"\bfailures\x18\x06 \x03(\v2\x15.farm.v1.FailureGroupR\bfailures\x12/\n" +
 	"\awaiting\x18\a \x03(\v2\x15.farm.v1.WaitingGroupR\awaiting\x12\x1a\n" +
-	"\bindexing\x18\b \x01(\bR\bindexing\x1a8\n" +
+	"\bindexing\x18\b \x01(\bR\bindexing\x12%\n" +
+	"\x0eretrying_tasks\x18\t \x01(\x04R\rretryingTasks\x121\n" +
+	"\bretrying\x18\n" +
+	" \x03(\v2\x15.farm.v1.FailureGroupR\bretrying\x1a8\n" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -12253,14 +12519,16 @@ const file_farm_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x12\n" +
 	"\x04task\x18\x03 \x01(\tR\x04task\x12\x16\n" +
 	"\x06newest\x18\x04 \x01(\x03R\x06newest\x12\x18\n" +
-	"\amessage\x18\x05 \x01(\tR\amessage\"\x94\x01\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\"\xae\x01\n" +
 	"\fWaitingGroup\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x12\x12\n" +
 	"\x04task\x18\x04 \x01(\tR\x04task\x12\x16\n" +
 	"\x06oldest\x18\x05 \x01(\x03R\x06oldest\x12\x14\n" +
-	"\x05stuck\x18\x06 \x01(\bR\x05stuck\"\x90\x01\n" +
+	"\x05stuck\x18\x06 \x01(\bR\x05stuck\x12\x18\n" +
+	"\ablocked\x18\n" +
+	" \x01(\bR\ablocked\"\x90\x01\n" +
 	"\fListAttempts\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x14\n" +
@@ -12386,7 +12654,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aspawned\x18( \x01(\x04R\aspawned\x12\x0f\n" +
 	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"+\n" +
 	"\aJobList\x12 \n" +
-	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xea\x03\n" +
+	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xb6\x04\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12'\n" +
@@ -12404,7 +12672,24 @@ const file_farm_proto_rawDesc = "" +
 	"\x04full\x18H \x01(\tR\x04full\x12\x14\n" +
 	"\x05asked\x18I \x01(\tR\x05asked\x12.\n" +
 	"\bsecurity\x18\xb4\x01 \x01(\v2\x11.farm.v1.SecurityR\bsecurity\x12$\n" +
-	"\rrestored_from\x18\xd2\x01 \x01(\x03R\frestoredFrom\"\xd5\x05\n" +
+	"\rrestored_from\x18\xd2\x01 \x01(\x03R\frestoredFrom\x12\x1b\n" +
+	"\bexamined\x18\xd3\x01 \x01(\bR\bexamined\x12-\n" +
+	"\bproblems\x18\xd4\x01 \x03(\v2\x10.farm.v1.ProblemR\bproblems\"\x93\x01\n" +
+	"\aProblem\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x16\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x12\x12\n" +
+	"\x04task\x18\x05 \x01(\tR\x04task\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"^\n" +
+	"\n" +
+	"LimitUsage\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06object\x18\x02 \x01(\tR\x06object\x12\x12\n" +
+	"\x04used\x18\x03 \x01(\x04R\x04used\x12\x10\n" +
+	"\x03max\x18\x04 \x01(\x04R\x03max\"%\n" +
+	"\rConfirmBackup\x12\x14\n" +
+	"\x05taken\x18\x01 \x01(\x03R\x05taken\"\x8c\x06\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04raft\x18\x02 \x01(\tR\x04raft\x12\x10\n" +
@@ -12438,7 +12723,9 @@ const file_farm_proto_rawDesc = "" +
 	"\vclock_ahead\x18# \x01(\x03R\n" +
 	"clockAhead\x12\x11\n" +
 	"\x03key\x18\xb4\x01 \x01(\fR\x03key\x12$\n" +
-	"\rtrust_version\x18\xb5\x01 \x01(\x04R\ftrustVersion\".\n" +
+	"\rtrust_version\x18\xb5\x01 \x01(\x04R\ftrustVersion\x125\n" +
+	"\vnear_limits\x18\xd2\x01 \x03(\v2\x13.farm.v1.LimitUsageR\n" +
+	"nearLimits\".\n" +
 	"\x04Mark\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
 	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xcd\x01\n" +
@@ -12777,7 +13064,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 146)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 149)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                // 0: farm.v1.Code
 	(Ending)(0),              // 1: farm.v1.Ending
@@ -12864,69 +13151,72 @@ var file_farm_proto_goTypes = []any{
 	(*Job)(nil),              // 82: farm.v1.Job
 	(*JobList)(nil),          // 83: farm.v1.JobList
 	(*Status)(nil),           // 84: farm.v1.Status
-	(*NodeInfo)(nil),         // 85: farm.v1.NodeInfo
-	(*Mark)(nil),             // 86: farm.v1.Mark
-	(*WorkerInfo)(nil),       // 87: farm.v1.WorkerInfo
-	(*WatchRequest)(nil),     // 88: farm.v1.WatchRequest
-	(*Event)(nil),            // 89: farm.v1.Event
-	(*Output)(nil),           // 90: farm.v1.Output
-	(*Progress)(nil),         // 91: farm.v1.Progress
-	(*FromWorker)(nil),       // 92: farm.v1.FromWorker
-	(*Slots)(nil),            // 93: farm.v1.Slots
-	(*Hello)(nil),            // 94: farm.v1.Hello
-	(*AttemptRef)(nil),       // 95: farm.v1.AttemptRef
-	(*Complete)(nil),         // 96: farm.v1.Complete
-	(*Item)(nil),             // 97: farm.v1.Item
-	(*Manifest)(nil),         // 98: farm.v1.Manifest
-	(*OfferParts)(nil),       // 99: farm.v1.OfferParts
-	(*PartsNeeded)(nil),      // 100: farm.v1.PartsNeeded
-	(*PutParts)(nil),         // 101: farm.v1.PutParts
-	(*PartsKept)(nil),        // 102: farm.v1.PartsKept
-	(*GetParts)(nil),         // 103: farm.v1.GetParts
-	(*PartsFound)(nil),       // 104: farm.v1.PartsFound
-	(*ToWorker)(nil),         // 105: farm.v1.ToWorker
-	(*Instruction)(nil),      // 106: farm.v1.Instruction
-	(*Welcome)(nil),          // 107: farm.v1.Welcome
-	(*Assign)(nil),           // 108: farm.v1.Assign
-	(*Dependency)(nil),       // 109: farm.v1.Dependency
-	(*Load)(nil),             // 110: farm.v1.Load
-	(*Shared)(nil),           // 111: farm.v1.Shared
-	(*SharedNamespace)(nil),  // 112: farm.v1.SharedNamespace
-	(*Stamp)(nil),            // 113: farm.v1.Stamp
-	(*Access)(nil),           // 114: farm.v1.Access
-	(*NamespaceDelta)(nil),   // 115: farm.v1.NamespaceDelta
-	(*Commit)(nil),           // 116: farm.v1.Commit
-	(*ReadVariables)(nil),    // 117: farm.v1.ReadVariables
-	(*VariableList)(nil),     // 118: farm.v1.VariableList
-	(*VariableOrError)(nil),  // 119: farm.v1.VariableOrError
-	(*NodeStart)(nil),        // 120: farm.v1.NodeStart
-	(*InfoRequest)(nil),      // 121: farm.v1.InfoRequest
-	(*JoinRequest)(nil),      // 122: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),  // 123: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),    // 124: farm.v1.RemoveRequest
-	(*JoinReply)(nil),        // 125: farm.v1.JoinReply
-	(*TrustRequest)(nil),     // 126: farm.v1.TrustRequest
-	(*TrustReply)(nil),       // 127: farm.v1.TrustReply
-	(*Security)(nil),         // 128: farm.v1.Security
-	(*Token)(nil),            // 129: farm.v1.Token
-	(*CreateToken)(nil),      // 130: farm.v1.CreateToken
-	(*ListTokens)(nil),       // 131: farm.v1.ListTokens
-	(*TokenList)(nil),        // 132: farm.v1.TokenList
-	(*RemoveToken)(nil),      // 133: farm.v1.RemoveToken
-	(*ReadAudit)(nil),        // 134: farm.v1.ReadAudit
-	(*AuditList)(nil),        // 135: farm.v1.AuditList
-	(*AuditEvent)(nil),       // 136: farm.v1.AuditEvent
-	(*SecureFarm)(nil),       // 137: farm.v1.SecureFarm
-	(*RequireTokens)(nil),    // 138: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),  // 139: farm.v1.RotateAuthority
-	(*Enroll)(nil),           // 140: farm.v1.Enroll
-	(*BackupRequest)(nil),    // 141: farm.v1.BackupRequest
-	(*BackupData)(nil),       // 142: farm.v1.BackupData
-	nil,                      // 143: farm.v1.Work.ArgsEntry
-	nil,                      // 144: farm.v1.Work.FilesEntry
-	nil,                      // 145: farm.v1.JobSpec.FilesEntry
-	nil,                      // 146: farm.v1.Overview.TasksEntry
-	nil,                      // 147: farm.v1.TaskWork.FilesEntry
+	(*Problem)(nil),          // 85: farm.v1.Problem
+	(*LimitUsage)(nil),       // 86: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),    // 87: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),         // 88: farm.v1.NodeInfo
+	(*Mark)(nil),             // 89: farm.v1.Mark
+	(*WorkerInfo)(nil),       // 90: farm.v1.WorkerInfo
+	(*WatchRequest)(nil),     // 91: farm.v1.WatchRequest
+	(*Event)(nil),            // 92: farm.v1.Event
+	(*Output)(nil),           // 93: farm.v1.Output
+	(*Progress)(nil),         // 94: farm.v1.Progress
+	(*FromWorker)(nil),       // 95: farm.v1.FromWorker
+	(*Slots)(nil),            // 96: farm.v1.Slots
+	(*Hello)(nil),            // 97: farm.v1.Hello
+	(*AttemptRef)(nil),       // 98: farm.v1.AttemptRef
+	(*Complete)(nil),         // 99: farm.v1.Complete
+	(*Item)(nil),             // 100: farm.v1.Item
+	(*Manifest)(nil),         // 101: farm.v1.Manifest
+	(*OfferParts)(nil),       // 102: farm.v1.OfferParts
+	(*PartsNeeded)(nil),      // 103: farm.v1.PartsNeeded
+	(*PutParts)(nil),         // 104: farm.v1.PutParts
+	(*PartsKept)(nil),        // 105: farm.v1.PartsKept
+	(*GetParts)(nil),         // 106: farm.v1.GetParts
+	(*PartsFound)(nil),       // 107: farm.v1.PartsFound
+	(*ToWorker)(nil),         // 108: farm.v1.ToWorker
+	(*Instruction)(nil),      // 109: farm.v1.Instruction
+	(*Welcome)(nil),          // 110: farm.v1.Welcome
+	(*Assign)(nil),           // 111: farm.v1.Assign
+	(*Dependency)(nil),       // 112: farm.v1.Dependency
+	(*Load)(nil),             // 113: farm.v1.Load
+	(*Shared)(nil),           // 114: farm.v1.Shared
+	(*SharedNamespace)(nil),  // 115: farm.v1.SharedNamespace
+	(*Stamp)(nil),            // 116: farm.v1.Stamp
+	(*Access)(nil),           // 117: farm.v1.Access
+	(*NamespaceDelta)(nil),   // 118: farm.v1.NamespaceDelta
+	(*Commit)(nil),           // 119: farm.v1.Commit
+	(*ReadVariables)(nil),    // 120: farm.v1.ReadVariables
+	(*VariableList)(nil),     // 121: farm.v1.VariableList
+	(*VariableOrError)(nil),  // 122: farm.v1.VariableOrError
+	(*NodeStart)(nil),        // 123: farm.v1.NodeStart
+	(*InfoRequest)(nil),      // 124: farm.v1.InfoRequest
+	(*JoinRequest)(nil),      // 125: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),  // 126: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),    // 127: farm.v1.RemoveRequest
+	(*JoinReply)(nil),        // 128: farm.v1.JoinReply
+	(*TrustRequest)(nil),     // 129: farm.v1.TrustRequest
+	(*TrustReply)(nil),       // 130: farm.v1.TrustReply
+	(*Security)(nil),         // 131: farm.v1.Security
+	(*Token)(nil),            // 132: farm.v1.Token
+	(*CreateToken)(nil),      // 133: farm.v1.CreateToken
+	(*ListTokens)(nil),       // 134: farm.v1.ListTokens
+	(*TokenList)(nil),        // 135: farm.v1.TokenList
+	(*RemoveToken)(nil),      // 136: farm.v1.RemoveToken
+	(*ReadAudit)(nil),        // 137: farm.v1.ReadAudit
+	(*AuditList)(nil),        // 138: farm.v1.AuditList
+	(*AuditEvent)(nil),       // 139: farm.v1.AuditEvent
+	(*SecureFarm)(nil),       // 140: farm.v1.SecureFarm
+	(*RequireTokens)(nil),    // 141: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),  // 142: farm.v1.RotateAuthority
+	(*Enroll)(nil),           // 143: farm.v1.Enroll
+	(*BackupRequest)(nil),    // 144: farm.v1.BackupRequest
+	(*BackupData)(nil),       // 145: farm.v1.BackupData
+	nil,                      // 146: farm.v1.Work.ArgsEntry
+	nil,                      // 147: farm.v1.Work.FilesEntry
+	nil,                      // 148: farm.v1.JobSpec.FilesEntry
+	nil,                      // 149: farm.v1.Overview.TasksEntry
+	nil,                      // 150: farm.v1.TaskWork.FilesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -12952,8 +13242,8 @@ var file_farm_proto_depIdxs = []int32{
 	38,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	39,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	40,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	117, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	116, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	120, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	119, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	41,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	43,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	44,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -12972,186 +13262,190 @@ var file_farm_proto_depIdxs = []int32{
 	19,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
 	50,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	11,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	130, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	131, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	133, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	134, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	137, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	138, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	139, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	140, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	6,   // 51: farm.v1.Reply.error:type_name -> farm.v1.Error
-	51,  // 52: farm.v1.Reply.task:type_name -> farm.v1.Task
-	58,  // 53: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	61,  // 54: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	66,  // 55: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	69,  // 56: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	71,  // 57: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	75,  // 58: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	118, // 59: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	76,  // 60: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	77,  // 61: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	78,  // 62: farm.v1.Reply.history:type_name -> farm.v1.History
-	82,  // 63: farm.v1.Reply.job:type_name -> farm.v1.Job
-	83,  // 64: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	56,  // 65: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	84,  // 66: farm.v1.Reply.status:type_name -> farm.v1.Status
-	24,  // 67: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	14,  // 68: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	15,  // 69: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	87,  // 70: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	12,  // 71: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	128, // 72: farm.v1.Reply.security:type_name -> farm.v1.Security
-	132, // 73: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	135, // 74: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 75: farm.v1.Error.code:type_name -> farm.v1.Code
-	143, // 76: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	32,  // 77: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	144, // 78: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	7,   // 79: farm.v1.Submit.work:type_name -> farm.v1.Work
-	20,  // 80: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	13,  // 81: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	6,   // 82: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	8,   // 83: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	14,  // 84: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	14,  // 85: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	23,  // 86: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	23,  // 87: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	25,  // 88: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	23,  // 89: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	23,  // 90: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	26,  // 91: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	98,  // 92: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	97,  // 93: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	42,  // 94: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	145, // 95: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	53,  // 96: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	55,  // 97: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	55,  // 98: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	98,  // 99: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	98,  // 100: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	91,  // 101: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	52,  // 102: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	53,  // 103: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	53,  // 104: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	55,  // 105: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	55,  // 106: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	98,  // 107: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	53,  // 108: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	57,  // 109: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	53,  // 110: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	51,  // 111: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	30,  // 112: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	146, // 113: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	62,  // 114: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	63,  // 115: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	64,  // 116: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	67,  // 117: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	7,   // 118: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	147, // 119: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	72,  // 120: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	73,  // 121: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	98,  // 122: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	77,  // 123: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	80,  // 124: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	81,  // 125: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	97,  // 126: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	79,  // 127: farm.v1.History.versions:type_name -> farm.v1.Version
-	82,  // 128: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	85,  // 129: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	87,  // 130: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 131: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	128, // 132: farm.v1.Status.security:type_name -> farm.v1.Security
-	86,  // 133: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	120, // 134: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	90,  // 135: farm.v1.Event.output:type_name -> farm.v1.Output
-	91,  // 136: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 137: farm.v1.Event.task:type_name -> farm.v1.Task
-	94,  // 138: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	96,  // 139: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	95,  // 140: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	95,  // 141: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	90,  // 142: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	91,  // 143: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	93,  // 144: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	95,  // 145: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	95,  // 146: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	1,   // 147: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	97,  // 148: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 149: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 150: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	114, // 151: farm.v1.Complete.access:type_name -> farm.v1.Access
-	98,  // 152: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	98,  // 153: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 154: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 155: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 156: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	106, // 157: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	107, // 158: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	108, // 159: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	95,  // 160: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	95,  // 161: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	95,  // 162: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	95,  // 163: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	42,  // 164: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	110, // 165: farm.v1.Assign.load:type_name -> farm.v1.Load
-	111, // 166: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	98,  // 167: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	109, // 168: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	98,  // 169: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	97,  // 170: farm.v1.Load.items:type_name -> farm.v1.Item
-	112, // 171: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	113, // 172: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	97,  // 173: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	113, // 174: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	115, // 175: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 176: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	97,  // 177: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	114, // 178: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 179: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	113, // 180: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	113, // 181: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	119, // 182: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 183: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 184: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	120, // 185: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	120, // 186: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 187: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	129, // 188: farm.v1.Security.token:type_name -> farm.v1.Token
-	129, // 189: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	129, // 190: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	136, // 191: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 192: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 193: farm.v1.Farm.One:input_type -> farm.v1.Call
-	88,  // 194: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	141, // 195: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	92,  // 196: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	99,  // 197: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	101, // 198: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	103, // 199: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	121, // 200: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	122, // 201: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	124, // 202: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	123, // 203: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	126, // 204: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 205: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 206: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	89,  // 207: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	142, // 208: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	105, // 209: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	100, // 210: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	102, // 211: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	104, // 212: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	85,  // 213: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	125, // 214: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	125, // 215: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	125, // 216: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	127, // 217: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	205, // [205:218] is the sub-list for method output_type
-	192, // [192:205] is the sub-list for method input_type
-	192, // [192:192] is the sub-list for extension type_name
-	192, // [192:192] is the sub-list for extension extendee
-	0,   // [0:192] is the sub-list for field type_name
+	133, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	134, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	136, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	137, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	140, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	141, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	142, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	143, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	87,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	6,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
+	51,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
+	58,  // 54: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	61,  // 55: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	66,  // 56: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	69,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	71,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	75,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	121, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	76,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	77,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	78,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
+	82,  // 64: farm.v1.Reply.job:type_name -> farm.v1.Job
+	83,  // 65: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	56,  // 66: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	84,  // 67: farm.v1.Reply.status:type_name -> farm.v1.Status
+	24,  // 68: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	14,  // 69: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	15,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	90,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	12,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	131, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
+	135, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	138, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 76: farm.v1.Error.code:type_name -> farm.v1.Code
+	146, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	32,  // 78: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	147, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	7,   // 80: farm.v1.Submit.work:type_name -> farm.v1.Work
+	20,  // 81: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	13,  // 82: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	6,   // 83: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	8,   // 84: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	14,  // 85: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	14,  // 86: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	23,  // 87: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	23,  // 88: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	25,  // 89: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	23,  // 90: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	23,  // 91: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	26,  // 92: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	101, // 93: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	100, // 94: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	42,  // 95: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	148, // 96: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	53,  // 97: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	55,  // 98: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	55,  // 99: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	101, // 100: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	101, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	94,  // 102: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	52,  // 103: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	53,  // 104: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	53,  // 105: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	55,  // 106: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	55,  // 107: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	101, // 108: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	53,  // 109: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	57,  // 110: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	53,  // 111: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	51,  // 112: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	30,  // 113: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	149, // 114: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	62,  // 115: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	63,  // 116: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	64,  // 117: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	63,  // 118: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	67,  // 119: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	7,   // 120: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	150, // 121: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	72,  // 122: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	73,  // 123: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	101, // 124: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	77,  // 125: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	80,  // 126: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	81,  // 127: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	100, // 128: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	79,  // 129: farm.v1.History.versions:type_name -> farm.v1.Version
+	82,  // 130: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	88,  // 131: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	90,  // 132: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	25,  // 133: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	131, // 134: farm.v1.Status.security:type_name -> farm.v1.Security
+	85,  // 135: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	89,  // 136: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	123, // 137: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	86,  // 138: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	93,  // 139: farm.v1.Event.output:type_name -> farm.v1.Output
+	94,  // 140: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	51,  // 141: farm.v1.Event.task:type_name -> farm.v1.Task
+	97,  // 142: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	99,  // 143: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	98,  // 144: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	98,  // 145: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	93,  // 146: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	94,  // 147: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	96,  // 148: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	98,  // 149: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	98,  // 150: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	1,   // 151: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	100, // 152: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 153: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 154: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	117, // 155: farm.v1.Complete.access:type_name -> farm.v1.Access
+	101, // 156: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	101, // 157: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 158: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 159: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 160: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	109, // 161: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	110, // 162: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	111, // 163: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	98,  // 164: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	98,  // 165: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	98,  // 166: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	98,  // 167: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	42,  // 168: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	113, // 169: farm.v1.Assign.load:type_name -> farm.v1.Load
+	114, // 170: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	101, // 171: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	112, // 172: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	101, // 173: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	100, // 174: farm.v1.Load.items:type_name -> farm.v1.Item
+	115, // 175: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	116, // 176: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	100, // 177: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	116, // 178: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	118, // 179: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 180: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	100, // 181: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	117, // 182: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 183: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	116, // 184: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	116, // 185: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	122, // 186: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 187: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 188: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	123, // 189: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	123, // 190: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 191: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	132, // 192: farm.v1.Security.token:type_name -> farm.v1.Token
+	132, // 193: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	132, // 194: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	139, // 195: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 196: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 197: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 198: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	144, // 199: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 200: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	102, // 201: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	104, // 202: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	106, // 203: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	124, // 204: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	125, // 205: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	127, // 206: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	126, // 207: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	129, // 208: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 209: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 210: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 211: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	145, // 212: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	108, // 213: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	103, // 214: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	105, // 215: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	107, // 216: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 217: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	128, // 218: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	128, // 219: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	128, // 220: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	130, // 221: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	209, // [209:222] is the sub-list for method output_type
+	196, // [196:209] is the sub-list for method input_type
+	196, // [196:196] is the sub-list for extension type_name
+	196, // [196:196] is the sub-list for extension extendee
+	0,   // [0:196] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -13209,6 +13503,7 @@ func file_farm_proto_init() {
 		(*Call_RequireTokens)(nil),
 		(*Call_RotateAuthority)(nil),
 		(*Call_Enroll)(nil),
+		(*Call_ConfirmBackup)(nil),
 	}
 	file_farm_proto_msgTypes[3].OneofWrappers = []any{
 		(*Reply_Task)(nil),
@@ -13237,13 +13532,13 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[87].OneofWrappers = []any{
+	file_farm_proto_msgTypes[90].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[104].OneofWrappers = []any{
+	file_farm_proto_msgTypes[107].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -13252,14 +13547,14 @@ func file_farm_proto_init() {
 		(*Instruction_Forget)(nil),
 		(*Instruction_Missing)(nil),
 	}
-	file_farm_proto_msgTypes[119].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[122].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   146,
+			NumMessages:   149,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -55,6 +55,24 @@ func describe(h *fsm.BackupHeader, encrypted bool) Description {
 // the call. With keys, only the holders of their secret parts can read it. It returns the same errors as
 // [tasks.Client.OpenBackup] and w.
 func Save(ctx context.Context, c *tasks.Client, w io.Writer, keys ...AgeKey) (*Description, error) {
+	d, err := receive(ctx, c, w, keys)
+	if err == nil {
+		confirm(ctx, c, d)
+	}
+	return d, err
+}
+
+// confirmTimeout limits the wait for a farm that has lost its leader since the backup began.
+const confirmTimeout = 10 * time.Second
+
+// confirm gives the farm the date of a complete backup.
+func confirm(ctx context.Context, c *tasks.Client, d *Description) {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	_ = c.ConfirmBackup(ctx, d.Taken) // the backup is sound all the same, and the farm only reports an older one
+}
+
+func receive(ctx context.Context, c *tasks.Client, w io.Writer, keys []AgeKey) (*Description, error) {
 	stream, err := c.OpenBackup(ctx)
 	if err != nil {
 		return nil, err

@@ -65,14 +65,18 @@ func saveAs(ctx context.Context, c *tasks.Client, dir string, keys []AgeKey, pat
 		return nil, err
 	}
 	defer os.Remove(f.Name())
-	d, err := Save(ctx, c, &syncingWriter{file: f}, keys...)
+	d, err := receive(ctx, c, &syncingWriter{file: f}, keys)
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return nil, err
 	}
 	if err := os.Rename(f.Name(), path(d)); err != nil {
 		return nil, err
 	}
-	return d, durable.SyncFolder(dir)
+	if err := durable.SyncFolder(dir); err != nil {
+		return d, err
+	}
+	confirm(ctx, c, d)
+	return d, nil
 }
 
 // syncBytes is the number of bytes after which a syncingWriter waits for the disk.

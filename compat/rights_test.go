@@ -10,7 +10,7 @@ import (
 	"farm/tasks"
 )
 
-// The rules of level 3 for IDs, expired tokens, unique keys and schedules begin when all nodes know them.
+// The rules of level 3 for IDs, expired tokens, unique keys, schedules and backups begin when all nodes know them.
 func TestRightsAndIDsWaitForTheUpgrade(t *testing.T) {
 	m := startMixed(t, released.Level2)
 	m.lead(newNode)
@@ -43,12 +43,16 @@ func TestRightsAndIDsWaitForTheUpgrade(t *testing.T) {
 	if early := errors.Join(wide, child, handOver); !errors.Is(expired, tasks.ErrDenied) || early == nil || strings.Count(early.Error(), "feature level 3") != 3 {
 		t.Errorf("before the upgrade: %v\n%v", expired, early)
 	}
+	if err := m.ConfirmBackup(m.ctx, time.Now()); !errors.Is(err, tasks.ErrInvalid) {
+		t.Errorf("the date of a backup: %v", err)
+	}
 	m.lead(oldNode) // it puts these requests into the log
 	if _, wide, child, handOver := try("before"); wide == nil || child == nil || handOver == nil {
 		t.Errorf("with the old leader: %v, %v, %v", wide, child, handOver)
 	}
 	m.upgradeAll()
 	m.must(errors.Join(try("after")))
+	m.must(m.ConfirmBackup(m.ctx, time.Now()))
 	m.compare()
 	m.replay()
 }

@@ -128,3 +128,11 @@ func labelTexts(labels map[string]string) (texts []string) {
 	}
 	return texts
 }
+
+// sentence turns a message of farm into a sentence.
+func sentence(message string) string {
+	_, first := utf8.DecodeRuneInString(message)
+	return strings.ToUpper(message[:first]) + message[first:] + "."
+}
+
+func last(list []string) string { return list[len(list)-1] }

@@ -2,27 +2,27 @@ package dashboard
 
 import (
 	"context"
-	"fmt"
+	"slices"
 	"time"
 
 	"farm/tasks"
 )
 
-const (
-	// leaderTimeout is the wait for the leader before a page shows the view of any node.
-	leaderTimeout = 4 * time.Second
-	// worryingLag is the number of log entries by which a healthy node can be behind.
-	worryingLag = 1000
-)
+// leaderTimeout is the wait for the leader before a page shows the view of any node.
+const leaderTimeout = 4 * time.Second
 
-// clusterHealth is the status of a farm with a judgement.
+// clusterHealth is the status of a farm with the figures of its pages.
 type clusterHealth struct {
 	*tasks.Status
 	Members     []memberRow
 	Answering   int // number of nodes
 	Slots, Busy int
 	Leaderless  bool
-	Problems    []string
+}
+
+// FarmProblems returns the problems of nodes, disks and limits, which concern all work.
+func (h *clusterHealth) FarmProblems() []tasks.Problem {
+	return slices.DeleteFunc(slices.Clone(h.Problems), func(p tasks.Problem) bool { return !slices.Contains([]string{"node", "disk", "limit"}, p.Kind) })
 }
 
 type memberRow struct {
@@ -42,37 +42,26 @@ func (a *account) health(ctx context.Context) (*clusterHealth, error) {
 		if err != nil {
 			return nil, err
 		}
-		return judge(status, leaderless), nil
+		return newClusterHealth(status, leaderless), nil
 	})
 }
 
-func judge(s *tasks.Status, leaderless bool) *clusterHealth {
+func newClusterHealth(s *tasks.Status, leaderless bool) *clusterHealth {
 	h := &clusterHealth{Status: s, Leaderless: leaderless}
-	report := func(format string, args ...any) { h.Problems = append(h.Problems, fmt.Sprintf(format, args...)) }
 	if leaderless {
-		report("No leader answers, so no task can start or end. The farm needs a majority of its nodes.")
+		h.Problems = slices.Insert(h.Problems, 0, tasks.Problem{Kind: "node", Message: "no leader answers, so no task can start or end", Remedy: "the farm needs a majority of its nodes"})
 		h.Workers = nil // only the leader knows their state
-	}
-	if s.Full != "" {
-		report("The farm accepts no new work: %s.", s.Full)
+	} else if !s.Examined {
+		h.Problems = append(h.Problems, tasks.Problem{Kind: "node", Message: "the leader runs an older version of farm", Remedy: "upgrade all nodes to see all problems"})
 	}
 	var newest uint64
 	for _, n := range s.Nodes {
 		newest = max(newest, n.Applied)
 	}
 	for _, n := range s.Nodes {
-		lag := newest - n.Applied
-		h.Members = append(h.Members, memberRow{n, lag})
-		if !n.Reachable {
-			report("Node %s does not answer.", n.ID)
-			continue
-		}
-		h.Answering++
-		if lag > worryingLag {
-			report("Node %s is %s log entries behind.", n.ID, count(lag))
-		}
-		if n.ClockAhead != 0 {
-			report("The clock of node %s is wrong by %s.", n.ID, duration(n.ClockAhead.Abs()))
+		h.Members = append(h.Members, memberRow{n, newest - n.Applied})
+		if n.Reachable {
+			h.Answering++
 		}
 	}
 	for _, w := range h.Workers {

@@ -15,11 +15,10 @@ import (
 const overviewWorkers = 12
 
 type overviewData struct {
-	Health   *clusterHealth
-	Workers  []tasks.WorkerStatus
-	Summary  *tasks.Overview // nil if the farm cannot provide it
-	Queues   paged[queueRow]
-	Problems []string
+	Health  *clusterHealth
+	Workers []tasks.WorkerStatus
+	Summary *tasks.Overview // nil if the farm cannot provide it
+	Queues  paged[queueRow]
 }
 
 type queueRow struct{ *tasks.QueueActivity }
@@ -58,19 +57,17 @@ func overviewPage(ctx context.Context, v *visit) (*screen, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &overviewData{Health: h, Workers: h.Workers[:min(len(h.Workers), overviewWorkers)], Problems: slices.Clone(h.Problems)}
+	d := &overviewData{Health: h, Workers: h.Workers[:min(len(h.Workers), overviewWorkers)]}
 	s := &screen{Title: "Overview", Command: "farm status", Every: normalPace, Data: d}
 	if h.Leaderless {
 		return s, nil
 	}
 	d.Summary, err = cached(ctx, v.account, "overview", briefly, v.client.Overview)
 	if errors.Is(err, errors.ErrUnsupported) {
-		d.Problems = append(d.Problems, "The leader runs an older version of farm. Upgrade all nodes to see the tasks.")
 		return s, nil
 	} else if err != nil {
 		return nil, err
 	}
-	d.Problems = append(d.Problems, taskProblems(d.Summary)...)
 	queues := make([]queueRow, len(d.Summary.Queues))
 	for i := range queues {
 		queues[i] = queueRow{&d.Summary.Queues[i]}
@@ -80,20 +77,4 @@ func overviewPage(ctx context.Context, v *visit) (*screen, error) {
 	}
 	d.Queues, err = pageOf(v, "./", queues)
 	return s, err
-}
-
-func taskProblems(o *tasks.Overview) (problems []string) {
-	if o.Tasks.Failed > 0 {
-		problems = append(problems, plural(o.Tasks.Failed, "task")+" failed.")
-	}
-	stuck := 0
-	for _, g := range o.Waiting {
-		if g.Stuck {
-			stuck += g.Count
-		}
-	}
-	if stuck > 0 {
-		problems = append(problems, plural(stuck, "task")+" cannot start until somebody acts.")
-	}
-	return problems
 }

@@ -29,7 +29,7 @@ func tasksPage(ctx context.Context, v *visit) (*screen, error) {
 	}
 	switch {
 	case form["error"] != "" || d.Page != nil && d.Page.Examined > 0: // a text search reads many tasks, so only the user repeats it
-	case form["waiting"] != "": // the node may have to look at each queued task
+	case form["waiting"] != "" || form["state"] == string(tasks.Retrying): // the node may have to look at each queued task
 		s.Every = slowPace
 	default:
 		s.Every = normalPace

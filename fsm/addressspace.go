@@ -55,3 +55,11 @@ func freeAddressSpace() uint64 {
 	}
 	return 0
 }
+
+// MaxBytes returns the size up to which the state file can grow. It is less than MaxStateBytes if the
+// process has little address space.
+func (m *Machine) MaxBytes() int64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return int64(m.store.maxBytes)
+}

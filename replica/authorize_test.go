@@ -97,7 +97,7 @@ var permitted = map[string]string{
 	"work admin": "Workers/Attach",
 	"admin node": "enroll",
 	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver set_queue drain_worker create_token list_tokens remove_token read_audit secure
-		require_tokens rotate_authority`,
+		require_tokens rotate_authority confirm_backup`,
 	"": "Peers/Join Peers/GetTrust",
 }
 

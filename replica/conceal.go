@@ -38,18 +38,16 @@ func (c *call) answerLimited(r *api.Reply) {
 	case r.GetTasks() != nil: // an administrator can add tasks to the job of the token
 		r.GetTasks().Tasks = slices.DeleteFunc(r.GetTasks().Tasks, func(t *api.Task) bool { return c.concealed(&api.Reply{Result: &api.Reply_Task{Task: t}}) })
 		c.send(r)
-	case r.GetStatus() == nil && r.GetQueues() == nil:
+	case r.GetQueues() == nil:
 		c.send(r)
 	default:
 		c.node.goroutines.Go(func() { // counting reads the state
-			v := cmp.Or(r.GetStatus(), &api.Status{Queues: r.GetQueues().GetQueues()})
+			v := &api.Status{Queues: r.GetQueues().Queues}
 			if err := c.limitStatus(v); err != nil {
 				c.fail(api.Code_UNAVAILABLE, "%v", err)
 				return
 			}
-			if list := r.GetQueues(); list != nil {
-				list.Queues = v.Queues
-			}
+			r.GetQueues().Queues = v.Queues
 			c.send(r)
 		})
 	}

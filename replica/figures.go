@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/fsm"
+	"farm/internal/trouble"
 	"farm/replica/consensus"
 	"farm/replica/monitor"
 	"farm/scheduler"
@@ -37,6 +37,9 @@ func (n *figures) collect(s monitor.Scrape) {
 	if n.leads() {
 		s.Farm(n.fsm.View, n.farmClock.logTime())
 		n.collectMembers(s)
+		for _, kind := range trouble.Kinds {
+			s.Gauge("farm_problems", "Problems that farm status lists.", float64(n.service.problems.count(kind)), "kind", string(kind))
+		}
 	}
 }
 
@@ -49,7 +52,6 @@ func (n *figures) collectRaft(s monitor.Scrape) {
 	s.Gauge("farm_raft_applied_index", "Newest log entry in the state of the node.", float64(n.fsm.Applied()))
 	s.Counter("farm_raft_commits_total", "Committed entries that the node has applied since its start.", n.commits.Load())
 	s.Counter("farm_raft_proposals_total", "Commands that the node has proposed.", r.Commands)
-	s.Limits(scheduler.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting), scheduler.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes))
 }
 
 func (n *figures) collectResources(s monitor.Scrape) {
@@ -57,15 +59,26 @@ func (n *figures) collectResources(s monitor.Scrape) {
 		s.Gauge("farm_disk_free_bytes", "Space that the node can still use.", float64(d.free))
 		s.Gauge("farm_disk_needed_bytes", "Free space that the node needs to take new work.", float64(d.needed))
 	}
-	if file, err := os.Stat(filepath.Join(n.cfg.Data, "state.db")); err == nil {
-		s.Limits(scheduler.Usage("state_bytes", file.Size(), fsm.MaxStateBytes))
-	}
-	f := n.service.forwarder
+	s.Limits(n.limitUsages()...)
+}
+
+// limitUsages returns the usage of the limits that are in force for this node.
+func (n *Node) limitUsages() []scheduler.LimitUsage {
+	f, r := n.service.forwarder, n.raft.Stats()
 	f.mu.Lock()
 	held := len(f.calls)
 	f.mu.Unlock()
-	s.Limits(scheduler.Usage("held_calls", held, MaxHeld), scheduler.Usage("connections", n.connections.Load(), MaxConnections),
-		scheduler.Usage("watches", n.service.hub.openWatches.Load(), MaxWatchers))
+	list := []scheduler.LimitUsage{
+		scheduler.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting),
+		scheduler.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes),
+		scheduler.Usage("held_calls", held, MaxHeld),
+		scheduler.Usage("connections", n.connections.Load(), MaxConnections),
+		scheduler.Usage("watches", n.service.hub.openWatches.Load(), MaxWatchers),
+	}
+	if file, err := os.Stat(filepath.Join(n.cfg.Data, "state.db")); err == nil {
+		list = append(list, scheduler.Usage("state_bytes", file.Size(), n.fsm.MaxBytes()))
+	}
+	return list
 }
 
 // collectMembers adds the leader's view of the members. A silent member keeps its last known index.

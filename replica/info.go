@@ -30,6 +30,7 @@ func (n *members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: max(n.cfg.level, n.level()), Clock: clock.Now(),
 		Refused: n.refused.Load(), Withdrawn: n.withdrawn.Load(), Goroutines: uint64(runtime.NumGoroutine())}
 	v.Key, v.TrustVersion = n.keys.key[:], n.keys.settled.Load()
+	v.NearLimits = nearLimits(n.limits())
 	d := n.readDisk()
 	v.Data, v.Room, v.LeastRoom = d.folder, d.free, d.needed
 	n.fsm.View(func(s *scheduler.State) {

@@ -25,6 +25,7 @@ type members struct {
 	api.UnimplementedPeersServer
 	*replica
 	stopNode func(ctx context.Context, reason error) error
+	limits   func() []scheduler.LimitUsage
 
 	joining     sync.Mutex // held while a node is added and while the feature level is raised
 	clockErrors clockErrors

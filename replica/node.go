@@ -90,7 +90,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 func newNode(cfg Config) *Node {
 	r := newReplica(cfg)
 	n := &Node{replica: r, done: make(chan struct{}), workerDone: make(chan struct{})}
-	n.members = &members{replica: r, stopNode: n.stopFor}
+	n.members = &members{replica: r, stopNode: n.stopFor, limits: n.limitUsages}
 	n.service = newService(r, n.members)
 	if cfg.HTTP.Address != "" {
 		n.observer.Metrics = monitor.NewMetrics((&figures{Node: n}).collect)

@@ -52,11 +52,7 @@ func (n *service) answerRead(c *call) {
 	case *api.Call_ListJobs:
 		n.goroutines.Go(func() { n.listJobs(c, op.ListJobs) })
 	case *api.Call_Status:
-		n.goroutines.Go(func() {
-			v := n.statusFor(n.ctx, c.Stale, op.Status.GetOwn())
-			n.fsm.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
-			c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
-		})
+		n.goroutines.Go(func() { n.answerStatus(c) })
 	default:
 		n.show(c, apiconv.OperationOf(c.Call).Reply)
 	}

@@ -25,6 +25,7 @@ type service struct {
 	forwarder     *forwarder
 	leaderStreams leaderStreams
 	dispatch      *dispatcher
+	problems      problemWatch
 	uploadWindow  *semaphore.Weighted // limits the bytes of chunks that are being committed
 	largeValues   *semaphore.Weighted // limits the bytes of large values in memory
 }
@@ -48,6 +49,7 @@ func (n *service) start() {
 	n.goroutines.Go(func() { n.dispatch.run(n.ctx) })
 	n.goroutines.Go(func() { n.waitingRoom.run(n.ctx, n) })
 	n.goroutines.Go(func() { n.index.Run(n.ctx) })
+	n.goroutines.Go(func() { n.watchProblems(n.ctx) })
 	n.goroutines.Go(n.followLeadership)
 	n.goroutines.Go(func() { n.followLeader(n.ctx) })
 }

@@ -15,6 +15,23 @@ import (
 // ownViewTimeout limits the wait for other members when a node reports its own view.
 const ownViewTimeout = 500 * time.Millisecond
 
+func (n *service) answerStatus(c *call) {
+	v := n.statusFor(n.ctx, c.Stale, c.GetStatus().GetOwn())
+	n.fsm.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
+	var err error
+	if c.limited != nil {
+		err = c.limitStatus(v)
+	}
+	if err == nil && !c.Stale {
+		err = n.addProblems(v, c.By, c.limited)
+	}
+	if err != nil {
+		c.fail(api.Code_UNAVAILABLE, "%v", err)
+		return
+	}
+	c.send(&api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
+}
+
 // statusFor returns the status of the cluster. If stale is true, it contains only the addresses
 // of the members. If own is true, this node asks the members, but not for their hashes, and reports which of
 // them answer.

@@ -56,7 +56,8 @@ const (
 	cmdEnroll          = 53
 	cmdChangeMember    = 54
 	cmdAccessed        = 55 // Access, then the Complete to which it belongs
-	cmdNewest          = cmdAccessed
+	cmdConfirmBackup   = 66
+	cmdNewest          = cmdConfirmBackup
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -502,6 +503,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &SetShift{Shift: r.Int()}
 	case cmdSetFull:
 		return &SetFull{Reason: r.String()}
+	case cmdConfirmBackup:
+		return &ConfirmBackup{Taken: r.Int()}
 	case cmdNodeStarted:
 		return readNodeStarted(r)
 	}

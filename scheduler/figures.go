@@ -62,7 +62,8 @@ func (s *State) QueueCounts() (out []QueueInfo) {
 type LimitUsage struct {
 	Name      string
 	Used, Max uint64
-	Expires   bool // at the limit, the farm removes old objects instead of refusing new ones
+	Expires   bool   // at the limit, the farm removes old objects instead of refusing new ones
+	Object    string // the fullest queue or namespace, or empty
 }
 
 // Usage returns the usage of a limit at which the farm refuses requests.
@@ -70,47 +71,71 @@ func Usage[N int | int64 | uint64](name string, used, limit N) LimitUsage {
 	return LimitUsage{Name: name, Used: uint64(used), Max: uint64(limit)}
 }
 
+// add makes an object the fullest one if it is.
+func (l *LimitUsage) add(object string, used uint64) {
+	if used > l.Used || used == l.Used && object < l.Object {
+		l.Object, l.Used = object, used
+	}
+}
+
+// LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. If the token is nil, it
+// returns LimitUsages.
+func (s *State) LimitUsagesSeenBy(t *Token) []LimitUsage {
+	if t == nil {
+		return s.LimitUsages()
+	}
+	return s.namespaceUsages(func(name string) bool { return matchesAny(t.Namespaces, name) })
+}
+
+func (s *State) namespaceUsages(counts func(name string) bool) []LimitUsage {
+	tasks, blocked := Usage("namespace_tasks", 0, MaxNamespaceQueue), Usage("namespace_blocked_tasks", 0, MaxBlocked)
+	items, size, whole := Usage("namespace_items", 0, MaxItems), Usage("namespace_bytes", 0, MaxNamespaceBytes), Usage("namespace_unchunked_bytes", 0, MaxWholeBytes)
+	for name, n := range s.namespaces { // only maxima
+		if counts(name) {
+			tasks.add(name, uint64(len(n.tasks)))
+			items.add(name, n.Items)
+			size.add(name, n.Bytes)
+			whole.add(name, n.Bytes-n.ChunkedBytes)
+		}
+	}
+	for name, list := range s.blocked.byNamespace { // only maxima
+		if counts(name) {
+			blocked.add(name, uint64(len(list)))
+		}
+	}
+	return []LimitUsage{tasks, blocked, items, size, whole}
+}
+
 // LimitUsages returns the usage of the limits of the state.
 func (s *State) LimitUsages() []LimitUsage {
 	p := &s.placement
-	var queueTasks, queueKeys, namespaceTasks, blocked int
+	queueTasks, queueKeys := Usage("queue_tasks", 0, MaxLive), Usage("queue_keys", 0, MaxKeys)
 	for _, q := range p.queues {
-		queueTasks, queueKeys = max(queueTasks, q.tasks), max(queueKeys, len(q.keys))
+		queueTasks.add(q.name, uint64(q.tasks))
+		queueKeys.add(q.name, uint64(len(q.keys)))
 	}
-	var items, size, whole uint64
-	for _, n := range s.namespaces { // only maxima
-		namespaceTasks, items = max(namespaceTasks, len(n.tasks)), max(items, n.Items)
-		size, whole = max(size, n.Bytes), max(whole, n.Bytes-n.ChunkedBytes)
+	expires := func(name string, used, limit uint64) LimitUsage {
+		return LimitUsage{Name: name, Used: used, Max: limit, Expires: true}
 	}
-	for _, list := range s.blocked.byNamespace { // only maxima
-		blocked = max(blocked, len(list))
-	}
-	return []LimitUsage{
+	return append(s.namespaceUsages(func(string) bool { return true }), queueTasks, queueKeys,
 		Usage("tasks", len(s.tasks), s.maxLive()),
 		Usage("queues", len(p.queues), MaxQueues),
-		Usage("queue_tasks", queueTasks, MaxLive),
-		Usage("queue_keys", queueKeys, MaxKeys),
 		Usage("keys", p.keys, maxKeys(s.Level)),
 		Usage("unique_keys", s.uniqueKeys.held, maxUniques(s.Level)),
 		Usage("needs", len(p.needsSets), MaxNeedsSets),
 		Usage("namespaces", len(s.namespaces), MaxNamespaces),
-		Usage("namespace_tasks", namespaceTasks, MaxNamespaceQueue),
-		Usage("namespace_blocked_tasks", blocked, MaxBlocked),
-		Usage("namespace_items", items, MaxItems),
-		Usage("namespace_bytes", size, MaxNamespaceBytes),
-		Usage("namespace_unchunked_bytes", whole, MaxWholeBytes),
 		Usage("upload_bytes", s.chunks.leasedBytes, MaxUploadBytes),
 		Usage("jobs", len(s.jobs), MaxJobs),
 		Usage("schedules", len(s.schedules.byName), MaxSchedules),
 		Usage("workers", len(p.workers), MaxWorkers),
 		Usage("tokens", len(s.tokens.byID), MaxTokens),
 		Usage("node_keys", len(s.trust.Members), MaxMembers),
-		{"finished_tasks", s.finished.next - s.finished.first, MaxFinished, true},
-		{"finished_bytes", s.finished.bytes, MaxFinishedBytes, true},
-		{"kept_tasks", uint64(len(s.kept.byID)), MaxKept, true},
-		{"kept_bytes", s.kept.bytes, MaxKeptBytes, true},
-		{"audit_events", min(slices.Max(s.auditLog.count[:]), MaxAuditEvents), MaxAuditEvents, true},
-	}
+		expires("finished_tasks", s.finished.next-s.finished.first, MaxFinished),
+		expires("finished_bytes", s.finished.bytes, MaxFinishedBytes),
+		expires("kept_tasks", uint64(len(s.kept.byID)), MaxKept),
+		expires("kept_bytes", s.kept.bytes, MaxKeptBytes),
+		expires("audit_events", min(slices.Max(s.auditLog.count[:]), MaxAuditEvents), MaxAuditEvents),
+	)
 }
 
 // ServesHandlers reports whether the worker runs handlers instead of cells.

@@ -72,6 +72,8 @@ const (
 	lastingRights = 3
 	// scopedUniqueKeys is the level from which a unique key does not reveal its task to foreign tokens.
 	scopedUniqueKeys = 3
+	// ConfirmedBackups is the level from which the state has the date of the last backup.
+	ConfirmedBackups = 3
 )
 
 // RaiseLevel raises the feature level.

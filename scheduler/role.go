@@ -70,6 +70,10 @@ func (g *Grant) Unrestricted() bool {
 
 func matchesAll(patterns []string) bool { return slices.Contains(patterns, "*") }
 
+func matchesAny(patterns []string, name string) bool {
+	return slices.ContainsFunc(patterns, func(p string) bool { return matches(p, name) })
+}
+
 // matches reports whether a name matches a pattern in which '*' stands for any text.
 func matches(pattern, name string) bool {
 	text, pattern, more := strings.Cut(pattern, "*")
@@ -88,7 +92,7 @@ func matches(pattern, name string) bool {
 
 func (t *Token) covers(kind string, patterns []string, name string) Result {
 	// A name with a slash could reach the records of another namespace.
-	if !strings.Contains(name, "/") && slices.ContainsFunc(patterns, func(p string) bool { return matches(p, name) }) {
+	if !strings.Contains(name, "/") && matchesAny(patterns, name) {
 		return Result{Code: OK}
 	}
 	return t.outside(kind, name)

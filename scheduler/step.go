@@ -200,6 +200,8 @@ func (s *State) Step(c Command) Result {
 		r = s.setShift(c)
 	case *SetFull:
 		r = s.setFull(c)
+	case *ConfirmBackup:
+		r = s.confirmBackup(c)
 	case *NodeStarted:
 		r = s.nodeStarted(c)
 	default:

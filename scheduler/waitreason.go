@@ -9,6 +9,7 @@ type WaitReason struct {
 	Stuck bool   // the task does not start until somebody acts
 	// Delayed and Limited report whether the task counts in the field of QueueInfo with that name.
 	Delayed, Limited bool
+	Blocked          bool // the task waits for the condition of farm.Wait
 }
 
 // WaitReasons finds the reasons of many tasks cheaply. It is valid until the state changes.
@@ -28,9 +29,9 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 	case t.State != Queued:
 		return WaitReason{}
 	case t.Blocked() && s.findCycle(t, shortCycleSteps) != nil:
-		return WaitReason{Text: "each other (farm.Wait)", Stuck: true}
+		return WaitReason{Text: "each other (farm.Wait)", Blocked: true, Delayed: true, Stuck: true}
 	case t.Blocked():
-		return WaitReason{Text: "a change of a namespace (farm.Wait)"}
+		return WaitReason{Text: "a change of a namespace (farm.Wait)", Blocked: true, Delayed: true}
 	case t.awaiting:
 		return WaitReason{Text: "other tasks", Delayed: true}
 	case s.inBackoff(t):
@@ -59,7 +60,7 @@ func (w WaitReasons) ofBucket(b *bucket) WaitReason {
 	if !known {
 		reason = WaitReason{Text: set.missing(w.state.placement.workers), Stuck: true}
 		for _, worker := range set.group.workers {
-			reason.Stuck = reason.Stuck && worker.Drain
+			reason.Stuck = reason.Stuck && (worker.Drain || worker.Slots == 0)
 		}
 		w.byNeeds[set] = reason
 	}

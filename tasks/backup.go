@@ -45,6 +45,16 @@ func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
 	}
 }
 
+// ConfirmBackup tells the farm that its backup of the time taken is stored completely. The metric
+// farm_backup_age_seconds counts from that time. Package backup makes this call itself. The error is
+// ErrInvalid below feature level 3.
+func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
+	if _, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ConfirmBackup{ConfirmBackup: &api.ConfirmBackup{Taken: taken.UnixNano()}}}, false); err != nil {
+		return fmt.Errorf("confirm a backup: %w", err)
+	}
+	return nil
+}
+
 // backupSources returns the addresses at which to ask for a backup. Followers come first, because
 // they have less work than the leader.
 func (c *conn) backupSources(ctx context.Context) (addrs []string, err error) {

@@ -25,7 +25,7 @@ type Filter struct {
 	// of farm.
 
 	Worker string // ID of the worker on which they run or ended
-	// Cause selects failed tasks. It is a kind such as "timeout", a FailureGroup.Cause, or the first
+	// Cause selects failed tasks, or retrying ones with that State. It is a kind such as "timeout", a FailureGroup.Cause, or the first
 	// line of a cause, such as "error: HTTP 404 for #". There, "#" stands for any quoted text or word
 	// with a digit.
 	Cause     string
@@ -51,5 +51,5 @@ func (f *Filter) wire() (*api.ListTasks, error) {
 
 // needsIndex reports whether the filter has conditions that only a search supports.
 func (f *Filter) needsIndex() bool {
-	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting) != "" || !f.Since.IsZero() || !f.Until.IsZero()
+	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting) != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.State == Retrying
 }

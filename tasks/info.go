@@ -23,6 +23,10 @@ const (
 	Cancelled State = "cancelled"
 )
 
+// Retrying is a value for Filter.State, and never the state of a task. It selects the queued and running
+// tasks of which an attempt has failed.
+const Retrying State = "retrying"
+
 // Final reports whether a task in this state has ended. Only Client.Retry changes it then.
 func (s State) Final() bool { return s == Succeeded || s == Failed || s == Cancelled }
 
@@ -391,6 +395,10 @@ type Status struct {
 	RestoredFrom time.Time
 
 	Security Security
+	// Problems has only those of the nodes unless Examined is true. That needs a leader that supports
+	// feature level 3.
+	Problems []Problem
+	Examined bool
 }
 
 // NodeStatus describes one node.
@@ -443,6 +451,7 @@ func newStatus(s *api.Status) *Status {
 			Applied: n.Applied, Hash: n.Hash, Reachable: n.Reachable, Version: n.Version, Refused: n.Refused, Withdrawn: n.Withdrawn, Goroutines: int(n.Goroutines), Level: levelOf(n),
 			ClockAhead: time.Duration(n.ClockAhead)})
 	}
+	out.Problems, out.Examined = newProblems(s), s.GetExamined()
 	out.HeldBackBy, out.RestoredFrom = heldBackBy(out), unixTime(s.GetRestoredFrom())
 	for _, q := range s.GetQueues() {
 		out.Queues = append(out.Queues, newQueue(q))

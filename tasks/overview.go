@@ -24,6 +24,11 @@ type Overview struct {
 	Waiting       []WaitingGroup // up to 20 groups: stuck ones first, then the largest
 	OtherWaiting  int            // number of queued tasks in none of them
 	Indexing      bool           // see TaskPage
+
+	// Retrying groups the unfinished tasks by the cause of their last failed attempt. Task is any task of
+	// the group, and Newest is zero.
+	Retrying      []FailureGroup
+	RetryingTasks int // number of all such tasks
 }
 
 // QueueActivity describes the tasks of a queue, now and in the last ten minutes.
@@ -78,6 +83,10 @@ func (c *Client) Overview(ctx context.Context) (*Overview, error) {
 	for _, g := range v.GetFailures() {
 		o.Failures = append(o.Failures, FailureGroup{g.Cause, int(g.Count), g.Task, unixTime(g.Newest), g.Message})
 		o.OtherFailures -= int(g.Count)
+	}
+	o.RetryingTasks = int(v.GetRetryingTasks())
+	for _, g := range v.GetRetrying() {
+		o.Retrying = append(o.Retrying, FailureGroup{Cause: g.Cause, Count: int(g.Count), Task: g.Task, Message: g.Message})
 	}
 	for _, g := range v.GetWaiting() {
 		o.Waiting = append(o.Waiting, WaitingGroup{g.Reason, g.Queue, int(g.Count), g.Task, unixTime(g.Oldest), g.Stuck})

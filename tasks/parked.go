@@ -71,7 +71,7 @@ func (c *Client) unfinished(ctx context.Context, f Filter) (ids []string, err er
 	states := []State{Queued, Running}
 	switch f.State {
 	case "":
-	case Queued, Running:
+	case Queued, Running, Retrying:
 		states = []State{f.State}
 	default:
 		return nil, fmt.Errorf("%w: only queued and running tasks can be cancelled, not %s ones", ErrInvalid, f.State)

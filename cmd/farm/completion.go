@@ -147,7 +147,7 @@ var flagKinds = map[string]string{
 // fixedWords has the kinds whose words never change.
 var fixedWords = map[string][]string{
 	"shell":        slices.Sorted(maps.Keys(completionScripts)),
-	"task state":   {"queued", "running", "succeeded", "failed", "cancelled"},
+	"task state":   {"queued", "running", "succeeded", "failed", "cancelled", "retrying"},
 	"catch up":     {"none", "one", "all"},
 	"parked state": {"failed", "cancelled"},
 	"live state":   {"queued", "running"},

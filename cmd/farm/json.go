@@ -198,7 +198,17 @@ type statusJSON struct {
 	Full       string   `json:"full,omitempty" about:"reason why the farm accepts no new tasks: nodes, their folders and their free space"`
 	Security   string   `json:"security,omitempty" about:"open, secured, or mixed if clients with and without a token are accepted"`
 
-	RestoredFrom string `json:"restored_from,omitempty" about:"time of the backup from which the farm was created"`
+	RestoredFrom string        `json:"restored_from,omitempty" about:"time of the backup from which the farm was created"`
+	Problems     []problemJSON `json:"problems,omitempty" about:"reasons why work fails, has stopped or is about to stop"`
+}
+
+type problemJSON struct {
+	Kind    string `json:"kind" about:"node, disk, limit, stuck, paused, waiting, schedule, token, job, retrying or failed"`
+	Subject string `json:"subject" about:"text that identifies the problem among those of its kind"`
+	Message string `json:"message" about:"description for people"`
+	Remedy  string `json:"remedy" about:"advice for people"`
+	Task    string `json:"task,omitempty" about:"ID of one affected task"`
+	Error   string `json:"error,omitempty" about:"first line of the error of that task"`
 }
 
 type nodeJSON struct {
@@ -250,6 +260,9 @@ type countsJSON struct {
 func jsonStatus(s *tasks.Status) statusJSON {
 	out := statusJSON{Leader: s.Leader, Term: s.Term, Nodes: []nodeJSON{}, Workers: []workerJSON{}, Tasks: countsJSON(s.Tasks), Queues: []queueJSON{}, Level: s.Level, HeldBackBy: s.HeldBackBy, Confirmed: true, Full: s.Full, Security: string(s.Security.Mode)}
 	out.RestoredFrom = jsonTime(s.RestoredFrom)
+	for _, p := range s.Problems {
+		out.Problems = append(out.Problems, problemJSON(p))
+	}
 	labels := labelsOfNodes(s)
 	for _, n := range s.Nodes {
 		out.Nodes = append(out.Nodes, jsonNode(n, labels[n.ID]))

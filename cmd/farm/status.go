@@ -15,7 +15,7 @@ import (
 
 func (a *app) statusCommand() *cli.Command {
 	return &cli.Command{
-		Name: "status", Usage: "show the cluster: leader, nodes, workers, tasks, queues", UsageText: "farm status [flags]", Flags: a.clientFlags(),
+		Name: "status", Usage: "show the cluster: leader, problems, nodes, workers, tasks, queues", UsageText: "farm status [flags]", Flags: a.clientFlags(),
 		Description: "Without a majority of the nodes, the command shows the view of each node within 3 seconds, and ends with exit " +
 			"code 3.",
 		Action: func(c *cli.Context) error {
@@ -54,14 +54,7 @@ func (a *app) showStatus(s *tasks.Status) {
 	if len(s.HeldBackBy) > 0 {
 		fmt.Fprintf(a.io.out, "a higher level waits until %s\n", levelWaits(s))
 	}
-	if s.Full != "" {
-		fmt.Fprintf(a.io.out, "no new work until there is room on the disks: %s\n", s.Full)
-	}
-	for _, n := range s.Nodes {
-		if n.ClockAhead != 0 {
-			fmt.Fprintf(a.io.out, "the clock of %s is wrong: %s\n", n.ID, clockError(n.ClockAhead))
-		}
-	}
+	a.showProblems(s.Problems)
 	fmt.Fprintln(a.io.out)
 	a.nodeTable(s).print()
 	fmt.Fprintln(a.io.out)
@@ -76,12 +69,25 @@ func (a *app) showStatus(s *tasks.Status) {
 	}
 }
 
-// clockError describes how far a node's clock is ahead of the calendar or behind it.
-func clockError(ahead time.Duration) string {
-	if ahead < 0 {
-		return fmt.Sprintf("it is %v behind the farm's calendar", -ahead.Round(time.Second))
+// maxProblemsOfKind is the largest number of problems of one kind that "farm status" prints as text.
+const maxProblemsOfKind = 10
+
+func (a *app) showProblems(list []tasks.Problem) {
+	shown, omitted := map[string]int{}, 0
+	for _, p := range list {
+		if shown[p.Kind]++; shown[p.Kind] > maxProblemsOfKind {
+			omitted++
+			continue
+		}
+		fmt.Fprintf(a.io.out, "problem: %s\n", visible(p.Message))
+		if p.Error != "" {
+			fmt.Fprintf(a.io.out, "         for example %s: %s\n", p.Task, visible(p.Error))
+		}
+		fmt.Fprintf(a.io.out, "         %s\n", p.Remedy)
 	}
-	return fmt.Sprintf("it is %v ahead of the farm's calendar", ahead.Round(time.Second))
+	if omitted > 0 {
+		fmt.Fprintf(a.io.out, "and %d more problems: farm status --json\n", omitted)
+	}
 }
 
 // clockAhead returns the lead of a node's clock over the calendar, or "" if the clock is

@@ -19,14 +19,6 @@ func TestStatus(t *testing.T) {
 
 func TestStatusNamesWrongClocks(t *testing.T) {
 	s := &tasks.Status{Nodes: []tasks.NodeStatus{{ID: "n1", ClockAhead: 5*time.Hour + time.Millisecond}, {ID: "n2"}, {ID: "n3", ClockAhead: -90 * time.Second}}}
-	var out strings.Builder
-	a := &app{io: streams{out: &out}}
-	a.showStatus(s)
-	for _, want := range []string{"the clock of n1 is wrong: it is 5h0m0s ahead of", "the clock of n3 is wrong: it is 1m30s behind"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("the status does not say %q:\n%s", want, out.String())
-		}
-	}
 	if n := jsonStatus(s).Nodes; n[0].ClockAhead != "5h0m0s" || n[1].ClockAhead != "" || n[2].ClockAhead != "-1m30s" {
 		t.Errorf("%+v", n)
 	}
@@ -56,6 +48,18 @@ func TestHasLeader(t *testing.T) {
 	} {
 		if got := hasLeader(c.views); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
+		}
+	}
+}
+
+func TestStatusShowsProblems(t *testing.T) {
+	s := &tasks.Status{Problems: make([]tasks.Problem, maxProblemsOfKind+3)}
+	s.Problems = append(s.Problems, tasks.Problem{Kind: "failed", Message: "1 task has failed", Remedy: "retry it", Task: "t1", Error: "panic: no\x1b[2J"})
+	var out strings.Builder
+	(&app{io: streams{out: &out}}).showStatus(s)
+	for _, want := range []string{"problem: 1 task has failed\n         for example t1: panic: no", "retry it\nand 3 more problems"} {
+		if text := out.String(); !strings.Contains(text, want) || strings.Contains(text, "\x1b") {
+			t.Errorf("want %q without control characters:\n%s", want, text)
 		}
 	}
 }

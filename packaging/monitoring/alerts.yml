@@ -109,3 +109,39 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used"
           description: "Remove unused objects, submit more slowly, or split the namespace or the farm."
+
+      - alert: FarmWorkStopped
+        expr: max by (job, kind) (farm_problems{kind=~"stuck|schedule|job"}) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Work in {{ $labels.job }} has stopped: a problem of the kind {{ $labels.kind }}"
+          description: "`farm status` names the tasks, schedule or job, and the remedy."
+
+      - alert: FarmTokenExpiring
+        expr: max by (job) (farm_problems{kind="token"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Schedules or workers of {{ $labels.job }} stop soon, because their token expires"
+          description: "`farm status` names them. Use `farm cron hand-over`, or restart the workers with a new token."
+
+      - alert: FarmTasksRetrying
+        expr: max by (job) (farm_problems{kind="retrying"}) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Attempts keep failing in {{ $labels.job }}"
+          description: "Read their errors with `farm task list --state retrying` before the retries are used up."
+
+      - alert: FarmBackupOld
+        expr: min by (job) (farm_backup_age_seconds) > 26 * 3600
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has no backup of the last 26 hours"
+          description: "Run `farm backup`, and check the timer that should run it."

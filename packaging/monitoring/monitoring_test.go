@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"farm/tasks"
 )
@@ -16,9 +17,12 @@ import (
 // The steps share one farm, and each leaves its faults for the next one.
 func TestWithPrometheus(t *testing.T) {
 	f := startWatched(t)
+	f.awaitAlert("FarmBackupOld", "")
+	f.run("", "farm", "backup", "farm.backup")
 	// An overloaded machine can really have a slow disk and elections.
 	f.await(`min(count_over_time(farm_node_info[1m])) > 1 unless on () ALERTS{alertname!~"FarmSlowDisk|FarmFrequentElections"}`)
 	f.failTasks()
+	f.stopWork()
 	f.await(f.block("promql") + " > 0")
 	f.checkDashboard()
 	f.checkMetrics()
@@ -46,6 +50,17 @@ func (f *watchedFarm) failTasks() {
 	if f.finds(`ALERTS{queue="paused"}`) {
 		f.Error("a paused queue has an alert")
 	}
+}
+
+func (f *watchedFarm) stopWork() {
+	f.submit(tasks.Task{Source: `panic("no")`, Queue: "mail", Retries: 1, Backoff: time.Hour})
+	f.run("FARM_TOKEN=$(farm token create --role run --expires 1d ann) farm cron add -c 1 invoices @yearly", "sh", "-e")
+	f.awaitAlert("FarmWorkStopped", `kind="stuck"`)
+	f.awaitAlert("FarmTasksRetrying", "")
+	f.awaitAlert("FarmTokenExpiring", "")
+	f.run("", "farm", "token", "remove", "ann")
+	f.awaitAlert("FarmWorkStopped", `kind="schedule"`)
+	f.await(`count(increase(farm_failures_total{cause="panic", queue=~"default|mail"}[15m]) > 0) == 2`) // each had only one
 }
 
 func (f *watchedFarm) failDisks() {
@@ -183,7 +198,7 @@ func (f *watchedFarm) checkLogs() {
 			}
 		}
 	}
-	for _, want := range []string{`"msg":"raft: `, `"msg":"attempt lost"`, `"task":"broken","namespace":"sales"`} {
+	for _, want := range []string{`"msg":"raft: `, `"msg":"attempt lost"`, `"problem":"schedule invoices submits nothing`, `"task":"broken","namespace":"sales"`} {
 		if !strings.Contains(all, want) {
 			f.Errorf("the logs lack %s", want)
 		}

@@ -11,7 +11,7 @@ import (
 	"farm/scheduler"
 )
 
-// securityOperation returns the operation of a call about tokens, keys or the audit log, or nil.
+// securityOperation returns the operation of a call about tokens, keys, backups or the audit log, or nil.
 func securityOperation(c *api.Call) *Operation {
 	nothing := func(*scheduler.State) *api.Reply { return &api.Reply{} }
 	switch op := c.Op.(type) {
@@ -23,6 +23,13 @@ func securityOperation(c *api.Call) *Operation {
 		o := Change(&scheduler.RemoveToken{ID: op.RemoveToken.GetId()}, nothing)
 		o.Removes = true
 		return o
+	case *api.Call_ConfirmBackup:
+		return &Operation{Reply: nothing, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+			if s.Level < scheduler.ConfirmedBackups { // older nodes could not read the command
+				return nil, fmt.Errorf("the date of a backup needs feature level %d", scheduler.ConfirmedBackups)
+			}
+			return &scheduler.ConfirmBackup{Taken: op.ConfirmBackup.GetTaken()}, nil
+		}}
 	case *api.Call_ReadAudit:
 		return &Operation{Reply: readAudit(op.ReadAudit.GetAfter())}
 	case *api.Call_Enroll:

@@ -1,6 +1,7 @@
 package apiconv
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -39,7 +40,7 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		for _, q := range x.Overview.Queues {
 			move(&q.Oldest)
 		}
-		for _, g := range x.Overview.Failures {
+		for _, g := range slices.Concat(x.Overview.Failures, x.Overview.Retrying) {
 			move(&g.Newest)
 		}
 		for _, g := range x.Overview.Waiting {

@@ -109,6 +109,9 @@ func (c *taskCounters) newQueue(label string) *queueCounters {
 	for state := scheduler.Succeeded; state <= scheduler.Cancelled; state++ {
 		q.finished[state] = c.finished.WithLabelValues(label, state.String())
 	}
+	for _, cause := range append([]string{lost, otherCause}, causes...) { // a rise needs a sample before it
+		c.failures.WithLabelValues(label, cause)
+	}
 	q.reruns = map[string]prometheus.Counter{}
 	for _, cause := range []string{blocked, outdated, incomplete} {
 		q.reruns[cause] = c.reruns.WithLabelValues(label, cause)

@@ -165,6 +165,8 @@ func (e *taskEvent) describeReport(c *scheduler.Complete, now int64) {
 var causes = strings.Fields(`compile not-allowed panic exit crash timeout memory cancelled unserializable limit
 	goroutine call conflict not-found invalid expired dependency denied internal error stuck interrupted`)
 
+const otherCause = "other"
+
 // causeOf returns the kind of a task's newest error.
 func causeOf(t *scheduler.TaskRecord) string {
 	if t.Losses > scheduler.MaxLosses {
@@ -177,7 +179,7 @@ func causeOf(t *scheduler.TaskRecord) string {
 			return causes[i]
 		}
 	}
-	return "other"
+	return otherCause
 }
 
 func queueOf(t *scheduler.TaskRecord) string {

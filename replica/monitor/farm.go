@@ -1,6 +1,10 @@
 package monitor
 
-import "farm/scheduler"
+import (
+	"math"
+
+	"farm/scheduler"
+)
 
 // ViewFunc calls a function with the locked state, like fsm.Machine.View.
 type ViewFunc func(func(*scheduler.State))
@@ -14,9 +18,13 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		cells, handlers capacity
 		full            bool
 		newest          uint64
+		backupAge       = math.Inf(1)
 	)
 	view(func(state *scheduler.State) {
 		queues, limits, full, newest = state.QueueCounts(), state.LimitUsages(), state.Full() != "", state.Order
+		if taken := state.LastBackup(); taken != 0 {
+			backupAge = seconds(now + state.Shift - taken)
+		}
 		for _, w := range state.Workers() {
 			c := &cells
 			if w.ServesHandlers() {
@@ -32,6 +40,7 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		}
 	})
 	s.Limits(limits...)
+	s.Gauge("farm_backup_age_seconds", "Age of the last complete backup, or +Inf if there is none.", backupAge)
 	s.Flag("farm_refusing_work", "1 if the farm takes no new work, because too many disks are full.", full)
 	for kind, c := range map[string]capacity{"cell": cells, "handler": handlers} {
 		s.Gauge("farm_workers", "Workers of the kind cell or handler.", float64(c.workers), "kind", kind)

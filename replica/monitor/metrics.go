@@ -1,12 +1,15 @@
 package monitor
 
 import (
+	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+	"golang.org/x/sync/semaphore"
 
 	"farm/scheduler"
 )
@@ -19,6 +22,7 @@ type Metrics struct {
 	registry  *prometheus.Registry
 	tasks     *taskCounters
 	logWrites prometheus.Histogram
+	scrapers  scrapers
 }
 
 // NewMetrics returns metrics that call collect in each scrape, to add the present figures.
@@ -34,7 +38,19 @@ func NewMetrics(collect func(Scrape)) *Metrics {
 
 // Handler returns the handler for /metrics. It checks no token.
 func (m *Metrics) Handler() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: MaxScrapes})
+	running := semaphore.NewWeighted(MaxScrapes)
+	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if !running.TryAcquire(1) {
+			http.Error(w, fmt.Sprintf("%d requests for metrics are running, which is the limit", MaxScrapes), http.StatusServiceUnavailable)
+			return
+		}
+		defer running.Release(1)
+		promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+			families, err := m.registry.Gather()
+			m.scrapers.startAtZero(q, families)
+			return families, err
+		}), promhttp.HandlerOpts{}).ServeHTTP(w, q)
+	})
 }
 
 // LogWritten records the time of a write to the log. m can be nil.

@@ -13,7 +13,8 @@ type traits struct {
 	scope    scheduler.Scope
 	state    scheduler.TaskState
 	troubled bool   // the task has an error or a cause, in which a search can find text
-	cause    string // of a failed task, see generalize
+	cause    string // of a failed or retrying task, see generalize
+	retrying bool   // the task is unfinished, and an attempt has failed
 	wait     scheduler.WaitReason
 }
 
@@ -33,7 +34,8 @@ func scopeOf(t *scheduler.TaskRecord) scheduler.Scope {
 
 func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 	x := traits{scope: scopeOf(t), state: t.State, troubled: len(t.Causes) > 0, wait: wait}
-	if t.State == scheduler.Failed {
+	x.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= scheduler.SuspectLosses)
+	if t.State == scheduler.Failed || x.retrying {
 		x.troubled, x.cause = true, generalize(lastCause(t))
 	}
 	return x
@@ -41,7 +43,7 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 
 func (x *traits) appendKey(b []byte) []byte {
 	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state)), x.troubled)
-	return append(append(b, x.cause...), x.wait.Text...) // at most one is not empty
+	return append(wire.AppendString(wire.AppendBool(b, x.retrying), x.cause), x.wait.Text...)
 }
 
 // class counts the tasks that have the same traits.

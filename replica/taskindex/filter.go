@@ -20,6 +20,7 @@ type filter struct {
 	token        *scheduler.Token
 	scope        scheduler.Scope
 	state        scheduler.TaskState
+	retrying     bool
 	cause        string // a kind, or the cause of a group
 	details      string // pattern for matchesCause, if the request asks for only a part of the group
 	waiting      string
@@ -39,13 +40,17 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 	if line := firstLine(q.Cause); line != f.cause {
 		f.details = line
 	}
-	for f.state.String() != l.GetState() {
+	f.retrying = l.GetState() == "retrying"
+	for !f.retrying && f.state.String() != l.GetState() {
 		if f.state++; f.state > scheduler.Cancelled {
-			return nil, fmt.Errorf("unknown state %.40q: use queued, running, succeeded, failed or cancelled", l.GetState())
+			return nil, fmt.Errorf("unknown state %.40q: use queued, running, retrying, succeeded, failed or cancelled", l.GetState())
 		}
 	}
-	for property, value := range [...]string{jobName: l.GetJob(), keyName: l.GetKey(), parentName: l.GetParent(), workerName: q.Worker, causeName: f.cause} {
+	for property, value := range [...]string{jobName: l.GetJob(), keyName: l.GetKey(), parentName: l.GetParent(), workerName: q.Worker} {
 		f.names = appendName(f.names, name(property), value)
+	}
+	if !f.retrying { // only finished tasks have their cause as a name
+		f.names = appendName(f.names, causeName, f.cause)
 	}
 	if q.Since != 0 {
 		f.since = r.logTime(q.Since)
@@ -67,9 +72,9 @@ func accepts(condition, value string) bool { return condition == "" || condition
 // hasTraits reports whether tasks with these traits can match.
 func (f *filter) hasTraits(x *traits) bool {
 	switch {
-	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text):
+	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text), f.retrying && !x.retrying:
 		return false
-	case f.cause != "" && (x.state != scheduler.Failed || x.cause != "" && f.cause != x.cause && f.cause != kindOf(x.cause)):
+	case f.cause != "" && (x.state != scheduler.Failed && !f.retrying || x.cause != "" && f.cause != x.cause && f.cause != kindOf(x.cause)):
 		return false
 	}
 	return accepts(f.scope.Queue, x.scope.Queue) && accepts(f.scope.Namespace, x.scope.Namespace) && accepts(f.scope.By, x.scope.By) &&
@@ -81,7 +86,7 @@ func (f *filter) hasTime(at int64) bool { return f.since <= at && at < f.until }
 // hasLive reports whether an unfinished task matches all conditions but the text.
 func (f *filter) hasLive(t *scheduler.TaskRecord, reasons scheduler.WaitReasons) bool {
 	wait := reasons.Of(t)
-	if !accepts(f.waiting, wait.Text) || f.text != "" && len(t.Causes) == 0 { // first, because no census spares this check
+	if !accepts(f.waiting, wait.Text) || (f.text != "" || f.retrying) && len(t.Causes) == 0 { // first, because no census spares this check
 		return false
 	}
 	var buffer [maxNames]name

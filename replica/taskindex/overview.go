@@ -37,7 +37,9 @@ func (r *reader) overview() *api.Overview {
 			o.queue(q.Name).Paused = q.Paused
 		}
 	}
-	o.addLive(r.census())
+	live := r.census()
+	o.addLive(live)
+	o.addRetrying(live)
 	r.eachTally(first, func(i int, t *tally) {
 		q := o.queue(t.scope.Queue)
 		q.Succeeded[i] += t.counts[seriesSucceeded]
@@ -77,7 +79,7 @@ func (o *overviewer) addLive(live *census) {
 		}
 		key := [2]string{c.wait.Text, c.scope.Queue}
 		if groups[key] == nil {
-			groups[key] = &api.WaitingGroup{Reason: c.wait.Text, Queue: c.scope.Queue, Stuck: c.wait.Stuck, Oldest: math.MaxInt64}
+			groups[key] = &api.WaitingGroup{Reason: c.wait.Text, Queue: c.scope.Queue, Stuck: c.wait.Stuck, Blocked: c.wait.Blocked, Oldest: math.MaxInt64}
 		}
 		g := groups[key]
 		if g.Count += c.tasks; oldest.at < g.Oldest {
@@ -85,7 +87,41 @@ func (o *overviewer) addLive(live *census) {
 		}
 	}
 	o.out.Waiting = slices.SortedFunc(maps.Values(groups), func(a, b *api.WaitingGroup) int {
-		return cmp.Or(trueFirst(a.Stuck, b.Stuck), cmp.Compare(b.Count, a.Count), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Reason, b.Reason))
+		return cmp.Or(trueFirst(a.Stuck, b.Stuck), trueFirst(o.isPaused(b.Queue), o.isPaused(a.Queue)),
+			cmp.Compare(b.Count, a.Count), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Reason, b.Reason))
+	})[:min(len(groups), MaxGroups)]
+}
+
+// isPaused reports whether a queue is paused. Such queues must not push other stuck tasks out of the overview.
+func (o *overviewer) isPaused(name string) bool { return o.queues[name].GetPaused() }
+
+func (o *overviewer) addRetrying(live *census) {
+	groups := map[string]*api.FailureGroup{}
+	for id, c := range live.classes.byID {
+		if !c.retrying || !o.sees(&c.scope) {
+			continue
+		}
+		if groups[c.cause] == nil {
+			groups[c.cause] = &api.FailureGroup{Cause: c.cause, Task: live.oldest[id].task}
+		}
+		groups[c.cause].Count += c.tasks
+		o.out.RetryingTasks += c.tasks
+	}
+	delete(groups, "")
+	o.out.Retrying = largest(groups)
+	o.step(func(s *scheduler.State) {
+		for _, g := range o.out.Retrying {
+			g.Message = g.Cause // stays if the task has changed since the census
+			if t := s.Task(g.Task); t != nil && generalize(lastCause(t)) == g.Cause && o.sees(new(t.Scope())) {
+				g.Message = lastCause(t)
+			}
+		}
+	})
+}
+
+func largest(groups map[string]*api.FailureGroup) []*api.FailureGroup {
+	return slices.SortedFunc(maps.Values(groups), func(a, b *api.FailureGroup) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Cause, b.Cause))
 	})[:min(len(groups), MaxGroups)]
 }
 
@@ -118,10 +154,7 @@ func (o *overviewer) addFinished() {
 			failed.add(c)
 		}
 	})
-	largest := slices.SortedFunc(maps.Values(groups), func(a, b *api.FailureGroup) int {
-		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Cause, b.Cause))
-	})[:min(len(groups), MaxGroups)]
-	for _, g := range largest {
+	for _, g := range largest(groups) {
 		if o.findNewest(g, &failed); g.Task != "" { // its tasks can have gone meanwhile
 			o.out.Failures = append(o.out.Failures, g)
 		}

@@ -79,10 +79,10 @@ func (r *reader) search(request *api.SearchTasks) *api.Reply {
 		return apiconv.Failure(api.Code_INVALID, "%v", err)
 	}
 	q := &searcher{reader: r, request: request, filter: f, limit: int(limit), cursor: from, list: &api.TaskList{}, listed: map[string]bool{}}
-	if from.finished.id == "" && !f.state.Final() && f.cause == "" {
+	if from.finished.id == "" && !f.state.Final() && (f.cause == "" || f.retrying) {
 		q.searchLive()
 	}
-	if q.open() && (f.state == 0 || f.state.Final()) && f.waiting == "" {
+	if q.open() && (f.state == 0 || f.state.Final()) && f.waiting == "" && !f.retrying {
 		q.list.Indexing = r.indexing
 		q.searchFinished()
 	}
@@ -187,7 +187,7 @@ func (q *searcher) countLive() {
 // visitCensus visits the promising tasks of the census, and returns the Order up to which it reaches.
 func (q *searcher) visitCensus(after uint64) uint64 {
 	c, f := q.census(), *q.filter
-	f.state, f.waiting, f.text = 0, "", "" // these may have changed since
+	f.state, f.waiting, f.text, f.retrying, f.cause = 0, "", "", false, "" // these may have changed since
 	var orders []uint64
 	c.each(&f, after, func(order uint64) bool {
 		if orders = append(orders, order); len(orders) == stepTasks {

@@ -1,0 +1,134 @@
+// Package trouble is the one definition of a farm's problems: work that fails, has stopped or is about to
+// stop. The status, the dashboard, the metrics and the log all show the result of Find.
+//
+// The package never reads a clock or the state. Its caller collects the facts.
+package trouble
+
+import (
+	"fmt"
+	"time"
+
+	"farm/api"
+)
+
+// Kind is a class of problems. It is the label of a metric, so the set is small and fixed.
+type Kind string
+
+// The kinds of problems.
+const (
+	Node     Kind = "node"     // a node is silent or behind, or has a wrong clock
+	Disk     Kind = "disk"     // a disk is full or nearly full
+	Limit    Kind = "limit"    // a limit is near
+	Stuck    Kind = "stuck"    // tasks cannot start
+	Paused   Kind = "paused"   // tasks are in a paused queue
+	Waiting  Kind = "waiting"  // old tasks still wait for a condition
+	Schedule Kind = "schedule" // a schedule cannot submit its task
+	Token    Kind = "token"    // the token of a schedule or worker expires soon
+	Job      Kind = "job"      // a job gets no further input
+	Retrying Kind = "retrying" // attempts fail, and their tasks have retries left
+	Failed   Kind = "failed"   // tasks have failed for good
+)
+
+// Kinds lists all kinds.
+var Kinds = []Kind{Node, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Retrying, Failed}
+
+// The points at which a state becomes a problem.
+const (
+	MaxLag        = 1000                // log entries that a node lacks
+	NearPercent   = 80                  // usage of a limit
+	ExpiryWarning = 14 * 24 * time.Hour // until a token expires
+	MaxJobIdle    = time.Minute         // of a job that has finished all inputs that it has received
+	MaxOverdue    = 2 * time.Minute     // since the time of a schedule
+	MaxWait       = 24 * time.Hour      // age of a task that waits for a condition
+)
+
+// Facts describe a farm as one token sees it. All except Status can be missing.
+type Facts struct {
+	Now       int64 // calendar time, like all other times here
+	Status    *api.Status
+	Overview  *api.Overview
+	Limits    []*api.LimitUsage // of the state
+	Schedules []*api.Schedule
+	// Expiry has the time at which the token of a schedule or worker expires, or 0 for never. It lacks
+	// revoked tokens.
+	Expiry   map[string]int64
+	IdleJobs []IdleJob
+}
+
+// IdleJob is a job that lacks the end of its input, and has no unfinished task.
+type IdleJob struct {
+	ID     string
+	Inputs uint64
+	For    time.Duration
+}
+
+// Find returns the problems of a farm: first those of its nodes, then stopped work, then failures.
+func Find(facts Facts) []*api.Problem {
+	f := finder{Facts: facts}
+	f.nodes()
+	f.limits("", f.Limits)
+	f.waitingTasks()
+	f.schedules()
+	f.workers()
+	f.jobs()
+	f.failures()
+	return f.found
+}
+
+type finder struct {
+	Facts
+	found []*api.Problem
+}
+
+// add adds a problem. Its subject must stay the same while the problem lasts.
+func (f *finder) add(kind Kind, subject, remedy, format string, args ...any) *api.Problem {
+	p := &api.Problem{Kind: string(kind), Subject: subject, Message: fmt.Sprintf(format, args...), Remedy: remedy}
+	f.found = append(f.found, p)
+	return p
+}
+
+// Near reports whether the usage of a limit is a problem.
+func Near(used, limit uint64) bool { return used*100 > limit*NearPercent }
+
+func (f *finder) nodes() {
+	const makeRoom = "enlarge the disk, or remove namespaces and finished tasks"
+	if full := f.Status.GetFull(); full != "" {
+		f.add(Disk, "farm", makeRoom, "no new work until there is room on the disks: %s", full)
+	}
+	var newest uint64
+	for _, n := range f.Status.GetNodes() {
+		newest = max(newest, n.Applied)
+	}
+	for _, n := range f.Status.GetNodes() {
+		if !n.Reachable {
+			f.add(Node, n.Id, `start it, or remove it with "farm node remove `+n.Id+`"`, "node %s does not answer", n.Id)
+			continue
+		}
+		if lag := newest - n.Applied; lag > MaxLag {
+			f.add(Node, "log of "+n.Id, "check its disk, processors and network", "node %s is %d log entries behind", n.Id, lag)
+		}
+		if ahead := time.Duration(n.ClockAhead); ahead != 0 {
+			direction := "ahead of"
+			if ahead < 0 {
+				direction = "behind"
+			}
+			f.add(Node, "clock of "+n.Id, "synchronise the clock of its machine", "the clock of %s is wrong: it is %v %s the farm's calendar",
+				n.Id, ahead.Abs().Round(time.Second), direction)
+		}
+		if n.Room < 2*n.LeastRoom {
+			f.add(Disk, n.Id, makeRoom, "node %s has %d MiB of free disk space, and needs %d MiB to take new work", n.Id, n.Room>>20, n.LeastRoom>>20)
+		}
+		f.limits(" of node "+n.Id, n.NearLimits)
+	}
+}
+
+func (f *finder) limits(owner string, list []*api.LimitUsage) {
+	for _, l := range list {
+		if name := l.Name + owner; Near(l.Used, l.Max) {
+			if l.Object != "" {
+				name += " of " + l.Object
+			}
+			f.add(Limit, name, "remove unused objects, submit more slowly, or divide the work", "the limit %s is near: %d of %d", name, l.Used, l.Max)
+		}
+	}
+}

@@ -1,0 +1,59 @@
+package trouble
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"farm/api"
+)
+
+const now = int64(1_800_000_000 * time.Second)
+
+// healthy returns a farm in which each figure is at the edge of a problem.
+func healthy() Facts {
+	return Facts{Now: now, Expiry: map[string]int64{"ann": now + int64(ExpiryWarning), "work": 0},
+		Status: &api.Status{Workers: []*api.WorkerInfo{{Id: "n1"}, {Id: "w1", By: "work"}, {Id: "w2", By: "work"}},
+			Nodes: []*api.NodeInfo{{Id: "n1", Reachable: true, Applied: MaxLag, Room: 2 << 20, LeastRoom: 1 << 20}, {Id: "n2", Reachable: true}}},
+		Overview: &api.Overview{Queues: []*api.QueueActivity{{Name: "q"}},
+			Waiting: []*api.WaitingGroup{{Queue: "q", Reason: "a worker", Count: 2}, {Queue: "q", Reason: "a change", Count: 1, Blocked: true, Oldest: now - int64(MaxWait)}}},
+		Limits:   []*api.LimitUsage{{Name: "namespace_items", Object: "shop", Used: NearPercent, Max: 100}},
+		IdleJobs: []IdleJob{{ID: "sum", Inputs: 18, For: MaxJobIdle - 1}},
+		Schedules: []*api.Schedule{{Name: "tick", By: "ann", Next: now - int64(MaxOverdue), Problem: "tick.1: task a has the unique key"},
+			{Name: "resting", By: "gone", Paused: true}}}
+}
+
+func TestFind(t *testing.T) {
+	if found := Find(healthy()); len(found) > 0 {
+		t.Fatalf("a healthy farm has %v", found)
+	}
+	for want, change := range map[string]func(*Facts){
+		"node: node n2 does not answer":                                func(f *Facts) { f.Status.Nodes[1].Reachable = false },
+		"node: node n2 is 1001 log entries behind":                     func(f *Facts) { f.Status.Nodes[0].Applied++ },
+		"node: the clock of n1 is wrong: it is 5h0m0s ahead of":        func(f *Facts) { f.Status.Nodes[0].ClockAhead = int64(5*time.Hour + 1) },
+		"node: the clock of n1 is wrong: it is 1m30s behind":           func(f *Facts) { f.Status.Nodes[0].ClockAhead = int64(-90 * time.Second) },
+		"disk: node n1 has 1 MiB":                                      func(f *Facts) { f.Status.Nodes[0].Room-- },
+		"disk: no new work until there is room on the disks: n1":       func(f *Facts) { f.Status.Full, f.Overview.Waiting[0].Stuck = "n1", true },
+		"limit: the limit namespace_items of shop is near: 81 of 100":  func(f *Facts) { f.Limits[0].Used++ },
+		"limit: the limit watches of node n2 is near":                  func(f *Facts) { f.Status.Nodes[1].NearLimits = []*api.LimitUsage{{Name: "watches", Used: 9, Max: 9}} },
+		"stuck: in queue q, 2 tasks wait for a worker":                 func(f *Facts) { f.Overview.Waiting[0].Stuck = true },
+		"stuck: in queue q, 1 task waits for a change":                 func(f *Facts) { f.Overview.Waiting[1].Stuck = true },
+		"paused: in queue q":                                           func(f *Facts) { f.Overview.Waiting[0].Stuck, f.Overview.Queues[0].Paused = true, true },
+		"waiting: in queue q, 1 task waits for a change":               func(f *Facts) { f.Overview.Waiting[1].Oldest-- },
+		"schedule: schedule tick submits nothing, because token ann w": func(f *Facts) { delete(f.Expiry, "ann") },
+		"schedule: schedule tick submits nothing, because token ann h": func(f *Facts) { f.Expiry["ann"] = now },
+		"schedule: schedule tick was due":                              func(f *Facts) { f.Schedules[0].Next-- },
+		"schedule: schedule tick could not submit tick.1: limit":       func(f *Facts) { f.Schedules[0].Problem = "tick.1: limit" },
+		"token: schedule tick stops at 2027-01-29T07:59:59Z":           func(f *Facts) { f.Expiry["ann"]-- },
+		"token: the workers with token work, such as w1":               func(f *Facts) { f.Expiry["work"] = now + 1 },
+		"job: job sum lacks the end of its input":                      func(f *Facts) { f.IdleJobs[0].For++ },
+		"retrying: 3 tasks try again":                                  func(f *Facts) { f.Overview.RetryingTasks = 3 },
+		"failed: 1 task has failed":                                    func(f *Facts) { f.Overview.Tasks = map[string]uint64{"failed": 1} },
+	} {
+		f := healthy()
+		change(&f)
+		if found := Find(f); len(found) != 1 || !strings.HasPrefix(found[0].Kind+": "+found[0].Message, want) || found[0].Remedy == "" {
+			t.Errorf("%v, want %s", found, want)
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package trouble
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"farm/api"
+)
+
+// tasksThat returns a number of tasks with the fitting form of a verb.
+func tasksThat(n uint64, singular, plural string) string {
+	if n == 1 {
+		return "1 task " + singular
+	}
+	return fmt.Sprintf("%d tasks %s", n, plural)
+}
+
+func date(t int64) string { return time.Unix(0, t).UTC().Format(time.RFC3339) }
+
+func (f *finder) waitingTasks() {
+	paused := map[string]bool{}
+	for _, q := range f.Overview.GetQueues() {
+		paused[q.Name] = q.Paused
+	}
+	for _, g := range f.Overview.GetWaiting() {
+		kind, remedy := Stuck, "start a worker that fits, end the draining of one, or cancel the tasks"
+		switch {
+		case g.Blocked && g.Stuck:
+			remedy = `cancel one of the tasks that "farm task show ` + g.Task + `" names`
+		case g.Blocked && f.Now-g.Oldest > int64(MaxWait):
+			kind, remedy = Waiting, "task "+g.Task+" is from "+date(g.Oldest)+": make its condition true, or cancel it"
+		case !g.Stuck, f.Status.GetFull() != "": // the full disks are a problem of their own
+			continue
+		case paused[g.Queue]:
+			kind, remedy = Paused, `continue with "farm queue resume `+g.Queue+`"`
+		}
+		f.add(kind, g.Queue+": "+g.Reason, remedy, "in queue %s, %s for %s", g.Queue, tasksThat(g.Count, "waits", "wait"), g.Reason).Task = g.Task
+	}
+}
+
+func (f *finder) schedules() {
+	for _, s := range f.Schedules {
+		if s.Paused {
+			continue
+		}
+		handOver := `give it another token with "farm cron hand-over --to TOKEN ` + s.Name + `"`
+		expires, exists := f.Expiry[s.By]
+		switch {
+		case s.By != "" && !exists:
+			f.add(Schedule, s.Name, handOver, "schedule %s submits nothing, because token %s was revoked", s.Name, s.By)
+		case expires != 0 && expires <= f.Now:
+			f.add(Schedule, s.Name, handOver, "schedule %s submits nothing, because token %s has expired", s.Name, s.By)
+		case f.Now-s.Next > int64(MaxOverdue):
+			f.add(Schedule, s.Name, "search the leader's log for its name", "schedule %s was due at %s, and has not run", s.Name, date(s.Next))
+		case s.Problem != "" && !strings.HasSuffix(s.Problem, " has the unique key"): // a unique key skips times on purpose
+			f.add(Schedule, s.Name, `remove the cause, and catch up with "farm cron run-now `+s.Name+`"`, "schedule %s could not submit %s", s.Name, s.Problem)
+		case f.soon(expires):
+			f.add(Token, "schedule "+s.Name, handOver, "schedule %s stops at %s, when token %s expires", s.Name, date(expires), s.By)
+		}
+	}
+}
+
+func (f *finder) soon(expires int64) bool {
+	return expires != 0 && expires-f.Now < int64(ExpiryWarning)
+}
+
+func (f *finder) workers() {
+	reported := map[string]bool{}
+	for _, w := range f.Status.GetWorkers() {
+		if expires := f.Expiry[w.By]; f.soon(expires) && !reported[w.By] {
+			reported[w.By] = true
+			f.add(Token, w.By, "restart them with a new token", "the workers with token %s, such as %s, stop when it expires at %s", w.By, w.Id, date(expires))
+		}
+	}
+}
+
+func (f *finder) jobs() {
+	for _, j := range f.IdleJobs {
+		if j.For >= MaxJobIdle {
+			f.add(Job, j.ID, fmt.Sprintf(`repeat its command with "--id %s", or end it with "farm job cancel %[1]s"`, j.ID),
+				"job %s lacks the end of its input, and nothing has arrived after input %d for %v", j.ID, j.Inputs, j.For.Round(time.Second))
+		}
+	}
+}
+
+func (f *finder) failures() {
+	o := f.Overview
+	if n := o.GetRetryingTasks(); n > 0 {
+		p := f.add(Retrying, "tasks", `"farm task list --state retrying" lists them`, "%s again after a failed attempt", tasksThat(n, "tries", "try"))
+		addExample(p, o.Retrying)
+	}
+	if n := o.GetTasks()["failed"]; n > 0 {
+		p := f.add(Failed, "tasks", `"farm task list --state failed" lists them: retry or remove them`, "%s failed", tasksThat(n, "has", "have"))
+		addExample(p, o.Failures)
+	}
+}
+
+// addExample adds a task of the largest group to a problem.
+func addExample(p *api.Problem, groups []*api.FailureGroup) {
+	if len(groups) > 0 {
+		p.Task = groups[0].Task
+		p.Error, _, _ = strings.Cut(cmp.Or(groups[0].Message, groups[0].Cause), "\n")
+	}
+}

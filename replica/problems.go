@@ -1,0 +1,144 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"farm/api"
+	"farm/internal/trouble"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// problemsEvery is the time between two searches of the leader for problems, for its log and metrics.
+const problemsEvery = 5 * time.Second
+
+// addProblems adds the problems that the token of a call sees to a status. The status must have only
+// workers that the token sees.
+func (n *service) addProblems(v *api.Status, by string, limited *scheduler.Token) error {
+	overview := n.index.Answer(n.ctx, &api.Call{Op: &api.Call_GetOverview{}}, limited, n.indexTime())
+	if overview.Error != nil {
+		return errors.New(overview.Error.Message)
+	}
+	apiconv.ShiftTimes(overview, n.farmClock.shift.Load())
+	f := trouble.Facts{Now: overview.GetOverview().Time, Status: v, Overview: overview.GetOverview(), Expiry: map[string]int64{}}
+	n.fsm.View(func(s *scheduler.State) {
+		f.Limits = nearLimits(s.LimitUsagesSeenBy(limited))
+		f.IdleJobs = n.problems.idleJobs(s, limited, f.Now-s.Shift)
+		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
+		addToken := func(id string) {
+			if t := s.Token(id); t != nil && t.Expires != 0 {
+				f.Expiry[id] = t.Expires + s.Shift
+			} else if t, _ := s.ValidToken(id); t != nil {
+				f.Expiry[id] = 0
+			}
+		}
+		for _, x := range f.Schedules {
+			addToken(x.By)
+		}
+		for _, w := range v.Workers {
+			addToken(w.By)
+		}
+	})
+	v.Problems, v.Examined = trouble.Find(f), true
+	return nil
+}
+
+// nearLimits returns the limits at which the farm will soon refuse requests.
+func nearLimits(all []scheduler.LimitUsage) (near []*api.LimitUsage) {
+	for _, l := range all {
+		if !l.Expires && trouble.Near(l.Used, l.Max) {
+			near = append(near, &api.LimitUsage{Name: l.Name, Object: l.Object, Used: l.Used, Max: l.Max})
+		}
+	}
+	return near
+}
+
+// problemWatch is the leader's memory of problems.
+type problemWatch struct {
+	mu        sync.Mutex
+	current   map[problemKey]bool
+	idleSince map[jobProgress]int64 // log time
+}
+
+type problemKey struct{ kind, subject string }
+
+// jobProgress identifies a job until it receives more input.
+type jobProgress struct {
+	id      string
+	created int64
+	tasks   uint64
+}
+
+// idleJobs returns the jobs that only wait for more input. now is the log time.
+func (w *problemWatch) idleJobs(s *scheduler.State, limited *scheduler.Token, now int64) (idle []trouble.IdleJob) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before := w.idleSince
+	w.idleSince = map[jobProgress]int64{}
+	for _, j := range s.OpenJobs() {
+		if j.Sealed || j.Succeeded+j.Failed < j.Total {
+			continue
+		}
+		key := jobProgress{j.ID, j.Created, j.Total}
+		since, known := before[key]
+		if !known {
+			since = now
+		}
+		if w.idleSince[key] = since; limited == nil || limited.SeesJob(j.By) {
+			idle = append(idle, trouble.IdleJob{ID: j.ID, Inputs: j.Inputs, For: time.Duration(now - since)})
+		}
+	}
+	return idle
+}
+
+// count returns the number of problems of a kind at the last search.
+func (w *problemWatch) count(kind trouble.Kind) (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for key := range w.current {
+		if key.kind == string(kind) {
+			n++
+		}
+	}
+	return n
+}
+
+// replace stores the result of a search, and returns the previous one.
+func (w *problemWatch) replace(current map[problemKey]bool) (before map[problemKey]bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before, w.current = w.current, current
+	return before
+}
+
+// watchProblems logs the beginning and the end of each problem while this node leads.
+func (n *service) watchProblems(ctx context.Context) {
+	for sleep(ctx, problemsEvery) {
+		if !n.leads() {
+			n.problems.replace(nil)
+			continue
+		}
+		v := n.statusFor(ctx, false, true)
+		if n.addProblems(v, "", nil) != nil {
+			continue
+		}
+		current := map[problemKey]bool{}
+		for _, p := range v.Problems {
+			current[problemKey{p.Kind, p.Subject}] = true
+		}
+		before := n.problems.replace(current)
+		for _, p := range v.Problems {
+			if !before[problemKey{p.Kind, p.Subject}] { // without p.Error, which can contain the data of users
+				n.log.Warn("a problem has begun", "kind", p.Kind, "subject", p.Subject, "problem", p.Message, "remedy", p.Remedy)
+			}
+		}
+		for key := range before {
+			if !current[key] {
+				n.log.Info("a problem has ended", "kind", key.kind, "subject", key.subject)
+			}
+		}
+	}
+}

@@ -1,0 +1,30 @@
+package tasks
+
+import (
+	"farm/api"
+	"farm/internal/trouble"
+)
+
+// Problem is a reason why work fails, has stopped or is about to stop. A token with patterns sees only the
+// problems of the nodes and of its own work.
+type Problem struct {
+	// Kind is node, disk, limit, stuck, paused, waiting, schedule, token, job, retrying or failed. Later
+	// versions can add kinds.
+	Kind    string
+	Subject string // identifies the problem among those of its kind for as long as it lasts
+	Message string
+	Remedy  string
+	Task    string // ID of one affected task, or empty
+	Error   string // first line of the error of that task, or empty
+}
+
+func newProblems(s *api.Status) (out []Problem) {
+	found := s.GetProblems()
+	if !s.GetExamined() {
+		found = trouble.Find(trouble.Facts{Status: s})
+	}
+	for _, p := range found {
+		out = append(out, Problem{p.Kind, p.Subject, p.Message, p.Remedy, p.Task, p.Error})
+	}
+	return out
+}
