@@ -40,7 +40,7 @@ func buildAndRun(m *testing.M) int {
 // commandTimeout bounds one command of the farm client, on a busy machine.
 const commandTimeout = time.Minute
 
-// dev is a running "farm dev".
+// dev is a running "farm dev" or "farm node".
 type dev struct {
 	dir   string
 	addrs string   // for FARM_ADDR
@@ -51,13 +51,27 @@ type dev struct {
 // users parse the addresses in it, so its format must not change.
 var readyLine = regexp.MustCompile(`^farm of \d+ nodes is ready at (127\.0\.0\.1:\d+(?:,127\.0\.0\.1:\d+)*) `)
 
+// nodeReadyLine matches the same line of "farm node".
+var nodeReadyLine = regexp.MustCompile(`^ready .*\bapi=(\S+)`)
+
 // startDev runs "farm dev" in dir until the test ends. env is added to its environment.
 func startDev(t *testing.T, dir string, env []string, args ...string) *dev {
+	t.Helper()
+	return start(t, dir, env, readyLine, append([]string{"dev"}, args...))
+}
+
+// startNode is like startDev, but runs one "farm node" on free ports.
+func startNode(t *testing.T, dir string, env []string, args ...string) *dev {
+	t.Helper()
+	return start(t, dir, env, nodeReadyLine, append([]string{"node", "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off"}, args...))
+}
+
+func start(t *testing.T, dir string, env []string, ready *regexp.Regexp, args []string) *dev {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("starts real nodes")
 	}
-	cmd := exec.Command(current, append([]string{"dev"}, args...)...)
+	cmd := exec.Command(current, args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
@@ -73,27 +87,41 @@ func startDev(t *testing.T, dir string, env []string, args ...string) *dev {
 			t.Error(err)
 		}
 		if err := cmd.Wait(); err != nil {
-			t.Errorf("farm dev ended with %v: %s", err, &stderr)
+			t.Errorf("farm %s ended with %v: %s", args[0], err, &stderr)
 		}
 	})
 	// If the nodes are not ready in time, farm dev exits.
 	line, err := bufio.NewReader(stdout).ReadString('\n')
-	match := readyLine.FindStringSubmatch(line)
+	match := ready.FindStringSubmatch(line)
 	if match == nil {
-		t.Fatalf("farm dev printed %q, not the line with the addresses: %v", line, err)
+		t.Fatalf("farm %s printed %q, not the line with the addresses: %v", args[0], line, err)
 	}
 	return &dev{dir: dir, addrs: match[1], env: env}
+}
+
+// command returns a farm command for this farm.
+func (d *dev) command(t *testing.T, args ...string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
+	t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, current, args...)
+	cmd.Dir, cmd.Env = d.dir, append(os.Environ(), "FARM_ADDR="+d.addrs)
+	cmd.Env = append(cmd.Env, d.env...)
+	return cmd
 }
 
 // run runs a farm command and returns its output without the last newline. The error
 // contains the exit code.
 func (d *dev) run(t *testing.T, args ...string) (string, error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, current, args...)
-	cmd.Dir, cmd.Env = d.dir, append(os.Environ(), "FARM_ADDR="+d.addrs)
-	cmd.Env = append(cmd.Env, d.env...)
-	out, err := cmd.CombinedOutput()
+	out, err := d.command(t, args...).CombinedOutput()
 	return strings.TrimSuffix(string(out), "\n"), err
+}
+
+// mustRun is like run, but fails the test after an error.
+func (d *dev) mustRun(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := d.run(t, args...)
+	if err != nil {
+		t.Fatalf("farm %q: %v\n%s", args, err, out)
+	}
+	return out
 }

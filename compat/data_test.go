@@ -55,9 +55,9 @@ var releasedData = []struct {
 	{"schedule", args{"cron", "ls", "-o", "{{.name}}"}, `nightly`},
 }
 
-// The current farm opens the data folders of the release and continues their tasks.
+// The current farm opens the data folders of release bd744d1 and continues their tasks.
 func TestReleasedData(t *testing.T) {
-	archives, err := filepath.Glob("testdata/*.tar.gz")
+	archives, err := filepath.Glob("testdata/bd744d1-*.tar.gz")
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("there are no archives in testdata: %v", err)
 	}
@@ -69,10 +69,6 @@ func TestReleasedData(t *testing.T) {
 func checkReleasedData(t *testing.T, archive string) {
 	dir := t.TempDir()
 	unpack(t, archive, dir)
-	// Another process may use the ports of the archived farm.
-	if err := os.Remove(filepath.Join(dir, ".farm", "nodes.json")); err != nil {
-		t.Fatal(err)
-	}
 	job := readJob(t, dir)
 	farm := startDev(t, dir, []string{clock.Variable + "=" + clockAt(t, job.Created.Add(time.Minute))}, "-n", "1")
 	for _, c := range releasedData {
@@ -86,7 +82,7 @@ func checkReleasedData(t *testing.T, archive string) {
 	}
 }
 
-// unpack extracts a compressed archive to dir.
+// unpack extracts the archive of a local farm to dir.
 func unpack(t *testing.T, archive, dir string) {
 	t.Helper()
 	f, err := os.Open(archive)
@@ -99,6 +95,10 @@ func unpack(t *testing.T, archive, dir string) {
 		t.Fatal(err)
 	}
 	if err := untar.Extract(z, dir); err != nil {
+		t.Fatal(err)
+	}
+	// Another process may use the ports of the archived farm.
+	if err := os.Remove(filepath.Join(dir, ".farm", "nodes.json")); err != nil {
 		t.Fatal(err)
 	}
 }

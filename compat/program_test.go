@@ -5,11 +5,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
+
+	"farm/internal/credential"
 )
 
-// shopPackage is a program that uses the library of the release. It is in testdata, so that
+// shopPackage is a program that uses the library of release bd744d1. It is in testdata, so that
 // tools that change the code of this module ignore it.
 const shopPackage = "farm/compat/testdata/shop"
 
@@ -25,10 +28,7 @@ func TestReleasedProgramsTests(t *testing.T) {
 
 // The program prints the same text with the current farm as with the release.
 func TestReleasedProgram(t *testing.T) {
-	shop := filepath.Join(t.TempDir(), "shop")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", shop, shopPackage).CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	shop := buildProgram(t, shopPackage)
 	want, err := os.ReadFile("testdata/shop/expected.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -60,4 +60,26 @@ func TestReleasedProgram(t *testing.T) {
 	if err := worker.Wait(); err != nil || worked.String() != "done\n" {
 		t.Errorf("the worker ended with %v and printed %q", err, &worked)
 	}
+}
+
+// A program that uses the additions of release 6eb0433 prints the same text as with that release.
+func TestLedgerProgram(t *testing.T) {
+	dir := t.TempDir()
+	farm := startNode(t, dir, nil, "--data", "data", "--bootstrap-expect", "1")
+	ledger := exec.CommandContext(t.Context(), buildProgram(t, "farm/compat/testdata/ledger"))
+	ledger.Dir, ledger.Env = dir, append(os.Environ(), "FARM_ADDR="+farm.addrs, credential.ConfigVariable+"="+t.TempDir())
+	got, err := ledger.CombinedOutput()
+	if want := readText(t, "testdata/ledger", "expected.txt"); err != nil || strings.TrimSpace(string(got)) != want {
+		t.Errorf("the program ended with %v and printed:\n%s\nIt must print:\n%s", err, got, want)
+	}
+}
+
+// buildProgram compiles a package with the current library, and returns the path of the program.
+func buildProgram(t *testing.T, pkg string) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), filepath.Base(pkg))
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, pkg).CombinedOutput(); err != nil {
+		t.Fatalf("build: %v\n%s", err, out)
+	}
+	return program
 }

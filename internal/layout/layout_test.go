@@ -54,7 +54,7 @@ var places = []place{
 	{pkg: "internal/...", uses: []string{"leaf"}},
 	{pkg: "chaos/sim/...", uses: []string{"chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "api", "leaf"}},
 	{pkg: "chaos/...", uses: []string{"chaos/...", "tasks", "localfarm", "api", "leaf"}, tests: []string{"namespace", "namespace/live"}},
-	{pkg: "compat", tests: []string{"localfarm", "tasks", "tasks/taskstest/conform", "api", "leaf"}},
+	{pkg: "compat", tests: []string{"localfarm", "tasks", "tasks/taskstest/conform", "scheduler", "api", "leaf"}},
 	{pkg: "coord"},
 	{pkg: "backup", uses: []string{"replica", "fsm", "scheduler", "tasks", "leaf"}, tests: []string{"worker", "localfarm"}},
 	{pkg: "dashboard", uses: []string{"tasks"}, tests: []string{"localfarm"}},
@@ -77,7 +77,7 @@ var outside = map[string][]string{
 	"github.com/hashicorp/raft-boltdb":    {"replica/consensus"},
 	"github.com/hashicorp/raft-wal":       {"replica/consensus"},
 	"github.com/traefik/yaegi":            {"engine/yaegi", "engine/typeinfo/gen/blob", "namespace/value"},
-	"golang.org/x/tools":                  {"engine/...", "namespace/gotest"},
+	"golang.org/x/tools":                  {"engine/...", "namespace/gotest", "compat"},
 	"gonum.org/v1/gonum":                  {"engine/vm/gonum", "namespace/live"},
 	"github.com/bufbuild/protocompile":    {"api/generate"},
 	"google.golang.org/protobuf":          {"api/...", "replica", "replica/apiconv", "replica/leases", "replica/taskindex", "worker", "tasks", "tasks/taskstest", "internal/...", "chaos/sim", "cmd/..."},
@@ -99,7 +99,7 @@ var outside = map[string][]string{
 
 // testOnly lists modules that only tests and chaos can import.
 var testOnly = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/anishathalye/porcupine", "github.com/hashicorp/raft-boltdb",
-	"go.opentelemetry.io/proto/otlp", "github.com/chromedp/chromedp", "github.com/chromedp/cdproto"}
+	"go.opentelemetry.io/proto/otlp", "github.com/chromedp/chromedp", "github.com/chromedp/cdproto", "golang.org/x/exp"}
 
 // pure lists the standard packages that the scheduler and its dependencies can use. None of
 // them gives access to clocks, random numbers, files, the network or goroutines.

@@ -22,13 +22,13 @@ type Metrics struct {
 	registry  *prometheus.Registry
 	tasks     *taskCounters
 	logWrites prometheus.Histogram
-	scrapers  scrapers
+	scrapers  *scrapers
 }
 
 // NewMetrics returns metrics that call collect in each scrape, to add the present figures.
 func NewMetrics(collect func(Scrape)) *Metrics {
 	r := prometheus.NewRegistry()
-	m := &Metrics{registry: r, tasks: newTaskCounters(r), logWrites: prometheus.NewHistogram(prometheus.HistogramOpts{
+	m := &Metrics{scrapers: &scrapers{}, registry: r, tasks: newTaskCounters(r), logWrites: prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "farm_raft_fsync_seconds", Help: "Time to write and sync a batch of log entries.",
 		Buckets: []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 5},
 	})}

@@ -1,0 +1,111 @@
+package compat
+
+import (
+	"errors"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
+
+	"farm/internal/released"
+)
+
+// harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no
+// caller can break.
+var harmless = map[string]string{
+	"farm/scheduler: NewestLevel: value changed from 2 to 3": "the constant is documented as the level of the build, so its callers ask for the present value",
+}
+
+// Programs that compile with the last release also compile with this version.
+func TestReleasedAPI(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads the source of two versions")
+	}
+	dir := t.TempDir()
+	if err := released.Last.Export(t.Context(), dir); errors.Is(err, released.ErrNoHistory) {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	found := breaks(loadAPI(t, dir), loadAPI(t, ".."))
+	for _, change := range found {
+		if harmless[change] == "" {
+			t.Errorf("programs of release %s can break: %s", released.Last.Version, change)
+		}
+	}
+	for change := range harmless {
+		if !slices.Contains(found, change) {
+			t.Errorf("remove this exception, which matches no change: %s", change)
+		}
+	}
+}
+
+// The last release lacks some names of the first, so TestReleasedAPI does not protect them.
+func TestDeprecatedNames(t *testing.T) {
+	buildProgram(t, "farm/compat/testdata/names")
+}
+
+// breaks returns the incompatible changes between two versions, as "PACKAGE: CHANGE".
+func breaks(old, current map[string]*types.Package) (list []string) {
+	for path, p := range old {
+		if current[path] == nil {
+			list = append(list, path+": removed")
+			continue
+		}
+		for _, c := range apidiff.Changes(p, current[path]).Changes {
+			if !c.Compatible {
+				list = append(list, path+": "+c.Message)
+			}
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+// loadAPI returns the packages of the module in dir that other modules can import. It reads their
+// source, which is faster than compiling them.
+func loadAPI(t *testing.T, dir string) map[string]*types.Package {
+	t.Helper()
+	loaded, err := packages.Load(&packages.Config{
+		Context: t.Context(), Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"),
+		Mode:      packages.NeedName | packages.NeedTypes | packages.NeedSyntax | packages.NeedImports | packages.NeedDeps,
+		ParseFile: parseDeclarations,
+	}, "./...")
+	if err != nil {
+		t.Fatal(err)
+	}
+	api := map[string]*types.Package{}
+	for _, p := range loaded {
+		for _, err := range p.Errors {
+			// Imports are unused without the bodies of functions.
+			if !strings.HasSuffix(err.Msg, "and not used") && !strings.Contains(err.Msg, "body") {
+				t.Fatalf("%s: %v", p.PkgPath, err)
+			}
+		}
+		if p.Name != "main" && !slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
+			api[p.PkgPath] = p.Types
+		}
+	}
+	return api
+}
+
+// parseDeclarations parses a file without the bodies of its functions.
+func parseDeclarations(files *token.FileSet, name string, source []byte) (*ast.File, error) {
+	f, err := parser.ParseFile(files, name, source, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range f.Decls {
+		if fn, ok := d.(*ast.FuncDecl); ok {
+			fn.Body = nil
+		}
+	}
+	return f, nil
+}
