@@ -14,10 +14,10 @@ import (
 	"sync"
 	"syscall"
 	"time"
-	_ "time/tzdata" // children cannot read files, and time zones must be equal on all workers
 
 	"farm/internal/gcpace"
 	"farm/internal/wire"
+	"farm/internal/zones"
 )
 
 // This file contains the child's side of the protocol.
@@ -90,6 +90,10 @@ func limitRuntime(memory int64, stack int) {
 func runChild(start func(host) engine) int {
 	l := parseChildEnv(os.Getenv(childEnv))
 	_ = os.Unsetenv(childEnv)
+	if err := zones.Adopt(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return exitProtocol
+	}
 	return answerRequests(start, l, confine(l.memory, l.stack))
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"farm/internal/wire"
+	"farm/internal/zones"
 )
 
 // interruption is the reason why the worker ends an attempt. A later one in this list
@@ -58,6 +59,11 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 	p.cmd.ExtraFiles = make([]*os.File, last-requestFD+1) // nil entries are closed in the child
 	p.cmd.SysProcAttr = childAttr()
 	p.cmd.Dir = "/"
+	release, err := zones.Share(p.cmd)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	if err := p.startWithPipes(max(l.waiterOutputBytes, l.OutputBytes)); err != nil {
 		return nil, err
 	}

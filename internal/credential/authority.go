@@ -3,7 +3,6 @@ package credential
 import (
 	"context"
 	"crypto/x509"
-	"encoding/pem"
 	"net"
 	"slices"
 )
@@ -22,5 +21,5 @@ func (t *Token) FetchAuthority(ctx context.Context, addr string) ([]byte, error)
 	}
 	chain := c.(abruptConn).ConnectionState().PeerCertificates
 	i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return KeyOf(c) == t.Authority }) // the handshake has found it
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[i].Raw}), nil
+	return trustAnchor(chain[i])
 }
