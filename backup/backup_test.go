@@ -200,10 +200,14 @@ func testFiles(t *testing.T, admin, user *tasks.Client) {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte("old"), 0o644))
 		return filepath.Join(dir, name)
 	}
-	path := create("file")
-	_, err := SaveFile(t.Context(), user, path)
+	_, err := SaveFile(t.Context(), admin, create("notes"))
+	wantError(t, "over a text file", err, tasks.ErrConflict)
+	must(t, os.Remove(filepath.Join(dir, "notes")))
+	path := filepath.Join(dir, "file")
+	must(t, os.WriteFile(path, []byte("farmback"), 0o644))
+	_, err = SaveFile(t.Context(), user, path)
 	wantError(t, "role run", err, tasks.ErrDenied)
-	if b, _ := os.ReadFile(path); string(b) != "old" {
+	if b, _ := os.ReadFile(path); string(b) != "farmback" {
 		t.Errorf("a failed backup left %q", b)
 	}
 	d, err := SaveFile(t.Context(), admin, path)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"farm/internal/atomicfile"
 	"farm/internal/durable"
 	"farm/tasks"
 )
@@ -24,11 +25,14 @@ const (
 	abandonedAfter = 24 * time.Hour
 )
 
-// SaveFile is Save for a file that only its owner can read. The file appears, or replaces an older one,
-// when it is complete and on disk.
+// SaveFile is Save for a file that only its owner can read. The file appears, or replaces an older backup,
+// when it is complete and on disk. The error is tasks.ErrConflict if path has other content than a backup.
 func SaveFile(ctx context.Context, c *tasks.Client, path string, keys ...AgeKey) (*Description, error) {
 	if old, err := os.Stat(path); err == nil && !old.Mode().IsRegular() {
 		return nil, fmt.Errorf("%w: %s is not a regular file", tasks.ErrInvalid, path)
+	}
+	if err := atomicfile.Backup.CheckReplace(path); err != nil {
+		return nil, fmt.Errorf("%w: %w", tasks.ErrConflict, err)
 	}
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target

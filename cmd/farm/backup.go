@@ -19,7 +19,7 @@ func (a *app) backupCommand() *cli.Command {
 		Name: "backup", Usage: "save the whole farm to a file while it runs",
 		UsageText: "farm backup [--key KEY] [flags] FILE\nfarm backup --keep N [--key KEY] [flags] FOLDER\nfarm backup VERB [flags] FILE",
 		Description: "The backup contains everything that the farm has acknowledged before. It is compressed and has checksums. The " +
-			"file appears when it is complete, and only you can read it. FILE may be - for standard output. In a FOLDER, the " +
+			"file appears when it is complete, and only you can read it. An existing FILE must be a backup or empty. FILE may be - for standard output. In a FOLDER, the " +
 			"file is named after the farm and the time. The command needs a token with the role admin.",
 		Subcommands: []*cli.Command{a.backupVerifyCommand(), a.backupKeyCommand()},
 		Flags: a.clientFlags(

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -10,12 +11,13 @@ import (
 
 	"farm/internal/atomicfile"
 	"farm/namespace"
+	"farm/tasks"
 )
 
 func (a *app) nsExportCommand() *cli.Command {
 	return &cli.Command{
 		Name: "export", Usage: "write a namespace to a file", UsageText: "farm ns export [flags] NS FILE",
-		Description: "FILE may be - for standard output. The file has a checksum; docs/develop/format.md describes the format.",
+		Description: "FILE may be - for standard output. An existing FILE must be an export or empty. The file has a checksum; docs/develop/format.md describes the format.",
 		Flags:       a.clientFlags(),
 		Action: func(c *cli.Context) error {
 			args, err := wantArgs(c, 2, 2)
@@ -54,7 +56,10 @@ func (a *app) runNsExport(ctx context.Context, conn *connection, name, file stri
 
 // writeExport writes the file and returns its size.
 func writeExport(e *namespace.Export, file string) (size int, err error) {
-	f, err := atomicfile.Create(file, 0o600)
+	f, err := atomicfile.Export.Create(file, 0o600)
+	if _, ok := errors.AsType[*atomicfile.KindError](err); ok {
+		return 0, fmt.Errorf("%w: %w", tasks.ErrConflict, err)
+	}
 	if err != nil {
 		return 0, err
 	}

@@ -5,6 +5,9 @@
 // A pipe, a device or a socket is written directly, and never removed. A symbolic link
 // stays, and the file that it points to is replaced. If a rename would change the owner of
 // a file or cut its hard links, Commit copies the new content into the old file instead.
+//
+// Output replaces only a file with the same Kind of content, so that a wrong name destroys no key,
+// backup or program.
 package atomicfile
 
 import (
@@ -28,9 +31,12 @@ type File struct {
 	done    bool
 }
 
-// Create begins to write the file at path. An existing file keeps its permissions, a new
-// one gets perm, less the umask. The caller must call Commit or Discard.
-func Create(path string, perm fs.FileMode) (*File, error) {
+// Create is Data.Create.
+func Create(path string, perm fs.FileMode) (*File, error) { return Data.Create(path, perm) }
+
+// Create begins to write a file of this kind at path. An existing file must pass CheckReplace and
+// keeps its permissions; a new one gets perm, less the umask. The caller must call Commit or Discard.
+func (k Kind) Create(path string, perm fs.FileMode) (*File, error) {
 	old, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -52,7 +58,7 @@ func Create(path string, perm fs.FileMode) (*File, error) {
 	if !old.Mode().IsRegular() {
 		return &File{File: f}, nil
 	}
-	if err := f.Close(); err != nil {
+	if err := errors.Join(f.Close(), k.CheckReplace(path)); err != nil {
 		return nil, err
 	}
 	return create(path, old, old.Mode().Perm())
