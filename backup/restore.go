@@ -13,6 +13,7 @@ import (
 	"farm/fsm"
 	"farm/internal/credential"
 	"farm/internal/durable"
+	"farm/internal/owner"
 	"farm/replica"
 	"farm/scheduler"
 	"farm/tasks"
@@ -94,6 +95,9 @@ func RestoreLocal(ctx context.Context, r io.Reader, dir string, o RestoreOptions
 	o.NodeID, o.Secret = "n1", secret.Text()
 	v, err := Restore(ctx, r, filepath.Join(building, o.NodeID), o)
 	if err != nil {
+		return nil, err
+	}
+	if err := owner.Of(dir).Give(building, func(string) bool { return true }); err != nil {
 		return nil, err
 	}
 	if err := syscall.Rename(building, dir); err != nil { // unlike os.Rename, it replaces an empty folder

@@ -9,10 +9,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"farm/internal/owner"
 	"farm/internal/ports"
 )
 
@@ -51,6 +53,28 @@ const (
 	pollInterval = 20 * time.Millisecond
 )
 
+// prepareFolder checks that a farm replaces no foreign files in dir, and keeps the folder out of
+// repositories.
+func prepareFolder(dir string) error {
+	exists := func(name string) bool {
+		_, err := os.Lstat(filepath.Join(dir, name))
+		return err == nil
+	}
+	if exists("cluster.json") && !exists("nodes.json") {
+		return fmt.Errorf("%s has a file cluster.json that belongs to no farm: choose another folder", dir)
+	}
+	if exists(".gitignore") {
+		return nil
+	}
+	return os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o600)
+}
+
+// ownNames matches the entries that a farm creates in its folder.
+var ownNames = regexp.MustCompile(`^(\.gitignore|lock|users|secret|running|(nodes|cluster)\.json|n\d(\.log(\.1)?)?)$`)
+
+// keepOwner gives the files that root has written to the owner of the folder.
+func keepOwner(dir string) error { return owner.Of(dir).Give(dir, ownNames.MatchString) }
+
 // lockFile opens and locks a file without waiting. It returns ErrInUse if the file is
 // already locked.
 func lockFile(path string, how int) (*os.File, error) {
@@ -58,6 +82,8 @@ func lockFile(path string, how int) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	// If root cannot give the file away, it can still use the lock.
+	_ = owner.Of(filepath.Dir(path)).Give(filepath.Dir(path), func(name string) bool { return name == filepath.Base(path) })
 	if err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB); err != nil {
 		unlock(f)
 		if errors.Is(err, unix.EWOULDBLOCK) {

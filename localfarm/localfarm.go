@@ -120,8 +120,7 @@ func (c *Cluster) openFolder() error {
 	if err := os.MkdirAll(c.opt.Dir, 0o700); err != nil {
 		return err
 	}
-	// The folder must not be committed to a repository.
-	if err := os.WriteFile(c.path(".gitignore"), []byte("*\n"), 0o600); err != nil {
+	if err := prepareFolder(c.opt.Dir); err != nil {
 		return err
 	}
 	if c.lock, err = lockFile(c.path("lock"), unix.LOCK_EX); err != nil {
@@ -134,6 +133,7 @@ func (c *Cluster) openFolder() error {
 		}
 	}
 	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, &c.ports); err != nil {
+		err = errors.Join(err, keepOwner(c.opt.Dir))
 		unlock(c.lock)
 	}
 	c.procs = make([]*nodeProcess, len(c.nodes))
@@ -474,6 +474,7 @@ func (c *Cluster) Stop() error {
 		c.withdraw()
 	}
 	c.ports.Release()
+	errs = append(errs, keepOwner(c.opt.Dir))
 	unlock(c.lock)
 	unlock(c.users)
 	return errors.Join(errs...)

@@ -9,8 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
-	"time"
 
 	"farm/internal/durable"
 	"farm/scheduler"
@@ -33,7 +31,6 @@ type starts struct {
 const (
 	identityFormat = 1
 	instanceSize   = 16 // bytes
-	lockFile       = "LOCK"
 )
 
 func identityPath(dir string) string { return filepath.Join(dir, "node.json") }
@@ -93,29 +90,6 @@ func writeIdentity(path string, me identity) error {
 	}
 	return durable.WriteFile(path, append(b, '\n'))
 }
-
-// lockDir locks a data folder for this process. Closing the file unlocks it.
-func lockDir(dir string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR|syscall.O_CLOEXEC, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	for end := time.Now().Add(lockWait); syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil; time.Sleep(lockRetry) {
-		if time.Now().After(end) {
-			_ = f.Close() // nothing was written
-			return nil, fmt.Errorf("%w: %s", ErrDataInUse, dir)
-		}
-	}
-	return f, nil
-}
-
-// lockWait limits the wait for the lock, in which lockDir tries again every lockRetry. A child
-// process that a killed node was just starting can hold the lock for a moment, until it
-// executes its own program.
-const (
-	lockWait  = 2 * time.Second
-	lockRetry = 10 * time.Millisecond
-)
 
 func randomHex(n int) string {
 	b := make([]byte, n)

@@ -27,7 +27,7 @@ var ErrRecover = errors.New("the farm was not recovered")
 //
 // The node gets a new instance, which the lost members do not know. If they return, they cannot
 // reach the node as a member, and they stop when they ask it for the list of members.
-func Recover(ctx context.Context, dir string, lost []string) error {
+func Recover(ctx context.Context, dir string, lost []string) (err error) {
 	me, err := readIdentity(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: %w", ErrNoNode, err)
@@ -39,7 +39,7 @@ func Recover(ctx context.Context, dir string, lost []string) error {
 	if err != nil {
 		return err
 	}
-	defer lock.Close()
+	defer func() { err = errors.Join(err, lock.Close()) }()
 	quiet := slog.New(slog.DiscardHandler)
 	m, err := fsm.Open(fsm.MachineOptions{Dir: dir, Logger: quiet})
 	if err != nil {

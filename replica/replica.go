@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -29,7 +28,7 @@ type replica struct {
 	raftAddr string
 	apiAddr  string
 
-	lock      *os.File // locks the data folder
+	lock      *folderLock // locks the data folder
 	fsm       *fsm.Machine
 	raft      *consensus.Raft
 	keys      *keyring
@@ -147,6 +146,9 @@ func (n *replica) openRaft() error {
 	folder, err := filepath.Abs(n.cfg.Data)
 	if err != nil {
 		folder = n.cfg.Data
+	}
+	if err := n.lock.keepOwner(); err != nil { // closing the lock does it again, but the node may be killed
+		n.log.Warn("the owner of the data folder may be unable to start this node", "error", err)
 	}
 	n.log.Info("this node starts", "version", n.cfg.Version, "api", n.apiAddr, "raft", n.raftAddr, "data", folder)
 	return nil

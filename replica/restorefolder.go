@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"farm/fsm"
 	"farm/internal/durable"
@@ -53,7 +52,7 @@ func fillFolder(dir string, fill func() error) error {
 	if failure != nil {
 		err = removeRestored(dir)
 	}
-	if err := errors.Join(err, giveToOwner(dir), durable.SyncFolder(dir)); err != nil {
+	if err := errors.Join(err, lock.keepOwner(), durable.SyncFolder(dir)); err != nil {
 		return errors.Join(failure, err)
 	}
 	return errors.Join(failure, os.Remove(mark), durable.SyncFolder(dir))
@@ -83,21 +82,6 @@ func removeRestored(dir string) error {
 	for _, f := range files {
 		if isRestored(f.Name()) {
 			err = errors.Join(err, os.Remove(filepath.Join(dir, f.Name())))
-		}
-	}
-	return err
-}
-
-// giveToOwner gives the files that root has restored to the owner of the folder, who runs the node.
-func giveToOwner(dir string) error {
-	var folder syscall.Stat_t
-	if err := syscall.Stat(dir, &folder); err != nil || os.Geteuid() != 0 || folder.Uid == 0 {
-		return err
-	}
-	files, err := os.ReadDir(dir)
-	for _, f := range files {
-		if isRestored(f.Name()) || f.Name() == lockFile {
-			err = errors.Join(err, os.Lchown(filepath.Join(dir, f.Name()), int(folder.Uid), int(folder.Gid)))
 		}
 	}
 	return err

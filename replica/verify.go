@@ -50,7 +50,7 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer lock.Close()
+	defer func() { err = errors.Join(err, lock.Close()) }()
 	if _, _, err := readKeys(dir); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"farm/internal/owner"
 )
 
 // SyncFolder writes the names in a folder to disk.
@@ -36,7 +38,7 @@ func MkdirAll(dir string) error {
 }
 
 // WriteFile creates or replaces a file. After a crash, the file has either the old or the
-// new content.
+// new content. If root replaces a file, it keeps its owner.
 func WriteFile(path string, content []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".tmp-*")
 	if err != nil {
@@ -44,7 +46,7 @@ func WriteFile(path string, content []byte) error {
 	}
 	defer os.Remove(f.Name())
 	_, err = f.Write(content)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(err, owner.Of(path).GiveFile(f), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	if err := os.Rename(f.Name(), path); err != nil {

@@ -1,0 +1,55 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"farm/internal/owner"
+)
+
+const (
+	lockFile = "LOCK"
+
+	// lockWait limits the wait for the lock, in which lockDir tries again every lockRetry. A child
+	// process that a killed node was just starting can hold the lock for a moment, until it
+	// executes its own program.
+	lockWait  = 2 * time.Second
+	lockRetry = 10 * time.Millisecond
+)
+
+// folderLock is the right to change a data folder.
+type folderLock struct {
+	file  *os.File
+	dir   string
+	owner owner.User
+}
+
+// lockDir locks a data folder for this process.
+func lockDir(dir string) (*folderLock, error) {
+	l := &folderLock{dir: dir, owner: owner.Of(dir, identityPath(dir))} // a mount point can belong to root
+	var err error
+	if l.file, err = os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR|syscall.O_CLOEXEC, 0o600); err != nil {
+		return nil, err
+	}
+	for end := time.Now().Add(lockWait); syscall.Flock(int(l.file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil; time.Sleep(lockRetry) {
+		if time.Now().After(end) {
+			_ = l.file.Close() // nothing was written
+			return nil, fmt.Errorf("%w: %s", ErrDataInUse, dir)
+		}
+	}
+	return l, nil
+}
+
+// keepOwner gives the files that root has written to the owner of the folder, who runs the node.
+func (l *folderLock) keepOwner() error {
+	return l.owner.Give(l.dir, func(name string) bool {
+		return isRestored(name) || name == lockFile || name == restoringFile || name == "raft"
+	})
+}
+
+// Close calls keepOwner, and unlocks the folder.
+func (l *folderLock) Close() error { return errors.Join(l.keepOwner(), l.file.Close()) }
