@@ -45,7 +45,7 @@ func RequestLink(ctx context.Context, address, token string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if u.Scheme != "https" && !isLoopback(u.Hostname()) {
+	if isPlain(u) {
 		return "", errPlainText
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, u.String()+"link", strings.NewReader(url.Values{"token": {token}}.Encode()))
@@ -53,6 +53,7 @@ func RequestLink(ctx context.Context, address, token string) (string, error) {
 		return "", err
 	}
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	r.Header.Set(siteHeader, "none")
 	r.Close = true
 	direct := http.Client{Timeout: actionTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	answer, err := direct.Do(r)
@@ -78,8 +79,21 @@ func (s *Server) encrypted(r *http.Request) bool { return r.TLS != nil || s.publ
 
 // takesTokens reports whether a user can safely send a token in the same way as r.
 func (s *Server) takesTokens(r *http.Request) bool {
-	return len(s.nodes) > 0 && (s.encrypted(r) || isLoopback(hostOf(r)))
+	if len(s.nodes) == 0 || !s.encrypted(r) && !isLoopback(hostOf(r)) {
+		return false
+	}
+	// The host and the connection can be those of a proxy, so the address in the browser decides.
+	if page, err := url.Parse(r.Header.Get("Origin")); err == nil && page.Host != "" {
+		return !isPlain(page)
+	}
+	return !isPlain(s.public) || r.Header.Get(siteHeader) != ""
 }
+
+// siteHeader is a header that browsers send only to addresses with https or on loopback.
+const siteHeader = "Sec-Fetch-Site"
+
+// isPlain reports whether requests to an address cross a network in plain text.
+func isPlain(u *url.URL) bool { return u.Scheme == "http" && !isLoopback(u.Hostname()) }
 
 // inviteToken connects to the farm with the token of a form, and returns the code of a link.
 func (s *Server) inviteToken(r *http.Request) (string, error) {

@@ -99,8 +99,7 @@ func TestHandshake(t *testing.T) {
 func TestFind(t *testing.T) {
 	config, project := t.TempDir(), t.TempDir()
 	t.Setenv(ConfigVariable, config)
-	t.Setenv(TokenVariable, "")
-	t.Setenv(FileVariable, "")
+	unsetenv(t, TokenVariable, FileVariable)
 	addrs := []string{"127.0.0.1:1", "127.0.0.1:2"}
 	want := func(source string, token *Token) {
 		t.Helper()

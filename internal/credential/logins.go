@@ -1,6 +1,7 @@
 package credential
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -57,10 +58,30 @@ func fileName(addr string) string {
 
 // Find returns the user's token for the farm at addrs, or nil if there is none. It looks in the
 // environment, at the running local farms, and at the logins, in this order.
+//
+// A variable that is set but empty is probably a mistake in a script. Find returns an error instead
+// of a token that comes after it in this order, because that token may have more rights.
 func Find(addrs []string) (*Token, error) {
 	if t, err := FromEnvironment(); t != nil || err != nil {
 		return t, err
 	}
+	t, err := findStored(addrs)
+	if empty := cmp.Or(checkNotEmpty(TokenVariable), checkNotEmpty(FileVariable)); t != nil && empty != nil {
+		return nil, empty
+	}
+	return t, err
+}
+
+// checkNotEmpty returns an error if an environment variable is set but empty.
+func checkNotEmpty(variable string) error {
+	if value, set := os.LookupEnv(variable); set && value == "" {
+		return fmt.Errorf("%s is set but empty: give it a value, or unset it to use your other token for this farm", variable)
+	}
+	return nil
+}
+
+// findStored returns the token of a running local farm or of a login, or nil.
+func findStored(addrs []string) (*Token, error) {
 	for _, dir := range runningFolders() {
 		for _, addr := range addrs {
 			if t := readRunning(filepath.Join(dir, runningFolder, fileName(addr))); t != nil {
@@ -78,6 +99,9 @@ func FromEnvironment() (*Token, error) {
 		read     func(string) (Token, error)
 	}{{TokenVariable, Parse}, {FileVariable, ReadFile}} {
 		if value := os.Getenv(source.variable); value != "" {
+			if err := checkNotEmpty(TokenVariable); err != nil {
+				return nil, err
+			}
 			t, err := source.read(value)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", source.variable, err)
