@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 
 	"github.com/urfave/cli/v2"
+
+	"farm/internal/zones"
 )
 
 // version is the version of this build. The linker sets it: -ldflags "-X
@@ -25,12 +27,14 @@ func versionText() string {
 }
 
 func (a *app) printVersion() {
-	fmt.Fprintf(a.io.out, "farm %s %s %s/%s\n", versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	fmt.Fprintf(a.io.out, "farm %s %s %s/%s %s\n", versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe())
 }
 
 func (a *app) versionCommand() *cli.Command {
 	return &cli.Command{
 		Name: "version", Usage: "print the version", UsageText: "farm version",
+		Description: "The line ends with the time zone database that schedules and cells use on this machine. That is the database of " +
+			"the system, unless the built-in one is newer or the system has none. ZONEINFO selects another folder or zip file.",
 		Action: func(c *cli.Context) error {
 			if _, err := wantArgs(c, 0, 0); err != nil {
 				return err

@@ -1,5 +1,5 @@
-// Package cron parses cron specifications and computes their times. It contains the
-// time-zone database, so it works on machines without one.
+// Package cron parses cron specifications and computes their times. The time zones come from
+// package zones, so it works on machines without a database.
 //
 // A specification has five fields: minute, hour, day of month, month and day of week.
 // Alternatively it is @yearly, @monthly, @weekly, @daily, @hourly or "@every D". A field
@@ -21,7 +21,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	_ "time/tzdata" // contains the time zones
+
+	"farm/internal/zones"
 )
 
 // MinEvery is the shortest D of "@every D".
@@ -150,7 +151,7 @@ func Zone(name string) (*time.Location, error) {
 	if name == "Local" { // depends on the machine
 		return nil, fmt.Errorf("%w: %q", ErrZone, name)
 	}
-	loc, err := time.LoadLocation(name)
+	loc, err := zones.Load(name)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %q", ErrZone, name)
 	}

@@ -93,7 +93,7 @@ func system() *database {
 	return nil
 }
 
-// open returns the database in a folder or zip file, or nil if there is none.
+// open returns the database in a folder or zip file, or nil if that is missing, empty or unreadable.
 func open(path string) *database {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -108,6 +108,9 @@ func open(path string) *database {
 		if d.files, err = zip.NewReader(bytes.NewReader(b), int64(len(b))); err != nil {
 			return nil
 		}
+	}
+	if entries, _ := fs.ReadDir(d.files, "."); len(entries) == 0 {
+		return nil
 	}
 	d.version = versionOf(d.files)
 	return d

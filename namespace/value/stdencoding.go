@@ -152,7 +152,7 @@ var opaques = map[reflect.Type]*opaque{
 			return err
 		},
 		toJSON: func(b []byte) (any, error) {
-			t, err := parseTime(b)
+			t, err := parseClock(b)
 			if err != nil {
 				return nil, err
 			}

@@ -55,7 +55,18 @@ func isFixed(t time.Time) bool {
 	return true
 }
 
-func parseTime(b []byte) (time.Time, error) {
+// parseTime decodes a time. A named zone has the rules of this machine, which can be older or newer
+// than those with which the time was encoded. The instant is the same in any case.
+func parseTime(b []byte) (time.Time, error) { return parseTimeIn(b, decodedZone) }
+
+// parseClock decodes a time with the offset with which it was encoded, on any machine.
+func parseClock(b []byte) (time.Time, error) {
+	return parseTimeIn(b, func(_ time.Time, _ byte, off int, abbr, _ string) (*time.Location, error) {
+		return time.FixedZone(abbr, off), nil
+	})
+}
+
+func parseTimeIn(b []byte, zoneOf func(t time.Time, zone byte, off int, abbr, name string) (*time.Location, error)) (time.Time, error) {
 	bad := errors.New("not an encoded time")
 	if len(b) < 13 {
 		return time.Time{}, bad
@@ -84,7 +95,7 @@ func parseTime(b []byte) (time.Time, error) {
 	if !ok || len(b) != 0 || len(name) > maxZoneName {
 		return time.Time{}, bad
 	}
-	loc, err := decodedZone(t, zone, off, abbr, name)
+	loc, err := zoneOf(t, zone, off, abbr, name)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -112,14 +123,7 @@ func decodedZone(t time.Time, zone byte, off int, abbr, name string) (*time.Loca
 	case zoneFixed:
 		return fixedZone(name, off), nil
 	}
-	loc, err := namedZone(name)
-	if err != nil {
-		return nil, err
-	}
-	if a, o := t.In(loc).Zone(); a != abbr || o != off {
-		return nil, fmt.Errorf("time zone %q has other rules on this machine", name)
-	}
-	return loc, nil
+	return namedZone(name)
 }
 
 // namedZone returns the zone with an IANA name.

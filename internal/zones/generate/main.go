@@ -36,7 +36,6 @@ func generate(source, target string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	// Some versions of zic write wrong transitions into slim files.
 	if out, err := exec.Command("zic", "-b", "fat", "-d", dir, source).CombinedOutput(); err != nil {
 		return fmt.Errorf("zic: %w: %s", err, out)
 	}
