@@ -20,6 +20,7 @@ type account struct {
 	answers answerCache
 	tails   tailSet
 	notices recent[notice]
+	typos   recent[typo]
 	bulks   recent[*bulkChange]
 	counts  recent[tasks.MatchCount] // counts that the user can continue
 	working chan struct{}            // has one element for each running bulkChange
@@ -77,6 +78,18 @@ func (r *recent[T]) add(value T) (id string) {
 	r.ids[r.next], r.values[r.next] = id, value
 	r.next = (r.next + 1) % maxRecent
 	return id
+}
+
+// newestFirst returns all values.
+func (r *recent[T]) newestFirst() (values []T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for age := range maxRecent {
+		if i := (r.next + maxRecent - 1 - age) % maxRecent; r.ids[i] != "" {
+			values = append(values, r.values[i])
+		}
+	}
+	return values
 }
 
 // get returns the value with an ID, or the zero value.

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,7 +17,7 @@ const (
 	cellWait      = 3 * time.Second        // wait for the end of a cell before the page shows it as unfinished
 )
 
-// notebookCell is a cell that ran in a namespace. The dashboard stores no cells: it reads them
+// notebookCell is a cell that ran in a namespace. Except for typos, the dashboard reads cells
 // from the tasks of the farm, so they survive the browser, the dashboard and any node.
 type notebookCell struct {
 	ID, Source, Type, Waiting string
@@ -24,7 +25,10 @@ type notebookCell struct {
 	Submitted                 time.Time
 	Lines                     []sourceLine
 	Outcome                   taskOutcome
+	Removed                   bool // the farm does not have the task
 }
+
+func bySubmission(a, b *notebookCell) int { return a.Submitted.Compare(b.Submitted) }
 
 // notebook returns the newest cells of a namespace, the oldest first.
 func (v *visit) notebook(ctx context.Context, name string) ([]*notebookCell, error) {
@@ -47,7 +51,8 @@ func (v *visit) notebook(ctx context.Context, name string) ([]*notebookCell, err
 	}
 	err = together(loads...)
 	cells = slices.DeleteFunc(cells, func(c *notebookCell) bool { return c == nil })
-	slices.SortStableFunc(cells, func(a, b *notebookCell) int { return a.Submitted.Compare(b.Submitted) })
+	cells = v.withTypos(name, cells)
+	slices.SortStableFunc(cells, bySubmission)
 	return cells, err
 }
 
@@ -100,10 +105,11 @@ func (v *visit) loadCell(ctx context.Context, t *tasks.Info) (*notebookCell, err
 
 func execCell(ctx context.Context, v *visit) (next, done string, err error) {
 	next = address("namespace", "name", v.arg("name"))
-	t := tasks.Task{ID: v.arg("id"), Namespace: v.arg("name"), Source: strings.ReplaceAll(v.arg("source"), "\r\n", "\n")}
+	t := tasks.Task{ID: cmp.Or(v.arg("id"), cellPrefix+tasks.NewID()), Namespace: v.arg("name"), Source: strings.ReplaceAll(v.arg("source"), "\r\n", "\n")}
 	if t.Namespace == "" || strings.TrimSpace(t.Source) == "" {
 		return next, "", fmt.Errorf("%w: a cell needs code and a namespace", tasks.ErrInvalid)
 	}
+	v.removeOldTypos(ctx, t.Namespace)
 	cell, err := v.client.Submit(ctx, t)
 	if err != nil {
 		return next, "", err
@@ -112,7 +118,10 @@ func execCell(ctx context.Context, v *visit) (next, done string, err error) {
 	defer cancel()
 	go func() {
 		defer cancel()
-		_, _ = cell.Wait(ctx) // the page shows the outcome
+		ctx, stop := context.WithTimeout(v.ctx, typoWait) // the cell can outlast the request
+		defer stop()
+		ended, _ := cell.Wait(ctx)   // the page shows the outcome
+		_ = v.removeTypo(ctx, ended) // after an error the page shows the task, and the next cell tries again
 	}()
 	v.awaitBlocked(ctx, cell.ID)
 	return next, "", nil

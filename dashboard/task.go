@@ -51,7 +51,7 @@ func (v *visit) outcomeOf(t *tasks.Info, textLimit int) taskOutcome {
 	if t.Error != nil {
 		o.Error = clip(strings.Join(append([]string{t.Error.Error()}, t.Error.Stack...), "\n    "), textLimit)
 	}
-	switch value := resultOf(t); {
+	switch value := shownJSON(&tasks.Variable{JSON: resultOf(t), Type: t.Type, Shown: t.Shown}); {
 	case t.Missing != "":
 		o.Result = &display{Text: clip(t.Shown, maxMessage), Note: t.Missing}
 	case len(value) > maxPreviewBytes && !isPicture(value, t.Type):

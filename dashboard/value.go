@@ -15,10 +15,11 @@ const (
 	// MaxValueBytes is the greatest size of a value that pages read, as JSON, in bytes.
 	MaxValueBytes = 16 << 20
 
-	maxElements = 1_000_000 // elements of a list with a table or chart; each needs far more memory than its JSON
-	maxColumns  = 16        // columns of a table of values
-	maxCharts   = 4         // charts for the columns of a table
-	previewRows = 5         // rows of the preview of a list
+	maxElements      = 1_000_000 // elements of a list with a table or chart; each needs far more memory than its JSON
+	maxColumns       = 16        // columns of a table of values
+	maxMatrixColumns = 100       // columns on the page of a matrix
+	maxCharts        = 4         // charts for the columns of a table
+	previewRows      = 5         // rows of the preview of a list
 )
 
 // display is a value in the forms that suit it.
@@ -50,8 +51,13 @@ func preview(value json.RawMessage, goType, picture string, textLimit int) displ
 		return display{Picture: picture}
 	}
 	list := elementsOf(value)
+	first := list[:min(len(list), previewRows)]
+	table := matrixGrid(0, first, maxColumns)
 	if len(list) > 0 && list[0][0] == '{' {
-		d := display{Grid: newGrid(0, list[:min(len(list), previewRows)])}
+		table = newGrid(0, first)
+	}
+	if table != nil {
+		d := display{Grid: table}
 		if len(list) > previewRows {
 			d.Note = "The first " + count(previewRows) + " of " + plural(len(list), "row") + "."
 		}
@@ -171,6 +177,39 @@ func newGrid(first int, list []json.RawMessage) *grid {
 			_ = json.Unmarshal(column[i], &text) // removes the quotes of a string, and leaves other values
 			g.Rows[i].Cells = append(g.Rows[i].Cells, clip(text, maxLine))
 		}
+	}
+	return g
+}
+
+// matrixGrid returns a table with up to limit columns for rows that are lists of numbers, and nil for
+// other values.
+func matrixGrid(first int, rows []json.RawMessage, limit int) *grid {
+	if len(rows) == 0 {
+		return nil
+	}
+	g := &grid{}
+	for i, row := range rows {
+		if row[0] != '[' {
+			return nil
+		}
+		cells := []string{}
+		d := json.NewDecoder(bytes.NewReader(row))
+		for _, err := d.Token(); err == nil && d.More() && len(cells) < limit; {
+			var cell json.RawMessage
+			err = d.Decode(&cell)
+			text := strings.Trim(string(cell), `"`) // NaN, infinities and complex numbers are strings
+			if _, wrong := strconv.ParseComplex(text, 128); wrong != nil {
+				return nil
+			}
+			cells = append(cells, clip(text, maxLine))
+		}
+		if len(cells) == 0 || i > 0 && len(cells) != len(g.Rows[0].Cells) {
+			return nil
+		}
+		g.Rows, g.Narrow = append(g.Rows, gridRow{Position: first + i, Cells: cells}), g.Narrow || d.More()
+	}
+	for i := range g.Rows[0].Cells {
+		g.Columns = append(g.Columns, strconv.Itoa(i))
 	}
 	return g
 }

@@ -2,9 +2,11 @@ package dashboard
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"farm/tasks"
 )
@@ -44,7 +46,7 @@ func (r *variableRow) load(ctx context.Context, ns *tasks.Namespace) error {
 	value, err := ns.Peek(ctx, r.Name, maxText+jsonGrowth*int(r.Bytes))
 	switch {
 	case err == nil:
-		r.Value = preview(value.JSON, value.Type, address("picture", "ns", ns.Name(), "name", r.Name, "version", value.Version), 2*maxLine)
+		r.Value = preview(shownJSON(value), value.Type, address("picture", "ns", ns.Name(), "name", r.Name, "version", value.Version), 2*maxLine)
 	case unanswered(err):
 		return err
 	case !errors.Is(err, tasks.ErrLimit):
@@ -82,7 +84,7 @@ func readValue(ctx context.Context, v *visit) (*tasks.Variable, error) {
 	case len(value) > MaxValueBytes:
 		return nil, fmt.Errorf("%w: the result has more than %s", tasks.ErrLimit, byteSize(MaxValueBytes))
 	}
-	return &tasks.Variable{JSON: value, Type: t.Type}, nil
+	return &tasks.Variable{JSON: value, Type: t.Type, Shown: t.Shown}, nil
 }
 
 type valueData struct {
@@ -118,11 +120,24 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 		return nil, err
 	}
 	d.Type = value.Type
-	if list := elementsOf(value.JSON); len(list) > 0 {
-		d.Pager = newPager(page+query, from, PageRows, len(list))
-		d.Value = display{Charts: chartsOf(0, list), Grid: newGrid(from, list[d.Pager.First-1:d.Pager.Last])}
-	} else {
-		d.Value = preview(value.JSON, value.Type, "picture"+query, maxText)
+	shown := shownJSON(value)
+	list := elementsOf(shown)
+	if len(list) == 0 {
+		d.Value = preview(shown, value.Type, "picture"+query, maxText)
+		return s, nil
+	}
+	d.Pager = newPager(page+query, from, PageRows, len(list))
+	rows := list[d.Pager.First-1 : d.Pager.Last]
+	if d.Value.Grid = matrixGrid(from, rows, maxMatrixColumns); d.Value.Grid == nil {
+		d.Value = display{Charts: chartsOf(0, list), Grid: newGrid(from, rows)}
 	}
 	return s, nil
+}
+
+// shownJSON returns the form of a value that shows the most. It is not valid JSON if it was cut.
+func shownJSON(v *tasks.Variable) json.RawMessage {
+	if v.Shown == "" || strings.HasSuffix(v.Shown, "…") && len(v.Shown) < len(v.JSON) || isPicture(v.JSON, v.Type) {
+		return v.JSON
+	}
+	return json.RawMessage(v.Shown)
 }

@@ -186,6 +186,8 @@ type RunResult struct {
 	// itself. Shown is then a shortened form for people.
 	Missing string          `json:"missing,omitempty"`
 	Shown   json.RawMessage `json:"shown,omitempty"`
+	// Display is the value for people if JSON hides a part of it; see value.Display.
+	Display string `json:"display,omitempty"`
 	// Type is the static type of the last expression: "(int, error)" for several values, empty
 	// for none.
 	Type string `json:"type,omitempty"`

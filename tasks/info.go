@@ -209,7 +209,7 @@ type Info struct {
 	Value     json.RawMessage   // result: the value of the last expression, as JSON
 	Type      string            // Go type of Value
 	Missing   string            // the reason why the result is not in Value, for example its size; empty if there is no such result
-	Shown     string            // with Missing: the beginning of the result, as text for people
+	Shown     string            // the result for people: with Missing its beginning, otherwise like Variable.Shown
 	Results   []json.RawMessage // results of a call with Inputs, in their order; nil for each failed input
 	Failed    []*InputError     // inputs that failed, if the call failed for some of them; without InputError.Input
 	Stdout    string            // output of the last attempt, after its end

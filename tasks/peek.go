@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -11,7 +12,8 @@ import (
 
 // Peek is like Variable, but never runs a task, so it changes nothing and needs only RoleRead. It
 // ignores the JSON methods that cells have declared, and writes the fields of such types instead.
-// The error is ErrLimit if the JSON has more than maxBytes bytes; 0 means MaxJSON.
+// The error is ErrLimit if the JSON has more than maxBytes bytes; 0 means MaxJSON. Another
+// maxBytes also replaces the limit of Variable.Shown.
 func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Variable, err error) {
 	err = n.readVariable(ctx, key, func(r *api.Reply) error {
 		a := r.GetVariable()
@@ -28,6 +30,7 @@ func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Vari
 		}
 		v = &Variable{Type: a.GetType(), Version: a.GetVersion(), Age: time.Duration(r.Age)}
 		v.JSON, err = value.Marshal(unit, int(a.GetRoot()), value.MarshalOptions{MaxBytes: maxBytes})
+		v.Shown = string(value.Display(unit, int(a.GetRoot()), v.JSON, cmp.Or(maxBytes, value.DefaultViewBytes)))
 		return valueError(err)
 	})
 	if err != nil {

@@ -29,6 +29,9 @@ type Variable struct {
 	Version uint64          // version of the namespace that last changed it
 	Age     time.Duration   // for Stale reads: time since the node last heard from a leader
 	Index   uint64          // for View.Pull: the log index of all its values, or 0 if they have none in common
+	// Shown is the value for people, if JSON hides a part of it, such as private fields or the elements
+	// of a matrix. It is JSON, unless it was cut after 64 KiB. Its form can change between releases.
+	Shown string
 }
 
 // Variable reads a variable. If a type in it has its own JSON methods, such as MarshalJSON, a task
@@ -122,6 +125,8 @@ func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (
 	v.JSON, err = value.Marshal(unit, int(a.GetRoot()), marshalOptions(a))
 	if _, ok := errors.AsType[*value.MethodError](err); ok {
 		v.JSON, err = n.evaluate(ctx, key)
+	} else if err == nil {
+		v.Shown = string(value.Display(unit, int(a.GetRoot()), v.JSON, value.DefaultViewBytes))
 	}
 	return v, valueError(err)
 }

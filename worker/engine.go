@@ -134,6 +134,9 @@ func (req *request) taskResults() map[string]namespace.TaskResult {
 func successResponse(req *request, res namespace.RunResult) *response {
 	resp := &response{value: res.JSON, valueType: res.Type, valueMissing: res.Missing, valueShown: res.Shown, resultType: res.ResultType,
 		delta: delta(res.Delta), imported: res.Imported}
+	if res.Display != "" {
+		resp.valueShown = []byte(res.Display)
+	}
 	for i, r := range res.Results {
 		if r.Encoded != nil {
 			resp.encoded = append(resp.encoded, make([][]byte, i+1-len(resp.encoded))...)

@@ -32,6 +32,9 @@ const (
 // chunks only for some minutes, because no stored data refers to them.
 func (w *Worker) fitOutcome(r *api.Complete) (chunks []chunk.Chunk, err error) {
 	o, limit := r.Outcome, w.cfg.Limits.OutputBytes
+	if o.ValueMissing == "" && len(o.ValueShown) > 0 {
+		fitShown(o, limit)
+	}
 	if len(o.Stdout) <= limit && len(o.Stderr) <= limit && storedSize(o) <= maxOutcomeBytes {
 		return nil, nil
 	}
@@ -56,6 +59,17 @@ func (w *Worker) fitOutcome(r *api.Complete) (chunks []chunk.Chunk, err error) {
 		chunks = append(chunks, rest...)
 	}
 	return chunks, err
+}
+
+// fitShown shortens the form for people that accompanies a complete value. It removes that form if the
+// value would not fit otherwise. outputLimit is the size to which each output is cut.
+func fitShown(o *api.Outcome, outputLimit int) {
+	if len(o.ValueShown) > maxShownBytes {
+		o.ValueShown = append(clip(o.ValueShown, maxShownBytes-len("…")), "…"...)
+	}
+	if storedSize(o)-max(len(o.Stdout)-outputLimit, 0)-max(len(o.Stderr)-outputLimit, 0) > maxOutcomeBytes {
+		o.ValueShown = nil
+	}
 }
 
 // storedSize estimates the size of an outcome in a message, including the errors of inputs.

@@ -80,6 +80,7 @@ func (a *app) runExec(ctx context.Context, o *execOptions) error {
 				return err
 			}, nil
 		}
+		a.removeTypo(ctx, conn, id, info.Err())
 		return func() error { return a.showExec(src, ns, info, o.json) }, nil
 	})
 }
@@ -91,7 +92,10 @@ func (a *app) execOne(ctx context.Context, conn *connection, src source, ns stri
 		}
 		return a.taskEnd(src, nil, err, "")
 	}
-	return a.runTask(ctx, conn, src, tasks.Task{Namespace: ns, Source: src.text, Engine: src.engine}, json)
+	id := tasks.NewID()
+	err := a.runTask(ctx, conn, src, tasks.Task{ID: id, Namespace: ns, Source: src.text, Engine: src.engine}, json)
+	a.removeTypo(ctx, conn, id, err)
+	return err
 }
 
 // showExec shows the finished task of one namespace of a selection.

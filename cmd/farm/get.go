@@ -14,7 +14,7 @@ func (a *app) getCommand() *cli.Command {
 		Name: "get", Usage: "print a variable of a namespace as JSON", UsageText: "farm get [flags] NS KEY",
 		Description: "KEY is the name of the variable. " + nsHelp + " Each line of output then begins with the namespace, and all values belong to one moment. The JSON is complete, and equals the output of Go's " +
 			"encoding/json. NaN, infinities and complex numbers are strings. A terminal shows only the beginning of a long " +
-			"value.",
+			"value. It also shows what JSON omits: fields in lower case, and the rows of matrices.",
 		Flags: a.clientFlags(
 			&cli.BoolFlag{Name: "type", Usage: "print the Go type instead"},
 			&cli.BoolFlag{Name: "stale", Usage: "allow an old value: any node answers from its own copy"}),
@@ -62,7 +62,7 @@ func (a *app) runGet(ctx context.Context, conn *connection, o *getOptions) error
 		if err != nil && (v == nil || !o.showType) {
 			return nil, missingNamespace(ctx, conn.Namespace(ns), err)
 		}
-		text := string(v.JSON)
+		text := a.valueText(v.JSON, v.Shown)
 		if o.showType {
 			text = v.Type
 		}

@@ -71,6 +71,7 @@ func (r *repl) runCell(ctx context.Context, p *replContexts, text string) error 
 		return nil
 	case err == nil:
 		err = info.Err()
+		r.a.removeTypo(p.wait, r.conn, id, err)
 	case ctx.Err() != nil, p.work.Err() != nil:
 		return r.interrupted(ctx, p, id)
 	}
@@ -133,16 +134,17 @@ func (r *repl) interrupted(ctx context.Context, p *replContexts, id string) erro
 
 // printValue shows the value of a cell, on a terminal with its type.
 func (r *repl) printValue(info *tasks.Info) {
+	text := []byte(r.a.valueText(info.Value, info.Shown))
 	switch {
-	case info.Missing != "" || len(info.Value) > maxShown:
+	case info.Missing != "" || len(text) > maxShown:
 		_ = r.a.showTaskValue(info, "") // a missing value is not a failure of the cell
 	case info.Value == nil:
 	case !r.interactive:
-		fmt.Fprintf(r.a.io.out, "%s\n", info.Value)
+		fmt.Fprintf(r.a.io.out, "%s\n", text)
 	case r.a.io.color:
-		fmt.Fprintf(r.a.io.out, "%s  \x1b[2m%s\x1b[0m\n", r.a.io.jsonText(info.Value), info.Type)
+		fmt.Fprintf(r.a.io.out, "%s  \x1b[2m%s\x1b[0m\n", r.a.io.jsonText(text), info.Type)
 	default:
-		fmt.Fprintf(r.a.io.out, "%s  %s\n", r.a.io.jsonText(info.Value), info.Type)
+		fmt.Fprintf(r.a.io.out, "%s  %s\n", r.a.io.jsonText(text), info.Type)
 	}
 }
 

@@ -72,7 +72,7 @@ func taskDuration(i *tasks.Info) string {
 // resultText returns the beginning of a task's value or error for a table.
 func (a *app) resultText(i *tasks.Info) string {
 	most := max(50, a.io.width)
-	s := string(i.Value)
+	s := a.valueText(i.Value, i.Shown)
 	if err := i.Err(); err != nil {
 		s = err.Error()
 	}
@@ -145,7 +145,7 @@ func (a *app) showTask(i *tasks.Info) {
 	line("finished", jsonTime(i.Finished))
 	line("took", taskDuration(i))
 	line("type", i.Type)
-	line("value", string(i.Value))
+	line("value", a.valueText(i.Value, i.Shown))
 	for _, r := range i.Results {
 		line("result", string(r))
 	}

@@ -26,7 +26,7 @@ async function runCell(form) {
   const input = form.elements.source, status = form.querySelector('[role=status]');
   if (form.ariaBusy === 'true') return;
   if (pendingCell?.source !== input.value) {
-    pendingCell = {source: input.value, id: 'cell-' + [...crypto.getRandomValues(new Uint32Array(3))].map((n) => n.toString(36)).join('')};
+    pendingCell = {source: input.value, id: 'notebook-' + [...crypto.getRandomValues(new Uint32Array(3))].map((n) => n.toString(36)).join('')};
   }
   const {source, id} = pendingCell;
   form.ariaBusy = 'true';

@@ -18,8 +18,17 @@ import (
 type result struct {
 	json    json.RawMessage
 	encoded []byte // encoded by package value
+	methods bool   // methods of the value have written json
 	exact   bool   // json contains the whole value
 	noJSON  string // the reason why json is empty
+}
+
+// display returns the form of a result for people, or nil if its JSON shows everything.
+func (r *result) display() []byte {
+	if r.exact || r.methods || r.encoded == nil {
+		return nil
+	}
+	return value.Display(r.encoded, 0, r.json, value.DefaultViewBytes)
 }
 
 // setResult stores the value of the cell's last expression in res.
@@ -28,7 +37,8 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 	if u.Result == "" || u.Opaque {
 		return nil
 	}
-	var list []json.RawMessage
+	var list, shown []json.RawMessage
+	hides := false
 	for _, v := range u.Out {
 		r, err := t.encodeResult(ctx, v)
 		if err != nil {
@@ -44,13 +54,19 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 			}
 			return err
 		}
+		display := r.display()
 		if len(u.Out) == 1 {
-			res.Value, res.JSON = r.encoded, r.json
+			res.Value, res.JSON, res.Display = r.encoded, r.json, string(display)
 			return nil
 		}
-		list = append(list, r.json)
+		if hides = hides || display != nil; display == nil {
+			display = r.json
+		}
+		list, shown = append(list, r.json), append(shown, display)
 	}
-	res.JSON = jsonArray(list)
+	if res.JSON = jsonArray(list); hides {
+		res.Display = string(jsonArray(shown))
+	}
 	return nil
 }
 
@@ -98,6 +114,7 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 	}
 	r.json, r.exact, err = value.MarshalExact(r.encoded, 0, opt)
 	if _, needs := errors.AsType[*value.MethodError](err); needs {
+		r.methods = true
 		r.json, err = t.marshalWithMethods(ctx, at)
 	}
 	if e, ok := errors.AsType[*value.LimitError](err); ok {

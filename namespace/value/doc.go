@@ -17,7 +17,7 @@
 // Marshal writes encoded values as encoding/json does. It returns the complete JSON or an error.
 // ToGo sets Go variables from encoded values. FromJSON, InferJSON, DecodeJSON and FromGo encode
 // or set values from JSON and from plain Go values. View returns a shortened JSON form for
-// people, which nothing reads back.
+// people, which nothing reads back. Display adds the parts that JSON omits to the result of Marshal.
 //
 // # Assumptions
 //

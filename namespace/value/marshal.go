@@ -115,6 +115,7 @@ type jsonWriter struct {
 	depth        int
 	followedRefs int         // number of references followed
 	nonstandard  bool        // some value has a notation that encoding/json does not read
+	display      bool        // the output is for Display
 	links        *valueLinks // collects information that JSON cannot represent; nil if it is not needed
 
 	// The following fields are set only during the second attempt, which reports the place of a
@@ -219,7 +220,7 @@ func (w *jsonWriter) value(t int, addressable bool) {
 		w.complex(d)
 		return
 	}
-	if w.specialValue(t, addressable) {
+	if w.display && w.displayValue(t) || w.specialValue(t, addressable) {
 		return
 	}
 	switch d.kind {
@@ -442,6 +443,8 @@ func (w *jsonWriter) referenceTarget(d *typeDesc) {
 	switch {
 	case r.tag == tagNil:
 		w.put("null")
+	case r.tag == tagStd && w.display:
+		w.out = appendJSONText(w.out, stdText(r.name))
 	case r.tag == tagStd: // an error or a time zone, which have no exported fields
 		w.put("{}")
 	case d.kind == kMap:
@@ -469,7 +472,10 @@ func (w *jsonWriter) withCycleCheck(r valueKey, write func()) {
 		write()
 		return
 	}
-	if to, there := w.open[r]; there {
+	if to, there := w.open[r]; there && w.display {
+		w.out = append(appendJSONText(append(w.out, `{"$ref":`...), w.pathText(to)), '}')
+		return
+	} else if there {
 		panic(&CycleError{Path: w.pathText(len(w.path)), To: w.pathText(to)})
 	}
 	w.open[r] = len(w.path)
@@ -750,7 +756,11 @@ func (w *jsonWriter) typeInfo(t int) *jsonTypeInfo {
 	if d.kind != kStruct {
 		return dt
 	}
-	for _, f := range jsonFields(t, w.shape) {
+	fields := jsonFields(t, w.shape)
+	if w.display {
+		fields = w.withPrivateFields(t, fields)
+	}
+	for _, f := range fields {
 		x := jsonFieldInfo{jsonField: f, text: string(appendJSONText(nil, f.name)) + ":"}
 		at := t
 		for _, i := range f.path[:len(f.path)-1] {
@@ -1001,7 +1011,7 @@ func (w *jsonWriter) omitsZero(t int) bool {
 			return true
 		}
 	}
-	x, err := parseTime(w.bytes(w.count(1))) // of the storable standard library types, only time.Time has IsZero
+	x, err := parseClock(w.bytes(w.count(1))) // of the storable standard library types, only time.Time has IsZero
 	return err == nil && x.IsZero()
 }
 
