@@ -40,6 +40,7 @@ func TestConfinement(t *testing.T) {
 		return string(b)
 	}
 	env := strings.Split(strings.TrimRight(read("environ"), "\x00"), "\x00")
+	env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, "FARM_ZONES_FD=") }) // depends on the system's time zones
 	if got := strings.Join(env, " "); got != fmt.Sprintf("%s=%d,%d,%d,%d TZ=UTC GOTRACEBACK=none GOMAXPROCS=%d", childEnv, DefaultMemoryBytes, DefaultStackBytes, maxPlainDelta, maxPlainDelta, runtime.GOMAXPROCS(0)) {
 		t.Errorf("environment: %s", got)
 	}
