@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"farm/fsm"
+	"farm/internal/hosts"
 	"farm/replica/consensus"
 	"farm/scheduler"
 )
@@ -130,8 +130,9 @@ func isGone(ctx context.Context, s consensus.Server, ask *peers) error {
 	case err == nil:
 		return fmt.Errorf("%w: node %s answers at %s", ErrRecover, s.ID, address)
 	}
-	dialer := net.Dialer{Timeout: peerTimeout}
-	if c, err := dialer.DialContext(ctx, "tcp", address); err == nil {
+	dialing, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	if c, err := hosts.Dial(dialing, address); err == nil {
 		c.Close()
 		return fmt.Errorf("%w: an unknown program listens at %s, the address of node %s: stop it first", ErrRecover, address, s.ID)
 	}

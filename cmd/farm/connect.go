@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"farm/internal/hosts"
 	"farm/localfarm"
 	"farm/tasks"
 )
 
-// dialTimeout limits the time for the first connection to a farm.
+// dialTimeout limits the time for the first connection to a farm, not counting the name server's.
 const dialTimeout = 5 * time.Second
 
 // connectFarm connects to the nodes of addr. Without an address it connects to the local
@@ -90,7 +91,7 @@ func dialOr(ctx context.Context, addrs []string, release func()) (*connection, e
 }
 
 func dialWith(ctx context.Context, o tasks.Options, addrs []string) (*tasks.Client, error) {
-	first, cancel := context.WithTimeout(ctx, dialTimeout)
+	first, cancel := hosts.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	client, err := o.Dial(first, addrs...)
 	if err != nil && ctx.Err() != nil && !errors.Is(err, tasks.ErrTimeout) {
