@@ -10,6 +10,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/hosts"
 )
 
 // peers holds one connection for each address of another node.
@@ -63,6 +64,7 @@ func (p *peers) ask(ctx context.Context, addr string, q *api.InfoRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
+	hosts.Await(ctx, addr) // callers conclude from silence that a node is down
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	info, err := api.NewPeersClient(c).Info(ctx, q)

@@ -10,6 +10,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/hosts"
 	"farm/replica/consensus"
 )
 
@@ -57,6 +58,7 @@ func (n *members) checkNoOtherFarm(ctx context.Context, addr string) error {
 		return err
 	}
 	defer c.Close()
+	hosts.Await(ctx, addr)
 	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
 	defer cancel()
 	_, err = api.NewPeersClient(c).Info(ctx, &api.InfoRequest{})

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/hosts"
 )
 
 // NodeView is the cluster as one node sees it. The node answers without a leader or a majority, so
@@ -68,6 +69,7 @@ func (o Options) Views(ctx context.Context, addrs ...string) []NodeView {
 
 func askNode(ctx context.Context, d *dialer, addr string) NodeView {
 	v := NodeView{Address: addr}
+	hosts.Await(ctx, addr)
 	client, err := d.dial(addr)
 	if err != nil {
 		v.Err = err

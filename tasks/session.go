@@ -18,6 +18,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/hosts"
 	"farm/internal/slowlink"
 	"farm/internal/text"
 )
@@ -168,6 +169,14 @@ func (c *conn) openAny() (s *session, round int, err error) {
 
 // open opens the stream of a session.
 func (c *conn) open(s *session) error {
+	c.mu.Lock()
+	first := c.cluster == ""
+	c.mu.Unlock()
+	if first { // the client cannot notice yet that an outdated address leads to another farm
+		if err := hosts.Refresh(s.ctx, s.addr); err != nil {
+			return err
+		}
+	}
 	client, err := c.dialer.dial(s.addr)
 	if err != nil {
 		return err

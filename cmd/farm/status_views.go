@@ -9,11 +9,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"farm/internal/hosts"
 	"farm/tasks"
 )
 
 // "farm status" and "farm node list" answer within 3 seconds, even if the farm has no
-// majority. In this case each node reports its own view.
+// majority. In this case each node reports its own view. The time of a slow name server is added.
 const (
 	confirmTime = 1200 * time.Millisecond // time for a status that a majority confirms; longer than an election
 	viewsTime   = 1500 * time.Millisecond // time for the views of all nodes together
@@ -76,7 +77,7 @@ func (a *app) showHealth(c *cli.Context, confirmed func(*tasks.Status) error, un
 	case <-time.After(confirmTime):
 	case <-ctx.Done():
 	}
-	limited, stop := context.WithTimeout(ctx, viewsTime)
+	limited, stop := hosts.WithTimeout(ctx, viewsTime)
 	defer stop()
 	views := tasks.Views(limited, addrs...)
 	if early == nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/internal/credential"
+	"farm/internal/hosts"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -44,7 +45,7 @@ func (a *app) runTokenAuthority(ctx context.Context, addr string) error {
 		return fmt.Errorf(`%w: you use this farm without a token, so there is no authority to trust: see "farm secure" and "farm login"`, tasks.ErrConflict)
 	}
 	for _, node := range addrs {
-		limited, cancel := context.WithTimeout(ctx, dialTimeout)
+		limited, cancel := hosts.WithTimeout(ctx, dialTimeout)
 		var certificate []byte
 		certificate, err = token.FetchAuthority(limited, node)
 		cancel()

@@ -4,14 +4,15 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/pem"
-	"net"
 	"slices"
+
+	"farm/internal/hosts"
 )
 
 // FetchAuthority asks the node at addr for the certificate of the token's authority, and returns it
 // as PEM. With it, standard clients trust the same nodes as the holder of the token.
 func (t *Token) FetchAuthority(ctx context.Context, addr string) ([]byte, error) {
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	raw, err := hosts.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"farm/internal/clock"
+	"farm/internal/hosts"
 )
 
 // TLSConfig returns the settings that both sides of each connection use.
@@ -87,7 +88,7 @@ func Dial(addr string, handshake HandshakeFunc, options ...grpc.DialOption) (*Ch
 		return conn, err
 	}}
 	var err error
-	c.ClientConn, err = grpc.NewClient("passthrough:///"+addr, append([]grpc.DialOption{grpc.WithNoProxy(), grpc.WithTransportCredentials(secure)}, options...)...)
+	c.ClientConn, err = grpc.NewClient("passthrough:///"+addr, append([]grpc.DialOption{grpc.WithContextDialer(hosts.Dial), grpc.WithTransportCredentials(secure)}, options...)...)
 	return c, err
 }
 

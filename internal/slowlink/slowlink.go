@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/peer"
+
+	"farm/internal/hosts"
 )
 
 const (
@@ -26,7 +28,7 @@ func Allowance(bytes int) time.Duration { return time.Duration(bytes) * (time.Se
 
 // Dial opens a TCP connection that a Probe can observe. It suits grpc.WithContextDialer.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
-	return count(new(net.Dialer).DialContext(ctx, "tcp", address))
+	return count(hosts.Dial(ctx, address))
 }
 
 // Listener returns a listener whose connections a Probe can observe.
