@@ -72,7 +72,7 @@ func (n *Node) limitUsages() []scheduler.LimitUsage {
 		scheduler.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting),
 		scheduler.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes),
 		scheduler.Usage("held_calls", held, MaxHeld),
-		scheduler.Usage("connections", n.connections.Load(), MaxConnections),
+		scheduler.Usage("connections", n.connections.Load(), int64(n.granted.Connections)),
 		scheduler.Usage("watches", n.service.hub.openWatches.Load(), MaxWatchers),
 	}
 	if file, err := os.Stat(filepath.Join(n.cfg.Data, "state.db")); err == nil {

@@ -3,22 +3,26 @@ package replica
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
+
+	"farm/internal/openfiles"
 )
 
 // ErrLimits means that the operating system gives the process too few resources for a node. The
 // message names each limit.
 var ErrLimits = errors.New("limits of this process are too low for a node")
 
-// Smallest resource limits with which a node works. All except leastFiles are in bytes.
+// Smallest resource limits with which a node works. They are in bytes.
 const (
-	leastFiles        = 512 // in addition, a node needs one for each log segment
 	leastFileSize     = 1 << 30
 	leastAddressSpace = 1800 << 20 // the Go runtime reserves most of it, but does not use it
 	leastData         = 192 << 20
@@ -28,7 +32,6 @@ const (
 // checkLimits returns ErrLimits if a node with this data folder could later fail to open a file
 // or to get memory.
 func checkLimits(dir string) error {
-	segments, _ := filepath.Glob(filepath.Join(dir, "raft", "wal", "*.wal"))
 	var low []string
 	check := func(name string, is, need uint64) {
 		if is < need {
@@ -40,7 +43,7 @@ func checkLimits(dir string) error {
 		which int
 		need  uint64
 	}{
-		{"the number of open files (ulimit -n)", syscall.RLIMIT_NOFILE, leastFiles + uint64(len(segments))},
+		{"the number of open files (ulimit -n)", syscall.RLIMIT_NOFILE, uint64(openfiles.Least + logSegments(dir))},
 		{"the size of files in bytes (ulimit -f)", syscall.RLIMIT_FSIZE, leastFileSize},
 		{"the address space in bytes (ulimit -v)", syscall.RLIMIT_AS, leastAddressSpace},
 		{"the size of data in bytes (ulimit -d)", syscall.RLIMIT_DATA, leastData},
@@ -57,6 +60,25 @@ func checkLimits(dir string) error {
 		return fmt.Errorf("%w: %s", ErrLimits, strings.Join(low, "; "))
 	}
 	return nil
+}
+
+// logSegments returns the number of files in the log of a data folder. A node keeps them open.
+func logSegments(dir string) int {
+	segments, _ := fs.Glob(os.DirFS(filepath.Join(dir, "raft", "wal")), "*.wal") // the pattern is valid
+	return len(segments)
+}
+
+// grantFiles returns the connections, slots and processes that fit into the limit of open files.
+func (n *Node) grantFiles() openfiles.Needs {
+	limit, slots := openfiles.Current(), cmp.Or(n.cfg.Slots, runtime.NumCPU())
+	granted := limit.Grant(openfiles.Needs{Connections: MaxConnections, Slots: slots, Processes: openfiles.ProcessesFor(slots)}, logSegments(n.cfg.Data))
+	if granted.Slots < slots {
+		n.log.Warn("this node has fewer slots, because it may open too few files: raise ulimit -n", "slots", granted.Slots, "wanted", slots, "open_files", int(limit))
+	}
+	if granted.Connections < MaxConnections {
+		n.log.Info("the limit of open files (ulimit -n) lowers the number of connections; further clients wait", "connections", granted.Connections, "open_files", int(limit))
+	}
+	return granted
 }
 
 // groupMemory returns the lowest memory limit, in bytes, of the control groups in

@@ -19,6 +19,7 @@ import (
 	"farm/api"
 	"farm/internal/clock"
 	"farm/internal/label"
+	"farm/internal/openfiles"
 	"farm/internal/slowlink"
 	"farm/internal/text"
 	"farm/replica/consensus"
@@ -40,7 +41,8 @@ type Node struct {
 	health   *health.Server
 	worker   *worker.Worker
 
-	connections atomic.Int64 // open connections of listener
+	granted     openfiles.Needs // set before the node listens
+	connections atomic.Int64    // open connections of listener
 
 	stopWorker context.CancelFunc
 	workerDone chan struct{}
@@ -138,11 +140,12 @@ func (n *Node) becomeMember(ctx context.Context) error {
 }
 
 func (n *Node) listen() error {
+	n.granted = n.grantFiles()
 	var err error
 	if n.listener, err = net.Listen("tcp", n.cfg.Listen); err != nil {
 		return err
 	}
-	n.listener = netutil.LimitListener(countingListener{slowlink.Listener(n.listener), &n.connections}, MaxConnections)
+	n.listener = netutil.LimitListener(countingListener{slowlink.Listener(n.listener), &n.connections}, n.granted.Connections)
 	n.apiAddr = n.cfg.Advertise
 	if n.apiAddr == "" {
 		n.apiAddr = n.listener.Addr().String()
@@ -191,7 +194,8 @@ func (n *Node) startWorker() error {
 		}
 	})
 	var err error
-	n.worker, err = worker.New(worker.Setup{ID: n.id, Node: n.id, Incarnation: incarnation, Slots: n.cfg.Slots, Has: label.Capabilities(n.cfg.Labels), Dial: n.service.dialLeader, Parts: workerChunks{n.service},
+	n.worker, err = worker.New(worker.Setup{ID: n.id, Node: n.id, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
+		Has: label.Capabilities(n.cfg.Labels), Dial: n.service.dialLeader, Parts: workerChunks{n.service},
 		Messages:     func() bool { return n.level() >= scheduler.Transactions },
 		LargeResults: func() bool { return n.level() >= scheduler.LargeResults }, Logger: n.log})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"time"
 
+	"farm/internal/openfiles"
 	"farm/namespace"
 )
 
@@ -27,8 +28,8 @@ const (
 
 // Limits limits the resources of attempts. A field that is zero has its default value.
 type Limits struct {
-	// MemoryBytes is the memory of a child process, in bytes. In a program with cgo, each
-	// thread of the child uses 8 MiB of it.
+	// MemoryBytes is the memory of a child process, in bytes. The child gets a little more
+	// for the threads of each processor.
 	MemoryBytes  int64
 	StackBytes   int           // stack of one goroutine in a child, in bytes
 	Timeout      time.Duration // running time of an attempt without its own timeout
@@ -119,7 +120,7 @@ func (c Setup) withDefaults() (Setup, error) {
 		c.Incarnation = uint64(time.Now().UnixNano())
 	}
 	setDefault(&c.Slots, runtime.NumCPU())
-	setDefault(&c.MaxChildren, max(4*c.Slots, 16))
+	setDefault(&c.MaxChildren, openfiles.ProcessesFor(c.Slots))
 	c.MaxChildren = max(c.MaxChildren, c.Slots)
 	if len(c.Command) == 0 {
 		cmd, err := selfCommand()

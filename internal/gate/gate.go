@@ -14,13 +14,15 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"farm/internal/openfiles"
 )
 
 // Limits of strangers, which are connections that have not been admitted.
 const (
 	// MaxStrangers is their number at one port. Another one replaces the oldest stranger of the
-	// host that has the most.
-	MaxStrangers  = 128
+	// host that has the most. A low limit of open files lowers it.
+	MaxStrangers  = openfiles.MaxStrangers
 	StrangerTime  = 5 * time.Second
 	StrangerBytes = 128 << 10 // bytes that are read from one
 )
@@ -65,7 +67,7 @@ type Gate struct {
 
 // New returns a gate that accepts the connections of l until it is closed.
 func New(l net.Listener, c Settings) *Gate {
-	g := newGate(l, c, MaxStrangers)
+	g := newGate(l, c, openfiles.Current().Strangers())
 	g.goroutines.Go(func() { g.run(g.examine) })
 	return g
 }

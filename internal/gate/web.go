@@ -4,31 +4,21 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
-	"syscall"
 	"time"
+
+	"farm/internal/openfiles"
 )
 
 // MaxWebConnections is the number of connections at the port of an HTTP server. Another one
 // replaces the oldest connection of the host that has the most, so that probes always get through.
-const MaxWebConnections = 512
-
-// filesPerWebConnection limits these connections to an eighth of the files that the process may
-// open. They need no token, and a node ends if it cannot open the next file of its log.
-const filesPerWebConnection = 8
-
-func webConnections() int {
-	var files syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
-		return MaxWebConnections
-	}
-	return int(min(MaxWebConnections, max(files.Cur/filesPerWebConnection, 1)))
-}
+// A low limit of open files lowers it.
+const MaxWebConnections = openfiles.MaxWeb
 
 // NewWeb returns a listener for an HTTP server that answers with and without TLS at one port. It
 // passes on every connection, because the server checks each request. The server must also limit
 // the time of handshakes and requests.
 func NewWeb(l net.Listener, config *tls.Config) net.Listener {
-	g := newGate(l, Settings{TLS: config}, webConnections())
+	g := newGate(l, Settings{TLS: config}, openfiles.Current().Web())
 	g.goroutines.Go(func() { g.run(g.passWeb) })
 	return g
 }

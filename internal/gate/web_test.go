@@ -7,9 +7,11 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"farm/internal/openfiles"
 )
 
-func TestNewWebConnectionReplacesOldest(t *testing.T) { overfillWeb(t, webConnections()) }
+func TestNewWebConnectionReplacesOldest(t *testing.T) { overfillWeb(t, openfiles.Current().Web()) }
 
 func TestWebConnectionsLeaveFilesForTheNode(t *testing.T) {
 	var usual syscall.Rlimit

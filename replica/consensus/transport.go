@@ -11,6 +11,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"farm/internal/hosts"
+	"farm/internal/openfiles"
 )
 
 const (
@@ -23,10 +26,6 @@ const (
 
 	// maxPooled is the greatest number of idle connections to each peer.
 	maxPooled = 3
-
-	// maxInbound is the greatest number of open connections from peers. Each peer needs about
-	// four.
-	maxInbound = 256
 )
 
 // transport contains the methods of the network that raft uses.
@@ -148,6 +147,8 @@ type peerStream struct {
 	guard    Guard // can be nil
 	moved    *moved
 	log      hclog.Logger
+	// maxInbound is the greatest number of open connections from peers.
+	maxInbound int
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}
@@ -157,7 +158,7 @@ type peerStream struct {
 }
 
 func newStream(l net.Listener, instance string, moved *moved, log hclog.Logger) *peerStream {
-	return &peerStream{Listener: l, instance: instance, moved: moved, log: log, conns: map[*conn]struct{}{}}
+	return &peerStream{Listener: l, instance: instance, moved: moved, log: log, maxInbound: openfiles.Current().Peers(), conns: map[*conn]struct{}{}}
 }
 
 // conn is a connection of a stream. An inbound connection must begin with a hello for this node.
@@ -210,7 +211,9 @@ func (s *peerStream) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 }
 
 func (s *peerStream) connect(to string, timeout time.Duration) (net.Conn, error) {
-	raw, err := net.DialTimeout("tcp", to, timeout)
+	dialing, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	raw, err := hosts.Dial(dialing, to)
 	if err != nil || s.guard == nil {
 		return raw, err
 	}
@@ -249,7 +252,7 @@ func (s *peerStream) add(c net.Conn, inbound bool) (net.Conn, error) {
 	case s.closed:
 		_ = c.Close()
 		return nil, net.ErrClosed
-	case inbound && s.inbound >= maxInbound:
+	case inbound && s.inbound >= s.maxInbound:
 		_ = c.Close()
 		return nil, errTooManyConnections
 	}

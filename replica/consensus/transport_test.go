@@ -86,7 +86,7 @@ func TestStreamRefusesTooManyConnections(t *testing.T) {
 	}
 	s := newStream(l, "", &moved{}, hclog.NewNullLogger())
 	defer s.Close()
-	s.inbound = maxInbound - 1
+	s.inbound = s.maxInbound - 1
 	accepted := make(chan net.Conn, 2)
 	go func() {
 		for {

@@ -1,0 +1,74 @@
+// Package openfiles divides the files that a node may open (ulimit -n) among their uses. A node ends
+// if it cannot open the next file of its log, so connections and processes must leave room for it.
+package openfiles
+
+import (
+	"math"
+	"syscall"
+)
+
+// Least is the smallest limit with which a node works, not counting the segments of its log.
+const Least = 512
+
+// Numbers of connections that a high limit permits.
+const (
+	MaxWeb       = 512 // at the HTTP port
+	MaxStrangers = 128 // that have not been admitted, at each other port
+	MaxPeers     = 256 // admitted ones at the raft port; each peer needs about four
+)
+
+const (
+	// filesPerProcess counts the four pipes of a process for cells, its handle and its file in /proc.
+	filesPerProcess = 6
+	// leastOwn is the least room for the data folder, a growing log, and outgoing connections.
+	leastOwn = 160
+	// leastFree is what the smallest limit leaves for clients and processes. They also get it beside
+	// a very long log, at the expense of the other ports, which are rarely full.
+	leastFree = 192
+)
+
+// Limit is a number of files that a process may open.
+type Limit int
+
+// Current returns the limit of this process.
+func Current() Limit {
+	var files syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
+		return math.MaxInt32
+	}
+	return Limit(min(files.Cur, math.MaxInt32))
+}
+
+// Web returns the greatest number of connections at the HTTP port.
+func (l Limit) Web() int { return l.share(8, MaxWeb) }
+
+// Strangers returns the greatest number of connections at one port that have not been admitted.
+func (l Limit) Strangers() int { return l.share(8, MaxStrangers) }
+
+// Peers returns the greatest number of admitted connections at the raft port.
+func (l Limit) Peers() int { return l.share(16, MaxPeers) }
+
+func (l Limit) share(parts, most int) int { return min(max(int(l)/parts, 1), most) }
+
+// Needs are the users of files whose number depends on the settings of a node.
+type Needs struct {
+	Connections int // to the API, including strangers
+	Slots       int
+	Processes   int // for cells; at least Slots
+}
+
+// ProcessesFor returns the number of processes that a worker wants for its slots. Those without an
+// attempt keep namespaces loaded.
+func ProcessesFor(slots int) int { return max(4*slots, 16) }
+
+// Grant returns as much of want as fits beside the other ports and the node's own files. segments
+// is the number of files that the log has at the start.
+func (l Limit) Grant(want Needs, segments int) Needs {
+	free := max(leastFree, int(l)-segments-l.Web()-l.Strangers()-l.Peers()-max(leastOwn, int(l)/8))
+	var n Needs
+	// Further processes only save time, so they leave more for clients than slots do.
+	n.Slots = min(want.Slots, free*2/3/filesPerProcess)
+	n.Processes = max(n.Slots, min(want.Processes, free/2/filesPerProcess))
+	n.Connections = min(want.Connections, free-n.Processes*filesPerProcess)
+	return n
+}
