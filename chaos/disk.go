@@ -225,11 +225,14 @@ func damageTarget(dir, what string) (string, error) {
 	if path := filepath.Join(dir, "raft", "raft.db"); exists(path) {
 		return path, nil
 	}
-	parts, err := filepath.Glob(filepath.Join(dir, "raft", "wal", "*.wal"))
+	parts, err := fs.Glob(os.DirFS(dir), "raft/wal/*.wal")
 	if err != nil || len(parts) == 0 {
 		return "", fmt.Errorf("%s has no log: %w", dir, fs.ErrNotExist)
 	}
 	slices.Sort(parts)
+	for i := range parts {
+		parts[i] = filepath.Join(dir, parts[i])
+	}
 	for i := len(parts) - 1; i > 0; i-- { // the last segment can still be empty
 		if b, err := os.ReadFile(parts[i]); err == nil && usedLength(b) > 4096 {
 			return parts[i], nil

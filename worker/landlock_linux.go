@@ -90,11 +90,8 @@ func allowStart(rules int, program string) error {
 	}
 	const start = unix.LANDLOCK_ACCESS_FS_READ_FILE | unix.LANDLOCK_ACCESS_FS_EXECUTE
 	allowed := maps.Clone(startFiles)
-	for line := range strings.Lines(string(mapped)) {
-		// address, permissions, offset, device, inode, path
-		if f := strings.Fields(line); len(f) == 6 && strings.Contains(f[1], "x") && strings.HasPrefix(f[5], "/") && f[5] != self {
-			allowed[filepath.Dir(f[5])] = start
-		}
+	for _, folder := range libraryFolders(string(mapped), self) {
+		allowed[folder] = start
 	}
 	allowed[program] = start
 	for path, access := range allowed {
@@ -103,6 +100,21 @@ func allowStart(rules int, program string) error {
 		}
 	}
 	return nil
+}
+
+// libraryFolders returns the folders of the files with code in /proc/self/maps, except that of the
+// program itself.
+func libraryFolders(mapped, self string) (folders []string) {
+	const newline = `\012` // the only character that the file escapes
+	self = strings.ReplaceAll(self, "\n", newline)
+	for line := range strings.SplitSeq(mapped, "\n") {
+		// address, permissions, offset, device, inode, path
+		before, path, isFile := strings.Cut(line, " /")
+		if f := strings.Fields(before); isFile && len(f) == 5 && strings.Contains(f[1], "x") && "/"+path != self && !strings.HasSuffix(path, " (deleted)") {
+			folders = append(folders, filepath.Dir("/"+strings.ReplaceAll(path, newline, "\n")))
+		}
+	}
+	return folders
 }
 
 // allowFile permits access to a file, or to everything in a folder.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 
 	"github.com/hashicorp/go-hclog"
@@ -67,12 +68,13 @@ func (s walStore) DeleteRange(from, to uint64) error {
 // trim frees the unused space of all segments except the last one, which is still written. The
 // names of the segments are in the order of the log.
 func (s walStore) trim() error {
-	segments, err := filepath.Glob(filepath.Join(s.dir, "*.wal"))
+	segments, err := fs.Glob(os.DirFS(s.dir), "*.wal") // the folder's own name is no pattern
 	if err != nil || len(segments) == 0 {
 		return err
 	}
 	there := map[string]bool{}
-	for _, path := range segments[:len(segments)-1] {
+	for _, name := range segments[:len(segments)-1] {
+		path := filepath.Join(s.dir, name)
 		there[path] = true
 		if s.trimmed[path] {
 			continue
