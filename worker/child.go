@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"runtime"
 	"runtime/debug"
 	"strconv"
@@ -90,6 +91,7 @@ func limitRuntime(memory int64, stack int) {
 func runChild(start func(host) engine) int {
 	l := parseChildEnv(os.Getenv(childEnv))
 	_ = os.Unsetenv(childEnv)
+	signal.Ignore(syscall.SIGHUP) // "systemctl kill" sends it to all processes of a service
 	return answerRequests(start, l, confine(l.memory, l.stack))
 }
 

@@ -15,6 +15,7 @@ type death struct {
 	status        syscall.WaitStatus
 	statusError   error  // the reason why the status is unknown
 	brokeProtocol bool   // the worker killed the child because it broke the protocol
+	memoryKill    bool   // the kernel has killed a process for memory during the life of the child
 	crashMessage  []byte // crash message at the end of standard error, nil if there is none
 }
 
@@ -55,8 +56,10 @@ func (d *death) describe(l Limits) *failure {
 	if f := d.runtimeFailure(l); f != nil {
 		return f
 	}
-	switch {
-	case d.status.Signaled() && d.status.Signal() == syscall.SIGKILL:
+	switch killed := d.status.Signaled() && d.status.Signal() == syscall.SIGKILL; {
+	case killed && d.memoryKill:
+		return &failure{kind: kindMemory, message: "out of memory: the kernel killed the cell's process; give the node more memory or fewer slots"}
+	case killed:
 		return &failure{kind: kindCrash, message: "the cell's process was killed (signal 9); the system may be short of memory"}
 	case d.status.Signaled():
 		return &failure{kind: kindCrash, message: fmt.Sprintf("the cell's process was ended by signal %d (%v)", d.status.Signal(), d.status.Signal())}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"farm/internal/threadstack"
 	"farm/internal/wire"
 )
 
@@ -41,6 +42,7 @@ type process struct {
 	maxResponse    uint32        // maximum size of a response in bytes
 	responseMemory *memoryBudget // memory for large responses
 	denied         []string      // confinement measures that the system denied, as "name: reason"
+	killsBefore    uint64        // result of memoryKills at the start
 	buf            []byte
 
 	mu           sync.Mutex
@@ -68,11 +70,13 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 // childEnvironment returns the complete environment of a child. With TZ, cells see the same
 // time zone on every worker. With GOTRACEBACK, a crashing runtime reports the reason
 // without the stacks of the engine. GOMAXPROCS passes on the number of processors, which
-// the runtime would otherwise read from files.
+// the runtime would otherwise read from files. With MALLOC_ARENA_MAX, the C library
+// reserves no memory for each thread.
 func childEnvironment(l Limits) []string {
 	return []string{
 		fmt.Sprintf("%s=%d,%d,%d,%d", childEnv, l.MemoryBytes, l.StackBytes, l.ValueBytes, l.DeltaBytes),
 		"TZ=UTC", "GOTRACEBACK=none", fmt.Sprint("GOMAXPROCS=", runtime.GOMAXPROCS(0)),
+		"MALLOC_ARENA_MAX=1", threadstack.Setting,
 	}
 }
 
@@ -129,7 +133,8 @@ func (p *process) setDeadline(t time.Time) {
 
 // awaitReady waits until the child accepts requests. After an error, the process has ended.
 func (p *process) awaitReady(l Limits) error {
-	lowerPriority(p.cmd.Process.Pid)
+	p.killsBefore = memoryKills()
+	lowerPriority(p.cmd.Process)
 	p.memoryFile, _ = os.Open("/proc/" + strconv.Itoa(p.cmd.Process.Pid) + "/statm")
 	err := p.readReady(l.StartTimeout)
 	if err == nil {
@@ -327,7 +332,7 @@ func (p *process) connectionLost(err error) *death {
 		ended = endsWithin(p.cmd.Process.Pid, deathTimeout)
 	}
 	d := p.kill()
-	d.brokeProtocol = !ended
+	d.brokeProtocol, d.memoryKill = !ended, memoryKills() > p.killsBefore
 	return d
 }
 

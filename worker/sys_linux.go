@@ -4,18 +4,22 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strconv"
 	"syscall"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/threadstack"
 )
 
 const (
-	maxFiles  = 64   // maximum number of open descriptors in a child
-	childNice = 5    // lowers the priority of children, because the node must keep its deadlines
-	oomScore  = 1000 // makes the kernel kill children first if memory is short
+	maxFiles = 64 // maximum number of open descriptors in a child
+	// processorBytes is the memory that a child gets for each processor, in addition to that of its
+	// cells: the stack of a thread, and what the runtime keeps for the thread and the processor.
+	processorBytes = threadstack.Bytes + 256<<10
 )
 
 // selfCommand returns the command that starts a child. It refers to the file that this
@@ -94,7 +98,7 @@ func confine(memory int64, stack int) (denied []string) {
 		which int
 		max   uint64
 	}{
-		{"data", unix.RLIMIT_DATA, uint64(memory)},
+		{"data", unix.RLIMIT_DATA, uint64(memory) + uint64(runtime.GOMAXPROCS(0))*processorBytes},
 		{"core", unix.RLIMIT_CORE, 0},
 		{"nofile", unix.RLIMIT_NOFILE, maxFiles},
 		{"fsize", unix.RLIMIT_FSIZE, 0},
@@ -146,16 +150,6 @@ func allEmpty(fds []unix.PollFd) bool {
 	var at unix.Timespec
 	n, _, errno := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(unsafe.SliceData(fds))), uintptr(len(fds)), uintptr(unsafe.Pointer(&at)), 0, 0, 0)
 	return n == 0 && errno == 0
-}
-
-// lowerPriority gives a child less processor time, and makes it the first process to be
-// killed if memory is short. This protects other processes. Errors are ignored, because
-// some systems lack these settings and confinement does not depend on them.
-func lowerPriority(pid int) {
-	dir := "/proc/" + strconv.Itoa(pid)
-	_ = unix.Setpriority(unix.PRIO_PGRP, pid, childNice)
-	_ = os.WriteFile(dir+"/autogroup", []byte(strconv.Itoa(childNice)), 0)
-	_ = os.WriteFile(dir+"/oom_score_adj", []byte(strconv.Itoa(oomScore)), 0)
 }
 
 // endsWithin reports whether a child of this process ends within the timeout. It does not

@@ -31,7 +31,7 @@ func (s *launchThread) close() {}
 // lastInherited returns the highest descriptor that a child needs.
 func (s *launchThread) lastInherited() int { return responseFD }
 
-func lowerPriority(int) {}
+func lowerPriority(*os.Process) {}
 
 // readNow reads from a non-blocking descriptor.
 func readNow(fd int, b []byte) (int, syscall.Errno) { return rawCall(syscall.Read(fd, b)) }
