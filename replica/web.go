@@ -54,7 +54,7 @@ func (c WebConfig) validate() error {
 		return errors.New("--http-cert and --http-key need each other")
 	}
 	if c.CertFile != "" {
-		if _, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile); err != nil {
+		if _, err := credential.ReadKeyPair(c.CertFile, c.KeyFile); err != nil {
 			return fmt.Errorf("the certificate for HTTP: %w", err)
 		}
 	}

@@ -46,8 +46,7 @@ func (c *webCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 
 func (c *webCertificate) renew(authority *credential.Authority) (*tls.Certificate, error) {
 	if own := c.cfg.HTTP; own.CertFile != "" {
-		certificate, err := tls.LoadX509KeyPair(own.CertFile, own.KeyFile)
-		return &certificate, err
+		return credential.ReadKeyPair(own.CertFile, own.KeyFile)
 	}
 	hosts := []string{"farm", "localhost", "127.0.0.1", "::1"}
 	for _, addr := range []string{c.cfg.HTTP.Address, c.cfg.Listen, c.cfg.Advertise} {

@@ -30,7 +30,7 @@ func TestNodeCheck(t *testing.T) {
 	check("", 0, "the farm is open")
 	for _, c := range [][2]string{
 		{"--config missing", "no such file"},
-		{"--config .", "not a regular file"},
+		{"--config .", "is a directory"},
 		{"--secret missing --slots -1", "no such file or directory\nfarm: invalid configuration: a worker"},
 		{"--data file", "file is not a folder"},
 		{"--log-store bolt", "must be wal or boltdb"},

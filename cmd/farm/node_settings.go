@@ -1,9 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"regexp"
@@ -13,6 +13,7 @@ import (
 	"github.com/BurntSushi/toml"
 	"github.com/urfave/cli/v2"
 
+	"farm/internal/pipefile"
 	"farm/internal/records"
 )
 
@@ -123,20 +124,11 @@ func fileSettings(flags []cli.Flag, path string) ([]nodeSetting, error) {
 }
 
 func readSettingsFile(path string) (table map[string]any, err error) {
-	switch info, err := os.Stat(path); {
-	case err != nil:
-		return nil, err
-	case !info.Mode().IsRegular(): // a pipe would be empty after timerslack has restarted the process
-		return nil, fmt.Errorf("%s is not a regular file", path)
-	case info.Size() > maxSettingsBytes:
-		return nil, fmt.Errorf("%s has more than %d bytes", path, maxSettingsBytes)
-	}
-	f, err := os.Open(path)
+	b, err := pipefile.Read(path, maxSettingsBytes)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
-	_, err = toml.NewDecoder(records.FromUTF16(io.LimitReader(f, maxSettingsBytes))).Decode(&table)
+	_, err = toml.NewDecoder(records.FromUTF16(bytes.NewReader(b))).Decode(&table)
 	return table, err
 }
 

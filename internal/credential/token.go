@@ -17,8 +17,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"regexp"
 	"strings"
+
+	"farm/internal/pipefile"
 )
 
 // Fingerprint is the SHA-256 hash of a public key.
@@ -105,12 +107,24 @@ func Parse(text string) (Token, error) {
 
 // ReadFile returns the token in a file.
 func ReadFile(path string) (Token, error) {
-	f, err := os.Open(path)
-	if err != nil {
+	b, err := pipefile.Read(path, maxTokenFile)
+	if err != nil && tokenText.MatchString(path) {
+		return Token{}, errors.New("this is a token, but the name of a file is needed")
+	} else if err != nil {
 		return Token{}, err
 	}
-	defer f.Close()
-	return readToken(f, path)
+	return readToken(bytes.NewReader(b), path)
+}
+
+// tokenText matches a token with at least a part of its secret. The group is its public part.
+var tokenText = regexp.MustCompile(`(` + tokenPrefix + `-\w+-[a-z2-7]{40,}-)[a-z2-7]+`)
+
+// Conceal returns text without the secrets of the tokens in it.
+func Conceal(text []byte) []byte {
+	if !bytes.Contains(text, []byte(tokenPrefix+"-")) {
+		return text
+	}
+	return tokenText.ReplaceAll(text, []byte("${1}..."))
 }
 
 // readToken returns the token in UTF-8 or UTF-16 text. Errors begin with name.
