@@ -1,17 +1,13 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
-
-	"farm/replica/monitor"
 )
 
 const (
@@ -23,6 +19,7 @@ const (
 type monitorOptions struct {
 	logLevel, logFormat, httpAddr string
 	defaultAddrs                  bool // the user has set neither --listen nor --raft
+	defaultSample                 bool // the user has not set --trace-sample
 }
 
 func (o *nodeOptions) monitorFlags() []cli.Flag {
@@ -52,15 +49,7 @@ func (o *nodeOptions) setUpMonitoring(s streams) error {
 	default:
 		return usageErrorf("node: --log-format %q is not text or json", o.logFormat)
 	}
-	if o.Traces.Endpoint == "" {
-		// The variables may be meant for other programs, so they must not stop a node.
-		inherited := monitor.TraceConfig{Endpoint: endpointFromEnvironment()}
-		if err := inherited.Validate(); err != nil {
-			o.Logger.Warn("this node ignores the OTLP endpoint in its environment, and sends no traces", "because", err)
-		} else {
-			o.Traces.Endpoint = inherited.Endpoint
-		}
-	}
+	o.Traces.AdoptEnvironment(!o.defaultSample, o.Logger)
 	switch {
 	case o.httpAddr == "off":
 	case o.httpAddr != "":
@@ -71,23 +60,6 @@ func (o *nodeOptions) setUpMonitoring(s streams) error {
 		o.HTTP.Address, o.HTTP.Optional = defaultHTTP, true
 	}
 	return nil
-}
-
-// endpointFromEnvironment returns the URL for traces in OpenTelemetry's standard variables, or "".
-// It ignores them if they are meant for another protocol.
-func endpointFromEnvironment() string {
-	protocol := cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), os.Getenv("OTEL_EXPORTER_OTLP_PROTOCOL"))
-	if strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || os.Getenv("OTEL_TRACES_EXPORTER") == "none" || protocol == "grpc" {
-		return ""
-	}
-	endpoint := os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
-	if base := os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT"); endpoint == "" && base != "" {
-		endpoint = strings.TrimSuffix(base, "/") + "/v1/traces"
-	}
-	if !strings.HasPrefix(endpoint, "http://") && !strings.HasPrefix(endpoint, "https://") {
-		return ""
-	}
-	return endpoint
 }
 
 // logFailure writes the error that ends a node to a JSON log, in which the usual message would be

@@ -27,19 +27,6 @@ func TestDefaultHTTPLeavesRoomForOtherNodes(t *testing.T) {
 	}
 }
 
-func TestTraceEndpointFromEnvironment(t *testing.T) {
-	for _, step := range [][3]string{
-		{"OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4317", ""},
-		{"OTEL_EXPORTER_OTLP_ENDPOINT", "http://collector/otlp/", "http://collector/otlp/v1/traces"},
-		{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "http://collector/spans", "http://collector/spans"},
-		{"OTEL_SDK_DISABLED", "true", ""},
-	} {
-		if t.Setenv(step[0], step[1]); endpointFromEnvironment() != step[2] {
-			t.Errorf("%q: got %q", step, endpointFromEnvironment())
-		}
-	}
-}
-
 func TestUnusableEndpointInEnvironmentOnlyWarns(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "https://user:password@collector.invalid")
 	var log strings.Builder

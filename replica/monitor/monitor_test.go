@@ -216,7 +216,7 @@ func TestTasksDoNotWaitForCollector(t *testing.T) {
 	defer close(release)
 	var out strings.Builder
 	o := newObserved(t)
-	tracer, err := NewTracer(TraceConfig{server.URL, 1}, "n1", "", func() int64 { return 0 }, slog.New(slog.NewTextHandler(&out, nil)))
+	tracer, err := NewTracer(TraceConfig{Endpoint: server.URL, Sample: 1}, "n1", "", func() int64 { return 0 }, slog.New(slog.NewTextHandler(&out, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -236,7 +236,7 @@ func TestSpansOfOneEntryAreBounded(t *testing.T) {
 		o.apply(0, &scheduler.Submit{ID: fmt.Sprint(i), Kind: scheduler.Run, Job: "job"})
 	}
 	spans := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("")
-	o.observer.Tracer = &Tracer{spans: spans, sampler: sdktrace.AlwaysSample(), logTime: func() int64 { return 0 }}
+	o.observer.Tracer = &Tracer{spans: spans, queue: MaxQueuedSpans, sampler: sdktrace.AlwaysSample(), logTime: func() int64 { return 0 }}
 	if o.apply(1, &scheduler.CancelJob{ID: "job"}); len(recorder.Ended()) != MaxQueuedSpans {
 		t.Errorf("%d spans", len(recorder.Ended()))
 	}
@@ -247,7 +247,7 @@ func TestMalformedResourceAttributesOnlyWarn(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	var out strings.Builder
-	tracer, err := NewTracer(TraceConfig{server.URL, 1}, "n1", "", nil, slog.New(slog.NewTextHandler(&out, nil)))
+	tracer, err := NewTracer(TraceConfig{Endpoint: server.URL, Sample: 1}, "n1", "", nil, slog.New(slog.NewTextHandler(&out, nil)))
 	if tracer.Close(); err != nil || !strings.Contains(out.String(), "OTEL_RESOURCE_ATTRIBUTES") {
 		t.Errorf("%v, log: %s", err, &out)
 	}

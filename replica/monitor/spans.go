@@ -45,6 +45,9 @@ func spanOf(origin trace.SpanContext, task *scheduler.TaskRecord, op string, att
 func (t *Tracer) origin(s *scheduler.State, task *scheduler.TaskRecord) trace.SpanContext {
 	if task.Options != nil {
 		if submitter := traceparent.Parse(task.Options.Trace); submitter.IsValid() {
+			if t.ignoreParents {
+				return submitter.WithTraceFlags(submitter.TraceFlags().WithSampled(t.samples(submitter.TraceID())))
+			}
 			return submitter
 		}
 	}
@@ -55,8 +58,11 @@ func (t *Tracer) origin(s *scheduler.State, task *scheduler.TaskRecord) trace.Sp
 	}
 	sum := spanHash(task, "trace", 0)
 	id := trace.TraceID(sum[:])
-	sampled := t.sampler.ShouldSample(sdktrace.SamplingParameters{ParentContext: context.Background(), TraceID: id}).Decision == sdktrace.RecordAndSample
-	return trace.NewSpanContext(trace.SpanContextConfig{TraceID: id, TraceFlags: trace.TraceFlags(0).WithSampled(sampled)})
+	return trace.NewSpanContext(trace.SpanContextConfig{TraceID: id, TraceFlags: trace.TraceFlags(0).WithSampled(t.samples(id))})
+}
+
+func (t *Tracer) samples(id trace.TraceID) bool {
+	return t.sampler.ShouldSample(sdktrace.SamplingParameters{ParentContext: context.Background(), TraceID: id}).Decision == sdktrace.RecordAndSample
 }
 
 // RunSpan returns the traceparent of the current attempt of a task, or "" if t or task is nil.
@@ -72,7 +78,7 @@ func (t *Tracer) record(s *scheduler.State, before uint64, events []taskEvent) {
 	now, wall := max(t.logTime(), s.Clock), time.Now()
 	// One entry can end all tasks of a job. The state must not stay locked for spans that the
 	// queue would drop.
-	room := MaxQueuedSpans
+	room := t.queue
 	export := func(e *taskEvent, op string, from, to int64) {
 		if room == 0 {
 			return

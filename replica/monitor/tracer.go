@@ -16,10 +16,11 @@ import (
 )
 
 const (
-	// MaxQueuedSpans is the number of spans that can wait for the collector. Further ones are dropped.
+	// MaxQueuedSpans is the default number of spans that can wait for the collector. Further ones are dropped.
 	MaxQueuedSpans = 16_384
 	flushTimeout   = 2 * time.Second // for the last spans of a node that stops
 	complainEvery  = time.Minute
+	tracesPath     = "/v1/traces"
 )
 
 // TraceConfig configures the export of spans.
@@ -29,6 +30,8 @@ type TraceConfig struct {
 	Endpoint string
 	// Sample is the share of the tasks without a trace that begin one, from 0 to 1.
 	Sample float64
+
+	env inherited // see AdoptEnvironment
 }
 
 // Validate completes the endpoint, and returns an error if a setting is invalid.
@@ -39,27 +42,38 @@ func (c *TraceConfig) Validate() error {
 	if c.Endpoint == "" {
 		return nil
 	}
-	u, err := url.Parse(c.Endpoint)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return errors.New("the endpoint for traces must be a URL such as http://localhost:4318")
+	u, err := parseEndpoint(c.Endpoint)
+	if err != nil {
+		return err
 	}
-	if u.User != nil {
-		return errors.New("the endpoint for traces must contain no user: set OTEL_EXPORTER_OTLP_HEADERS")
-	}
-	if u.Path == "" || u.Path == "/" {
-		u.Path = "/v1/traces"
+	if (u.Path == "" || u.Path == "/") && !c.env.exactEndpoint {
+		u.Path = tracesPath
 	}
 	c.Endpoint = u.String()
 	return nil
 }
 
+// parseEndpoint returns an error without the text, which can contain a key.
+func parseEndpoint(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		return nil, errors.New("the endpoint for traces must be a URL such as http://localhost:4318")
+	}
+	if u.User != nil {
+		return nil, errors.New("the endpoint for traces must contain no user: set OTEL_EXPORTER_OTLP_HEADERS")
+	}
+	return u, nil
+}
+
 // Tracer exports the spans of tasks. A nil Tracer means that tracing is off.
 type Tracer struct {
-	provider *sdktrace.TracerProvider
-	spans    trace.Tracer
-	sampler  sdktrace.Sampler // for tasks without a trace
-	logTime  func() int64
-	abort    context.CancelFunc // ends all exports
+	provider      *sdktrace.TracerProvider
+	spans         trace.Tracer
+	sampler       sdktrace.Sampler // for tasks without a trace
+	ignoreParents bool             // sampler also decides on the other tasks
+	queue         int              // spans that can wait for the collector
+	logTime       func() int64
+	abort         context.CancelFunc // ends all exports
 }
 
 // NewTracer returns the tracer of a node, or nil if c has no endpoint. Close it after use.
@@ -72,14 +86,19 @@ func NewTracer(c TraceConfig, node, version string, logTime func() int64, log *s
 	if err != nil { // the variable may be meant for other programs, so it must not stop a node
 		log.Warn("traces lack a part of OTEL_RESOURCE_ATTRIBUTES", "because", err)
 	}
-	exporter, err := otlptracehttp.New(context.Background(), otlptracehttp.WithEndpointURL(c.Endpoint))
+	options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(c.Endpoint)}
+	if c.env.tls != nil || !c.encrypted() { // the SDK refuses http:// if the environment has a certificate
+		options = append(options, otlptracehttp.WithTLSClientConfig(c.env.tls))
+	}
+	exporter, err := otlptracehttp.New(context.Background(), options...)
 	if err != nil {
 		return nil, fmt.Errorf("traces: %w", err)
 	}
+	queue, batching := environment{log}.batching()
 	running, abort := context.WithCancel(context.Background())
 	p := sdktrace.NewTracerProvider(sdktrace.WithResource(service), sdktrace.WithIDGenerator(givenIDs{}), sdktrace.WithSampler(sdktrace.AlwaysSample()),
-		sdktrace.WithBatcher(&loggingExporter{SpanExporter: exporter, running: running, log: log}, sdktrace.WithMaxQueueSize(MaxQueuedSpans)))
-	return &Tracer{p, p.Tracer("farm"), sdktrace.TraceIDRatioBased(c.Sample), logTime, abort}, nil
+		sdktrace.WithBatcher(&loggingExporter{SpanExporter: exporter, running: running, log: log, conceal: newConcealer(c.Endpoint)}, batching...))
+	return &Tracer{p, p.Tracer("farm"), sdktrace.TraceIDRatioBased(c.Sample), c.env.ignoreParents, queue, logTime, abort}, nil
 }
 
 // Close exports the last spans, if the collector takes them soon.
@@ -97,6 +116,7 @@ type loggingExporter struct {
 	sdktrace.SpanExporter
 	running    context.Context
 	log        *slog.Logger
+	conceal    func(error) string
 	complained time.Time
 }
 
@@ -106,7 +126,7 @@ func (e *loggingExporter) ExportSpans(ctx context.Context, spans []sdktrace.Read
 	defer context.AfterFunc(e.running, cancel)()
 	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil && time.Since(e.complained) > complainEvery {
 		e.complained = time.Now()
-		e.log.Warn("cannot export traces, so some are lost", "error", err)
+		e.log.Warn("cannot export traces, so some are lost", "error", e.conceal(err))
 	}
 	return nil
 }
