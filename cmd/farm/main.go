@@ -51,5 +51,5 @@ func main() {
 		}
 	}()
 	a.connect, a.connectRunning = a.connectFarm, connectRunning
-	os.Exit(a.run(ctx, os.Args))
+	os.Exit(a.run(context.WithValue(ctx, ownProcess{}, true), os.Args))
 }

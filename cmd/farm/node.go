@@ -13,7 +13,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/internal/gcpace"
-	"farm/internal/timerslack"
 	"farm/replica"
 	"farm/tasks"
 )
@@ -62,31 +61,38 @@ func (a *app) nodeCommand() *cli.Command {
 			&cli.DurationFlag{Name: "snapshot-every", Usage: "check every `TIME` whether to cut the log (default: 20s)", Destination: &o.SnapshotEvery},
 		}, o.monitorFlags(), o.pageFlags(), o.levelFlags()),
 		Action: func(c *cli.Context) error {
+			a.io.err = concealingWriter{a.io.err}
 			if c.NArg() > 0 && !c.IsSet("data") {
 				return a.unknownVerb("node")(c)
 			}
 			if _, err := wantArgs(c, 0, 0); err != nil {
 				return err
 			}
-			ignored, err := loadSettings(c, os.Environ())
-			if err == nil {
-				err = o.validate(c, a.io)
-			}
-			if err != nil {
-				return a.reportMistakes(errors.Join(append(ignored, err)...))
-			}
-			if c.Bool("check") {
-				return a.checkNode(&o, ignored)
-			}
-			if err := timerslack.SetProcess(timerslack.NodeSlack); err != nil {
-				o.Logger.Warn("cannot make timers less precise, so the node uses more CPU time", "error", err)
-			}
-			for _, reason := range ignored {
-				o.Logger.Warn("an environment variable has no effect", "reason", reason)
-			}
-			return o.logFailure(a.runNode(c.Context, &o))
+			return a.checkOrRunNode(c, &o)
 		},
 	}
+}
+
+func (a *app) checkOrRunNode(c *cli.Context, o *nodeOptions) error {
+	unprepared := prepareProcess(c.Context)
+	ignored, err := loadSettings(c, os.Environ())
+	if err == nil {
+		err = o.validate(c, a.io)
+	}
+	if err != nil {
+		return a.reportMistakes(errors.Join(append(ignored, err)...))
+	}
+	if c.Bool("check") {
+		return a.checkNode(o, ignored)
+	}
+	logHangups(c.Context, o.Logger)
+	for _, err := range unprepared {
+		o.Logger.Warn("the system refuses a setting of this process", "error", err)
+	}
+	for _, reason := range ignored {
+		o.Logger.Warn("an environment variable has no effect", "reason", reason)
+	}
+	return o.logFailure(a.runNode(c.Context, o))
 }
 
 // validate completes Config from the flags, and returns the mistakes in them.
@@ -97,6 +103,7 @@ func (o *nodeOptions) validate(c *cli.Context, s streams) error {
 		o.Join, joinErr = splitAddrs(c.String("join"))
 	}
 	o.defaultAddrs = !c.IsSet("listen") && !c.IsSet("raft")
+	o.defaultSample = !c.IsSet("trace-sample")
 	o.Version = versionText()
 	return errors.Join(tokenErr, o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,10 +22,14 @@ func timeoutFlag() *cli.DurationFlag {
 // timeoutEnv is the environment variable that replaces --timeout before the verb.
 const timeoutEnv = "FARM_TIMEOUT"
 
+// servers are the commands that run until they are stopped. They ignore timeoutEnv, which they
+// inherit from shells and clients.
+var servers = []string{"node", "dev", "dashboard"}
+
 // commandTimeoutFlag returns --timeout before the verb, which works with every verb.
 func commandTimeoutFlag() *cli.DurationFlag {
 	f := timeoutFlag()
-	f.EnvVars = []string{timeoutEnv}
+	f.Usage += " (default: " + timeoutEnv + ", except for node, dev and dashboard)"
 	return f
 }
 
@@ -63,18 +69,30 @@ func takesTimeout(cmd *cli.Command) bool {
 
 // commandTimeout returns the time limit of the whole command, and whether there is one. own
 // reports whether --timeout after the verb is this limit.
-func commandTimeout(c *cli.Context, own bool) (time.Duration, bool) {
+func commandTimeout(c *cli.Context, path string, own bool) (limit time.Duration, set bool, err error) {
 	if own && c.IsSet("timeout") {
-		return c.Duration("timeout"), true
+		return c.Duration("timeout"), true, nil
 	}
-	before := c.Lineage()[1] // the flags before the verb
-	return before.Duration("timeout"), before.IsSet("timeout")
+	if before := c.Lineage()[1]; before.IsSet("timeout") { // the flags before the verb
+		return before.Duration("timeout"), true, nil
+	}
+	text := os.Getenv(timeoutEnv)
+	if text == "" || slices.Contains(servers, path) {
+		return 0, false, nil
+	}
+	if limit, err = time.ParseDuration(text); err != nil || limit <= 0 {
+		return 0, false, usageErrorf(`%s needs a duration above 0, such as "90s", not %q`, timeoutEnv, text)
+	}
+	return limit, true, nil
 }
 
 // withTimeLimit returns an action that ends next when its --timeout is over.
 func withTimeLimit(path string, own bool, next cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
-		limit, set := commandTimeout(c, own)
+		limit, set, err := commandTimeout(c, path, own)
+		if err != nil {
+			return err
+		}
 		if !set {
 			return next(c)
 		}

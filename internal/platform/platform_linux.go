@@ -1,6 +1,7 @@
 package platform
 
 import (
+	"errors"
 	"os"
 	"strconv"
 	"syscall"
@@ -24,3 +25,17 @@ func MountMemory(name, dir string, size int) error {
 
 // Unmount removes the file system at dir, even if it has open files.
 func Unmount(dir string) error { return unix.Unmount(dir, unix.MNT_DETACH) }
+
+// PreventCoreDumps keeps the memory of this process and its children out of core dumps.
+//
+// A size limit of 0 does not apply if the system passes dumps to a program, but the kernel skips
+// these at a limit of 1. Where the limit cannot be 1 or has no effect, the filter leaves a dump
+// without memory. PR_SET_DUMPABLE would also hide /proc/PID from the user's own tools.
+func PreventCoreDumps() error {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_CORE, &limit); err != nil {
+		return err
+	}
+	limit.Cur = min(1, limit.Max)
+	return errors.Join(unix.Setrlimit(unix.RLIMIT_CORE, &limit), os.WriteFile("/proc/self/coredump_filter", []byte("0"), 0))
+}

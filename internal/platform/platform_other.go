@@ -20,3 +20,6 @@ func MountMemory(string, string, int) error { return errors.ErrUnsupported }
 
 // Unmount returns errors.ErrUnsupported.
 func Unmount(string) error { return errors.ErrUnsupported }
+
+// PreventCoreDumps limits the size of core dumps to 0.
+func PreventCoreDumps() error { return syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}) }

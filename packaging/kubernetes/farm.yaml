@@ -82,8 +82,10 @@ spec:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 5
             timeoutSeconds: 5
+          # 1 GiB for the node, and 1 GiB for each slot. If the kernel kills one cell for memory,
+          # Kubernetes kills the whole container, so there is no limit.
           resources:
-            requests: {cpu: "1", memory: 1Gi}
+            requests: {cpu: "1", memory: 3Gi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

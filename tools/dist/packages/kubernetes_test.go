@@ -83,6 +83,18 @@ func TestKubernetesDecodingIsStrict(t *testing.T) {
 	}
 }
 
+func TestKubernetesRequestsMemoryForAllSlots(t *testing.T) {
+	c := readObjects(t).container()
+	at := slices.IndexFunc(c.Env, func(v core.EnvVar) bool { return v.Name == "FARM_NODE_SLOTS" })
+	if at < 0 {
+		t.Fatal("the number of slots depends on the machine")
+	}
+	slots, err := strconv.ParseInt(c.Env[at].Value, 10, 64)
+	if requested := c.Resources.Requests.Memory(); err != nil || requested.Value() < (1+slots)<<30 || !c.Resources.Limits.Memory().IsZero() {
+		t.Errorf("%d slots (%v) have the resources %v", slots, err, &c.Resources)
+	}
+}
+
 func TestKubernetesObjectsFitTogether(t *testing.T) {
 	k := readObjects(t)
 	set, pod := k.set.Spec, k.set.Spec.Template
