@@ -43,7 +43,7 @@ func TestConfinement(t *testing.T) {
 	if got := strings.Join(env, " "); got != fmt.Sprintf("%s=%d,%d,%d,%d TZ=UTC GOTRACEBACK=none GOMAXPROCS=%d MALLOC_ARENA_MAX=1 FARM_SMALL_STACKS=1", childEnv, DefaultMemoryBytes, DefaultStackBytes, maxPlainDelta, maxPlainDelta, runtime.GOMAXPROCS(0)) {
 		t.Errorf("environment: %s", got)
 	}
-	for _, want := range []string{fmt.Sprintf(`Max data size\s+%d `, 1<<30+runtime.GOMAXPROCS(0)*512<<10), `Max core file size\s+0 `, `Max open files\s+64 `, `Max file size\s+0 `} {
+	for _, want := range []string{fmt.Sprintf(`Max data size\s+%d `, 1<<30+runtime.GOMAXPROCS(0)<<20), `Max core file size\s+0 `, `Max open files\s+64 `, `Max file size\s+0 `} {
 		if !regexp.MustCompile(want).MatchString(read("limits")) {
 			t.Errorf("no %q in %s", want, read("limits"))
 		}

@@ -19,7 +19,7 @@ const (
 	maxFiles = 64 // maximum number of open descriptors in a child
 	// processorBytes is the memory that a child gets for each processor, in addition to that of its
 	// cells: the stack of a thread, and what the runtime keeps for the thread and the processor.
-	processorBytes = threadstack.Bytes + 256<<10
+	processorBytes = threadstack.Bytes + 768<<10
 )
 
 // selfCommand returns the command that starts a child. It refers to the file that this

@@ -314,18 +314,12 @@ func TestCellHasItsMemoryOnManyProcessors(t *testing.T) {
 		t.Skip("the race detector needs more memory than a cell can have")
 	}
 	n := launchNode(t, t.TempDir(), "ulimit -Ss 8192; GOMAXPROCS=128 exec "+nodeLine, nil).ready()
-	// All goroutines run at the same time, so each has a thread.
-	n.run("submit", "-c", `import ("sync"; "sync/atomic")
-func work() int {
-	var all sync.WaitGroup
-	var running atomic.Int32
-	for range 128 {
-		all.Go(func() { for running.Add(1); running.Load() < 128; {} })
-	}
-	all.Wait()
-	return len(make([]byte, 850<<20)) >> 20
+	// Each collection of garbage uses a quarter of the processors, and so starts dozens of threads.
+	n.run("submit", "-c", `func work() int {
+	first, second := make([]byte, 40<<20), make([]byte, 800<<20)
+	return (len(first) + len(second)) >> 20
 }
-work()`).check(t, 0, "850\n", "")
+work()`).check(t, 0, "840\n", "")
 }
 
 // raceBuild reports whether the test has the race detector.
