@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"runtime"
 	"runtime/debug"
 	"strconv"
@@ -94,6 +95,7 @@ func runChild(start func(host) engine) int {
 		fmt.Fprintln(os.Stderr, err)
 		return exitProtocol
 	}
+	signal.Ignore(syscall.SIGHUP) // "systemctl kill" sends it to all processes of a service
 	return answerRequests(start, l, confine(l.memory, l.stack))
 }
 
