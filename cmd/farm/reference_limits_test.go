@@ -105,7 +105,7 @@ var limitTables = []struct {
 		{"authorities for which one token can last", "scheduler.MaxAuthorities", "number"},
 		{"keys of nodes", "scheduler.MaxMembers", "number"},
 		{"audit events of each class that farm keeps", "scheduler.MaxAuditEvents", "number"},
-		{"connections without a valid key, at each port", "internal/gate.MaxStrangers", "number"},
+		{"connections without a valid key, at each port, or an eighth of the limit of open files", "internal/gate.MaxStrangers", "number"},
 		{"time of such a connection", "internal/gate.StrangerTime", "time"},
 		{"data that such a connection can send", "internal/gate.StrangerBytes", "bytes"},
 	}},
@@ -137,7 +137,7 @@ var limitTables = []struct {
 		{"handlers of a worker", "tasks.MaxHandlers", "number"},
 		{"silence after which a worker counts as lost", "replica.LeaseTime", "time"},
 		{"time that a node holds a call while there is no leader", "replica.HoldTime", "time"},
-		{"connections to the API of a node", "replica.MaxConnections", "number"},
+		{"connections to the API of a node; fewer with a low limit of open files", "replica.MaxConnections", "number"},
 		{"state of a farm", "fsm.MaxStateBytes", "bytes"},
 	}},
 }

@@ -86,7 +86,7 @@ var outside = map[string][]string{
 	"golang.org/x/net":                    {"replica"},
 	"golang.org/x/term":                   {"cmd/...", "internal/lineedit"},
 	"golang.org/x/text":                   {"internal/records", "cmd/..."},
-	"github.com/klauspost/compress":       {"internal/records", "backup"},
+	"github.com/klauspost/compress":       {"internal/records", "internal/atomicfile", "internal/tablefile", "backup", "cmd/..."},
 	"github.com/BurntSushi/toml":          {"cmd/..."},
 	"github.com/coreos/go-systemd":        {"cmd/..."},
 	"filippo.io/age":                      {"backup"},
