@@ -23,6 +23,9 @@ import (
 // previewRecords is the number of records that --preview prints.
 const previewRecords = 10
 
+// dataSources are the readers of the formats that are not text.
+var dataSources = map[records.Format]records.OpenSource{}
+
 // dataOptions are the data files that a command reads, and their format.
 type dataOptions struct {
 	records.ReaderOptions
@@ -34,6 +37,7 @@ type dataOptions struct {
 func dataFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "format", Usage: "read the data as `FORMAT`: " + strings.Join(records.Formats(), ", ") + " (default: detected from the name and content of the file)"},
+		&cli.StringFlag{Name: "sheet", Usage: "read the sheet `NAME` of a workbook"},
 		&cli.StringFlag{Name: "encoding", Usage: "read the data in `ENCODING`, such as windows-1252 (default: UTF-8 or UTF-16)"},
 		&cli.StringFlag{Name: "separator", Usage: "split the columns of a table at `SIGN`; the word tab means a tab (default: detected from the first rows)"},
 		&cli.StringFlag{Name: "decimal", Usage: "read `SIGN`, . or , as the decimal sign in tables and text (default: detected from the first numbers)"},
@@ -47,6 +51,7 @@ func dataFlags() []cli.Flag {
 // read fills o from the flags of dataFlags, and from --strict if the verb has it.
 func (o *dataOptions) read(verb string, c *cli.Context) error {
 	o.Format, o.Encoding, o.NoQuotes = records.Format(c.String("format")), c.String("encoding"), c.Bool("no-quotes")
+	o.Sheet, o.Sources = c.String("sheet"), dataSources
 	o.Missing, o.preview, o.Strict = c.StringSlice("missing"), c.Bool("preview"), c.Bool("strict")
 	if o.Format != records.Auto && !strings.Contains(" "+strings.Join(records.Formats(), " ")+" ", " "+string(o.Format)+" ") {
 		return usageErrorf("%s: --format %q is not one of %s", verb, o.Format, strings.Join(records.Formats(), ", "))
@@ -196,6 +201,7 @@ func (a *app) fileRecords(path string, o *dataOptions, tell bool, yield func(jso
 		yield(nil, dataError(err))
 		return false
 	}
+	defer r.Close()
 	name := path
 	if path == records.Stdin {
 		name = "standard input"
@@ -261,6 +267,7 @@ func (o *dataOptions) lineOf(path string, position int64) (line int, skipped int
 	if err != nil {
 		return 0, 0, err
 	}
+	defer r.Close()
 	for ; ; skipped++ {
 		if rec, err := r.Next(); err != nil || skipped == position {
 			return rec.Line, skipped, err
@@ -346,7 +353,7 @@ func (o *dataOptions) isTyped() bool {
 		if format == records.Auto {
 			format = records.FormatOf(path)
 		}
-		if format == records.CSV || format == records.TSV || format == records.Text {
+		if format != records.Auto && format != records.JSON && format != records.Lines {
 			return true
 		}
 	}

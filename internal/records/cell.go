@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // converter converts the text of cells to JSON.
@@ -19,7 +20,28 @@ type converter struct {
 // isMissing reports whether a cell has no value.
 func (c *converter) isMissing(s string) bool { return s == "" || slices.Contains(c.missing, s) }
 
-// append adds the JSON of a cell to b.
+// appendCell adds the JSON of a cell to b. A function that takes any value gets the type that
+// the file gives to the cell. Other functions get their own type.
+func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
+	switch {
+	case cell.Kind == TextCell:
+	case cell.Kind == NullCell && (t.Kind == Any || t.Kind == Bytes || !t.Kind.scalar()):
+		return append(b, "null"...), nil
+	case cell.Kind == BytesCell && (t.Kind == Any || t.Kind == Bytes):
+		return appendText(b, base64.StdEncoding.EncodeToString([]byte(cell.Text))), nil
+	case cell.Kind == BytesCell && !utf8.ValidString(cell.Text):
+		return nil, fmt.Errorf("the cell holds bytes that are not text, which %s needs: use []byte", t.Name)
+	case cell.Kind == BytesCell, c.isMissing(cell.Text):
+	case cell.Kind == NumberCell && t.Kind == Any && notFinite(cell.Text) != "":
+	case t.Kind == Any:
+		return append(b, cell.Text...), nil
+	case cell.Kind == NumberCell: // the decimal sign of the texts does not apply
+		return (&converter{numbers: notation{'.'}}).append(b, cell.Text, t)
+	}
+	return c.append(b, cell.Text, t)
+}
+
+// append adds the JSON of a text to b.
 func (c *converter) append(b []byte, s string, t *Type) ([]byte, error) {
 	if !t.Quoted {
 		return c.appendValue(b, s, t)

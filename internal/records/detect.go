@@ -23,6 +23,10 @@ func FormatOf(path string) Format {
 		return Lines
 	case ".json", ".geojson":
 		return JSON
+	case ".xlsx", ".xlsm":
+		return XLSX
+	case ".parquet":
+		return Parquet
 	}
 	return Auto
 }

@@ -19,14 +19,8 @@ import (
 // maxZstdWindow limits the memory that a compressed file can ask for.
 const maxZstdWindow = 128 << 20
 
-// openText decompresses and decodes a file. The second result names the compression and the
-// encoding, unless the file is plain UTF-8.
-func openText(in io.Reader, name string, most int) (*textBuffer, string, error) {
-	raw := bufio.NewReaderSize(in, firstBuffer)
-	raw, packed, err := decompress(raw)
-	if err != nil {
-		return nil, "", err
-	}
+// openText decodes a file. The second result names the encoding, unless it is UTF-8.
+func openText(raw *bufio.Reader, name string, most int) (*textBuffer, string, error) {
 	if err := refuseBinary(raw); err != nil {
 		return nil, "", err
 	}
@@ -34,10 +28,7 @@ func openText(in io.Reader, name string, most int) (*textBuffer, string, error) 
 	if err != nil {
 		return nil, "", err
 	}
-	if packed != "" && name != "" {
-		packed += ", "
-	}
-	return newTextBuffer(&macLineReader{r: decoded}, most), packed + name, nil
+	return newTextBuffer(&macLineReader{r: decoded}, most), name, nil
 }
 
 // FromUTF16 decodes text, such as source code, if it is UTF-16. Other text remains

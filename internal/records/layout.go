@@ -111,14 +111,14 @@ func findHeader(rows []row, known func(string) bool) (header, error) {
 // isTitle reports whether r is a title: it has only a first cell, and a better header is among
 // the rows below.
 func (r *row) isTitle(below []row, known func(string) bool) bool {
-	if r.filled() != 1 || r.cells[0].text == "" {
+	if r.filled() != 1 || r.cells[0].Text == "" {
 		return false
 	}
 	i := slices.IndexFunc(below, func(r row) bool { return r.filled() > 1 })
 	if i < 0 {
 		return false
 	}
-	return !known(r.cells[0].text) || slices.ContainsFunc(below[i].cells, func(c cell) bool { return known(c.text) })
+	return !known(r.cells[0].Text) || slices.ContainsFunc(below[i].cells, func(c Cell) bool { return known(c.Text) })
 }
 
 // isNumberColumn reports whether a sample is a single column of numbers below a name, and whether
@@ -129,11 +129,11 @@ func isNumberColumn(sample []byte, o *ReaderOptions) bool {
 	if !ok || len(rows) < 2 || len(rows[0].cells) > 1 || o.Header == NoHeader {
 		return false
 	}
-	name := rows[0].cells[0].text
+	name := rows[0].cells[0].Text
 	expected := o.Decimal == ',' || o.Type.Kind.scalar() || o.Type.field(name) != nil
 	return expected && !strings.ContainsAny(name, string(separators)) && !slices.ContainsFunc(rows[1:], func(r row) bool {
-		_, isNumber := parseNumber(r.cells[0].text)
-		return len(r.cells) > 1 || !isNumber && !slices.Contains(o.Missing, r.cells[0].text)
+		_, isNumber := parseNumber(r.cells[0].Text)
+		return len(r.cells) > 1 || !isNumber && !slices.Contains(o.Missing, r.cells[0].Text)
 	})
 }
 
@@ -144,10 +144,10 @@ func (h *header) check(data []row, cells int, known func(string) bool) error {
 	for i := range max(cells, len(h.cells)) {
 		name := ""
 		if i < len(h.cells) {
-			name = h.cells[i].text
+			name = h.cells[i].Text
 		}
 		if name == "" {
-			if i > 0 && slices.ContainsFunc(data, func(r row) bool { return i < len(r.cells) && r.cells[i].text != "" }) {
+			if i > 0 && slices.ContainsFunc(data, func(r row) bool { return i < len(r.cells) && r.cells[i].Text != "" }) {
 				unnamed = append(unnamed, fmt.Sprint(i+1))
 			}
 			continue
@@ -181,7 +181,7 @@ func isYear(s string, n number) bool {
 func (r *row) text() string {
 	texts := make([]string, len(r.cells))
 	for i, c := range r.cells {
-		texts[i] = c.text
+		texts[i] = c.Text
 	}
 	return strings.Join(texts, ", ")
 }

@@ -8,10 +8,12 @@
 package records
 
 import (
+	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // Limits of a data file.
@@ -36,11 +38,15 @@ const (
 	CSV   Format = "csv"
 	TSV   Format = "tsv"
 	Text  Format = "text" // each line is a record
+
+	// These formats are read through ReaderOptions.Sources.
+	XLSX    Format = "xlsx"
+	Parquet Format = "parquet"
 )
 
 // Formats lists the names of the formats that a user can choose.
 func Formats() []string {
-	return []string{string(Lines), string(JSON), string(CSV), string(TSV), string(Text)}
+	return []string{string(Lines), string(JSON), string(CSV), string(TSV), string(Text), string(XLSX), string(Parquet)}
 }
 
 // ReaderOptions describe a file. With the zero value, everything is detected.
@@ -55,7 +61,9 @@ type ReaderOptions struct {
 	Missing   []string // cells that mean "no value", besides empty ones
 	Type      *Type    // the type of record that the caller needs; nil: any
 	Arrays    Arrays
-	MaxRecord int // maximum size of a record and of its JSON, in bytes
+	MaxRecord int                   // maximum size of a record and of its JSON, in bytes
+	Sheet     string                // the sheet of a workbook
+	Sources   map[Format]OpenSource // readers of the formats that are not text
 }
 
 // Arrays determines the meaning of a JSON array at the top level of a file.
@@ -85,21 +93,26 @@ const Stdin = "-"
 
 // FileError is an error in a file.
 type FileError struct {
-	File string
-	Line int // 0: the whole file
-	Err  error
+	File  string
+	Line  int  // 0: the whole file
+	IsRow bool // Line is the number of a row in a file that is not text
+	Err   error
 }
 
 func (e *FileError) Error() string {
+	unit := "input line"
+	if e.IsRow {
+		unit = "row"
+	}
 	switch {
 	case e.File == Stdin && e.Line == 0:
 		return fmt.Sprintf("standard input: %v", e.Err)
 	case e.File == Stdin:
-		return fmt.Sprintf("input line %d %v", e.Line, e.Err)
+		return fmt.Sprintf("%s %d %v", unit, e.Line, e.Err)
 	case e.Line == 0:
 		return fmt.Sprintf("%s: %v", e.File, e.Err)
 	}
-	return fmt.Sprintf("%s: input line %d %v", e.File, e.Line, e.Err)
+	return fmt.Sprintf("%s: %s %d %v", e.File, unit, e.Line, e.Err)
 }
 
 func (e *FileError) Unwrap() error { return e.Err }
@@ -110,6 +123,9 @@ type Reader struct {
 	parse scanner
 	about string
 	notes []string
+
+	hasRows bool // the file has rows instead of lines
+	closers []io.Closer
 }
 
 // scanner reads the records of one format. It returns io.EOF after the last one.
@@ -135,35 +151,54 @@ func at(line int, format string, args ...any) error {
 // of the file. It appears in messages, and its extension can determine the format.
 func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
 	r := &Reader{name: name}
-	t, encoding, err := openText(in, o.Encoding, o.MaxRecord)
-	if err != nil {
-		return nil, r.wrap(err)
-	}
 	if o.Type == nil {
 		o.Type = &Type{Kind: Any}
 	}
-	if r.parse, err = r.open(t, &o); err != nil {
-		return nil, r.wrap(err)
-	}
-	if encoding != "" {
-		r.about += ", " + encoding
+	var err error
+	if r.parse, err = r.open(in, &o); err != nil {
+		return nil, r.wrap(errors.Join(err, r.Close()))
 	}
 	return r, nil
 }
 
-func (r *Reader) open(t *textBuffer, o *ReaderOptions) (scanner, error) {
+// open decompresses a file, and reads it as text or through a Source.
+func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
+	file := regularFile(in)
+	raw, packed, err := decompress(bufio.NewReaderSize(in, firstBuffer))
+	if err != nil {
+		return nil, err
+	}
+	if packed != "" {
+		file = nil
+		defer func() { r.about += ", " + packed }()
+	}
+	format := sourceFormat(peekStart(raw, 5), r.name, o)
+	if o.Sheet != "" && format != XLSX {
+		return nil, errors.New("is not a workbook, so it has no sheets: remove --sheet")
+	}
+	if format != Auto {
+		return r.openSource(raw, file, format, o)
+	}
+	t, encoding, err := openText(raw, o.Encoding, o.MaxRecord)
+	if err != nil {
+		return nil, err
+	}
+	parse, err := r.openFormat(t, o)
+	if encoding != "" {
+		r.about += ", " + encoding
+	}
+	return parse, err
+}
+
+// openFormat detects the format of a text, and returns its scanner.
+func (r *Reader) openFormat(t *textBuffer, o *ReaderOptions) (scanner, error) {
 	format, err := detect(t, r.name, o)
 	if err != nil {
 		return nil, err
 	}
 	switch format {
 	case CSV, TSV:
-		table, err := newTableReader(t, format, o)
-		if err != nil {
-			return nil, err
-		}
-		r.about = table.describe()
-		return table, nil
+		return r.openTable(t, format, o)
 	case Text:
 		r.about = "lines of text"
 		return newTextReader(t, o)
@@ -186,17 +221,21 @@ func (r *Reader) Layout() string { return r.about }
 
 // Notes returns remarks about the detected format for the user. They are complete after the
 // last record.
-func (r *Reader) Notes() []string {
-	if table, ok := r.parse.(*tableReader); ok {
-		return table.notes
+func (r *Reader) Notes() []string { return r.notes }
+
+// Close releases temporary files. It does not close the file that NewReader got.
+func (r *Reader) Close() (err error) {
+	for _, c := range slices.Backward(r.closers) {
+		err = errors.Join(err, c.Close())
 	}
-	return r.notes
+	r.closers = nil
+	return err
 }
 
 func (r *Reader) wrap(err error) error {
 	var line *lineError
 	if errors.As(err, &line) {
-		return &FileError{r.name, line.line, line.err}
+		return &FileError{r.name, line.line, r.hasRows, line.err}
 	}
-	return &FileError{r.name, 0, err}
+	return &FileError{r.name, 0, false, err}
 }

@@ -402,7 +402,7 @@ func TestLargeFilesAreStreamed(t *testing.T) {
 		case *jsonReader:
 			buffer = p.t
 		case *tableReader:
-			buffer = p.t
+			buffer = p.rows.(*textRows).t
 		case *textReader:
 			buffer = p.t
 		}

@@ -4,14 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"unicode/utf8"
 )
-
-// cell is a field of a table.
-type cell struct {
-	text   string
-	quoted bool
-}
 
 // rowEnd is the result of parsing a row.
 type rowEnd int
@@ -25,7 +20,7 @@ const (
 
 // row is a parsed row.
 type row struct {
-	cells      []cell
+	cells      []Cell
 	line       int
 	size       int    // bytes, with the end of the line
 	afterQuote string // the text after a closing quotation mark, if it is a mistake
@@ -38,11 +33,18 @@ func (r *row) empty() bool { return r.filled() == 0 }
 func (r *row) filled() int {
 	n := 0
 	for _, c := range r.cells {
-		if c.text != "" {
+		if c.Text != "" {
 			n++
 		}
 	}
 	return n
+}
+
+// pad appends empty cells until the row has at least n.
+func (r *row) pad(n int) {
+	if len(r.cells) < n {
+		r.cells = append(slices.Clip(r.cells), make([]Cell, n-len(r.cells))...)
+	}
 }
 
 // splitter splits rows into cells. White space around a cell is removed unless it is in
@@ -58,7 +60,7 @@ func (s splitter) split(b []byte, last bool) (r row, end rowEnd) {
 	mark := sep[:utf8.EncodeRune(sep[:], s.separator)]
 	lineEnd := -1
 	for i := 0; len(r.cells) <= MaxColumns; {
-		var c cell
+		var c Cell
 		start := i
 		for i < len(b) && (b[i] == ' ' || b[i] == '\t' && mark[0] != '\t') {
 			i++
@@ -69,7 +71,7 @@ func (s splitter) split(b []byte, last bool) (r row, end rowEnd) {
 				return r, rowUnfinished
 			}
 			i += 1 + n
-			c, start = cell{text, true}, i
+			c, start = Cell{Text: text, quoted: true}, i
 		}
 		// The cell ends at the next separator or line end.
 		if lineEnd < i {
@@ -91,7 +93,7 @@ func (s splitter) split(b []byte, last bool) (r row, end rowEnd) {
 			return r, rowWrong
 		}
 		if !c.quoted {
-			c.text = text
+			c.Text = text
 		}
 		r.cells = append(r.cells, c)
 		if !more {
@@ -122,8 +124,14 @@ func quotation(b []byte, last bool) (string, int) {
 	}
 }
 
-// next reads the next row from t. It returns a row without cells at the end of the text.
-func (s splitter) next(t *textBuffer) (row, error) {
+// textRows reads the rows of a CSV or TSV file.
+type textRows struct {
+	splitter
+	t *textBuffer
+}
+
+func (s *textRows) next() (row, error) {
+	t := s.t
 	if len(t.unread()) == 0 && !t.readMore() {
 		return row{}, t.failure()
 	}

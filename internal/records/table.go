@@ -9,15 +9,22 @@ import (
 	"unicode"
 )
 
-// tableReader reads the rows of a CSV or TSV file as objects.
+// rowReader reads the rows of a table. It returns a row without cells after the last one.
+type rowReader interface {
+	next() (row, error)
+}
+
+// tableReader reads the rows of a table as objects.
 type tableReader struct {
-	t       *textBuffer
-	split   splitter
+	r       *Reader // for its notes
+	rows    rowReader
+	max     int  // largest size of a record
+	ragged  bool // rows may lack empty cells at their end
+	schema  bool // the names of the columns are not in a row, and every row is a record
 	typ     *Type
 	conv    converter
 	header  int // line number of the header; 0: none
 	columns []column
-	notes   []string
 	last    row // the latest row that became a record
 }
 
@@ -29,13 +36,14 @@ type column struct {
 	unnamed bool   // the header has no name for it: empty cells are omitted
 }
 
-func newTableReader(t *textBuffer, f Format, o *ReaderOptions) (*tableReader, error) {
-	b := &tableReader{t: t, typ: o.Type, split: splitter{o.Separator, o.NoQuotes}, conv: converter{notation{byte(o.Decimal)}, o.Missing}}
+func (r *Reader) openTable(t *textBuffer, f Format, o *ReaderOptions) (scanner, error) {
+	split := &textRows{splitter{o.Separator, o.NoQuotes}, t}
+	b := &tableReader{r: r, rows: split, max: o.MaxRecord, typ: o.Type, conv: converter{notation{byte(o.Decimal)}, o.Missing}}
 	if line, n, err := t.peekLine(); err == nil {
 		if sep, ok := separatorLine(line); ok {
 			t.skip(n)
-			if b.split.separator == 0 {
-				b.split.separator = sep
+			if split.separator == 0 {
+				split.separator = sep
 			}
 		}
 	}
@@ -43,41 +51,50 @@ func newTableReader(t *textBuffer, f Format, o *ReaderOptions) (*tableReader, er
 	if t.err != nil && !t.ended() { // the layout of an incomplete sample may be wrong
 		return nil, t.err
 	}
-	if f == TSV && b.split.separator == 0 && (o.Format == TSV || bytes.IndexByte(sample, '\t') >= 0) {
-		b.split.separator = '\t'
+	if f == TSV && split.separator == 0 && (o.Format == TSV || bytes.IndexByte(sample, '\t') >= 0) {
+		split.separator = '\t'
 	}
-	if b.split.separator == 0 && isNumberColumn(sample, o) {
-		b.split.separator = ';'
+	if split.separator == 0 && isNumberColumn(sample, o) {
+		split.separator = ';'
 	}
-	if b.split.separator == 0 {
+	if split.separator == 0 {
 		sep, err := findSeparator(sample, t.line, o.NoQuotes)
 		if err != nil {
 			return nil, err
 		}
-		b.split.separator = sep
+		split.separator = sep
 	}
-	rows, _ := b.split.sampleRows(sample, t.line)
+	rows, _ := split.sampleRows(sample, t.line)
 	names, err := b.names(rows, o.Header)
 	if err != nil {
 		return nil, err
 	}
-	if err := b.match(names); err != nil {
+	if err := b.begin(names, rows, o); err != nil {
 		return nil, err
 	}
-	for _, c := range b.columns {
-		if o.Strict && c.typ == nil && !c.unnamed {
-			return nil, at(max(b.header, 1), "has the column %s, but %s has no such field (--strict)", quote(c.name), b.typ.Name)
-		}
-	}
-	b.learn(rows)
+	r.about = b.describe(split.separator)
 	return b, nil
 }
 
+// begin prepares the reading of records from the names of the columns and the first rows.
+func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
+	if err := b.match(names); err != nil {
+		return err
+	}
+	for _, c := range b.columns {
+		if o.Strict && c.typ == nil && !c.unnamed {
+			return at(max(b.header, 1), "has the column %s, but %s has no such field (--strict)", quote(c.name), b.typ.Name)
+		}
+	}
+	b.learn(rows)
+	return nil
+}
+
 // names reads the header and returns the names of the columns.
-func (b *tableReader) names(rows []row, line int) ([]cell, error) {
+func (b *tableReader) names(rows []row, line int) ([]Cell, error) {
 	if line == NoHeader {
 		cells, _ := width(rows)
-		return make([]cell, cells), nil
+		return make([]Cell, cells), nil
 	}
 	if line == 0 {
 		h, err := findHeader(rows, func(name string) bool { return b.typ.Kind == Struct && b.typ.field(name) != nil })
@@ -85,11 +102,11 @@ func (b *tableReader) names(rows []row, line int) ([]cell, error) {
 			return nil, err
 		}
 		if line = h.line; line > h.first {
-			b.notes = append(b.notes, fmt.Sprintf("the table begins on line %d, below a title (--header %d takes the first line as the header)", line, h.first))
+			b.r.notes = append(b.r.notes, fmt.Sprintf("the table begins on line %d, below a title (--header %d takes the first line as the header)", line, h.first))
 		}
 	}
 	for {
-		r, err := b.split.next(b.t)
+		r, err := b.rows.next()
 		switch {
 		case err != nil:
 			return nil, err
@@ -105,20 +122,20 @@ func (b *tableReader) names(rows []row, line int) ([]cell, error) {
 }
 
 // match assigns each column its name and the type that the function expects.
-func (b *tableReader) match(names []cell) error {
+func (b *tableReader) match(names []Cell) error {
 	used := map[string]bool{}
 	for _, c := range names {
-		used[c.text] = true
+		used[c.Text] = true
 	}
 	seen := map[string]bool{}
 	for i, c := range names {
-		col := column{name: c.text, typ: &Type{Kind: Any}}
-		if c.text == "" {
+		col := column{name: c.Text, typ: &Type{Kind: Any}}
+		if c.Text == "" {
 			col.unnamed = b.header > 0
 			col.name = unusedName(fmt.Sprintf("column%d", i+1), used)
-		} else if seen[c.text] {
-			col.name = unusedName(c.text, used)
-			b.notes = append(b.notes, fmt.Sprintf("two columns are called %s: column %d is %s here", quote(c.text), i+1, quote(col.name)))
+		} else if seen[c.Text] {
+			col.name = unusedName(c.Text, used)
+			b.r.notes = append(b.r.notes, fmt.Sprintf("two columns are called %s: column %d is %s here", quote(c.Text), i+1, quote(col.name)))
 		}
 		seen[col.name] = true
 		col.key = append(appendText(nil, col.name), ':')
@@ -198,7 +215,7 @@ func (b *tableReader) matchFields() error {
 	if b.typ.Tuple || len(filled) == 0 {
 		return at(max(b.header, 1), "is the header of a table: %s", what)
 	}
-	b.notes = append(b.notes, what)
+	b.r.notes = append(b.r.notes, what)
 	return nil
 }
 
@@ -221,8 +238,8 @@ var totalLabels = []string{"total", "totals", "grand total", "sum"}
 
 // noteTotal warns if the last row seems to hold sums, which a job would count a second time.
 func (b *tableReader) noteTotal() {
-	if r := b.last; len(r.cells) > 1 && slices.Contains(totalLabels, strings.ToLower(strings.TrimSuffix(r.cells[0].text, ":"))) {
-		b.notes = append(b.notes, fmt.Sprintf("line %d begins with %s, and farm reads it as a record: remove the line if it holds sums", r.line, quote(r.cells[0].text)))
+	if r := b.last; !b.schema && len(r.cells) > 1 && slices.Contains(totalLabels, strings.ToLower(strings.TrimSuffix(r.cells[0].Text, ":"))) {
+		b.r.notes = append(b.r.notes, fmt.Sprintf("line %d begins with %s, and farm reads it as a record: remove the line if it holds sums", r.line, quote(r.cells[0].Text)))
 	}
 	b.last = row{}
 }
@@ -234,18 +251,18 @@ func (b *tableReader) learn(rows []row) {
 			continue
 		}
 		for i, c := range r.cells {
-			if i < len(b.columns) && b.columns[i].typ != nil && (b.columns[i].typ.Kind == Integer || b.columns[i].typ.Kind == Float) {
-				b.conv.numbers.learn(c.text)
+			if c.Kind == TextCell && i < len(b.columns) && b.columns[i].typ != nil && (b.columns[i].typ.Kind == Integer || b.columns[i].typ.Kind == Float) {
+				b.conv.numbers.learn(c.Text)
 			}
 		}
 	}
 }
 
 // describe describes the layout of the table.
-func (b *tableReader) describe() string {
-	name := map[rune]string{',': "comma", ';': "semicolon", '\t': "tab", '|': "vertical bar"}[b.split.separator]
+func (b *tableReader) describe(separator rune) string {
+	name := map[rune]string{',': "comma", ';': "semicolon", '\t': "tab", '|': "vertical bar"}[separator]
 	if name == "" {
-		name = quote(string(b.split.separator))
+		name = quote(string(separator))
 	}
 	out := fmt.Sprintf("table of %d columns, separated by %s", len(b.columns), name)
 	if len(b.columns) == 1 {
@@ -262,14 +279,14 @@ func (b *tableReader) describe() string {
 
 func (b *tableReader) next() (Record, error) {
 	for {
-		r, err := b.split.next(b.t)
+		r, err := b.rows.next()
 		switch {
 		case err != nil:
 			return Record{}, err
 		case r.cells == nil:
 			b.noteTotal()
 			return Record{}, io.EOF
-		case r.empty() && !(len(b.columns) == 1 && r.cells[0].quoted):
+		case r.empty() && !b.schema && !(len(b.columns) == 1 && r.cells[0].quoted):
 			continue
 		}
 		if err := b.checkWidth(&r); err != nil {
@@ -277,8 +294,8 @@ func (b *tableReader) next() (Record, error) {
 		}
 		b.last = r
 		out, err := b.record(r)
-		if err == nil && len(out) > b.t.max {
-			err = b.t.tooLong(r.line)
+		if err == nil && len(out) > b.max {
+			err = tooLong(r.line, b.max)
 		}
 		return Record{out, r.line}, err
 	}
@@ -287,7 +304,10 @@ func (b *tableReader) next() (Record, error) {
 // checkWidth returns an error if a row does not have a cell for each column.
 func (b *tableReader) checkWidth(r *row) error {
 	n := len(b.columns)
-	for len(r.cells) > n && r.cells[len(r.cells)-1].text == "" {
+	if b.ragged {
+		r.pad(n)
+	}
+	for len(r.cells) > n && r.cells[len(r.cells)-1].Text == "" {
 		r.cells = r.cells[:len(r.cells)-1]
 	}
 	if len(r.cells) == n {
@@ -304,7 +324,7 @@ func (b *tableReader) checkWidth(r *row) error {
 func (b *tableReader) record(r row) ([]byte, error) {
 	var err error
 	if b.typ.Kind.scalar() {
-		out, err := b.conv.append(nil, r.cells[0].text, b.typ)
+		out, err := b.conv.appendCell(nil, r.cells[0], b.typ)
 		return out, b.columnError(r.line, 0, err)
 	}
 	if b.typ.Tuple {
@@ -317,7 +337,7 @@ func (b *tableReader) record(r row) ([]byte, error) {
 	}
 	for i, c := range r.cells {
 		col := &b.columns[i]
-		if col.typ == nil || b.conv.isMissing(c.text) && !list && (col.unnamed || b.typ.Kind == Map && col.typ.Kind != Any && col.typ.Kind != String && !col.typ.Pointer) {
+		if col.typ == nil || b.conv.isMissing(c.Text) && !list && (col.unnamed || b.typ.Kind == Map && col.typ.Kind != Any && col.typ.Kind != String && !col.typ.Pointer) {
 			continue
 		}
 		if len(out) > 1 {
@@ -326,7 +346,7 @@ func (b *tableReader) record(r row) ([]byte, error) {
 		if !list {
 			out = append(out, col.key...)
 		}
-		if out, err = b.conv.append(out, c.text, col.typ); err != nil {
+		if out, err = b.conv.appendCell(out, c, col.typ); err != nil {
 			return nil, b.columnError(r.line, i, err)
 		}
 	}
@@ -349,7 +369,7 @@ func (b *tableReader) arguments(r row) ([]byte, error) {
 				out = append(out, ',')
 			}
 			var err error
-			if out, err = b.conv.append(out, r.cells[j].text, f.Type); err != nil {
+			if out, err = b.conv.appendCell(out, r.cells[j], f.Type); err != nil {
 				return nil, b.columnError(r.line, j, err)
 			}
 		}

@@ -92,8 +92,10 @@ func (t *textBuffer) failure() error {
 	return t.err
 }
 
-func (t *textBuffer) tooLong(line int) error {
-	return at(line, "begins a record of more than %d bytes: %w", t.max, ErrLimit)
+func (t *textBuffer) tooLong(line int) error { return tooLong(line, t.max) }
+
+func tooLong(line, most int) error {
+	return at(line, "begins a record of more than %d bytes: %w", most, ErrLimit)
 }
 
 // fill reads until n bytes are in memory or the text ends.

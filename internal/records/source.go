@@ -1,0 +1,246 @@
+package records
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+)
+
+// MaxCopy is the largest size in bytes of a workbook or Parquet file that is compressed or
+// comes through a pipe. These formats need random access, so the reader copies such a file to a
+// temporary one.
+const MaxCopy = 4 << 30
+
+// Source delivers the rows of a table that is not text, such as a sheet of a workbook. The
+// Reader finds the header, matches columns with fields and converts the cells, as it does for CSV.
+type Source interface {
+	// Columns returns the names of the columns if the format stores them apart from the rows.
+	// It returns nil if the names are in one of the rows.
+	Columns() []string
+	// Next returns the next row and its number, from 1, or io.EOF after the last row. It may
+	// omit empty rows, and empty cells at the end of a row. The caller keeps the cells.
+	Next() (cells []Cell, number int, err error)
+	// Layout describes the source in a few words.
+	Layout() string
+	// Notes returns all remarks for the user so far. The list only grows.
+	Notes() []string
+	// Close releases what the source holds. It does not close the file.
+	Close() error
+}
+
+// SourceOptions are the options that concern a Source.
+type SourceOptions struct {
+	Sheet     string // the sheet of a workbook; empty: the user has not chosen one
+	MaxRecord int    // largest size of a row, in bytes
+}
+
+// OpenSource opens a file of the given size as a Source.
+type OpenSource func(file io.ReaderAt, size int64, o SourceOptions) (Source, error)
+
+// Cell is a field of a table.
+type Cell struct {
+	Kind CellKind
+	Text string
+
+	quoted bool // the text was in quotation marks
+}
+
+// CellKind is the type that a file gives to a cell.
+type CellKind uint8
+
+// The kinds of cells, and what their Text holds.
+const (
+	TextCell   CellKind = iota // valid UTF-8; the zero Cell is an empty text
+	NumberCell                 // a JSON number, or NaN, +Inf or -Inf
+	BoolCell                   // true or false
+	NullCell                   // nothing
+	JSONCell                   // a JSON array or object
+	BytesCell                  // any bytes
+)
+
+// sourceFormat returns the format of a file that needs a Source, or Auto for text. head is the
+// beginning of the file.
+func sourceFormat(head []byte, path string, o *ReaderOptions) Format {
+	switch format := cmp.Or(o.Format, FormatOf(path)); {
+	case format == XLSX, format == Parquet:
+		return format
+	case format != Auto:
+		return Auto
+	case bytes.HasPrefix(head, []byte("PK\x03\x04")):
+		return XLSX
+	case bytes.HasPrefix(head, []byte("PAR1\x15")): // the last byte begins a page or the footer
+		return Parquet
+	}
+	return Auto
+}
+
+// regularFile returns in as a file with random access, if it is a regular file that has not
+// been read yet.
+func regularFile(in io.Reader) *io.SectionReader {
+	f, ok := in.(*os.File)
+	if !ok {
+		return nil
+	}
+	st, err := f.Stat()
+	if err != nil || !st.Mode().IsRegular() {
+		return nil
+	}
+	at, err := f.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return nil
+	}
+	return io.NewSectionReader(f, at, st.Size()-at)
+}
+
+// temporaryCopy copies at most limit bytes to a file that disappears when it is closed.
+func temporaryCopy(in io.Reader, limit int64) (*os.File, int64, error) {
+	f, err := os.CreateTemp("", "farm-input-")
+	if err != nil {
+		return nil, 0, err
+	}
+	os.Remove(f.Name()) // it stays readable through the open file
+	size, err := io.Copy(f, io.LimitReader(in, limit+1))
+	if err == nil && size > limit {
+		err = fmt.Errorf("has more than %d bytes, the most that farm copies from a pipe or a compressed file; name the unpacked file instead: %w", limit, ErrLimit)
+	}
+	if err != nil {
+		f.Close()
+		return nil, 0, err
+	}
+	return f, size, nil
+}
+
+// openSource reads a file through the Source of its format. If file is nil, it copies in.
+func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format, o *ReaderOptions) (scanner, error) {
+	open := o.Sources[format]
+	if open == nil {
+		return nil, fmt.Errorf("has the format %s, which cannot be read here", format)
+	}
+	if file == nil {
+		f, size, err := temporaryCopy(in, MaxCopy)
+		if err != nil {
+			return nil, err
+		}
+		r.closers = append(r.closers, f)
+		file = io.NewSectionReader(f, 0, size)
+	}
+	source, err := open(file, file.Size(), SourceOptions{o.Sheet, o.MaxRecord})
+	if err != nil {
+		return nil, err
+	}
+	r.closers = append(r.closers, source)
+	r.hasRows = true
+	rows := &sourceRows{source: source, r: r, max: o.MaxRecord}
+	rows.tell()
+	table := &tableReader{r: r, rows: rows, max: o.MaxRecord, typ: o.Type, conv: converter{notation{byte(o.Decimal)}, o.Missing}, ragged: true}
+	sample, err := rows.sample()
+	if err != nil {
+		return nil, err
+	}
+	var names []Cell
+	if columns := source.Columns(); columns == nil {
+		if names, err = table.names(sample, o.Header); err != nil {
+			return nil, err
+		}
+		for _, r := range sample { // a sheet does not store empty cells at the end of its header
+			if r.line > table.header && len(r.cells) > len(names) {
+				names = append(names, make([]Cell, len(r.cells)-len(names))...)
+			}
+		}
+	} else {
+		if o.Header != 0 {
+			return nil, fmt.Errorf("has the format %s, which stores the names of its columns: remove --header", format)
+		}
+		table.schema = true
+		for _, name := range columns {
+			names = append(names, Cell{Text: name})
+		}
+	}
+	if err := table.begin(names, sample, o); err != nil {
+		return nil, err
+	}
+	r.about = fmt.Sprintf("%s, table of %d columns", source.Layout(), len(names))
+	if table.header > 0 {
+		r.about += fmt.Sprintf(", header in row %d", table.header)
+	}
+	return table, nil
+}
+
+// sourceRows reads the rows of a Source.
+type sourceRows struct {
+	source Source
+	r      *Reader // for its notes
+	max    int
+	ahead  []row // rows of the sample that next has not returned yet
+	ended  bool
+	told   int // number of the source's notes that r has
+}
+
+// sample returns the first rows without consuming them. It fills them with empty cells to the
+// same length.
+func (s *sourceRows) sample() ([]row, error) {
+	widest := 0
+	for size := 0; size < sampleBytes && len(s.ahead)*widest < sampleBytes; {
+		r, err := s.read()
+		if err != nil {
+			return nil, err
+		}
+		if r.cells == nil {
+			break
+		}
+		s.ahead = append(s.ahead, r)
+		size += r.size
+		widest = max(widest, len(r.cells))
+	}
+	rows := slices.Clone(s.ahead)
+	for i := range rows {
+		rows[i].pad(widest)
+	}
+	return rows, nil
+}
+
+func (s *sourceRows) next() (row, error) {
+	if len(s.ahead) == 0 {
+		return s.read()
+	}
+	r := s.ahead[0]
+	s.ahead = s.ahead[1:]
+	return r, nil
+}
+
+func (s *sourceRows) read() (row, error) {
+	if s.ended {
+		return row{}, nil
+	}
+	cells, number, err := s.source.Next()
+	s.tell()
+	if s.ended = errors.Is(err, io.EOF); s.ended {
+		return row{}, nil
+	}
+	if err != nil {
+		return row{}, err
+	}
+	r := row{cells: cells, line: number, size: len(cells)}
+	r.pad(1)
+	for _, c := range cells {
+		r.size += len(c.Text)
+	}
+	switch {
+	case len(cells) > MaxColumns:
+		return row{}, at(number, "has more than %d columns: %w", MaxColumns, ErrLimit)
+	case r.size > s.max:
+		return row{}, tooLong(number, s.max)
+	}
+	return r, nil
+}
+
+// tell passes new notes of the source to the reader.
+func (s *sourceRows) tell() {
+	notes := s.source.Notes()
+	s.r.notes = append(s.r.notes, notes[s.told:]...)
+	s.told = len(notes)
+}
