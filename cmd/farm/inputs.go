@@ -17,6 +17,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/internal/records"
+	"farm/internal/tablefile"
 	"farm/tasks"
 )
 
@@ -24,7 +25,7 @@ import (
 const previewRecords = 10
 
 // dataSources are the readers of the formats that are not text.
-var dataSources = map[records.Format]records.OpenSource{}
+var dataSources = map[records.Format]records.OpenSource{records.XLSX: tablefile.OpenXLSX, records.Parquet: tablefile.OpenParquet}
 
 // dataOptions are the data files that a command reads, and their format.
 type dataOptions struct {

@@ -286,13 +286,13 @@ func jobLine(first, j *tasks.Job, passed time.Duration) string {
 
 func (a *app) jobResultsCommand() *cli.Command {
 	var most int
-	var out string
+	var out outOptions
 	return &cli.Command{
 		Name: "results", Usage: "print the results of a job, in the order of its inputs", UsageText: "farm job results [flags] ID",
 		Description: "Print one JSON value per line, and wait for missing results. You can repeat the command while farm keeps the " +
 			"tasks of the job. It ends at the first failed input with exit code 1, unless you set --max-failures. Ctrl-C " +
 			"ends the command, not the job.",
-		Flags: append(a.addrFlags(outFlag(&out)), &cli.IntFlag{Name: "max-failures", Usage: "print null for up to `N` failed inputs, and stop at the next one; -1 means that any number may fail (default: 0)", Destination: &most}),
+		Flags: append(a.addrFlags(outFlag(&out), rawCSVFlag(&out)), &cli.IntFlag{Name: "max-failures", Usage: "print null for up to `N` failed inputs, and stop at the next one; -1 means that any number may fail (default: 0)", Destination: &most}),
 		Action: func(c *cli.Context) error {
 			args, err := wantArgs(c, 1, 1)
 			if err != nil {
@@ -305,15 +305,15 @@ func (a *app) jobResultsCommand() *cli.Command {
 	}
 }
 
-func (a *app) runJobResults(ctx context.Context, conn *connection, id, out string, most int) error {
-	results, err := a.openResults(out)
+func (a *app) runJobResults(ctx context.Context, conn *connection, id string, out outOptions, most int) error {
+	results, err := a.openResults(out, 0)
 	if err != nil {
 		return err
 	}
 	defer results.discard()
 	failed, err := a.writeResults(results, conn.JobResults(ctx, id), most)
 	if err == nil {
-		err = results.commit()
+		err = results.commit(id)
 	}
 	switch {
 	case err != nil:

@@ -29,7 +29,7 @@ type mapOptions struct {
 	data  dataOptions
 	file  string // path of the program, or "-" for standard input
 	files []string
-	out   string // path; "" is standard output
+	outOptions
 
 	maxFailures int // number of inputs that may fail before the job is cancelled; negative: any number
 
@@ -91,7 +91,8 @@ func (o *mapOptions) flags() []cli.Flag {
 	return slices.Concat([]cli.Flag{
 		&cli.StringFlag{Name: "call", Usage: "call the function `FUNC` of FILE.go", Destination: &o.Call},
 		&cli.StringSliceFlag{Name: "in", Usage: "read inputs from `FILE`, or from all files that match a pattern such as 'data/*.csv'; may be repeated (default: standard input)", KeepSpace: true},
-		outFlag(&o.out),
+		outFlag(&o.outOptions),
+		rawCSVFlag(&o.outOptions),
 	}, dataFlags(), []cli.Flag{
 		&cli.BoolFlag{Name: "strict", Usage: "refuse inputs with fields that the type of the parameter does not have", Destination: &o.Strict},
 		&cli.GenericFlag{Name: "fold", Usage: "combine the results with `NS:FUNC`: call the function FUNC in the namespace NS with each of them", Value: setter(o.setFold)},
@@ -166,6 +167,7 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 		return a.taskEnd(src, nil, err, "")
 	}
 	o.Source = src.text
+	o.explained = a.reportHiddenResult(src, o.Call)
 	if o.Files, err = readFiles(o.files); err != nil {
 		return err
 	}
@@ -181,9 +183,9 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 		defer conn.close()
 		return a.submitMap(ctx, conn, src, conn.Map(o.Map, in.lines), in.total, o)
 	}
-	results := &resultFile{Writer: io.Discard}
+	results := a.noResults(o.outOptions)
 	if o.FoldCall == "" || o.out != "" {
-		if results, err = a.openResults(o.out); err != nil {
+		if results, err = a.openResults(o.outOptions, in.total); err != nil {
 			return err
 		}
 	}
@@ -241,7 +243,7 @@ func (a *app) completeMap(ctx context.Context, conn *connection, src source, run
 		}
 		return a.mapFailed(ctx, src, run, err)
 	}
-	if err := results.commit(); err != nil {
+	if err := results.commit(run.ID); err != nil {
 		return err
 	}
 	if failed > 0 {

@@ -25,6 +25,9 @@ func (a *app) nsExportCommand() *cli.Command {
 			if args[1] == "-" && a.io.outTerm {
 				return usageErrorf("ns export: a terminal cannot show an export: name a file, or redirect the output")
 			}
+			if err := checkExportName(args[1]); err != nil {
+				return err
+			}
 			return a.withFarm(c, func(ctx context.Context, conn *connection) error {
 				return a.runNsExport(ctx, conn, args[0], args[1], c.Bool("json"))
 			})
