@@ -2,83 +2,203 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/urfave/cli/v2"
 
 	"farm/internal/atomicfile"
 	"farm/internal/records"
+	"farm/internal/tablefile"
+	"farm/tasks"
 )
+
+// outOptions say where the results of a job go.
+type outOptions struct {
+	out       string // path; "" and "-" are standard output
+	rawCSV    bool
+	explained bool // the user knows that the results have no exported field
+}
+
+func outFlag(o *outOptions) cli.Flag {
+	return &cli.StringFlag{Name: "out", Usage: "write results to `FILE`, as a table if it ends in .csv, .tsv, .xlsx or .parquet (default: standard output)", Destination: &o.out}
+}
+
+func rawCSVFlag(o *outOptions) cli.Flag {
+	return &cli.BoolFlag{Name: "raw-csv", Usage: "write texts to a .csv or .tsv file unchanged, even if a spreadsheet would evaluate them as formulas", Destination: &o.rawCSV}
+}
 
 // resultFile receives the results of a map, one JSON value per Write.
 type resultFile struct {
-	io.Writer
+	outOptions
+	io     *streams
+	format records.Format
+	to     io.Writer // receives the results: the table, or content
+
 	file       *atomicfile.File // nil if the results go to standard output or nowhere
 	buffered   *bufio.Writer
-	compressor io.WriteCloser       // nil if the file is not compressed
-	table      *records.TableWriter // nil if the results are JSON Lines
+	compressor io.WriteCloser // nil if the file is not compressed
+	content    io.Writer      // the compressor, or buffered
+	table      *records.Table // nil if the results are lines
+
+	empty, filled int // numbers of the results that are {}, and of the others except null
 }
 
-func outFlag(to *string) cli.Flag {
-	return &cli.StringFlag{Name: "out", Usage: "write results to `FILE`, as a table if it ends in .csv or .tsv (default: standard output)", Destination: to}
+// noResults returns a file that drops the results.
+func (a *app) noResults(o outOptions) *resultFile {
+	return &resultFile{outOptions: o, io: &a.io, to: io.Discard}
 }
 
-// openResults opens the file for the results of a map. An empty path is standard output.
-func (a *app) openResults(path string) (*resultFile, error) {
-	if path == "" || path == "-" {
-		return &resultFile{Writer: a.io.jsonOut()}, nil
+// openResults opens the file for the results of a map. total is their number, or 0 if it is
+// unknown. It refuses a name whose format farm cannot write.
+func (a *app) openResults(o outOptions, total int64) (*resultFile, error) {
+	r := a.noResults(o)
+	if o.out == "" || o.out == "-" {
+		r.to = a.io.jsonOut()
+		return r, nil
 	}
-	f, err := atomicfile.Create(path, 0o666)
+	output, err := a.outputOf(o.out)
 	if err != nil {
+		return nil, usageErrorf("--out %s: %v", o.out, err)
+	}
+	if r.format = output.Format; r.format == records.XLSX {
+		if err := tablefile.CheckSheetRows(total); err != nil {
+			return nil, fmt.Errorf("--out %s: %w", o.out, refusedIfLimit(err))
+		}
+	}
+	if r.file, err = atomicfile.Create(o.out, 0o666); err != nil {
 		return nil, usageErrorf("%v", err)
 	}
-	b := bufio.NewWriter(f)
-	r := &resultFile{Writer: b, file: f, buffered: b}
-	if r.compressor, err = records.NewCompressor(b, path); err != nil {
-		f.Discard()
+	r.buffered = bufio.NewWriter(r.file)
+	r.content = r.buffered
+	if r.compressor, err = output.Compress(r.buffered); err != nil {
+		r.discard()
 		return nil, err
 	}
 	if r.compressor != nil {
-		r.Writer = r.compressor
+		r.content = r.compressor
 	}
-	format := records.FormatOf(path)
-	if a.template == nil && (format == records.CSV || format == records.TSV) {
-		if r.table, err = records.NewTableWriter(r.Writer, format); err != nil {
-			f.Discard()
+	r.to = r.content
+	switch r.format {
+	case records.CSV, records.TSV, records.XLSX, records.Parquet:
+		if a.template != nil { // it produces the rows itself
+			break
+		}
+		if r.table, err = records.NewTable(); err != nil {
+			r.discard()
 			return nil, err
 		}
-		r.Writer = r.table
+		r.to = r.table
+	default:
 	}
 	return r, nil
 }
 
-// commit completes the file. It then replaces the old file.
-func (r *resultFile) commit() error {
+// outputOf returns what the name of a file promises, or an error if the command cannot keep that
+// promise. A template can produce any text, but nothing else.
+func (a *app) outputOf(path string) (records.Output, error) {
+	o, err := records.OutputOf(path)
+	switch {
+	case err != nil:
+		return o, err
+	case a.template == nil && o.Markup != "":
+		return o, fmt.Errorf("farm does not write %s files; use .jsonl, .csv, .xlsx or .parquet", o.Markup)
+	case a.template != nil && (o.Format == records.XLSX || o.Format == records.Parquet):
+		return o, fmt.Errorf("-o produces text, and not the format %s; remove -o, or use .txt", o.Format)
+	}
+	return o, nil
+}
+
+// checkExportName refuses a name that promises another format than that of an exported
+// namespace. It accepts .json, under which scripts keep their exports.
+func checkExportName(path string) error {
+	o, err := records.OutputOf(path)
+	if err == nil && (o == records.Output{} || o == records.Output{Format: records.JSON}) {
+		return nil
+	}
+	return usageErrorf("ns export: the name %s promises another format than that of an export, which only farm reads; end it in .farm, or print a variable with \"farm get\"", path)
+}
+
+// Write adds one result.
+func (r *resultFile) Write(line []byte) (int, error) {
+	switch string(bytes.TrimSpace(line[:min(len(line), len("null\n"))])) {
+	case "{}":
+		r.empty++
+	case "null":
+	default:
+		r.filled++
+	}
+	n, err := r.to.Write(line)
+	return n, refusedIfLimit(err)
+}
+
+// commit completes the file with the results of a job. It then replaces the old file.
+func (r *resultFile) commit(job string) error {
+	if r.empty > 0 && r.filled == 0 && !r.explained {
+		r.io.message("every result is empty ({}); if they are structs, export their fields: %s", exportAdvice)
+	}
 	if r.file == nil {
 		return nil
 	}
-	var err error
-	if r.table != nil {
-		err, r.table = r.table.Close(), nil
-	}
+	note, err := r.writeTable()
 	if r.compressor != nil {
 		err = errors.Join(err, r.compressor.Close())
 	}
-	if err = errors.Join(err, r.buffered.Flush()); err != nil {
-		r.file.Discard()
+	if err == nil {
+		err = r.buffered.Flush()
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w; \"farm job results --out FILE %s\" writes the results again", r.out, refusedIfLimit(err), job)
+	}
+	if err := r.file.Commit(); err != nil {
 		return err
 	}
-	return r.file.Commit()
+	if note != "" {
+		r.io.message("%s: %s", r.out, note)
+	}
+	return nil
 }
 
-// discard leaves the old file unchanged. After commit it does nothing.
+// writeTable writes the table, if there is one. The note tells the user about values that it changed.
+func (r *resultFile) writeTable() (note string, err error) {
+	var n int
+	switch {
+	case r.table == nil:
+	case r.format == records.Parquet:
+		err = tablefile.WriteParquet(r.content, r.table)
+	case r.format == records.XLSX:
+		if n, err = tablefile.WriteXLSX(r.content, r.table); n > 0 {
+			note = fmt.Sprintf("farm wrote %d %s as text, because a spreadsheet would lose digits", n, plural(n, "number"))
+		}
+	default:
+		if n, err = r.table.WriteText(r.content, r.format, r.rawCSV); n > 0 {
+			note = fmt.Sprintf("farm put ' before %d %s that a spreadsheet would evaluate as a formula; --raw-csv and .xlsx keep texts unchanged", n, plural(n, "text"))
+		}
+	}
+	return note, err
+}
+
+// discard releases the file. Before commit it leaves the old file unchanged.
 func (r *resultFile) discard() {
 	if r.table != nil {
-		_ = r.table.Close() // the written data is discarded in any case
-		r.table = nil
+		_ = r.table.Close() // nobody needs the rows
 	}
 	if r.file != nil {
 		r.file.Discard()
 	}
 }
+
+// refusedIfLimit gives the limit of a file format the exit code of other limits.
+func refusedIfLimit(err error) error {
+	if errors.Is(err, records.ErrLimit) {
+		return formatLimit{err}
+	}
+	return err
+}
+
+// formatLimit is a records.ErrLimit that also counts as tasks.ErrLimit.
+type formatLimit struct{ error }
+
+func (e formatLimit) Unwrap() []error { return []error{e.error, tasks.ErrLimit} }
