@@ -162,6 +162,7 @@ type sheet struct {
 
 	xml    *partReader
 	number int       // of the latest row
+	width  int       // of the widest row so far
 	first  *sheetRow // the first row, until Next returns it
 	header *header   // nil unless farm wrote the sheet
 	record json.RawMessage
@@ -172,6 +173,13 @@ type sheet struct {
 type sheetRow struct {
 	cells []records.Cell
 	marks []mark
+}
+
+// pad appends empty cells until the row has n.
+func (r *sheetRow) pad(n int) {
+	for len(r.cells) < n {
+		r.cells, r.marks = append(r.cells, null), append(r.marks, mark{})
+	}
 }
 
 // open begins to read the sheet, and recognises a header that farm wrote.
@@ -243,9 +251,6 @@ func (s *sheet) Next() ([]records.Cell, int, error) {
 	if len(r.marks) > 0 {
 		shape = r.marks[0].shape
 	}
-	for len(r.cells) < len(s.header.names) {
-		r.cells, r.marks = append(r.cells, null), append(r.marks, mark{})
-	}
 	s.record = nil
 	if len(r.cells) == len(s.header.names) {
 		s.record = s.header.record(shape, r.cells, func(i int) bool { return r.cells[i].Kind == records.NullCell && r.marks[i].json })
@@ -280,6 +285,8 @@ func (s *sheet) readRow() (r sheetRow, err error) {
 		}
 		switch t := token.(type) {
 		case xml.EndElement:
+			s.width = max(s.width, len(r.cells))
+			r.pad(s.width)
 			return r, nil
 		case xml.StartElement:
 			if t.Name.Local != "c" {
@@ -318,7 +325,8 @@ func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column 
 		return 0, err
 	}
 	kind := attribute(start, "t")
-	if formula && text == "" && kind != "str" {
+	// Libraries that cannot calculate store no value, or 0 and the request for a calculation.
+	if formula && (text == "" && kind != "str" || text == "0" && s.uncalculated) {
 		name, _ := excelize.CoordinatesToCellName(column, s.number) // both are in range
 		return 0, fmt.Errorf("has a formula without a value in cell %s; farm calculates nothing, so open the workbook in a spreadsheet and save it", name)
 	}
@@ -330,9 +338,7 @@ func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column 
 		return 0, damaged(fmt.Errorf("row %d, column %d: %w", s.number, column, err))
 	}
 	if c.Kind != records.NullCell || style.mark != (mark{}) {
-		for len(r.cells) < column-1 {
-			r.cells, r.marks = append(r.cells, null), append(r.marks, mark{})
-		}
+		r.pad(column - 1)
 		r.cells, r.marks = append(r.cells, c), append(r.marks, style.mark)
 	}
 	return column, nil

@@ -1,0 +1,148 @@
+package main
+
+import (
+	"bytes"
+	"compress/gzip"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+	"pgregory.net/rapid"
+
+	"farm/internal/tablefile"
+)
+
+const sameValue = "func F(v any) any { return v }"
+
+// A file has the format that its name says, and farm reads it. Other names are refused before the
+// command connects.
+func TestNamesOfOutputFiles(t *testing.T) {
+	f := newFakeFarm(t)
+	enterFolder(t, map[string]string{"f.go": sameValue, "g.go": "func G(list []string) int { return 0 }"})
+	const lines, refused = `["a"]` + "\n", "refused"
+	beginnings := map[string]string{"": lines, ".txt": lines, ".out": lines, ".2024": lines, ".json": lines, ".jsonl": lines, ".csv": "column1\n", ".tsv": "column1\n",
+		".xlsx": "PK", ".parquet": "PAR1", ".xls": refused, ".xlsm": refused, ".ods": refused, ".feather": refused, ".sqlite": refused, ".xml": refused, ".tar": refused}
+	extensions := slices.Sorted(maps.Keys(beginnings))
+	rapid.Check(t, func(r *rapid.T) {
+		extension := rapid.SampledFrom(extensions).Draw(r, "extension")
+		packing := rapid.SampledFrom([]string{"", "", ".gz", ".zst", ".zstd", ".bz2", ".xz", ".zip"}).Draw(r, "packing")
+		name := rapid.SampledFrom([]string{"out", "a.csv.old"}).Draw(r, "stem") + extension + packing
+		if rapid.Bool().Draw(r, "upper") {
+			name = strings.ToUpper(name)
+		}
+		want, args := beginnings[extension], []string{"map", "--call", "F", "--out", name, "f.go"}
+		if want == refused || packing == ".bz2" || packing == ".xz" || packing == ".zip" || packing != "" && want[0] == 'P' {
+			if got := farmCommand(t.Context(), t, nil, `"a"`, args...); got.code != exitUsage || !strings.Contains(got.err, name) || exists(name) {
+				r.Fatalf("%+v", got)
+			}
+			return
+		}
+		farmCommand(t.Context(), t, f, "\"a\"\n\"b\"\n", args...).check(t, 0, "", "")
+		content, err := io.Reader(strings.NewReader(readFile(t, name))), error(nil)
+		switch packing {
+		case ".gz":
+			content, err = gzip.NewReader(content)
+		case ".zst", ".zstd":
+			content, err = zstd.NewReader(content, zstd.WithDecoderConcurrency(1))
+		}
+		if err != nil {
+			r.Fatal(err)
+		}
+		if got, err := io.ReadAll(content); err != nil || !bytes.HasPrefix(got, []byte(want)) {
+			r.Fatalf("%.40q, %v", got, err)
+		}
+		if got := farmCommand(t.Context(), t, nil, "", "map", "--preview", "--in", name, "--call", "G", "g.go"); got.out != lines+`["b"]`+"\n" {
+			r.Fatalf("read again: %+v", got)
+		}
+	})
+}
+
+func TestOtherNamesThatAreRefused(t *testing.T) {
+	enterFolder(t, map[string]string{"f.go": sameValue, "many": strings.Repeat("1\n", tablefile.MaxSheetRows+1)})
+	for command, code := range map[string]int{
+		"ns export a a.csv": exitUsage, "ns export a a.XLSX": exitUsage, "ns export a a.farm.gz": exitUsage,
+		"map --call F -o {{.}} --out a.xlsx f.go": exitUsage, "map --call F --in many --out a.xlsx f.go": exitRefused,
+	} {
+		if r := farmCommand(t.Context(), t, nil, "1", strings.Fields(command)...); r.code != code || !strings.Contains(r.err, " a.") {
+			t.Errorf("%s: %+v", command, r)
+		}
+	}
+	for _, name := range []string{"-", "a", "a.farm", "a.json", "a.bin"} {
+		if err := checkExportName(name); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// farm says which values a table changes, and keeps the results of a job that do not fit a sheet.
+func TestTablesOnARealFarm(t *testing.T) {
+	dir := t.TempDir()
+	startFarm(t, dir)
+	t.Chdir(dir)
+	program := `import "strings"
+func F(v int) any { return []any{"=1+1", -5, uint64(1<<63), strings.Repeat("x", 40000)}[v] }
+type result struct{ n int }
+func Hidden(n int) result { return result{n} }
+func Any(n int) any { return result{n} }`
+	if err := os.WriteFile("f.go", []byte(program), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run := func(stdin, command string, code int, says string) commandResult {
+		t.Helper()
+		r := runProcess(t, dir, stdin, strings.Fields(command)...)
+		if r.code != code || !strings.Contains(r.err, says) || says == "" && r.err != "" {
+			t.Errorf("%s: %.300v, want code %d and %q", command, r, code, says)
+		}
+		return r
+	}
+	run("0\n1\n", "map --id j --call F --out safe.csv f.go", 0, "safe.csv: farm put ' before 1 text")
+	run("", "job results --raw-csv --out raw.csv j", 0, "")
+	if safe, raw := readFile(t, "safe.csv"), readFile(t, "raw.csv"); safe != "value\n'=1+1\n-5\n" || raw != "value\n=1+1\n-5\n" {
+		t.Errorf("%q and %q", safe, raw)
+	}
+	run("0\n9\n2\n", "map --call F --max-failures 1 --retries 0 --out a.xlsx f.go", exitFailed, "a.xlsx: farm wrote 1 number as text")
+	run("3\n", "map --id long --call F --out a.xlsx f.go", exitRefused, `"farm job results --out FILE long"`)
+	if r := run("", "map --preview --in a.xlsx", 0, "workbook"); r.out != "\"=1+1\"\nnull\n9223372036854775808\n" {
+		t.Errorf("the workbook has %q", r.out)
+	}
+	run("", "job results --out a.parquet long", 0, "")
+	if r := run("", "map --preview --in a.parquet", 0, "Parquet"); len(r.out) != 40003 {
+		t.Errorf("the Parquet file has %d bytes", len(r.out))
+	}
+	if r := run("1\n", "map --id h --call Hidden f.go", 0, "result has no exported field"); strings.Count(r.err, "\n") != 1 {
+		t.Errorf("more than one message: %s", r.err)
+	}
+	run("", "job results h", 0, "export their fields")
+	run("1\n", "map --call Any --out a.csv f.go", 0, "export their fields")
+}
+
+// A struct without exported fields is reported wherever the JSON of a result contains it.
+func TestHiddenResults(t *testing.T) {
+	const declarations = `import "time"
+type hidden struct{ n int }
+type skipped struct{ N int "json:\"-\"" }
+type open struct{ N, m int; Next *open }
+type own struct{ n int }
+func (own) MarshalText() ([]byte, error) { return nil, nil }
+var _ time.Time
+`
+	isHidden := map[string]bool{"hidden": true, "skipped": true, "struct{ hidden }": true}
+	rapid.Check(t, func(r *rapid.T) {
+		result := rapid.SampledFrom([]string{"hidden", "skipped", "struct{ hidden }", "open", "struct{ *open }", "own", "time.Time", "struct{}", "int"}).Draw(r, "type")
+		want := isHidden[result]
+		for _, around := range rapid.SliceOfN(rapid.SampledFrom([]string{"*T", "[]T", "[2]T", "map[string]T", "struct{ F T }", "struct{ N int; f T }"}), 0, 3).Draw(r, "around") {
+			result = strings.Replace(around, "T", result, 1)
+			want = want && !strings.Contains(around, "f T")
+		}
+		var errs bytes.Buffer
+		a := &app{io: streams{err: &errs}}
+		got := a.reportHiddenResult(source{text: declarations + "func F(int) (r " + result + ", err error) { return }"}, "F")
+		if got != want || strings.Contains(errs.String(), "no exported field") != want {
+			r.Fatalf("%s: %v, %q", result, got, &errs)
+		}
+	})
+}
