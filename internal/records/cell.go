@@ -17,6 +17,10 @@ type converter struct {
 	missing []string // cells that mean "no value", besides empty ones
 }
 
+func newConverter(o *ReaderOptions) converter {
+	return converter{notation{decimal: byte(o.Decimal)}, o.Missing}
+}
+
 // isMissing reports whether a cell has no value.
 func (c *converter) isMissing(s string) bool { return s == "" || slices.Contains(c.missing, s) }
 
@@ -24,7 +28,11 @@ func (c *converter) isMissing(s string) bool { return s == "" || slices.Contains
 // the file gives to the cell. Other functions get their own type.
 func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
 	switch {
-	case cell.Kind == TextCell:
+	case cell.Kind == TimeCell && t.Kind == Time && len(cell.Text) == len(time.DateOnly):
+		return c.append(b, cell.Text+"T00:00:00Z", t)
+	case cell.Kind == TimeCell && t.Kind == Time:
+		return c.append(b, cell.Text+"Z", t)
+	case cell.Kind == TextCell, cell.Kind == TimeCell:
 	case cell.Kind == NullCell && (t.Kind == Any || t.Kind == Bytes || !t.Kind.scalar()):
 		return append(b, "null"...), nil
 	case cell.Kind == BytesCell && (t.Kind == Any || t.Kind == Bytes):
@@ -36,7 +44,7 @@ func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
 	case t.Kind == Any:
 		return append(b, cell.Text...), nil
 	case cell.Kind == NumberCell: // the decimal sign of the texts does not apply
-		return (&converter{numbers: notation{'.'}}).append(b, cell.Text, t)
+		return (&converter{numbers: notation{decimal: '.'}}).append(b, cell.Text, t)
 	}
 	return c.append(b, cell.Text, t)
 }
@@ -45,6 +53,9 @@ func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
 func (c *converter) append(b []byte, s string, t *Type) ([]byte, error) {
 	if !t.Quoted {
 		return c.appendValue(b, s, t)
+	}
+	if t.Kind == String && strings.HasPrefix(s, `"`) && json.Valid([]byte(s)) { // it has the inner marks already
+		return appendText(b, s), nil
 	}
 	j, err := c.appendValue(nil, s, t)
 	if err != nil || string(j) == "null" || t.Kind == Float && j[0] == '"' { // "NaN" is a string already
@@ -63,15 +74,33 @@ func (c *converter) appendValue(b []byte, s string, t *Type) ([]byte, error) {
 		return append(b, "null"...), nil
 	case t.Kind == Any && trimmed != "" && c.isMissing(trimmed):
 		return append(b, "null"...), nil
+	case t.method == rawMethod && c.isMissing(trimmed):
+		return append(b, "null"...), nil
 	case t.Kind == String && c.isMissing(trimmed):
 		return append(b, `""`...), nil
+	case t.holdsJSON(trimmed):
+		return append(b, compactLines([]byte(trimmed))...), nil
 	case t.Kind == Any, t.Kind == String:
 		return appendText(b, s), nil
 	case t.Kind == Bytes:
 		return appendText(b, base64.StdEncoding.EncodeToString([]byte(s))), nil
+	case c.isMissing(trimmed) && (t.Optional || t.Kind == List || t.Kind == Map || t.Kind == Other):
+		return append(b, "null"...), nil
 	case c.isMissing(trimmed):
 		return nil, fmt.Errorf("the cell is empty, but %s needs a value: use *%s, which is nil for empty cells", t.Name, t.Name)
 	}
+	return c.appendParsed(b, s, t)
+}
+
+// holdsJSON reports whether a text is the JSON of a type that usually takes the text itself.
+func (t *Type) holdsJSON(s string) bool {
+	nested := strings.HasPrefix(s, "[") || strings.HasPrefix(s, "{")
+	return (t.method == rawMethod || nested && (t.method == ownMethod || t.Kind == Bytes && t.array)) && json.Valid([]byte(s))
+}
+
+// appendParsed adds the JSON of a text that is not empty, for a type that is not text.
+func (c *converter) appendParsed(b []byte, s string, t *Type) ([]byte, error) {
+	trimmed := strings.TrimSpace(s)
 	switch t.Kind {
 	case Integer:
 		n, err := c.numbers.json(trimmed, t)
@@ -97,7 +126,7 @@ func (c *converter) appendValue(b []byte, s string, t *Type) ([]byte, error) {
 	if !json.Valid([]byte(trimmed)) {
 		return nil, fmt.Errorf("%s is not JSON, which %s needs", quote(s), t.Name)
 	}
-	return append(b, trimmed...), nil
+	return t.appendRenamed(b, compactLines([]byte(trimmed))), nil
 }
 
 // boolWords maps words to the values of a bool.
@@ -105,6 +134,7 @@ var boolWords = map[string]bool{"true": true, "false": false, "yes": true, "no":
 
 // notFinite returns farm's notation for a number that JSON cannot represent, or "".
 func notFinite(s string) string {
+	s = strings.TrimPrefix(s, "'") // it keeps a spreadsheet from reading -Inf as a formula
 	switch strings.ToLower(strings.TrimPrefix(s, "+")) {
 	case "nan":
 		return "NaN"

@@ -2,6 +2,7 @@ package records
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"path/filepath"
 	"strings"
@@ -11,7 +12,7 @@ import (
 // extension of a compression. For unknown extensions it returns Auto.
 func FormatOf(path string) Format {
 	path = strings.ToLower(path)
-	for _, packed := range []string{".gz", ".gzip", ".zst", ".bz2"} {
+	for _, packed := range []string{".gz", ".gzip", ".zst", ".zstd", ".bz2"} {
 		path = strings.TrimSuffix(path, packed)
 	}
 	switch filepath.Ext(path) {
@@ -25,71 +26,117 @@ func FormatOf(path string) Format {
 		return JSON
 	case ".xlsx", ".xlsm":
 		return XLSX
-	case ".parquet":
+	case ".parquet", ".parq", ".pq":
 		return Parquet
 	}
 	return Auto
 }
 
-// detect chooses the format of a file by its extension and its first line. Files that are
-// detected as JSON Lines must always remain so, because existing scripts rely on it.
-func detect(t *textBuffer, path string, o *ReaderOptions) (Format, error) {
+// detect chooses the format of a file by the flags, its extension and its first line. Files that
+// are detected as JSON Lines must always remain so, because existing scripts rely on it.
+func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
 	if o.Format != Auto {
 		return o.Format, nil
 	}
-	if err := refuseMarkup(t); err != nil {
+	if err := t.skipBlankLines(); err != nil {
 		return "", err
 	}
-	format := FormatOf(path)
-	if format == Lines || format == JSON {
+	if err := refuseMarkup(t); err != nil && o.Header == 0 {
+		return "", err
+	}
+	format := FormatOf(r.name)
+	isJSON := format == Lines || format == JSON
+	if isJSON && !o.DescribesTable() {
 		return format, nil
 	}
 	if len(t.unread()) == 0 {
 		return Lines, nil
 	}
 	line, _, err := t.peekLine()
-	line = trimBlank(line)
-	if err != nil && !bytes.HasPrefix(trimBlank(t.unread()), []byte{'['}) { // an array can be one long line
+	if err != nil && !isJSON && !bytes.HasPrefix(trimBlank(t.unread()), []byte{'['}) { // an array can be one long line
 		return "", err
 	}
-	if format == CSV || format == TSV {
-		if json.Valid(line) && line[0] != '"' { // a header does not look like that
-			return Lines, nil
-		}
-		return format, nil
-	}
+	line = trimBlank(line)
+	nested := err != nil || (line[0] == '{' || line[0] == '[') && beginsJSON(line)
 	switch {
-	case err != nil:
-		return Lines, nil //nolint:nilerr // a long array: its elements are read one by one
-	case o.Type.Kind == String && line[0] != '"' && string(line) != "null":
-		return Text, nil // other JSON does not fit the function
+	case format == CSV || format == TSV:
+		return r.tableOrLines(t, line, format, o), nil
+	case isJSON && (nested || beginsJSON(line) && o.Header == 0), nested && o.DescribesTable():
+		r.note("is JSON, so the flags for tables do not apply to it")
+		return cmp.Or(format, Lines), nil
+	case o.DescribesTable():
+		return CSV, nil
+	case err != nil, nested && line[0] == '[' && o.Arrays != ArraysByType:
+		return Lines, nil
+	}
+	return guessFormat(line, t.line, o)
+}
+
+// tableOrLines returns the format of a file that is named like a table and begins with line.
+// Such a file holds JSON Lines if the first release of farm wrote it.
+func (r *Reader) tableOrLines(t *textBuffer, line []byte, format Format, o *ReaderOptions) Format {
+	if !json.Valid(line) || line[0] == '"' || o.Header != 0 {
+		return format
+	}
+	if line[0] != '{' && line[0] != '[' {
+		if o.DescribesTable() || o.Type.field(string(line)) != nil || o.Type.wantsText(line) {
+			return format
+		}
+		if o.describesText() {
+			return Text
+		}
+		for next := range bytes.Lines(t.sample()) {
+			if len(trimBlank(next)) > 0 && !beginsJSON(next) {
+				return format
+			}
+		}
+	}
+	r.note("begins with JSON instead of the names of columns, so line %d is a record too (--header %d reads it as the names)", t.line, t.line)
+	return Lines
+}
+
+// guessFormat returns the format of a file from its first line, which has the given number.
+func guessFormat(line []byte, number int, o *ReaderOptions) (Format, error) {
+	switch {
+	case o.Type.wantsText(line), o.describesText() && line[0] != '"':
+		return Text, nil
 	case json.Valid(line) || line[0] == '{' || line[0] == '[':
 		return Lines, nil
 	case o.Type.Kind.scalar():
 		return Text, nil
-	}
-	separator := bytes.IndexAny(line, ",;\t|")
-	switch {
 	case o.Type.Kind != Any:
 		return CSV, nil
-	case separator < 0:
+	case !bytes.ContainsAny(line, string(separators)):
 		return Text, nil
 	}
-	return "", at(t.line, "is not JSON: %s; --format csv reads a table, --format text reads lines of text", quote(line))
+	return "", at(number, "is not JSON: %s; --format csv reads a table, --format text reads lines of text", quote(line))
 }
 
-// refuseMarkup skips empty lines, and refuses web pages and text that was copied with its
-// Markdown code fence.
-func refuseMarkup(t *textBuffer) error {
-	if err := t.skipBlankLines(); err != nil {
-		return err
+// wantsText reports whether the type takes a line as text, and could not take it as JSON.
+func (t *Type) wantsText(line []byte) bool {
+	if line[0] == '"' || string(line) == "null" {
+		return false
 	}
+	return t.Kind == String && !t.takesJSON() || t.Kind == Bytes && (line[0] != '[' || !beginsJSON(line))
+}
+
+// DescribesTable reports whether an option is set that only tables have.
+func (o *ReaderOptions) DescribesTable() bool { return o.Header != 0 || o.Separator != 0 || o.NoQuotes }
+
+// describesText reports whether an option is set that JSON does not have, and lines of text
+// would fit the type.
+func (o *ReaderOptions) describesText() bool {
+	return o.Type.Kind.scalar() && !o.Type.takesJSON() && (o.Decimal == ',' || len(o.Missing) > 0)
+}
+
+// refuseMarkup refuses web pages and text that was copied with its Markdown code fence.
+func refuseMarkup(t *textBuffer) error {
 	head := strings.ToLower(string(t.unread()[:min(len(t.unread()), 16)]))
 	switch {
 	case strings.HasPrefix(head, "```"):
 		return at(t.line, "is a Markdown code fence: remove the lines that begin with ```")
 	case strings.HasPrefix(head, "<!doctype"), strings.HasPrefix(head, "<html"), strings.HasPrefix(head, "<?xml"):
-		return at(t.line, "begins a web page or an XML file; save the data as CSV or JSON (--format text reads lines of text)")
+		return at(t.line, "begins a web page or an XML file; save the data as CSV or JSON (--format reads it anyway)")
 	}
 	return nil
 }

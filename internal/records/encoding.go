@@ -3,33 +3,44 @@ package records
 import (
 	"bufio"
 	"bytes"
-	"compress/bzip2"
-	"compress/gzip"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/klauspost/compress/zstd"
 	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
 )
 
-// maxZstdWindow limits the memory that a compressed file can ask for.
-const maxZstdWindow = 128 << 20
-
 // openText decodes a file. The second result names the encoding, unless it is UTF-8.
-func openText(raw *bufio.Reader, name string, most int) (*textBuffer, string, error) {
-	if err := refuseBinary(raw); err != nil {
+func (r *Reader) openText(raw *bufio.Reader, o *ReaderOptions) (*textBuffer, string, error) {
+	if err := refuseBinary(raw, o.Format != Auto || FormatOf(r.name) != Auto); err != nil {
 		return nil, "", err
 	}
-	decoded, name, err := decode(raw, name)
+	marked := begins(raw, utf8Mark, littleMark, bigMark)
+	decoded, name, err := decode(raw, o.Encoding)
 	if err != nil {
 		return nil, "", err
 	}
-	return newTextBuffer(&macLineReader{r: decoded}, most), name, nil
+	if wanted := strings.ToLower(o.Encoding); marked && wanted != "" && !strings.HasPrefix(wanted, "utf") {
+		r.note("begins with the byte-order mark of %s, so --encoding %s does not apply to it", cmp.Or(name, "UTF-8"), o.Encoding)
+	}
+	t := newTextBuffer(&macLineReader{r: bufio.NewReaderSize(&steadyReader{r: decoded}, sampleBytes)}, o.MaxRecord)
+	t.plain = !marked && name == ""
+	return t, name, nil
 }
+
+// The byte-order marks of UTF-8 and UTF-16.
+const (
+	utf8Mark   = "\xef\xbb\xbf"
+	littleMark = "\xff\xfe"
+	bigMark    = "\xfe\xff"
+)
 
 // FromUTF16 decodes text, such as source code, if it is UTF-16. Other text remains
 // unchanged, except that a byte-order mark is removed.
@@ -43,91 +54,21 @@ func FromUTF16(in io.Reader) io.Reader {
 	return r
 }
 
-// peekStart returns the first bytes of a file. If the first byte can begin a signature, it
-// returns at least n bytes. Otherwise it does not wait for n bytes, because a pipe may have
-// delivered only one line.
-func peekStart(r *bufio.Reader, n int) []byte {
-	b, err := r.Peek(1)
-	if err != nil || bytes.IndexByte([]byte("\x1f\x28BPS%\xd0\xfd\xef\xfe\xff\x00"), b[0]) < 0 && b[0] < 0x80 {
-		n = 2
-	}
-	b, _ = r.Peek(n) // a short file has fewer
-	return b
-}
-
-func decompress(r *bufio.Reader) (*bufio.Reader, string, error) {
-	head := peekStart(r, 4)
-	var unpacked io.Reader
-	var name string
-	var err error
-	switch {
-	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
-		name = "gzip"
-		unpacked, err = gzip.NewReader(r)
-	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")):
-		name = "zstd"
-		unpacked, err = zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow), zstd.WithDecoderLowmem(true))
-	case bytes.HasPrefix(head, []byte("BZh")):
-		name, unpacked = "bzip2", bzip2.NewReader(r)
-	default:
-		return r, "", nil
-	}
-	if err != nil {
-		return nil, "", fmt.Errorf("is not complete or damaged: %s: %w", name, err)
-	}
-	return bufio.NewReaderSize(&decompressor{unpacked, name}, firstBuffer), name, nil
-}
-
-// decompressor adds the name of the compression to errors.
-type decompressor struct {
-	r    io.Reader
-	name string
-}
-
-func (u *decompressor) Read(b []byte) (int, error) {
-	n, err := u.r.Read(b)
-	if err != nil && !errors.Is(err, io.EOF) {
-		err = fmt.Errorf("the %s file is not complete or damaged: %w", u.name, err)
-	}
-	return n, err
-}
-
-// binarySignatures lists the signatures of files that are not text.
-var binarySignatures = []struct{ signature, name string }{
-	{"PK\x03\x04", "a zip archive or a workbook (.xlsx, .ods); save the sheet as CSV, or unpack the archive"},
-	{"\xd0\xcf\x11\xe0", "an old Excel workbook (.xls); save the sheet as CSV"},
-	{"PAR1", "a Parquet file; convert it to JSON Lines or CSV"},
-	{"SQLi", "an SQLite database; export the table as CSV"},
-	{"%PDF", "a PDF file"},
-	{"\xfd7zX", "compressed with xz; unpack it with xz -d, or compress it with gzip or zstd"},
-	{"\xff\xfe\x00\x00", "text in UTF-32; save it as UTF-8"},
-	{"\x00\x00\xfe\xff", "text in UTF-32; save it as UTF-8"},
-}
-
-func refuseBinary(r *bufio.Reader) error {
-	head := peekStart(r, 4)
-	for _, b := range binarySignatures {
-		if bytes.HasPrefix(head, []byte(b.signature)) {
-			return fmt.Errorf("this is %s", b.name)
-		}
-	}
-	return nil
-}
-
 // decode returns the text of r as valid UTF-8 without a byte-order mark. name is the
 // encoding, or empty to detect UTF-8 and UTF-16.
 func decode(r *bufio.Reader, name string) (io.Reader, string, error) {
-	head := peekStart(r, 3)
+	head, _ := r.Peek(2) // a short file has fewer
+	head = bytes.Clone(head)
 	mark := func(n int) { _, _ = r.Discard(n) } // the bytes are in the buffer
 	little, big := "UTF-16LE", "UTF-16BE"
 	switch {
-	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
+	case begins(r, utf8Mark):
 		mark(3)
-		return &utf8Reader{r: r, line: 1}, "", nil
-	case bytes.HasPrefix(head, []byte("\xff\xfe")):
+		return &utf8Reader{r: r, line: 1, marked: true}, "", nil
+	case begins(r, littleMark):
 		mark(2)
 		return &utf16Reader{r: r, line: 1}, little, nil
-	case bytes.HasPrefix(head, []byte("\xfe\xff")):
+	case begins(r, bigMark):
 		mark(2)
 		return &utf16Reader{r: r, big: true, line: 1}, big, nil
 	case name == "" && len(head) > 1 && head[0] != 0 && head[1] == 0:
@@ -149,7 +90,7 @@ func decode(r *bufio.Reader, name string) (io.Reader, string, error) {
 	case "utf-16be":
 		return &utf16Reader{r: r, big: true, line: 1}, big, nil
 	default:
-		return &utf8Reader{r: e.NewDecoder().Reader(r), line: 1, from: canonical}, canonical, nil
+		return &utf8Reader{r: bufio.NewReaderSize(&steadyReader{r: e.NewDecoder().Reader(r)}, firstBuffer), line: 1, from: canonical}, canonical, nil
 	}
 }
 
@@ -172,42 +113,29 @@ func CheckEncoding(name string) error {
 
 // utf8Reader returns valid UTF-8 and fails at the first invalid byte.
 type utf8Reader struct {
-	r    io.Reader
-	from string // encoding from which r is decoded; empty: none
-	line int
-	left []byte // incomplete character at the end of the last read
-	err  error
-	tail []byte // end of the current line, for messages
+	r      *bufio.Reader
+	from   string // encoding from which r is decoded; empty: none
+	marked bool   // a byte-order mark has declared UTF-8
+	line   int
+	good   int    // number of bytes at the beginning of r that are checked
+	tail   []byte // end of the current line, for messages
 }
 
 func (c *utf8Reader) Read(p []byte) (int, error) {
-	if len(p) < utf8.UTFMax {
-		return 0, io.ErrShortBuffer
-	}
-	if c.err != nil {
-		return 0, c.err
-	}
-	n := copy(p, c.left)
-	more, err := c.r.Read(p[n:])
-	n += more
-	c.left, c.err = c.left[:0], err
-	good := c.valid(p[:n])
-	if bad := p[good:n]; len(bad) > 0 {
-		if utf8.FullRune(bad) || err != nil {
-			c.line += bytes.Count(p[:good], newline)
-			c.err = c.invalid(p[:good], bad)
-		} else {
-			c.left = append(c.left, bad...)
+	for want := 1; c.good == 0; want++ {
+		if b, err := c.r.Peek(want); err != nil && (len(b) == 0 || !errors.Is(err, io.EOF)) {
+			return 0, err
 		}
+		b, _ := c.r.Peek(c.r.Buffered()) // these bytes are in the buffer
+		if c.good = c.valid(b); c.good == 0 && (utf8.FullRune(b) || len(b) < want) {
+			return 0, c.invalid()
+		}
+		c.line += bytes.Count(b[:c.good], newline)
+		c.remember(b[:c.good])
 	}
-	if c.err == nil {
-		c.line += bytes.Count(p[:good], newline)
-		c.remember(p[:good])
-	}
-	if good > 0 {
-		return good, nil
-	}
-	return 0, c.err
+	n, err := c.r.Read(p[:min(len(p), c.good)])
+	c.good -= n
+	return n, err
 }
 
 // valid returns how many bytes at the beginning of b are valid text.
@@ -240,22 +168,30 @@ func (c *utf8Reader) remember(b []byte) {
 
 func lastLine(b []byte) []byte { return b[bytes.LastIndexByte(b, '\n')+1:] }
 
-func (c *utf8Reader) invalid(good, bad []byte) error {
+// invalid returns the error for the next byte.
+func (c *utf8Reader) invalid() error {
 	if c.from != "" {
 		return at(c.line, "has a byte that %s does not define; choose another --encoding", c.from)
 	}
-	c.remember(good)
-	context := append(bytes.Clone(c.tail), bad[:min(len(bad), 20)]...)
-	if i := bytes.IndexByte(context, '\n'); i > len(c.tail) {
-		context = context[:i]
+	const shown, examined = 20, 512
+	rest, _ := c.r.Peek(examined) // the end of a file has fewer
+	if isBinary(c.tail) || isBinary(rest) {
+		return at(c.line, "holds binary data (byte 0x%02x), not text; text in UTF-16 needs a byte-order mark", rest[0])
 	}
+	if c.marked {
+		return at(c.line, "is not UTF-8 (byte 0x%02x), although the byte-order mark of the file says so", rest[0])
+	}
+	after, _, _ := bytes.Cut(rest[:min(len(rest), shown)], newline)
 	asWindows := ""
-	if e, err := htmlindex.Get("windows-1252"); err == nil {
-		if s, err := e.NewDecoder().String(string(context)); err == nil {
-			asWindows = fmt.Sprintf("; --encoding windows-1252 reads it as %s", quote(s))
-		}
+	if s, err := charmap.Windows1252.NewDecoder().String(string(c.tail) + string(after)); err == nil && !strings.ContainsRune(s, utf8.RuneError) {
+		asWindows = fmt.Sprintf("; --encoding windows-1252 reads it as %s", quote(s))
 	}
-	return at(c.line, "is not UTF-8 (byte 0x%02x): name the encoding with --encoding%s", bad[0], asWindows)
+	return at(c.line, "is not UTF-8 (byte 0x%02x): name the encoding with --encoding%s", rest[0], asWindows)
+}
+
+// isBinary reports whether b has control characters that no text in any encoding but UTF-16 has.
+func isBinary(b []byte) bool {
+	return slices.ContainsFunc(b, func(c byte) bool { return c < '\a' || c >= 0x10 && c < 0x1a })
 }
 
 // utf16Reader decodes UTF-16. It fails at the first incomplete character.
@@ -277,7 +213,7 @@ func (w *utf16Reader) Read(p []byte) (int, error) {
 		n, err := w.r.Read(w.in[w.held:])
 		w.held += n
 		w.err = err
-		w.decode(err != nil)
+		w.decode(errors.Is(err, io.EOF))
 	}
 	n := copy(p, w.out)
 	w.out = w.out[n:]
@@ -324,27 +260,59 @@ func (w *utf16Reader) decode(last bool) {
 }
 
 // macLineReader converts the line ends of old Mac files, which are single carriage returns.
-// A file has such line ends if its beginning contains carriage returns but no newline.
 type macLineReader struct {
-	r     io.Reader
-	known bool
-	mac   bool
+	r      *bufio.Reader
+	known  bool
+	mac    bool
+	quoted bool // the text so far has an odd number of quotation marks
 }
 
 func (m *macLineReader) Read(p []byte) (int, error) {
-	n, err := m.r.Read(p)
-	b := p[:n]
-	if i := bytes.IndexByte(b, '\r'); !m.known && n > 0 {
-		hasNewline := bytes.IndexByte(b, '\n') >= 0
-		m.mac = !hasNewline && i >= 0 && i < n-1
-		m.known = m.mac || hasNewline
+	if !m.known {
+		if _, err := m.r.Peek(1); err != nil {
+			return 0, err
+		}
+		b, _ := m.r.Peek(min(m.r.Buffered(), len(p))) // these bytes are in the buffer
+		if i := bytes.IndexAny(b, "\r\n"); i == 0 {
+			m.known, m.mac = true, m.isMac()
+		} else {
+			if i > 0 {
+				b = b[:i]
+			}
+			m.quoted = m.quoted != (bytes.Count(b, []byte{'"'})%2 == 1)
+			p = p[:len(b)]
+		}
 	}
+	n, err := m.r.Read(p)
 	if m.mac {
-		for i, c := range b {
+		for i, c := range p[:n] {
 			if c == '\r' {
-				b[i] = '\n'
+				p[i] = '\n'
 			}
 		}
 	}
 	return n, err
+}
+
+// isMac examines the text from the first line end. A Mac file begins with a single carriage return
+// there, and the next sampleBytes have no newline, except in quotation marks.
+func (m *macLineReader) isMac() bool {
+	quoted, outside, newlines := m.quoted, false, false
+	for i := range sampleBytes {
+		b, err := m.r.Peek(i + 1)
+		if err != nil {
+			break
+		}
+		switch b[i] {
+		case '"':
+			quoted = !quoted
+		case '\r':
+			outside = outside || !quoted
+		case '\n':
+			if newlines = true; !quoted || i == 0 || b[i-1] == '\r' {
+				return false
+			}
+		}
+	}
+	return outside || !newlines && m.r.Buffered() < sampleBytes
 }

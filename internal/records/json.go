@@ -60,7 +60,7 @@ func (j *jsonReader) next() (Record, error) {
 // elements to be records.
 func (j *jsonReader) finish() {
 	if !j.split && j.records == 1 && j.array && j.o.Format == Auto && j.o.Arrays == ArraysByType && j.o.Type.Kind == Any {
-		j.r.notes = append(j.r.notes, "the file is one array, which is one input; with --format json each element is an input")
+		j.r.note("the file is one array, which is one input; with --format json each element is an input")
 	}
 }
 
@@ -75,18 +75,25 @@ func (j *jsonReader) isSequence() bool {
 		return false
 	}
 	line, n, err := j.t.peekLine()
-	oneLine := err == nil && json.Valid(line)
-	if oneLine && j.o.Arrays == ArraysByType && !j.isJSON && (j.o.Type.Kind == Any || j.o.Type.Kind == List) {
+	if err != nil || !json.Valid(line) {
+		return true
+	}
+	t, namedLines := j.o.Type, FormatOf(j.r.name) == Lines
+	byType := j.o.Arrays == ArraysByType && !j.isJSON && (t.Kind == Any || t.Kind == List || t.Kind == Other || t.Tuple && namedLines || t.takesJSON())
+	if byType || namedLines && t.Kind == List || j.followed(n) {
 		return false
 	}
-	return !oneLine || !j.followed(n)
+	if namedLines {
+		j.r.note("the file is one array, and its elements are the records; with --format jsonl the array is one record")
+	}
+	return true
 }
 
 // brackets returns the number of arrays that begin before the first other value.
 func (j *jsonReader) brackets() int {
 	n := 0
-	for _, c := range j.t.unread() {
-		switch c {
+	for i := 0; i < len(j.t.unread()) || j.t.readMore(); i++ {
+		switch j.t.unread()[i] {
 		case '[':
 			n++
 		case ' ', '\t', '\r', '\n':
@@ -103,7 +110,7 @@ func (j *jsonReader) followed(n int) bool {
 		if len(trimBlank(j.t.unread()[n:])) > 0 {
 			return true
 		}
-		if !j.t.readMore() {
+		if n = len(j.t.unread()); !j.t.readMore() {
 			return false
 		}
 	}
@@ -232,7 +239,7 @@ func (j *jsonReader) check(b []byte) error {
 	if !errors.As(err, &syntax) {
 		return at(j.t.line, "is not JSON: %v", err)
 	}
-	if strings.Contains(syntax.Error(), "unexpected end") {
+	if beginsJSON(b) {
 		if len(b) > j.t.max {
 			return nil
 		}
@@ -253,9 +260,19 @@ func (j *jsonReader) check(b []byte) error {
 		return at(line, "is a comment, which JSON does not have: %s", quote(start))
 	}
 	if !bytes.ContainsAny(b[:1], `{["`) {
-		return at(line, "is not JSON: %s (--format text reads lines of text)", quote(trimBlank(text)))
+		advice := "--format text reads lines of text"
+		if k := j.o.Type.Kind; k != Any && !k.scalar() {
+			advice = "--format csv reads a table"
+		}
+		return at(line, "is not JSON: %s (%s)", quote(trimBlank(text)), advice)
 	}
 	return at(line, "is not JSON: %s: %v at column %d", quote(text), syntax, column)
+}
+
+// beginsJSON reports whether b is a JSON value, or the beginning of one.
+func beginsJSON(b []byte) bool {
+	var v json.RawMessage
+	return json.Valid(b) || errors.Is(json.NewDecoder(bytes.NewReader(b)).Decode(&v), io.ErrUnexpectedEOF)
 }
 
 func (j *jsonReader) shortLine() string {

@@ -10,6 +10,23 @@ import (
 // notation describes the format of the numbers in a file.
 type notation struct {
 	decimal byte // '.' or ','; 0: unknown
+	usual   usualPoint
+	assumed bool // a number was read with a decimal point only because that is usual
+}
+
+// usualPoint says for which floats the layout of a file decides that the point in 1.234 is the
+// decimal sign, unless another number shows the opposite.
+type usualPoint uint8
+
+const (
+	noFloats    usualPoint = iota
+	shortFloats            // floats as a TableWriter writes them, without a zero at the end
+	allFloats
+)
+
+// assumesPoint reports whether the layout decides the meaning of an ambiguous number.
+func (d *notation) assumesPoint(n *number, t *Type) bool {
+	return n.decimal == '.' && t.Kind == Float && (d.usual == allFloats || d.usual == shortFloats && !strings.HasSuffix(n.fraction, "0"))
 }
 
 // maxExponent limits the length of integers with an exponent.
@@ -99,6 +116,8 @@ func (d *notation) learn(s string) {
 		return
 	}
 	switch {
+	case d.assumed && strings.ContainsAny(s, ".,"): // a number that needs the other sign is an error
+		d.decimal = '.'
 	case n.decimal != 0:
 		d.decimal = n.decimal
 	case strings.Contains(n.whole, "."): // thousands
@@ -112,12 +131,20 @@ func (d *notation) learn(s string) {
 func (d *notation) json(s string, t *Type) (string, error) {
 	n, ok := parseNumber(s)
 	if !ok && !strings.ContainsFunc(s, unicode.IsDigit) {
-		return "", fmt.Errorf("%s is not a number, which %s needs; --missing %s reads it as an empty cell", quote(s), t.Name, quote(s))
+		needs := ""
+		if !t.Pointer && !t.Optional {
+			needs = ", which a field or parameter can take as *" + t.Name
+		}
+		return "", fmt.Errorf("%s is not a number, which %s needs; --missing %s reads it as an empty cell%s", quote(s), t.Name, quote(s), needs)
 	}
 	if !ok {
 		return "", fmt.Errorf("%s is not a number, which %s needs", quote(s), t.Name)
 	}
 	d.learn(s)
+	if n.ambiguous && d.decimal == 0 && d.assumesPoint(&n, t) {
+		d.assumed = true
+		return n.text(), nil
+	}
 	if n.ambiguous && d.decimal == 0 {
 		joined := n.whole + n.fraction
 		return "", fmt.Errorf("%s can be %s.%s or %s: --decimal . or --decimal , sets the decimal sign", quote(s), n.whole, n.fraction, joined)

@@ -14,7 +14,7 @@ type textReader struct {
 }
 
 func newTextReader(t *textBuffer, o *ReaderOptions) (scanner, error) {
-	p := &textReader{t: t, typ: o.Type, conv: converter{notation{byte(o.Decimal)}, o.Missing}}
+	p := &textReader{t: t, typ: o.Type, conv: newConverter(o)}
 	if p.typ.isText() {
 		p.empty = t.line - 1 // detect has skipped these blank lines
 	}
@@ -63,6 +63,9 @@ func (p *textReader) record(text string, line int) (Record, error) {
 	b, err := p.conv.append(nil, text, p.typ)
 	if err != nil {
 		return Record{}, at(line, "cannot be read: %w", err)
+	}
+	if len(b) > p.t.max {
+		return Record{}, p.t.tooLong(line)
 	}
 	return Record{b, line}, nil
 }

@@ -3,12 +3,12 @@
 // JSON value for each record and holds only one record in memory. A TableWriter writes JSON
 // values as CSV.
 //
-// The package never guesses. If a file is ambiguous, the error contains the file, the line,
-// the value, and the command-line flag that resolves the ambiguity.
+// An option beats the extension of a file, and the extension beats a guess. A guess that joins
+// or drops rows or columns leaves a note. If a file is ambiguous, the error contains the file,
+// the line, the value, and the command-line flag that resolves the ambiguity.
 package records
 
 import (
-	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -124,6 +124,7 @@ type Reader struct {
 	about string
 	notes []string
 
+	isJSON  bool
 	hasRows bool // the file has rows instead of lines
 	closers []io.Closer
 }
@@ -164,7 +165,7 @@ func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
 // open decompresses a file, and reads it as text or through a Source.
 func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 	file := regularFile(in)
-	raw, packed, err := decompress(bufio.NewReaderSize(in, firstBuffer))
+	raw, packed, err := decompress(in)
 	if err != nil {
 		return nil, err
 	}
@@ -172,14 +173,14 @@ func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 		file = nil
 		defer func() { r.about += ", " + packed }()
 	}
-	format := sourceFormat(peekStart(raw, 5), r.name, o)
+	format := sourceFormat(raw, r.name, o)
 	if o.Sheet != "" && format != XLSX {
 		return nil, errors.New("is not a workbook, so it has no sheets: remove --sheet")
 	}
 	if format != Auto {
 		return r.openSource(raw, file, format, o)
 	}
-	t, encoding, err := openText(raw, o.Encoding, o.MaxRecord)
+	t, encoding, err := r.openText(raw, o)
 	if err != nil {
 		return nil, err
 	}
@@ -192,10 +193,11 @@ func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 
 // openFormat detects the format of a text, and returns its scanner.
 func (r *Reader) openFormat(t *textBuffer, o *ReaderOptions) (scanner, error) {
-	format, err := detect(t, r.name, o)
+	format, err := r.detect(t, o)
 	if err != nil {
 		return nil, err
 	}
+	r.isJSON = format == JSON || format == Lines
 	switch format {
 	case CSV, TSV:
 		return r.openTable(t, format, o)
@@ -204,7 +206,11 @@ func (r *Reader) openFormat(t *textBuffer, o *ReaderOptions) (scanner, error) {
 		return newTextReader(t, o)
 	}
 	r.about = "JSON"
-	return &jsonReader{t: t, r: r, o: o, isJSON: format == JSON}, nil
+	values := &jsonReader{t: t, r: r, o: o, isJSON: format == JSON}
+	if o.Type.Kind < List {
+		return values, nil
+	}
+	return &fitter{scanner: values, r: r, typ: o.Type, max: o.MaxRecord}, nil
 }
 
 // Next returns the next record, or io.EOF after the last one. Other errors are *FileError.
@@ -222,6 +228,14 @@ func (r *Reader) Layout() string { return r.about }
 // Notes returns remarks about the detected format for the user. They are complete after the
 // last record.
 func (r *Reader) Notes() []string { return r.notes }
+
+// IsJSON reports whether the file holds JSON values, not rows or lines of text.
+func (r *Reader) IsJSON() bool { return r.isJSON }
+
+// note adds a remark for the user.
+func (r *Reader) note(format string, args ...any) {
+	r.notes = append(r.notes, fmt.Sprintf(format, args...))
+}
 
 // Close releases temporary files. It does not close the file that NewReader got.
 func (r *Reader) Close() (err error) {

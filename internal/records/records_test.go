@@ -217,7 +217,7 @@ func TestTables(t *testing.T) {
 		{text: "a,b\n1,\"x\n" + strings.Repeat("3,4\n", 1000), o: ReaderOptions{MaxRecord: 1000}, err: "more than 1000 bytes"},
 		{text: "a,b\n1,2\n3\n", want: "{\"a\":\"1\",\"b\":\"2\"}\n", err: "line 3 has 1 columns, the header has 2"},
 		{text: "a,b\n1,2\n3,4,5\n", want: "{\"a\":\"1\",\"b\":\"2\"}\n", err: "line 3 has 3 columns, the header has 2"},
-		{text: "n\n1.234\n", typ: "struct{N float64}{}", err: `line 2 cannot be read: column "n": "1.234" can be 1.234 or 1234: --decimal`},
+		{text: "n;m\n1.234;1\n", typ: "struct{N float64}{}", err: `line 2 cannot be read: column "n": "1.234" can be 1.234 or 1234: --decimal`},
 		{text: "n\n1.234\n", typ: "struct{N float64}{}", o: ReaderOptions{Decimal: ','}, want: "{\"N\":1234}\n"},
 		{text: "n\n1.234\n", typ: "struct{N float64}{}", o: ReaderOptions{Decimal: '.'}, want: "{\"N\":1.234}\n"},
 		{text: "n\n1.5\n\"1,5\"\n", typ: "struct{N float64}{}", want: "{\"N\":1.5}\n", err: "does not fit the decimal sign"},
@@ -318,6 +318,7 @@ func TestFromUTF16(t *testing.T) {
 
 // Files that cannot be read exactly are refused with the reason.
 func TestRefusedFiles(t *testing.T) {
+	cut := gzipped(t, "{\"a\":1}\n")
 	for _, c := range []sample{
 		{name: "a.csv", text: "id,name\n1,Anna\n2,Jos\xe9 M\n", err: `line 3 is not UTF-8 (byte 0xe9): name the encoding with --encoding; --encoding windows-1252 reads it as "2,José M"`},
 		{name: "a.csv", text: "r\xe9gion,n\n1,2\n", typ: "struct{N int}{}", err: "line 1 is not UTF-8"},
@@ -329,8 +330,8 @@ func TestRefusedFiles(t *testing.T) {
 		{name: "a.txt", text: "\x81\x20\n", o: ReaderOptions{Encoding: "shift_jis"}, err: "shift_jis does not define"},
 		{name: "a.txt", text: "x\n", o: ReaderOptions{Encoding: "klingon"}, err: `--encoding "klingon" is not known`},
 		{name: "a.csv", text: "PK\x03\x04zip", err: "workbook"},
-		{name: "a.json", text: "PAR1xxxx", err: "Parquet"},
-		{name: "a.json.gz", text: gzipped(t, "{\"a\":1}\n")[:20], want: "{\"a\":1}\n", err: "the gzip file is not complete"},
+		{name: "a.json", text: "PAR1\x15xxx", err: "Parquet"},
+		{name: "a.json.gz", text: cut[:len(cut)-4], want: "{\"a\":1}\n", err: "the gzip file is not complete"},
 	} {
 		if c.name == "a.txt" && c.err == "" {
 			c.want = "\"＝\"\n"
@@ -453,7 +454,7 @@ func FuzzRecords(f *testing.F) {
 }
 
 func TestRowOfSumsIsReported(t *testing.T) {
-	for text, notes := range map[string]int{"a,n\nx,1\nTotal,1\n,\n": 1, "a,n\nTotal,1\nx,1\n": 0} {
+	for text, notes := range map[string]int{"a,n\nx,1\nTotal,1\n\n": 1, "a,n\nTotal,1\nx,1\n": 0} {
 		got, r, err := read("t.csv", text, ReaderOptions{})
 		if err != nil {
 			t.Fatal(err)

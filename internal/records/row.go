@@ -2,8 +2,6 @@ package records
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
 	"slices"
 	"unicode/utf8"
 )
@@ -23,6 +21,8 @@ type row struct {
 	cells      []Cell
 	line       int
 	size       int    // bytes, with the end of the line
+	lines      int    // the number of lines, if a quoted cell joins lines that could each be a row
+	exact      []byte // the record that farm wrote into this row, if a Source knows it
 	afterQuote string // the text after a closing quotation mark, if it is a mistake
 }
 
@@ -141,25 +141,37 @@ func (s *textRows) next() (row, error) {
 		r.line = t.line
 		switch {
 		case end == rowWrong:
-			return row{}, at(t.line, "has %s after a closing quotation mark: double the marks inside a field, or use --no-quotes", quote(r.afterQuote))
+			return row{}, at(t.line, "has %s after a closing quotation mark: put the whole field in marks and double those inside it; or, if no field is in marks, use --no-quotes", quote(r.afterQuote))
 		case end == rowTooWide:
 			return row{}, at(t.line, "has more than %d columns: %w", MaxColumns, ErrLimit)
 		case end == rowComplete && r.size > t.max:
 			return row{}, t.tooLong(t.line)
 		case end == rowComplete:
+			r.lines = s.joinedLines(b[:r.size], len(r.cells))
 			t.skip(r.size)
 			return r, nil
+		case len(b) > t.max && bytes.IndexByte(b[:t.max], '"') >= 0:
+			return row{}, at(t.line, "begins a record of more than %d bytes, or has a quotation mark that is not closed: %w", t.max, ErrLimit)
 		case t.ended():
 			return row{}, at(t.line, "has a quotation mark that is never closed (--no-quotes reads the marks as text)")
 		}
 		t.fill(2 * len(b)) // reads much text at once, so that a long row is not parsed many times
-		if len(t.unread()) > len(b) || t.ended() {
-			continue
+		if len(t.unread()) == len(b) && !t.ended() {
+			return row{}, t.failure()
 		}
-		err := t.failure()
-		if errors.Is(err, ErrLimit) && bytes.IndexByte(t.unread(), '"') >= 0 {
-			return row{}, fmt.Errorf("%w (a quotation mark may not be closed)", err)
-		}
-		return row{}, err
 	}
+}
+
+// joinedLines returns the number of lines in the text of a row, if there are several and each has
+// enough separators to be a row itself. Otherwise it returns 0.
+func (s splitter) joinedLines(text []byte, cells int) (n int) {
+	if i := bytes.IndexByte(text, '\n'); i < 0 || i == len(text)-1 {
+		return 0
+	}
+	for line := range bytes.Lines(text) {
+		if n++; len(trimBlank(line)) > 0 && bytes.Count(line, []byte(string(s.separator))) < cells-1 {
+			return 0
+		}
+	}
+	return n
 }

@@ -1,8 +1,9 @@
 package records
 
 import (
-	"bytes"
+	"bufio"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -30,6 +31,13 @@ type Source interface {
 	Notes() []string
 	// Close releases what the source holds. It does not close the file.
 	Close() error
+}
+
+// RecordSource is a Source that can know the records from which farm wrote its rows.
+type RecordSource interface {
+	Source
+	// Record returns the record of the latest row, or nil if another program wrote the file.
+	Record() json.RawMessage
 }
 
 // SourceOptions are the options that concern a Source.
@@ -60,19 +68,19 @@ const (
 	NullCell                   // nothing
 	JSONCell                   // a JSON array or object
 	BytesCell                  // any bytes
+	TimeCell                   // a time without a zone: 2024-01-31 or 2024-01-31T18:00:00.5
 )
 
-// sourceFormat returns the format of a file that needs a Source, or Auto for text. head is the
-// beginning of the file.
-func sourceFormat(head []byte, path string, o *ReaderOptions) Format {
+// sourceFormat returns the format of a file that needs a Source, or Auto for text.
+func sourceFormat(raw *bufio.Reader, path string, o *ReaderOptions) Format {
 	switch format := cmp.Or(o.Format, FormatOf(path)); {
 	case format == XLSX, format == Parquet:
 		return format
 	case format != Auto:
 		return Auto
-	case bytes.HasPrefix(head, []byte("PK\x03\x04")):
+	case begins(raw, zipSignature):
 		return XLSX
-	case bytes.HasPrefix(head, []byte("PAR1\x15")): // the last byte begins a page or the footer
+	case begins(raw, parquetSignature):
 		return Parquet
 	}
 	return Auto
@@ -136,7 +144,8 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 	r.hasRows = true
 	rows := &sourceRows{source: source, r: r, max: o.MaxRecord}
 	rows.tell()
-	table := &tableReader{r: r, rows: rows, max: o.MaxRecord, typ: o.Type, conv: converter{notation{byte(o.Decimal)}, o.Missing}, ragged: true}
+	table := r.newTable(rows, o)
+	table.ragged = true
 	sample, err := rows.sample()
 	if err != nil {
 		return nil, err
@@ -155,9 +164,9 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 		if o.Header != 0 {
 			return nil, fmt.Errorf("has the format %s, which stores the names of its columns: remove --header", format)
 		}
-		table.schema = true
+		table.schema, table.literal = true, true
 		for _, name := range columns {
-			names = append(names, Cell{Text: name})
+			names = append(names, Cell{Text: name, quoted: true})
 		}
 	}
 	if err := table.begin(names, sample, o); err != nil {
@@ -226,6 +235,9 @@ func (s *sourceRows) read() (row, error) {
 	}
 	r := row{cells: cells, line: number, size: len(cells)}
 	r.pad(1)
+	if source, ok := s.source.(RecordSource); ok {
+		r.exact = slices.Clone(source.Record())
+	}
 	for _, c := range cells {
 		r.size += len(c.Text)
 	}

@@ -2,11 +2,11 @@ package records
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"slices"
-	"strings"
-	"unicode"
 )
 
 // rowReader reads the rows of a table. It returns a row without cells after the last one.
@@ -16,16 +16,26 @@ type rowReader interface {
 
 // tableReader reads the rows of a table as objects.
 type tableReader struct {
-	r       *Reader // for its notes
-	rows    rowReader
-	max     int  // largest size of a record
-	ragged  bool // rows may lack empty cells at their end
-	schema  bool // the names of the columns are not in a row, and every row is a record
-	typ     *Type
-	conv    converter
-	header  int // line number of the header; 0: none
-	columns []column
-	last    row // the latest row that became a record
+	r      *Reader // for its notes
+	rows   rowReader
+	held   *row // a row that rows has returned, but that is not a record yet
+	max    int  // largest size of a record
+	ragged bool // rows may lack empty cells at their end
+	schema bool // the names of the columns are not in a row, and every row is a record
+	typ    *Type
+	conv   converter
+
+	header   int  // line number of the header; 0: none
+	guessed  bool // no option has named that line
+	numbered bool // the columns are column1, column2 and so on
+	marks    bool // only cells that need them have quotation marks, so "" differs from no value
+	literal  bool // "" in the header is a name
+	columns  []column
+
+	last    row             // the latest row that became a record
+	noted   map[string]bool // the formats of the notes that noteOnce has added
+	blank   int             // line of the first empty line in a table of one column
+	skipped struct{ rows, first int }
 }
 
 // column is a column of a table.
@@ -34,51 +44,69 @@ type column struct {
 	key     []byte // the name in JSON and a colon
 	typ     *Type  // nil: the function has no field for this column
 	unnamed bool   // the header has no name for it: empty cells are omitted
+	base64  bool   // its texts are bytes in base64
 }
 
+func (r *Reader) newTable(rows rowReader, o *ReaderOptions) *tableReader {
+	return &tableReader{r: r, rows: rows, max: o.MaxRecord, typ: o.Type, conv: newConverter(o), noted: map[string]bool{}}
+}
+
+// openTable detects the layout of a CSV or TSV file, and returns its scanner.
 func (r *Reader) openTable(t *textBuffer, f Format, o *ReaderOptions) (scanner, error) {
 	split := &textRows{splitter{o.Separator, o.NoQuotes}, t}
-	b := &tableReader{r: r, rows: split, max: o.MaxRecord, typ: o.Type, conv: converter{notation{byte(o.Decimal)}, o.Missing}}
-	if line, n, err := t.peekLine(); err == nil {
+	b := r.newTable(split, o)
+	if line, n, err := t.peekLine(); err == nil && o.Header != t.line {
 		if sep, ok := separatorLine(line); ok {
 			t.skip(n)
-			if split.separator == 0 {
-				split.separator = sep
-			}
+			split.separator = cmp.Or(split.separator, sep)
 		}
 	}
+	t.skipTo(o.Header)
 	sample := t.sample()
 	if t.err != nil && !t.ended() { // the layout of an incomplete sample may be wrong
 		return nil, t.err
 	}
-	if f == TSV && split.separator == 0 && (o.Format == TSV || bytes.IndexByte(sample, '\t') >= 0) {
-		split.separator = '\t'
-	}
-	if split.separator == 0 && isNumberColumn(sample, o) {
-		split.separator = ';'
-	}
+	var err error
 	if split.separator == 0 {
-		sep, err := findSeparator(sample, t.line, o.NoQuotes)
-		if err != nil {
+		if split.separator, err = b.chooseSeparator(sample, t.line, f, o); err != nil {
 			return nil, err
 		}
-		split.separator = sep
 	}
-	rows, _ := split.sampleRows(sample, t.line)
+	rows := split.sampleRows(sample, t.line)
+	asWritten := t.plain && !bytes.HasSuffix(sample, []byte("\r\n")) // a TableWriter may have written it
 	names, err := b.names(rows, o.Header)
 	if err != nil {
 		return nil, err
 	}
+	switch {
+	case split.separator == ',' && len(names) > 1:
+		b.conv.numbers.usual = allFloats
+	case asWritten && (split.separator == '\t' || len(names) == 1):
+		b.conv.numbers.usual = shortFloats
+	}
+	b.marks = !quotesNeedlessly(b.data(rows))
+	b.literal = asWritten && b.marks
 	if err := b.begin(names, rows, o); err != nil {
 		return nil, err
+	}
+	if b.literal {
+		b.findBase64(b.data(rows))
 	}
 	r.about = b.describe(split.separator)
 	return b, nil
 }
 
+// data returns the rows below the header.
+func (b *tableReader) data(rows []row) []row {
+	for len(rows) > 0 && rows[0].line <= b.header {
+		rows = rows[1:]
+	}
+	return rows
+}
+
 // begin prepares the reading of records from the names of the columns and the first rows.
 func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
-	if err := b.match(names); err != nil {
+	if err := b.match(names, rows); err != nil {
 		return err
 	}
 	for _, c := range b.columns {
@@ -86,60 +114,35 @@ func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 			return at(max(b.header, 1), "has the column %s, but %s has no such field (--strict)", quote(c.name), b.typ.Name)
 		}
 	}
-	b.learn(rows)
+	b.learn(b.data(rows))
+	b.noteUnusedHeader(names)
 	return nil
 }
 
-// names reads the header and returns the names of the columns.
-func (b *tableReader) names(rows []row, line int) ([]Cell, error) {
-	if line == NoHeader {
-		cells, _ := width(rows)
-		return make([]Cell, cells), nil
-	}
-	if line == 0 {
-		h, err := findHeader(rows, func(name string) bool { return b.typ.Kind == Struct && b.typ.field(name) != nil })
-		if err != nil {
-			return nil, err
-		}
-		if line = h.line; line > h.first {
-			b.r.notes = append(b.r.notes, fmt.Sprintf("the table begins on line %d, below a title (--header %d takes the first line as the header)", line, h.first))
-		}
-	}
-	for {
-		r, err := b.rows.next()
-		switch {
-		case err != nil:
-			return nil, err
-		case r.cells == nil && line > 0:
-			return nil, fmt.Errorf("has no row that begins on line %d (--header)", line)
-		case r.cells == nil:
-			return nil, nil
-		case r.line == line, line == 0 && !r.empty(): // the sample may end in the header
-			b.header = r.line
-			return r.cells, nil
-		}
-	}
-}
-
 // match assigns each column its name and the type that the function expects.
-func (b *tableReader) match(names []Cell) error {
+func (b *tableReader) match(names []Cell, sample []row) error {
 	used := map[string]bool{}
 	for _, c := range names {
 		used[c.Text] = true
 	}
 	seen := map[string]bool{}
+	b.numbered = true
 	for i, c := range names {
 		col := column{name: c.Text, typ: &Type{Kind: Any}}
-		if c.Text == "" {
+		if c.Text == "" && (!c.quoted || !b.literal || seen[""] || b.typ.Kind == Struct) {
 			col.unnamed = b.header > 0
 			col.name = unusedName(fmt.Sprintf("column%d", i+1), used)
 		} else if seen[c.Text] {
 			col.name = unusedName(c.Text, used)
-			b.r.notes = append(b.r.notes, fmt.Sprintf("two columns are called %s: column %d is %s here", quote(c.Text), i+1, quote(col.name)))
+			b.r.note("two columns are called %s: column %d is %s here", quote(c.Text), i+1, quote(col.name))
 		}
 		seen[col.name] = true
+		b.numbered = b.numbered && col.name == fmt.Sprintf("column%d", i+1)
 		col.key = append(appendText(nil, col.name), ':')
 		b.columns = append(b.columns, col)
+	}
+	if b.typ.takesJSON() && len(b.columns) > 1 {
+		b.typ = &Type{Kind: Any}
 	}
 	switch b.typ.Kind {
 	case Any:
@@ -148,7 +151,7 @@ func (b *tableReader) match(names []Cell) error {
 			b.columns[i].typ = b.typ.Elem
 		}
 	case Struct:
-		return b.matchFields()
+		return b.matchFields(sample)
 	default:
 		if !b.typ.Kind.scalar() || len(b.columns) > 1 {
 			return at(max(b.header, 1), "begins a table of %d columns, and the function takes %s: a row needs a struct, a map or any", len(b.columns), b.typ.Name)
@@ -170,90 +173,37 @@ func unusedName(name string, used map[string]bool) string {
 	return out
 }
 
-// matchFields assigns columns to the fields of a struct, or to parameters.
-func (b *tableReader) matchFields() error {
-	if len(b.columns) == 0 {
-		return nil
-	}
-	filled := map[*Field]bool{}
-	for i := range b.columns {
-		b.columns[i].typ = nil
-	}
-	for _, exact := range []bool{true, false} { // exact matches have priority
-		for i := range b.columns {
-			col := &b.columns[i]
-			f := b.typ.field(col.name)
-			if f == nil || filled[f] || col.typ != nil || exact && f.Name != col.name {
-				continue
-			}
-			filled[f] = true
-			col.typ, col.key = f.Type, append(appendText(nil, f.Name), ':')
-		}
-	}
-	for _, c := range b.columns {
-		if c.typ == nil && slices.ContainsFunc(b.typ.Private, func(name string) bool { return strings.EqualFold(name, c.name) }) {
-			return at(max(b.header, 1), "has the column %s, but its field is not exported: begin the name of the field with a capital letter", quote(c.name))
-		}
-	}
-	var missing []string
-	for i := range b.typ.Fields {
-		if f := &b.typ.Fields[i]; !filled[f] {
-			missing = append(missing, f.Name)
-		}
-	}
-	if len(missing) == 0 {
-		return nil
-	}
-	names := make([]string, len(b.columns))
-	for i, c := range b.columns {
-		names[i] = c.name
-	}
-	what := fmt.Sprintf("no column is called %s; the columns are %s", strings.Join(missing, ", "), quote(strings.Join(names, ", ")))
-	if !b.typ.Tuple {
-		what += suggestTag(missing, names)
-	}
-	if b.typ.Tuple || len(filled) == 0 {
-		return at(max(b.header, 1), "is the header of a table: %s", what)
-	}
-	b.r.notes = append(b.r.notes, what)
-	return nil
-}
-
-// suggestTag returns advice for the first field whose name differs from the name of a column only
-// in spaces, punctuation and case. It returns "" if there is no such field.
-func suggestTag(fields, columns []string) string {
-	for _, column := range columns {
-		words := strings.FieldsFunc(column, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
-		for _, field := range fields {
-			if strings.EqualFold(field, strings.Join(words, "")) {
-				return fmt.Sprintf("; give %s the tag `json:%q`", field, column)
-			}
-		}
-	}
-	return ""
-}
-
-// totalLabels are the usual first cells of a spreadsheet's row of sums.
-var totalLabels = []string{"total", "totals", "grand total", "sum"}
-
-// noteTotal warns if the last row seems to hold sums, which a job would count a second time.
-func (b *tableReader) noteTotal() {
-	if r := b.last; !b.schema && len(r.cells) > 1 && slices.Contains(totalLabels, strings.ToLower(strings.TrimSuffix(r.cells[0].Text, ":"))) {
-		b.r.notes = append(b.r.notes, fmt.Sprintf("line %d begins with %s, and farm reads it as a record: remove the line if it holds sums", r.line, quote(r.cells[0].Text)))
-	}
-	b.last = row{}
-}
-
 // learn determines the decimal sign from the numbers in the first rows.
 func (b *tableReader) learn(rows []row) {
 	for _, r := range rows {
-		if r.line <= b.header {
-			continue
-		}
 		for i, c := range r.cells {
 			if c.Kind == TextCell && i < len(b.columns) && b.columns[i].typ != nil && (b.columns[i].typ.Kind == Integer || b.columns[i].typ.Kind == Float) {
 				b.conv.numbers.learn(c.Text)
 			}
+		}
+	}
+}
+
+// findBase64 finds the columns for []byte that hold base64, as a TableWriter writes bytes. Without
+// padding, base64 cannot be told from words.
+func (b *tableReader) findBase64(rows []row) {
+	for i := range b.columns {
+		col := &b.columns[i]
+		if col.typ == nil || col.typ.Kind != Bytes || col.typ.array {
+			continue
+		}
+		all, some, padded := true, false, false
+		for _, r := range rows {
+			if i < len(r.cells) && r.cells[i].Text != "" {
+				text := r.cells[i].Text
+				_, err := base64.StdEncoding.Strict().DecodeString(text)
+				all, some, padded = all && err == nil, true, padded || text[len(text)-1] == '='
+			}
+		}
+		if col.base64 = all && padded; col.base64 {
+			b.r.note("column %s holds base64, so %s gets the decoded bytes; a string gets the text", quote(col.name), col.typ.Name)
+		} else if all && some {
+			b.r.note("column %s may hold base64, but %s gets the text; JSON Lines keeps bytes exactly", quote(col.name), col.typ.Name)
 		}
 	}
 }
@@ -279,26 +229,48 @@ func (b *tableReader) describe(separator rune) string {
 
 func (b *tableReader) next() (Record, error) {
 	for {
-		r, err := b.rows.next()
+		r, err := b.nextRow()
 		switch {
 		case err != nil:
 			return Record{}, err
 		case r.cells == nil:
-			b.noteTotal()
+			b.noteEnd()
 			return Record{}, io.EOF
-		case r.empty() && !b.schema && !(len(b.columns) == 1 && r.cells[0].quoted):
+		case b.skips(&r):
+			b.noteEmpty(&r)
 			continue
 		}
 		if err := b.checkWidth(&r); err != nil {
 			return Record{}, err
 		}
-		b.last = r
+		b.noteRow(&r)
 		out, err := b.record(r)
+		if err != nil && r.empty() && !b.schema && !b.typ.Tuple { // a TableWriter writes null like this
+			b.noteOnce("line %d has no values, so its record is null, which a function gets as the zero value", r.line)
+			out, err = []byte("null"), nil
+		}
 		if err == nil && len(out) > b.max {
 			err = tooLong(r.line, b.max)
 		}
 		return Record{out, r.line}, err
 	}
+}
+
+func (b *tableReader) nextRow() (row, error) {
+	if r := b.held; r != nil {
+		b.held = nil
+		return *r, nil
+	}
+	return b.rows.next()
+}
+
+// skips reports whether r is an empty row. Quotation marks make such a row a record.
+func (b *tableReader) skips(r *row) bool {
+	if b.schema || !r.empty() {
+		return false
+	}
+	quoted := slices.ContainsFunc(r.cells, func(c Cell) bool { return c.quoted })
+	return !quoted || len(r.cells) != len(b.columns) || !b.marks && len(b.columns) > 1
 }
 
 // checkWidth returns an error if a row does not have a cell for each column.
@@ -322,38 +294,68 @@ func (b *tableReader) checkWidth(r *row) error {
 
 // record returns a row as the JSON that the function takes.
 func (b *tableReader) record(r row) ([]byte, error) {
-	var err error
-	if b.typ.Kind.scalar() {
-		out, err := b.conv.appendCell(nil, r.cells[0], b.typ)
-		return out, b.columnError(r.line, 0, err)
-	}
-	if b.typ.Tuple {
+	switch {
+	case b.takes(r.exact):
+		return b.typ.appendRenamed(nil, r.exact), nil
+	case b.typ.Kind.scalar():
+		return b.appendCell(nil, &r, 0)
+	case b.typ.Tuple:
 		return b.arguments(r)
+	case b.typ.Kind == List:
+		return b.list(r)
 	}
-	list := b.typ.Kind == List
+	var err error
 	out := []byte{'{'}
-	if list {
-		out[0] = '['
-	}
 	for i, c := range r.cells {
 		col := &b.columns[i]
-		if col.typ == nil || b.conv.isMissing(c.Text) && !list && (col.unnamed || b.typ.Kind == Map && col.typ.Kind != Any && col.typ.Kind != String && !col.typ.Pointer) {
+		if col.typ == nil || b.conv.isMissing(c.Text) && (col.unnamed || b.typ.Kind == Map && col.typ.Kind != Any && col.typ.Kind != String && !col.typ.Pointer) {
 			continue
 		}
 		if len(out) > 1 {
 			out = append(out, ',')
 		}
-		if !list {
-			out = append(out, col.key...)
+		if out, err = b.appendCell(append(out, col.key...), &r, i); err != nil {
+			return nil, err
 		}
-		if out, err = b.conv.appendCell(out, c, col.typ); err != nil {
-			return nil, b.columnError(r.line, i, err)
-		}
-	}
-	if list {
-		return append(out, ']'), nil
 	}
 	return append(out, '}'), nil
+}
+
+// takes reports whether the function can take a record as it is, without converting its cells.
+func (b *tableReader) takes(record []byte) bool {
+	if len(record) == 0 || len(b.conv.missing) > 0 {
+		return false
+	}
+	switch k := b.typ.Kind; record[0] {
+	case 'n':
+		return true
+	case '{':
+		return k == Any || k == Map || k == Struct && !b.typ.Tuple || b.typ.takesJSON()
+	case '[':
+		return k == Any || k == List || b.typ.takesJSON()
+	default:
+		return k == Any || k.scalar()
+	}
+}
+
+// list returns a row as a JSON array. Lists of different lengths have numbered columns, and the
+// shorter ones end in empty cells.
+func (b *tableReader) list(r row) ([]byte, error) {
+	n := len(r.cells)
+	for b.numbered && (b.header > 0 || b.schema) && n > 0 && (r.cells[n-1] == Cell{} || n == 1 && r.empty() && !b.typ.Elem.isText()) {
+		n--
+	}
+	var err error
+	out := []byte{'['}
+	for i := range n {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		if out, err = b.appendCell(out, &r, i); err != nil {
+			return nil, err
+		}
+	}
+	return append(out, ']'), nil
 }
 
 // arguments returns a row as a JSON array of arguments, in the order of the parameters.
@@ -369,17 +371,28 @@ func (b *tableReader) arguments(r row) ([]byte, error) {
 				out = append(out, ',')
 			}
 			var err error
-			if out, err = b.conv.appendCell(out, r.cells[j], f.Type); err != nil {
-				return nil, b.columnError(r.line, j, err)
+			if out, err = b.appendCell(out, &r, j); err != nil {
+				return nil, err
 			}
 		}
 	}
 	return append(out, ']'), nil
 }
 
-func (b *tableReader) columnError(line, column int, err error) error {
-	if err == nil {
-		return nil
+// appendCell adds the JSON of cell i of a row to out.
+func (b *tableReader) appendCell(out []byte, r *row, i int) (_ []byte, err error) {
+	c, col := r.cells[i], &b.columns[i]
+	switch {
+	case c.quoted && c.Text == "" && b.marks && col.typ.Kind == String && !col.typ.Quoted && (i > 0 || !r.empty()):
+		return append(out, `""`...), nil
+	case col.base64 && !b.conv.isMissing(c.Text):
+		_, err = base64.StdEncoding.DecodeString(c.Text)
+		out = appendText(out, c.Text)
+	default:
+		out, err = b.conv.appendCell(out, c, col.typ)
 	}
-	return at(line, "cannot be read: column %s: %w", quote(b.columns[column].name), err)
+	if err != nil {
+		return nil, at(r.line, "cannot be read: column %s: %w", quote(col.name), err)
+	}
+	return out, nil
 }

@@ -7,21 +7,24 @@ import (
 	"io"
 )
 
-// textBuffer is a buffer over decoded text. It counts lines and holds at most max bytes.
+// textBuffer is a buffer over decoded text. It counts lines, and holds little more than one
+// record of max bytes or one sample. Where the reads of r end never shows in a result: the
+// buffer reports the end of the text, an error or its limit only to a caller that needs more text.
 type textBuffer struct {
-	r    io.Reader
-	buf  []byte
-	pos  int // the unread text is buf[pos:]
-	err  error
-	line int // line number of buf[pos], from 1
-	col  int // bytes of that line before buf[pos]
-	max  int
+	r     io.Reader
+	buf   []byte
+	pos   int // the unread text is buf[pos:]
+	err   error
+	line  int // line number of buf[pos], from 1
+	col   int // bytes of that line before buf[pos]
+	max   int
+	plain bool // the file is UTF-8 without a byte-order mark
 }
 
 const firstBuffer = 64 << 10
 
 func newTextBuffer(r io.Reader, most int) *textBuffer {
-	return &textBuffer{r: r, line: 1, max: most, buf: make([]byte, 0, firstBuffer)}
+	return &textBuffer{r: &steadyReader{r: r}, line: 1, max: most, buf: make([]byte, 0, firstBuffer)}
 }
 
 // unread returns the unread text in the buffer.
@@ -56,28 +59,19 @@ func (t *textBuffer) readMore() bool {
 		t.buf = t.buf[:copy(t.buf, t.buf[t.pos:])]
 		t.pos = 0
 	}
-	if len(t.buf) > t.max {
+	window := max(t.max, sampleBytes) + 1
+	if len(t.buf) == window {
 		return false
 	}
 	if len(t.buf) == cap(t.buf) {
-		grown := make([]byte, len(t.buf), 2*cap(t.buf))
+		grown := make([]byte, len(t.buf), min(2*cap(t.buf), window))
 		copy(grown, t.buf)
 		t.buf = grown
 	}
-	const patience = 100 // as in package bufio
-	for range patience {
-		n, err := t.r.Read(t.buf[len(t.buf):cap(t.buf)])
-		t.buf = t.buf[:len(t.buf)+n]
-		t.err = err
-		if n > 0 {
-			return true
-		}
-		if err != nil {
-			return false
-		}
-	}
-	t.err = io.ErrNoProgress
-	return false
+	var n int
+	n, t.err = t.r.Read(t.buf[len(t.buf):cap(t.buf)])
+	t.buf = t.buf[:len(t.buf)+n]
+	return n > 0
 }
 
 // failure returns the reason why readMore returned false. It returns nil at the end of the
@@ -109,7 +103,7 @@ func (t *textBuffer) ended() bool { return errors.Is(t.err, io.EOF) }
 
 // sample returns the next complete lines, up to sampleBytes.
 func (t *textBuffer) sample() []byte {
-	t.fill(sampleBytes)
+	t.fill(sampleBytes + 1)
 	b := t.unread()
 	if t.ended() && len(b) <= sampleBytes {
 		return b
@@ -177,6 +171,18 @@ func (t *textBuffer) skipBlankLines() error {
 			return err
 		case err != nil || len(trimBlank(line)) > 0:
 			return nil //nolint:nilerr // whoever reads the line gets the error
+		}
+		t.skip(n)
+	}
+}
+
+// skipTo skips the lines before the given one. It stops at an error, which the next read
+// returns again.
+func (t *textBuffer) skipTo(line int) {
+	for t.line < line {
+		_, n, err := t.peekLine()
+		if err != nil {
+			return
 		}
 		t.skip(n)
 	}

@@ -2,9 +2,6 @@ package records
 
 import (
 	"go/types"
-	"reflect"
-	"slices"
-	"strings"
 )
 
 // Kind determines how the text of a cell becomes JSON.
@@ -36,17 +33,29 @@ type Type struct {
 	Unsigned bool
 	Pointer  bool // nil stands for a missing value
 	Quoted   bool // the JSON is inside a string, because the field has the tag option "string"
+	Optional bool // JSON omits the zero value, because the field has the option omitempty or omitzero
 	Elem     *Type
 	Fields   []Field  // fields of a Struct, or the parameters of a function that has several
 	Private  []string // names of the unexported fields of a Struct, which JSON cannot set
 	Tuple    bool     // Fields are parameters, and the JSON is an array
+	Hidden   []string // names of the fields of a Struct that JSON cannot set, because others have the same name
+
+	method  jsonMethod
+	array   bool // Bytes is an array, which JSON writes as a list of numbers
+	renames bool // the type or a part of it has a Field with a Tag
 }
 
-// Field is a field of a struct, or a parameter.
-type Field struct {
-	Name string // name in JSON
-	Type *Type
-}
+// jsonMethod is the way in which a type reads JSON by itself.
+type jsonMethod uint8
+
+const (
+	noMethod  jsonMethod = iota
+	ownMethod            // it has a method UnmarshalJSON
+	rawMethod            // it is json.RawMessage
+)
+
+// takesJSON reports whether a type of the kind String may accept other JSON than strings.
+func (t *Type) takesJSON() bool { return t.method != noMethod }
 
 // isText reports whether the type accepts any text.
 func (t *Type) isText() bool { return t.Kind == Any || t.Kind == String || t.Kind == Bytes }
@@ -70,7 +79,8 @@ func Parameters(sig *types.Signature) *Type {
 	}
 	t := &Type{Kind: Struct, Tuple: params.Len() > 1, Name: "a function of several parameters"}
 	for v := range params.Variables() {
-		t.Fields = append(t.Fields, Field{v.Name(), TypeOf(v.Type())})
+		f := Field{Name: v.Name(), Type: TypeOf(v.Type())}
+		t.Fields, t.renames = append(t.Fields, f), t.renames || f.Type.renames
 	}
 	if params.Len() == 0 {
 		return &Type{Kind: Any}
@@ -101,17 +111,23 @@ func describe(t types.Type, depth int) *Type {
 		elem.Name, elem.Pointer = name, true
 		return &elem
 	}
-	switch {
-	case name == "time.Time":
+	switch path := types.TypeString(types.Unalias(t), nil); {
+	case path == "time.Time":
 		out.Kind = Time
 		return out
-	case name == "big.Int":
+	case path == "math/big.Int":
 		out.Kind = Integer
 		return out
-	case name == "json.Number":
+	case path == "encoding/json.Number":
 		out.Kind = Float
 		return out
-	case hasMethod(t, "UnmarshalJSON"), hasMethod(t, "UnmarshalText"):
+	case path == "encoding/json.RawMessage", path == "encoding/json/jsontext.Value":
+		out.Kind, out.method = String, rawMethod
+		return out
+	case hasMethod(t, "UnmarshalJSON"):
+		out.Kind, out.method = String, ownMethod
+		return out
+	case hasMethod(t, "UnmarshalText"):
 		out.Kind = String
 		return out
 	}
@@ -123,12 +139,14 @@ func describe(t types.Type, depth int) *Type {
 			out.Kind = Any
 		}
 	case *types.Map:
-		if key, ok := u.Key().Underlying().(*types.Basic); ok && key.Info()&types.IsString != 0 {
+		if key, ok := u.Key().Underlying().(*types.Basic); ok && key.Info()&(types.IsString|types.IsInteger) != 0 {
 			out.Kind, out.Elem = Map, describe(u.Elem(), depth+1)
+			out.renames = out.Elem.renames
 		}
 	case *types.Slice:
 		out.list(u.Elem(), depth)
 	case *types.Array:
+		out.array = true
 		out.list(u.Elem(), depth)
 	case *types.Struct:
 		out.Kind = Struct
@@ -139,7 +157,7 @@ func describe(t types.Type, depth int) *Type {
 
 func (t *Type) basic(b *types.Basic) {
 	switch info := b.Info(); {
-	case info&types.IsString != 0:
+	case info&(types.IsString|types.IsComplex) != 0:
 		t.Kind = String
 	case info&types.IsBoolean != 0:
 		t.Kind = Bool
@@ -153,51 +171,10 @@ func (t *Type) basic(b *types.Basic) {
 
 func (t *Type) list(elem types.Type, depth int) {
 	t.Kind, t.Elem = List, describe(elem, depth+1)
+	t.renames = t.Elem.renames
 	if t.Elem.Kind == Integer && t.Elem.Unsigned && t.Elem.Bits == 8 {
 		t.Kind = Bytes
 	}
-}
-
-// fields adds the fields of a struct with their JSON names, including the fields of
-// embedded structs.
-func (t *Type) fields(s *types.Struct, depth int) {
-	var promoted []Field
-	for i := range s.NumFields() {
-		f := s.Field(i)
-		tag := reflect.StructTag(s.Tag(i)).Get("json")
-		name, options, _ := strings.Cut(tag, ",")
-		if tag == "-" {
-			continue
-		}
-		inner := describe(f.Type(), depth+1)
-		if f.Embedded() && name == "" && inner.Kind == Struct {
-			promoted = append(promoted, inner.Fields...)
-			continue
-		}
-		if !f.Exported() && (!f.Embedded() || inner.Kind != Struct) {
-			t.Private = append(t.Private, f.Name())
-			continue
-		}
-		if name == "" {
-			name = f.Name()
-		}
-		inner.Quoted = slices.Contains(strings.Split(options, ","), "string") && isBasic(f.Type())
-		t.Fields = append(t.Fields, Field{name, inner})
-	}
-	for _, f := range promoted {
-		if hidden := slices.ContainsFunc(t.Fields, func(outer Field) bool { return outer.Name == f.Name }); !hidden {
-			t.Fields = append(t.Fields, f)
-		}
-	}
-}
-
-// isBasic reports whether t is a basic type or a pointer to one.
-func isBasic(t types.Type) bool {
-	if p, ok := t.(*types.Pointer); ok {
-		t = p.Elem()
-	}
-	_, ok := t.Underlying().(*types.Basic)
-	return ok
 }
 
 func hasMethod(t types.Type, name string) bool {
@@ -207,20 +184,4 @@ func hasMethod(t types.Type, name string) bool {
 	obj, _, _ := types.LookupFieldOrMethod(t, true, nil, name)
 	_, ok := obj.(*types.Func)
 	return ok
-}
-
-// field returns the field for a column: the one with the same name, or otherwise one that
-// differs only in upper and lower case, as in encoding/json.
-func (t *Type) field(column string) *Field {
-	for i := range t.Fields {
-		if t.Fields[i].Name == column {
-			return &t.Fields[i]
-		}
-	}
-	for i := range t.Fields {
-		if strings.EqualFold(t.Fields[i].Name, column) {
-			return &t.Fields[i]
-		}
-	}
-	return nil
 }

@@ -1,0 +1,194 @@
+package records
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"strings"
+)
+
+// members yields the keys and values of a valid JSON object, or the elements of an array with
+// nil keys. It yields nothing for other values.
+func members(b []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, value []byte) bool) {
+		if b[0] != '{' && b[0] != '[' {
+			return
+		}
+		rest := b[1 : len(b)-1]
+		for {
+			var key, value []byte
+			if b[0] == '{' {
+				key, rest = cutValue(rest)
+			}
+			if value, rest = cutValue(rest); len(value) == 0 || !yield(key, value) {
+				return
+			}
+		}
+	}
+}
+
+// cutValue splits a part of valid JSON after its first key or value.
+func cutValue(b []byte) (value, rest []byte) {
+	b = bytes.TrimLeft(b, blank+",:")
+	var f framer
+	for i, c := range b {
+		if f.ends(c) {
+			return trimBlank(b[:f.length(i)]), b[f.length(i):]
+		}
+	}
+	return trimBlank(b), nil
+}
+
+// keyText returns the text of a valid JSON string.
+func keyText(key []byte) string {
+	if bytes.IndexByte(key, '\\') < 0 {
+		return string(key[1 : len(key)-1])
+	}
+	var s string
+	_ = json.Unmarshal(key, &s) // it is valid
+	return s
+}
+
+// part returns the type of member i of a value, which has the given key or none. It also returns
+// the field of the key. Both are nil if the type has no such member.
+func (t *Type) part(i int, key []byte) (*Type, *Field) {
+	switch {
+	case t.Kind == List && key == nil, t.Kind == Map && key != nil:
+		return t.Elem, nil
+	case t.Tuple && key == nil && i < len(t.Fields):
+		return t.Fields[i].Type, nil
+	case t.Kind == Struct && !t.Tuple && key != nil:
+		if f := t.field(keyText(key)); f != nil {
+			return f.Type, f
+		}
+	}
+	return nil, nil
+}
+
+// appendRenamed appends a valid JSON value to b. It replaces each key that is the Tag of a field
+// by the field's Name.
+func (t *Type) appendRenamed(b, value []byte) []byte {
+	if t == nil || !t.renames || value[0] != '{' && value[0] != '[' {
+		return append(b, value...)
+	}
+	b = append(b, value[0])
+	i := 0
+	for key, member := range members(value) {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		inner, f := t.part(i, key)
+		if f != nil && f.Tag != "" {
+			key = appendText(nil, f.Name)
+		}
+		if key != nil {
+			b = append(append(b, key...), ':')
+		}
+		b = inner.appendRenamed(b, member)
+		i++
+	}
+	return append(b, value[len(value)-1])
+}
+
+// unfit returns an object of which no key fits its struct, and the type of this struct. It looks
+// at the value itself, and through lists and arguments. It returns nil if there is no such object.
+func (t *Type) unfit(value []byte) ([]byte, *Type) {
+	if t == nil || t.Kind != Struct && (t.Kind != List || t.Elem.Kind != Struct && t.Elem.Kind != List) {
+		return nil, nil
+	}
+	i := 0
+	for key, member := range members(value) {
+		inner, f := t.part(i, key)
+		if f != nil {
+			return nil, nil
+		}
+		if object, of := inner.unfit(member); object != nil {
+			return object, of
+		}
+		i++
+	}
+	if i > 0 && value[0] == '{' && t.Kind == Struct && !t.Tuple {
+		return value, t
+	}
+	return nil, nil
+}
+
+// fitter prepares JSON records for the type of the function, and reports keys that do not
+// reach it.
+type fitter struct {
+	scanner
+	r      *Reader
+	typ    *Type
+	max    int
+	begun  bool
+	unfits int // number of records with an object of which no key fits
+}
+
+func (f *fitter) next() (Record, error) {
+	rec, err := f.scanner.next()
+	if err != nil {
+		if f.unfits > 1 {
+			f.r.note("%d records have no key that fits a field", f.unfits)
+			f.unfits = 0
+		}
+		return rec, err
+	}
+	if object, t := f.typ.unfit(rec.JSON); object != nil {
+		if f.unfits++; f.unfits == 1 {
+			keys, list := keysOf(object)
+			advice := t.keyAdvice(keys)
+			if advice == "" && list != "" {
+				advice = fmt.Sprintf("; if the records are the list under %s, give farm only this list", quote(list))
+			}
+			f.r.note("no key of the record on line %d fits a field of %s, so all fields stay empty; the keys are %s%s", rec.Line, t.Name, quote(strings.Join(keys, ", ")), advice)
+		}
+	} else if !f.begun && f.typ.Kind == Struct && !f.typ.Tuple && rec.JSON[0] == '{' {
+		keys, _ := keysOf(rec.JSON)
+		if advice := f.typ.keyAdvice(keys); advice != "" {
+			f.r.note("the record on line %d has a key that fits no field of %s%s", rec.Line, f.typ.Name, advice)
+		}
+	}
+	f.begun = true
+	if f.typ.renames {
+		if rec.JSON = f.typ.appendRenamed(nil, rec.JSON); len(rec.JSON) > f.max {
+			return Record{}, tooLong(rec.Line, f.max)
+		}
+	}
+	return rec, nil
+}
+
+// keysOf returns the first keys of an object, and the first key whose value is a list.
+func keysOf(object []byte) (keys []string, list string) {
+	for key, value := range members(object) {
+		if keys = append(keys, keyText(key)); list == "" && value[0] == '[' {
+			list = keyText(key)
+		}
+		if len(keys) == MaxColumns {
+			break
+		}
+	}
+	return keys, list
+}
+
+// keyAdvice returns advice for a key that misses the field for which it is probably meant, or "".
+func (t *Type) keyAdvice(keys []string) string {
+	filled := map[*Field]bool{}
+	var unused, empty []string
+	for _, key := range keys {
+		if why := t.unsettable(key); why != "" {
+			return fmt.Sprintf("; the key is %s, but %s", quote(key), why)
+		}
+		if f := t.field(key); f != nil {
+			filled[f] = true
+		} else {
+			unused = append(unused, key)
+		}
+	}
+	for i := range t.Fields {
+		if !filled[&t.Fields[i]] {
+			empty = append(empty, t.Fields[i].Name)
+		}
+	}
+	return suggestTag(empty, unused)
+}
