@@ -214,6 +214,9 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 	if len(names) == 1 { // no separator in the header shows which one applies
 		w.special += string(separators)
 	}
+	if strings.HasPrefix(names[0], "\x00") { // without a byte-order mark, this looks like UTF-16
+		_, _ = w.out.WriteString("\ufeff")
+	}
 	cells := make([]Cell, len(names))
 	quoted := !isPlainHeader(names)
 	for i, name := range names {

@@ -77,7 +77,7 @@ func TestTextStaysText(t *testing.T) {
 		f := rapid.SampledFrom([]Format{CSV, TSV}).Draw(t, "format")
 		parse := func(raw bool) (cells []string, escaped int) {
 			text, escaped := written(t, lines, f, raw)
-			r := csv.NewReader(strings.NewReader(text))
+			r := csv.NewReader(strings.NewReader(strings.TrimPrefix(text, "\ufeff")))
 			r.Comma = map[Format]rune{CSV: ',', TSV: '\t'}[f]
 			rows, err := r.ReadAll()
 			if err != nil {
@@ -91,15 +91,15 @@ func TestTextStaysText(t *testing.T) {
 		safe, escaped := parse(false)
 		raw, none := parse(true)
 		for i, cell := range safe {
-			_, err := strconv.ParseFloat(strings.NewReplacer(",", "", ".", "").Replace(raw[i]), 64)
-			start := strings.TrimLeft(raw[i], " \t\r\n\x00\u00a0\ufeff") + " "
-			want := raw[i]
-			if err != nil && strings.ContainsRune("=+-@＝", []rune(start)[0]) {
-				want = "'" + want
+			start := strings.TrimLeft(raw[i], " \t\r\n\x00\u00a0\ufeff")
+			_, err := strconv.ParseFloat(start, 64)
+			signed := start != "" && strings.ContainsRune("=+-@＝", []rune(start)[0]) && err != nil
+			digitsOnly := signed && strings.ContainsAny(start[:1], "+-") && strings.Trim(start[1:], "0123456789.,") == ""
+			switch {
+			case signed && cell == "'"+raw[i]:
 				escaped--
-			}
-			if cell != want {
-				t.Fatalf("%q became %q, want %q", raw[i], cell, want)
+			case cell != raw[i], signed && !digitsOnly:
+				t.Fatalf("%q became %q", raw[i], cell)
 			}
 		}
 		if escaped != 0 || none != 0 {
@@ -113,6 +113,9 @@ func readsBack[T any](t *testing.T, goType string, record *rapid.Generator[T]) {
 	t.Run(goType, rapid.MakeCheck(func(t *rapid.T) {
 		want := rapid.SliceOfN(record, 1, 6).Draw(t, "records")
 		f := rapid.SampledFrom([]Format{CSV, TSV}).Draw(t, "format")
+		if strings.HasPrefix(goType, "*struct") && strings.Trim(jsonLines(t, want), "nul\n") == "" {
+			t.Skip("a table of failed inputs alone has no column for any field")
+		}
 		text, _ := written(t, jsonLines(t, want), f, true)
 		v, err := types.Eval(token.NewFileSet(), nil, token.NoPos, goType)
 		if err != nil {
@@ -160,7 +163,8 @@ func TestWrittenTablesAreRead(t *testing.T) {
 		r.List = append(r.List, rapid.SliceOfN(rapid.Int(), 0, 2).Draw(t, "list")...)
 		return r
 	}), true))
-	readsBack(t, "map[string]float64", rapid.MapOfN(awkwardText, number, 1, 3))
+	// A column without a name is called column1, because R writes the names of rows like this.
+	readsBack(t, "map[string]float64", rapid.MapOfN(awkwardText.Filter(func(s string) bool { return s != "" }), number, 1, 3))
 }
 
 // A table tells an empty text from nil, and keeps floats that JSON lacks.

@@ -24,6 +24,9 @@ const (
 	dateTimeLayout = dateLayout + "T" + clockLayout
 )
 
+// The readers return the records that farm wrote.
+var _, _ records.RecordSource = (*sheet)(nil), (*parquetFile)(nil)
+
 var null = records.Cell{Kind: records.NullCell}
 
 func numberCell(text string) records.Cell { return records.Cell{Kind: records.NumberCell, Text: text} }
@@ -33,7 +36,7 @@ func boolCell(v bool) records.Cell {
 }
 
 // timeCell returns a date, with or without a time of day, that has no zone.
-func timeCell(text string) records.Cell { return records.Cell{Text: text} }
+func timeCell(text string) records.Cell { return records.Cell{Kind: records.TimeCell, Text: text} }
 
 // floatCell returns the shortest number that identifies a float of the given size, in the
 // notation of encoding/json.
