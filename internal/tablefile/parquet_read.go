@@ -75,6 +75,10 @@ func (p *parquetFile) readPlan() {
 	if json.Unmarshal([]byte(note), &plan) != nil || plan.Whole != "" && (len(p.names) < 2 || plan.Whole != p.names[len(p.names)-1]) {
 		return
 	}
+	if p.file.NumRows() == 0 { // its only column is there because the format needs one
+		p.names = nil
+		return
+	}
 	if plan.Whole != "" {
 		p.names = p.names[:len(p.names)-1]
 	}

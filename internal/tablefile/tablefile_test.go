@@ -158,6 +158,16 @@ func TestWrittenFilesAreRead(t *testing.T) {
 	}
 }
 
+// The file of a job without inputs has no records for any function.
+func TestFilesWithoutRows(t *testing.T) {
+	row := &records.Type{Kind: records.Struct, Fields: []records.Field{{Name: "N", Type: &records.Type{Kind: records.Integer}}}}
+	for _, f := range formats {
+		if got, _, err := read(f, mustWrite(t, f, ""), records.ReaderOptions{Type: row}); got != "" || err != nil {
+			t.Errorf("%s: %s%v", f, got, err)
+		}
+	}
+}
+
 // A file that is cut or has a wrong byte gives an error or its records, and never other ones.
 func TestDamagedFiles(t *testing.T) {
 	var want strings.Builder
