@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,8 +17,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"farm/internal/glob"
 	"farm/internal/records"
 	"farm/internal/tablefile"
+	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -32,6 +35,9 @@ type dataOptions struct {
 	records.ReaderOptions
 	paths   []string // "-" is standard input
 	preview bool
+
+	expanded bool // paths has no patterns
+	sawTable bool // a file had rows or lines of text, not JSON
 }
 
 // dataFlags returns the flags that describe the format of data files.
@@ -91,25 +97,58 @@ func (o *dataOptions) read(verb string, c *cli.Context) error {
 	return nil
 }
 
-// expandPatterns replaces patterns in paths with the matching files, ordered by name. If a
-// file has the exact name of a pattern, expandPatterns returns this file.
-func expandPatterns(paths []string) ([]string, error) {
+// expandPatterns replaces each pattern in o.paths with the files that it selects. A file with the
+// exact name of a pattern stands for itself.
+func (a *app) expandPatterns(o *dataOptions) error {
+	if o.expanded {
+		return nil
+	}
 	var out []string
-	for _, path := range paths {
-		if _, err := os.Stat(path); path == records.Stdin || err == nil || !strings.ContainsAny(path, "*?[") {
+	for _, path := range o.paths {
+		if _, err := os.Lstat(path); err == nil || !glob.IsPattern(path) {
 			out = append(out, path)
 			continue
 		}
-		found, err := filepath.Glob(path)
+		found, err := glob.Expand(path, func(err error) { a.io.message("%s: skipped: %v", path, err) })
 		if err != nil {
-			return nil, usageErrorf("%q is not a pattern: %v", path, err)
+			return usageErrorf("%s is not a usable pattern: %v", quoteStart(path), err)
 		}
-		if len(found) == 0 {
-			return nil, usageErrorf("no file matches %q", path)
+		before, folder := len(out), ""
+		for _, name := range found {
+			if st, err := os.Stat(name); err == nil && st.IsDir() {
+				folder = cmp.Or(folder, name)
+			} else if name == records.Stdin {
+				out = append(out, "./"+name)
+			} else {
+				out = append(out, name)
+			}
 		}
-		out = append(out, found...)
+		if len(out) == before {
+			return usageErrorf("no file matches %q", path)
+		}
+		if folder != "" && !strings.Contains(path, "**") {
+			a.io.message("%s: farm skips folders such as %s; ** in a pattern selects the files in them", path, folder)
+		}
 	}
-	return out, nil
+	o.paths, o.expanded = out, true
+	return nil
+}
+
+// checkInputs expands the patterns and checks that all files can be read. It reports whether all
+// of them can be read twice.
+func (a *app) checkInputs(o *dataOptions) (regular bool, err error) {
+	if err := a.expandPatterns(o); err != nil {
+		return false, err
+	}
+	regular = true
+	for _, path := range o.paths {
+		twice, err := a.checkInput(path)
+		if err != nil {
+			return false, err
+		}
+		regular = regular && twice
+	}
+	return regular, nil
 }
 
 // inputs contains the records of data files.
@@ -121,18 +160,11 @@ type inputs struct {
 // openInputs prepares the reading of data files. If all of them can be read twice, it first
 // reads them to the end, to find errors before anything is submitted.
 func (a *app) openInputs(ctx context.Context, o *dataOptions) (in inputs, err error) {
-	if o.paths, err = expandPatterns(o.paths); err != nil {
+	regular, err := a.checkInputs(o)
+	if err != nil {
 		return in, err
 	}
-	stream := false
-	for _, path := range o.paths {
-		regular, err := a.checkInput(path)
-		if err != nil {
-			return in, err
-		}
-		stream = stream || !regular
-	}
-	if stream {
+	if !regular {
 		return inputs{lines: untilDone(ctx, a.records(o, true))}, nil
 	}
 	for _, err := range a.records(o, true) {
@@ -151,9 +183,6 @@ func (a *app) openInputs(ctx context.Context, o *dataOptions) (in inputs, err er
 // checkInput checks that a path can be read, and reports whether it can be read twice.
 func (a *app) checkInput(path string) (regular bool, err error) {
 	if path == records.Stdin {
-		if a.io.inTerm {
-			a.io.message("reading data from the terminal; Ctrl-D ends it")
-		}
 		return false, nil
 	}
 	st, err := os.Stat(path)
@@ -161,7 +190,7 @@ func (a *app) checkInput(path string) (regular bool, err error) {
 	case err != nil:
 		return false, missingFile(err)
 	case st.IsDir():
-		return false, usageErrorf("%s is a folder; '%s' selects the files in it", path, filepath.Join(path, "*"))
+		return false, usageErrorf("%s is a folder; '%s' selects the files in it", path, filepath.Join(glob.Escape(path), "*"))
 	}
 	if out, ok := a.io.out.(*reportingWriter); ok && st.Mode().IsRegular() {
 		if f, ok := out.w.(*os.File); ok {
@@ -188,6 +217,9 @@ func (a *app) records(o *dataOptions, tell bool) iter.Seq2[json.RawMessage, erro
 // fileRecords yields the records of one file, and reports whether the caller wants more.
 func (a *app) fileRecords(path string, o *dataOptions, tell bool, yield func(json.RawMessage, error) bool) bool {
 	in := a.io.in
+	if path == records.Stdin && a.io.inTerm {
+		a.io.message("reading data from the terminal; Ctrl-D ends it")
+	}
 	if path != records.Stdin {
 		f, err := os.Open(path)
 		if err != nil {
@@ -203,6 +235,9 @@ func (a *app) fileRecords(path string, o *dataOptions, tell bool, yield func(jso
 		return false
 	}
 	defer r.Close()
+	if !r.IsJSON() {
+		o.sawTable = true
+	}
 	name := path
 	if path == records.Stdin {
 		name = "standard input"
@@ -219,8 +254,8 @@ func (a *app) fileRecords(path string, o *dataOptions, tell bool, yield func(jso
 	tellNotes()
 	for {
 		rec, err := r.Next()
+		tellNotes()
 		if errors.Is(err, io.EOF) {
-			tellNotes()
 			if tell && read == 0 && path != records.Stdin {
 				a.io.message("%s has no records", path)
 			}
@@ -324,14 +359,9 @@ func untilDone(ctx context.Context, seq iter.Seq2[json.RawMessage, error]) iter.
 }
 
 // runPreview prints the first records of the files.
-func (a *app) runPreview(ctx context.Context, o *dataOptions) (err error) {
-	if o.paths, err = expandPatterns(o.paths); err != nil {
+func (a *app) runPreview(ctx context.Context, o *dataOptions) error {
+	if _, err := a.checkInputs(o); err != nil {
 		return err
-	}
-	for _, path := range o.paths {
-		if _, err := a.checkInput(path); err != nil {
-			return err
-		}
 	}
 	n := 0
 	for record, err := range untilDone(ctx, a.records(o, true)) {
@@ -346,19 +376,61 @@ func (a *app) runPreview(ctx context.Context, o *dataOptions) (err error) {
 	return nil
 }
 
-// isTyped reports whether the type of the variable decides how the records are read. This
-// is true for tables and text, but not for JSON, which has its own types.
-func (o *dataOptions) isTyped() bool {
-	for _, path := range o.paths {
-		format := o.Format
-		if format == records.Auto {
-			format = records.FormatOf(path)
-		}
-		if format != records.Auto && format != records.JSON && format != records.Lines {
-			return true
-		}
+// withVariable calls do with a connection and the type of a variable, which decides how the files
+// are read. The type is nil if the variable does not exist. With --preview the connection is nil.
+func (a *app) withVariable(c *cli.Context, o *dataOptions, selection, key string, do func(*connection, *records.Type) error) error {
+	if _, err := a.checkInputs(o); err != nil { // find mistakes before connecting
+		return err
 	}
-	return false
+	a.onlyReads = o.preview
+	var typ *records.Type
+	err := a.withFarm(c, func(ctx context.Context, conn *connection) (err error) {
+		if typ, err = variableType(ctx, conn, selection, key); o.preview {
+			return err
+		}
+		if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrLimit) { // writing may still be possible
+			a.io.message("the data is read without the type of %s: %v", key, err)
+		} else if err != nil {
+			return err
+		}
+		return do(conn, typ)
+	})
+	if !o.preview || c.Context.Err() != nil {
+		return err
+	}
+	if err != nil && !errors.Is(err, errNoFarm) {
+		a.io.message("the preview does not use the type of %s: %v", key, err)
+	}
+	return do(nil, typ)
+}
+
+// variableType returns the type of a variable in the first namespace of a selection, or nil if
+// there is no such variable.
+func variableType(ctx context.Context, conn *connection, selection, key string) (*records.Type, error) {
+	names, _, err := selectNamespaces(ctx, conn, selection)
+	if err != nil || len(names) == 0 {
+		return nil, err
+	}
+	items, err := conn.Namespace(names[0]).Items(ctx)
+	if errors.Is(err, tasks.ErrNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	typ, err := namespace.VariableType(items, key)
+	if err != nil {
+		return nil, nil //nolint:nilerr // the farm decides whether the value fits
+	}
+	return records.TypeOf(typ), nil
+}
+
+// elementType returns the type of the elements of a list, and nil for other types.
+func elementType(t *records.Type) *records.Type {
+	if t == nil || t.Kind != records.List {
+		return nil
+	}
+	return t.Elem
 }
 
 // holdsList reports whether the format of the files makes their content a list, even if it

@@ -108,18 +108,18 @@ func TestPreview(t *testing.T) {
 		"farm: a.csv: the table begins on line 3, below a title (--header 1 takes the first line as the header)\n"
 	run("map", "--preview", "--in", "a.csv").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
 	run("map", "--preview", "--in", "a.csv", "--call", "F", "row.go").check(t, 0, strings.Repeat(`{"ID":7}`+"\n", 10), note)
-	run("scatter", "--preview", "c0", "x", "a.csv").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
-	run("set", "--preview", "--in", "a.csv", "c0", "x").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
+	farmCommand(t.Context(), t, newFakeFarm(t), "", "scatter", "--preview", "c0", "x", "a.csv").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
+	farmCommand(t.Context(), t, newFakeFarm(t), "", "set", "--preview", "--in", "a.csv", "c0", "x").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
 }
 
 func TestSetReadsFiles(t *testing.T) {
 	f := newFakeFarm(t)
-	enterFolder(t, map[string]string{"a.csv": "id\n1\n", "b.json": "[1,\n 2]\n", "c.jsonl": "1\n", "d.txt": "words\n"})
+	enterFolder(t, map[string]string{"a.csv": "id\n1\n", "b.json": "[1,\n 2]\n", "c.jsonl": "1\n", "d.txt": "words\n", "d": "words\n", "n.txt": "1\n2\n", "v.txt": "{}"})
 	run := func(stdin string, args ...string) commandResult {
 		t.Helper()
 		return farmCommand(t.Context(), t, f, stdin, append([]string{"set"}, args...)...)
 	}
-	for _, c := range []struct{ in, want string }{{"a.csv", `[{"id":"1"}]`}, {"b.json", "[1,2]"}, {"c.jsonl", "[1]"}} {
+	for _, c := range []struct{ in, want string }{{"a.csv", `[{"id":"1"}]`}, {"b.json", "[1,2]"}, {"c.jsonl", "[1]"}, {"d.txt", `["words"]`}, {"n.txt", "[1,2]"}, {"v.txt", "{}"}} {
 		run("", "--in", c.in, "c0", "x").check(t, 0, "", "")
 		if got := f.vars["c0"]["x"]; got != c.want {
 			t.Errorf("%s: %s, want %s", c.in, got, c.want)
@@ -136,7 +136,7 @@ func TestSetReadsFiles(t *testing.T) {
 	for want, args := range map[string][]string{
 		"the input has 2 JSON values, not one":                     {"c0", "x", "-"},
 		`"b.json" is a file, not JSON: use --in b.json to read it`: {"c0", "x", "b.json"},
-		"d.txt: input line 1 is not JSON: \"words\" (--format":     {"--in", "d.txt", "c0", "x"},
+		"d: input line 1 is not JSON: \"words\" (--format":         {"--in", "d", "c0", "x"},
 		"usage: farm set": {"--in", "b.json", "c0", "x", "1"},
 	} {
 		if r := run("1\n2\n", args...); r.code != exitUsage || !strings.Contains(r.err, want) {

@@ -29,23 +29,15 @@ func (a *app) scatterCommand() *cli.Command {
 				return err
 			}
 			o.MaxRecord, o.Arrays = maxScatter, records.ArraysSplit
-			if o.preview {
-				return a.runPreview(c.Context, &o)
-			}
-			var values []json.RawMessage
-			if !o.isTyped() { // find mistakes before connecting
-				if values, err = a.sequence(c.Context, &o, maxScatter); err != nil {
+			return a.withVariable(c, &o, args[0], args[1], func(conn *connection, typ *records.Type) error {
+				if o.Type = elementType(typ); o.preview {
+					return a.runPreview(c.Context, &o)
+				}
+				values, err := a.sequence(c.Context, &o, maxScatter)
+				if err != nil {
 					return err
 				}
-			}
-			return a.withFarm(c, func(ctx context.Context, conn *connection) error {
-				if o.isTyped() {
-					o.Type = elementType(ctx, conn, args[0], args[1])
-					if values, err = a.sequence(ctx, &o, maxScatter); err != nil {
-						return err
-					}
-				}
-				return a.runScatter(ctx, conn, args[0], args[1], values, c.Bool("json"))
+				return a.runScatter(c.Context, conn, args[0], args[1], values, c.Bool("json"))
 			})
 		},
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/internal/records"
-	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -38,16 +37,23 @@ func (a *app) setCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			if value.preview {
-				return a.runPreview(c.Context, &value.dataOptions)
+			switch {
+			case value.json != nil && value.preview:
+				fmt.Fprintf(a.io.jsonOut(), "%s\n", value.json)
+				return nil
+			case value.json != nil:
+				return a.withFarm(c, func(ctx context.Context, conn *connection) error {
+					return a.runSet(ctx, conn, args[0], args[1], value)
+				})
 			}
-			if !value.isTyped() { // find mistakes before connecting
+			return a.withVariable(c, &value.dataOptions, args[0], args[1], func(conn *connection, typ *records.Type) error {
+				if value.readAs(typ); value.preview {
+					return a.runPreview(c.Context, &value.dataOptions)
+				}
 				if err := a.readValue(c.Context, value); err != nil {
 					return err
 				}
-			}
-			return a.withFarm(c, func(ctx context.Context, conn *connection) error {
-				return a.runSet(ctx, conn, args[0], args[1], value)
+				return a.runSet(c.Context, conn, args[0], args[1], value)
 			})
 		},
 	}
@@ -66,7 +72,8 @@ func quoteStart(s string) string {
 type setValue struct {
 	dataOptions
 	json   json.RawMessage // nil until the value is read
-	isList bool
+	isList bool            // the format or the number of files makes the value a list
+	isText bool            // the name of the only file ends in .txt
 }
 
 // valueFromArgs returns the value that the command line describes: its last argument, standard
@@ -89,15 +96,21 @@ func (a *app) valueFromArgs(c *cli.Context, args []string) (*setValue, error) {
 	if len(args) == 3 {
 		v.paths = []string{records.Stdin}
 	}
-	var err error
-	if v.paths, err = expandPatterns(v.paths); err != nil {
-		return nil, err
-	}
-	v.MaxRecord, v.Arrays, v.isList = tasks.MaxSetBytes, records.ArraysWhole, v.holdsList()
-	if !v.isList && v.Format == records.Auto {
-		v.Format = records.Lines // the content of a text must not decide whether it becomes a list
-	}
 	return v, nil
+}
+
+// readAs prepares the reading of the files for a variable of a type, which may be nil.
+func (v *setValue) readAs(variable *records.Type) {
+	v.MaxRecord, v.Arrays, v.isList, v.Type = tasks.MaxSetBytes, records.ArraysWhole, v.holdsList(), elementType(variable)
+	if v.isList {
+		return
+	}
+	v.JSONType = variable
+	// Without a sign that the user means a list, a text that is not JSON is a mistake.
+	v.isText = records.IsTextName(v.paths[0])
+	if v.Format == records.Auto && v.Type == nil && !v.isText && !v.DescribesTable() {
+		v.Format = records.Lines
+	}
 }
 
 // checkJSON returns an error that describes the first mistake in a JSON argument.
@@ -119,16 +132,17 @@ func checkJSON(text string) error {
 	return usageErrorf("%s has more than one JSON value", quoteStart(text))
 }
 
-// readValue reads the value of v unless it is already present.
+// readValue reads the value of v from its files.
 func (a *app) readValue(ctx context.Context, v *setValue) error {
-	if v.json != nil {
-		return nil
-	}
 	list, err := a.sequence(ctx, &v.dataOptions, tasks.MaxSetBytes)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case v.isList:
+	}
+	// The lines of a text can be JSON, such as numbers. A single value is the whole value, unless
+	// it can only be an element.
+	isElement := len(list) == 1 && v.Type != nil && list[0][0] != '[' && string(list[0]) != "null"
+	switch {
+	case v.isList, v.sawTable, v.isText && (len(list) != 1 || isElement):
 		v.json = append(append([]byte{'['}, bytes.Join(rawBytes(list), []byte{','})...), ']')
 	case len(list) != 1:
 		return usageErrorf("set: the input has %d JSON values, not one; --format jsonl makes a list of them", len(list))
@@ -140,37 +154,10 @@ func (a *app) readValue(ctx context.Context, v *setValue) error {
 
 // runSet sets a variable in all namespaces of a selection.
 func (a *app) runSet(ctx context.Context, conn *connection, selection, key string, v *setValue) error {
-	if v.json == nil {
-		v.Type = elementType(ctx, conn, selection, key)
-	}
-	if err := a.readValue(ctx, v); err != nil {
-		return err
-	}
 	return a.forEachNamespace(ctx, conn, selection, func(ctx context.Context, ns string) error {
 		if v.Strict {
 			return conn.Namespace(ns).SetJSONStrict(ctx, key, v.json)
 		}
 		return conn.Namespace(ns).SetJSON(ctx, key, v.json)
 	})
-}
-
-// elementType returns the type of the elements of a variable, which decides how the cells
-// of a table are read. It returns nil if the variable does not exist or is not a list.
-func elementType(ctx context.Context, conn *connection, selection, key string) *records.Type {
-	names, _, err := selectNamespaces(ctx, conn, selection)
-	if err != nil {
-		return nil // the command will fail with the same error
-	}
-	items, err := conn.Namespace(names[0]).Items(ctx)
-	if err != nil {
-		return nil
-	}
-	typ, err := namespace.VariableType(items, key)
-	if err != nil {
-		return nil
-	}
-	if t := records.TypeOf(typ); t.Kind == records.List {
-		return t.Elem
-	}
-	return nil
 }

@@ -8,14 +8,22 @@ import (
 	"strings"
 )
 
-// FormatOf returns the format that matches the extension of a path. It ignores the
-// extension of a compression. For unknown extensions it returns Auto.
-func FormatOf(path string) Format {
+// unpacked returns a path in lower case, without the extension of a compression.
+func unpacked(path string) string {
 	path = strings.ToLower(path)
 	for _, packed := range []string{".gz", ".gzip", ".zst", ".zstd", ".bz2"} {
 		path = strings.TrimSuffix(path, packed)
 	}
-	switch filepath.Ext(path) {
+	return path
+}
+
+// IsTextName reports whether a path has the extension .txt. Such a file can still hold JSON.
+func IsTextName(path string) bool { return filepath.Ext(unpacked(path)) == ".txt" }
+
+// FormatOf returns the format that matches the extension of a path. It ignores the
+// extension of a compression. For unknown extensions it returns Auto.
+func FormatOf(path string) Format {
+	switch filepath.Ext(unpacked(path)) {
 	case ".csv":
 		return CSV
 	case ".tsv", ".tab":
@@ -66,8 +74,12 @@ func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
 		return cmp.Or(format, Lines), nil
 	case o.DescribesTable():
 		return CSV, nil
-	case err != nil, nested && line[0] == '[' && o.Arrays != ArraysByType:
+	case err != nil:
+		return Lines, nil //nolint:nilerr // a long array: its elements are read one by one
+	case o.Arrays != ArraysByType && line[0] == '[' && (nested || !IsTextName(r.name)): // it is meant as the whole list
 		return Lines, nil
+	case IsTextName(r.name) && o.Type.isText() && !o.Type.takesJSON() && strings.IndexByte(`"{[`, line[0]) >= 0 && !beginsJSON(line):
+		return Text, nil
 	}
 	return guessFormat(line, t.line, o)
 }

@@ -217,11 +217,20 @@ func (b *tableReader) matchFields(sample []row) error {
 	case b.header == 0 && len(filled) == 0 && b.numbered:
 		return at(1, "begins a table of %d columns without names, and %s needs %d: a field can choose its column with a tag such as `json:\"column1\"`", len(b.columns), b.typ.Name, len(b.typ.Fields))
 	case b.typ.Tuple || len(filled) == 0:
-		return at(max(b.header, 1), "is the header of a table: %s%s", what, b.suggestHeader(sample))
+		b.noFields = at(max(b.header, 1), "is the header of a table: %s%s", what, b.suggestHeader(sample))
+		if !b.onlyNulls(sample) {
+			return b.noFields
+		}
 	default:
 		b.r.note("%s%s", what, b.suggestHeader(sample))
 	}
 	return nil
+}
+
+// onlyNulls reports whether a table begins like one into which farm wrote only null.
+func (b *tableReader) onlyNulls(sample []row) bool {
+	rows := b.data(sample)
+	return len(b.columns) == 1 && b.columns[0].name == valueColumn && len(rows) > 0 && !slices.ContainsFunc(rows, func(r row) bool { return !r.empty() })
 }
 
 // suggestHeader returns advice about --header for a table whose header lacks fields, or "".

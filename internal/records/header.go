@@ -73,6 +73,7 @@ func (b *tableReader) findHeader(rows []row) (int, error) {
 			continue
 		}
 		if i > 0 {
+			b.guessed = false // --header none cannot read the rows above
 			b.noteSkipped(&rows[0], r.line, cells)
 		} else if r.hasHash() && r.cells[0].Text != "#" && !b.namesField(r) && len(below) > 0 && !below[0].hasNumber() {
 			b.r.note("line %d begins with #, and farm reads it as the header (--header %d skips it)", r.line, below[0].line)

@@ -9,6 +9,7 @@
 package records
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -60,6 +61,7 @@ type ReaderOptions struct {
 	Strict    bool     // a named column without a field in Type is an error
 	Missing   []string // cells that mean "no value", besides empty ones
 	Type      *Type    // the type of record that the caller needs; nil: any
+	JSONType  *Type    // the type of a record of a JSON file, if it is not Type
 	Arrays    Arrays
 	MaxRecord int                   // maximum size of a record and of its JSON, in bytes
 	Sheet     string                // the sheet of a workbook
@@ -207,10 +209,11 @@ func (r *Reader) openFormat(t *textBuffer, o *ReaderOptions) (scanner, error) {
 	}
 	r.about = "JSON"
 	values := &jsonReader{t: t, r: r, o: o, isJSON: format == JSON}
-	if o.Type.Kind < List {
+	typ := cmp.Or(o.JSONType, o.Type)
+	if typ.Kind < List {
 		return values, nil
 	}
-	return &fitter{scanner: values, r: r, typ: o.Type, max: o.MaxRecord}, nil
+	return &fitter{scanner: values, r: r, typ: typ, max: o.MaxRecord}, nil
 }
 
 // Next returns the next record, or io.EOF after the last one. Other errors are *FileError.

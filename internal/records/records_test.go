@@ -19,7 +19,7 @@ import (
 )
 
 // typeOf returns the description of a type in Go syntax.
-func typeOf(t *testing.T, text string) *Type {
+func typeOf(t testing.TB, text string) *Type {
 	t.Helper()
 	if text == "" {
 		return nil

@@ -26,11 +26,12 @@ type tableReader struct {
 	conv   converter
 
 	header   int  // line number of the header; 0: none
-	guessed  bool // no option has named that line
+	guessed  bool // the first row is the header only because that is usual
 	numbered bool // the columns are column1, column2 and so on
 	marks    bool // only cells that need them have quotation marks, so "" differs from no value
 	literal  bool // "" in the header is a name
 	columns  []column
+	noFields error // no column fits a field, so only null can be a record
 
 	last    row             // the latest row that became a record
 	noted   map[string]bool // the formats of the notes that noteOnce has added
@@ -297,6 +298,8 @@ func (b *tableReader) record(r row) ([]byte, error) {
 	switch {
 	case b.takes(r.exact):
 		return b.typ.appendRenamed(nil, r.exact), nil
+	case b.noFields != nil:
+		return nil, b.noFields
 	case b.typ.Kind.scalar():
 		return b.appendCell(nil, &r, 0)
 	case b.typ.Tuple:
