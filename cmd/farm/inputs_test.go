@@ -95,6 +95,19 @@ func TestMapReadsDataFiles(t *testing.T) {
 	}
 }
 
+func TestPatternsSkipFoldersAndHiddenFiles(t *testing.T) {
+	enterFolder(t, map[string]string{"d/a": "1", "d/.b": "2", "d/sub/c": "3", "[x]/e": "4"})
+	for pattern, want := range map[string]string{"d/*": "1\n", "d/**": "1\n3\n", "d/{sub/c,.b}": "3\n2\n", `\[x]/*`: "4\n"} {
+		r := farmCommand(t.Context(), t, nil, "", "map", "--preview", "--in", pattern)
+		if r.out != want || strings.Contains(r.err, "skips folders such as d/sub") != (pattern == "d/*") {
+			t.Errorf("%s: %+v", pattern, r)
+		}
+	}
+	if r := farmCommand(t.Context(), t, nil, "", "map", "--preview", "--in", "[x]"); !strings.Contains(r.err, `'\[x]/*' selects`) {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestPreview(t *testing.T) {
 	enterFolder(t, map[string]string{
 		"row.go": "func F(r struct{ ID int }) any { return r }",

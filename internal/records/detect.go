@@ -53,6 +53,10 @@ func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
 		return "", err
 	}
 	format := FormatOf(r.name)
+	if format == XLSX || format == Parquet {
+		r.note("does not have the format %s, so farm reads it as JSON Lines", format)
+		return Lines, nil
+	}
 	isJSON := format == Lines || format == JSON
 	if isJSON && !o.DescribesTable() {
 		return format, nil

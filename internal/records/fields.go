@@ -55,10 +55,8 @@ func (t *Type) candidates(s *types.Struct, depth int, path []*types.Struct) (all
 		name, rest, _ := strings.Cut(tag, ",")
 		options := strings.Split(rest, ",")
 		c := candidate{level: len(path), tagged: validTag(name)}
-		if slices.ContainsFunc(options, func(o string) bool { return !slices.Contains(tagOptions, o) }) {
-			c.Tag = tag // the comma belongs to the name
-		} else if !c.tagged {
-			c.Tag = name
+		if whole := withoutOptions(tag); whole != name || !c.tagged {
+			c.Tag = whole
 		}
 		inner := structOf(f.Type())
 		switch {
@@ -82,8 +80,17 @@ func (t *Type) candidates(s *types.Struct, depth int, path []*types.Struct) (all
 	return all
 }
 
-// tagOptions are the words that can follow the name in a json tag.
-var tagOptions = []string{"", "omitempty", "omitzero", "string"}
+// withoutOptions returns a json tag without the options at its end. Other commas are probably
+// part of the name of a column.
+func withoutOptions(tag string) string {
+	for {
+		i := strings.LastIndexByte(tag, ',')
+		if i < 0 || !slices.Contains([]string{"omitempty", "omitzero", "string"}, tag[i+1:]) {
+			return tag
+		}
+		tag = tag[:i]
+	}
+}
 
 // validTag reports whether encoding/json accepts a name in a tag.
 func validTag(name string) bool {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 )
 
@@ -74,13 +75,20 @@ func (t *Type) appendRenamed(b, value []byte) []byte {
 	}
 	b = append(b, value[0])
 	i := 0
+	var exact []*Field // fields whose Tag was a key; no later key may replace their values
 	for key, member := range members(value) {
+		inner, f := t.part(i, key)
+		if slices.Contains(exact, f) {
+			continue
+		}
+		if f != nil && f.Tag != "" {
+			if keyText(key) == f.Tag {
+				exact = append(exact, f)
+			}
+			key = appendText(nil, f.Name)
+		}
 		if i > 0 {
 			b = append(b, ',')
-		}
-		inner, f := t.part(i, key)
-		if f != nil && f.Tag != "" {
-			key = appendText(nil, f.Name)
 		}
 		if key != nil {
 			b = append(append(b, key...), ':')

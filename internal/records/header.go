@@ -78,9 +78,24 @@ func (b *tableReader) findHeader(rows []row) (int, error) {
 		} else if r.hasHash() && r.cells[0].Text != "#" && !b.namesField(r) && len(below) > 0 && !below[0].hasNumber() {
 			b.r.note("line %d begins with #, and farm reads it as the header (--header %d skips it)", r.line, below[0].line)
 		}
+		if cells == 1 {
+			b.noteNameAboveNumbers(r, below)
+		}
 		return r.line, b.checkHeader(r, below, cells)
 	}
 	return 0, nil
+}
+
+// noteNameAboveNumbers reports a table of one column whose header h may be a title, because a
+// later row is a text above numbers.
+func (b *tableReader) noteNameAboveNumbers(h *row, below []row) {
+	i := slices.IndexFunc(below, func(r row) bool { return r.hasNumber() })
+	if i < 1 || b.typ.Kind == Struct || h.cells[0].Text == valueColumn || slices.ContainsFunc(below[i:], func(r row) bool { return !r.hasNumber() }) {
+		return
+	}
+	if name := &below[i-1]; name.line > h.line+1 && name.cells != nil {
+		b.r.note("line %d is the header, but it may be a title (--header %d takes the name from line %d)", h.line, name.line, name.line)
+	}
 }
 
 // noteSkipped reports that the rows from first to the header are not read.

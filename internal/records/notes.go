@@ -70,13 +70,18 @@ func (b *tableReader) noteEmpty(r *row) {
 // totalLabels are the usual first cells of a spreadsheet's row of sums.
 var totalLabels = []string{"total", "totals", "grand total", "sum"}
 
+// isTotal reports whether r begins like a row of sums.
+func (r *row) isTotal() bool {
+	return len(r.cells) > 1 && slices.Contains(totalLabels, strings.ToLower(strings.TrimSuffix(r.cells[0].Text, ":")))
+}
+
 // noteEnd reports the skipped rows. It also warns if the last row seems to hold sums, which a job
 // would count a second time.
 func (b *tableReader) noteEnd() {
 	if b.skipped.rows > 0 {
 		b.noteOnce("farm skips rows with only empty cells: %d, the first on line %d", b.skipped.rows, b.skipped.first)
 	}
-	if r := b.last; !b.schema && len(r.cells) > 1 && slices.Contains(totalLabels, strings.ToLower(strings.TrimSuffix(r.cells[0].Text, ":"))) {
+	if r := b.last; !b.schema && r.isTotal() {
 		b.noteOnce("line %d begins with %s, and farm reads it as a record: remove the line if it holds sums", r.line, quote(r.cells[0].Text))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 )
 
 // MaxCopy is the largest size in bytes of a workbook or Parquet file that is compressed or
@@ -75,6 +76,10 @@ const (
 func sourceFormat(raw *bufio.Reader, path string, o *ReaderOptions) Format {
 	switch format := cmp.Or(o.Format, FormatOf(path)); {
 	case format == XLSX, format == Parquet:
+		// Earlier releases wrote JSON Lines under these names.
+		if first, err := raw.Peek(1); o.Format == Auto && err == nil && strings.IndexByte(`{["-0123456789tfn`, first[0]) >= 0 {
+			return Auto
+		}
 		return format
 	case format != Auto:
 		return Auto

@@ -394,6 +394,9 @@ func (b *tableReader) appendCell(out []byte, r *row, i int) (_ []byte, err error
 	default:
 		out, err = b.conv.appendCell(out, c, col.typ)
 	}
+	if err != nil && r.isTotal() && !b.schema {
+		return nil, at(r.line, "begins with %s, and column %s cannot be read: remove the line if it holds sums", quote(r.cells[0].Text), quote(col.name))
+	}
 	if err != nil {
 		return nil, at(r.line, "cannot be read: column %s: %w", quote(col.name), err)
 	}
