@@ -40,7 +40,7 @@ func Word(i int) (string, error) {
 	write("sales.csv", "Report 2024;;\n;;\nRegion;Amount;Count\nNord;1.234,50;3\nSüd;99,90;\n")
 	write("sales.go", "package sales\n\ntype Sale struct {\n\tRegion string\n\tAmount float64\n\tCount *int\n}\n\n"+
 		"func Twice(s Sale) Sale { s.Amount *= 2; return s }\n")
-	const title = "farm: sales.csv: the table begins on line 3, below a title (--header 1 takes the first line as the header)\n"
+	const title = "farm: sales.csv: the table begins on line 3, below a title\n"
 	runProcess(t, dir, "", "map", "--call", "Twice", "--in", "sales.csv", "--out", "twice.csv", "sales.go").check(t, 0, "", title)
 	if got := readFile(t, filepath.Join(dir, "twice.csv")); got != "Region,Amount,Count\nNord,2469,3\nSüd,199.8,\n" {
 		t.Errorf("%s", got)

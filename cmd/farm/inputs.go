@@ -44,7 +44,7 @@ type dataOptions struct {
 func dataFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "format", Usage: "read the data as `FORMAT`: " + strings.Join(records.Formats(), ", ") + " (default: detected from the name and content of the file)"},
-		&cli.StringFlag{Name: "sheet", Usage: "read the sheet `NAME` of a workbook"},
+		&cli.StringFlag{Name: "sheet", Usage: "read the sheet `NAME` of a workbook (default: the first visible one)"},
 		&cli.StringFlag{Name: "encoding", Usage: "read the data in `ENCODING`, such as windows-1252 (default: UTF-8 or UTF-16)"},
 		&cli.StringFlag{Name: "separator", Usage: "split the columns of a table at `SIGN`; the word tab means a tab (default: detected from the first rows)"},
 		&cli.StringFlag{Name: "decimal", Usage: "read `SIGN`, . or , as the decimal sign in tables and text (default: detected from the first numbers)"},

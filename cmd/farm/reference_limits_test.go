@@ -84,6 +84,9 @@ var limitTables = []struct {
 		{"inputs in one task, together", "tasks.MaxChunkBytes", "bytes"},
 		{"results of one task, together", "worker.maxLargeResults", "bytes"},
 		{"columns of a table", "internal/records.MaxColumns", "number"},
+		{"a workbook or Parquet file from a pipe, or compressed", "internal/records.MaxCopy", "bytes"},
+		{"a pattern of file names", "internal/glob.MaxPattern", "bytes"},
+		{"alternatives in the braces of such a pattern", "internal/glob.MaxAlternatives", "number"},
 	}},
 	{"Namespaces", []limit{
 		{"namespaces", "scheduler.MaxNamespaces", "number"},

@@ -20,7 +20,7 @@ func (a *app) setCommand() *cli.Command {
 		Name: "set", Usage: "set a variable of a namespace", UsageText: "farm set [flags] NS KEY JSON | --in FILE NS KEY",
 		Description: "KEY is the name of the variable. " + nsHelp + " JSON may be - for standard input. An existing variable keeps its type and reads the value as Go's " +
 			"encoding/json does. With --in the value comes from a file: a JSON value, or a list of the rows of a table or of " +
-			"the lines of a text.",
+			"the lines of a text. A file is a text if its name ends in .txt, or if the variable is a list and the file is not JSON.",
 		Flags: a.clientFlags(append(dataFlags(),
 			&cli.BoolFlag{Name: "strict", Usage: "refuse fields that the type of the variable does not have"},
 			&cli.StringSliceFlag{Name: "in", Usage: "read the value from `FILE`; may be repeated", KeepSpace: true})...),

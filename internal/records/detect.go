@@ -73,16 +73,18 @@ func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
 	switch {
 	case format == CSV || format == TSV:
 		return r.tableOrLines(t, line, format, o), nil
-	case isJSON && (nested || beginsJSON(line) && o.Header == 0), nested && o.DescribesTable():
+	case isJSON && (nested || beginsJSON(line) && o.Header <= 0), nested && o.DescribesTable() && o.Header <= 0:
 		r.note("is JSON, so the flags for tables do not apply to it")
 		return cmp.Or(format, Lines), nil
-	case o.DescribesTable():
-		return CSV, nil
 	case err != nil:
 		return Lines, nil //nolint:nilerr // a long array: its elements are read one by one
+	case o.needsTable(line):
+		return CSV, nil
+	case o.NoQuotes && o.Type.isText():
+		return Text, nil
 	case o.Arrays != ArraysByType && line[0] == '[' && (nested || !IsTextName(r.name)): // it is meant as the whole list
 		return Lines, nil
-	case IsTextName(r.name) && o.Type.isText() && !o.Type.takesJSON() && strings.IndexByte(`"{[`, line[0]) >= 0 && !beginsJSON(line):
+	case IsTextName(r.name) && o.Type.Kind == String && line[0] == '"' && !beginsJSON(line): // such as a quotation
 		return Text, nil
 	}
 	return guessFormat(line, t.line, o)
@@ -138,6 +140,13 @@ func (t *Type) wantsText(line []byte) bool {
 
 // DescribesTable reports whether an option is set that only tables have.
 func (o *ReaderOptions) DescribesTable() bool { return o.Header != 0 || o.Separator != 0 || o.NoQuotes }
+
+// needsTable reports whether the options make a table of a file that begins with line. Lines of
+// text have no header and no quotation marks either.
+func (o *ReaderOptions) needsTable(line []byte) bool {
+	oneValue := o.Type.Kind.scalar() || o.Type.Kind == Any && !bytes.ContainsAny(line, string(separators))
+	return o.Header > 0 || o.Separator != 0 || o.DescribesTable() && !oneValue
+}
 
 // describesText reports whether an option is set that JSON does not have, and lines of text
 // would fit the type.

@@ -138,6 +138,8 @@ func (b *tableReader) isComment(r *row, below []row, cells int) bool {
 	if !r.hasHash() || len(below) == 0 {
 		return false
 	}
+	const examined = 100 // rows, so that many comments take little time
+	below = below[:min(len(below), examined)]
 	next := &below[0]
 	switch {
 	case b.namesField(next):

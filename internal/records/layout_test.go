@@ -50,6 +50,12 @@ func TestLayouts(t *testing.T) {
 		{text: "ann\nbob\n", typ: `"s"`, want: `"bob"`, says: `line 1 ("ann") is the header`},
 		{text: "2024\n1.5\n", typ: "1.5", o: ReaderOptions{Header: 1}, want: "1.5"},
 		{text: "2024\n1.5\n", typ: "1.5", want: "2024 1.5", says: "line 1 is a record too"},
+		{name: "-", text: "2024\n1.5\n", typ: "1.5", o: ReaderOptions{Header: 1}, want: "1.5"},
+		{name: "-", text: "1,2\n", o: ReaderOptions{Header: NoHeader}, want: `{"column1":"1","column2":"2"}`},
+		{name: "-", text: " a, b\n", typ: `"s"`, o: ReaderOptions{Header: NoHeader}, want: `" a, b"`},
+		{name: "-", text: "\"a\"\n", typ: `"s"`, o: ReaderOptions{NoQuotes: true}, want: `"\"a\""`},
+		{name: "t.jsonl", text: "{}\n", o: ReaderOptions{Separator: ';'}, want: "{}", says: "do not apply"},
+		{name: "t.txt", text: "\"Hi,\" she said\n", typ: `"s"`, want: `"\"Hi,\" she said"`},
 		{text: "true\nx\n", want: `{"true":"x"}`},
 
 		// Rows and columns that a guess could join or drop.
@@ -154,5 +160,13 @@ type Row struct{ A, B Own }`
 		{name: "t.csv", text: "a,b\n5,[5]\n", o: of("Row"), want: `{"A":"5","B":[5]}`},
 	} {
 		c.run(t)
+	}
+}
+
+func TestMostColumnsWithOneName(t *testing.T) {
+	line := strings.Repeat("a,", MaxColumns-1) + "a\n"
+	got := readAll(strings.NewReader(line+strings.ReplaceAll(line, "a", "x")), "t.csv", ReaderOptions{})
+	if len(got.records) != 1 || !strings.HasSuffix(got.records[0], `"a_16384":"x"}`) || len(got.notes) != 11 {
+		t.Errorf("%d records, %d notes, error %q", len(got.records), len(got.notes), got.err)
 	}
 }

@@ -122,9 +122,10 @@ func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 
 // match assigns each column its name and the type that the function expects.
 func (b *tableReader) match(names []Cell, sample []row) error {
-	used := map[string]bool{}
+	const mostNotes = 10
+	used, renamed := map[string]int{}, 0
 	for _, c := range names {
-		used[c.Text] = true
+		used[c.Text] = 1
 	}
 	seen := map[string]bool{}
 	b.numbered = true
@@ -135,7 +136,11 @@ func (b *tableReader) match(names []Cell, sample []row) error {
 			col.name = unusedName(fmt.Sprintf("column%d", i+1), used)
 		} else if seen[c.Text] {
 			col.name = unusedName(c.Text, used)
-			b.r.note("two columns are called %s: column %d is %s here", quote(c.Text), i+1, quote(col.name))
+			if renamed++; renamed <= mostNotes {
+				b.r.note("two columns are called %s: column %d is %s here", quote(c.Text), i+1, quote(col.name))
+			} else {
+				b.noteOnce("further columns have the names of earlier ones, and get a number too")
+			}
 		}
 		seen[col.name] = true
 		b.numbered = b.numbered && col.name == fmt.Sprintf("column%d", i+1)
@@ -164,13 +169,15 @@ func (b *tableReader) match(names []Cell, sample []row) error {
 	return nil
 }
 
-// unusedName returns an unused column name based on name, and marks it as used.
-func unusedName(name string, used map[string]bool) string {
+// unusedName returns an unused column name based on name. used has the highest number that each
+// name has had.
+func unusedName(name string, used map[string]int) string {
 	out := name
-	for n := 2; used[out]; n++ {
-		out = fmt.Sprintf("%s_%d", name, n)
+	for used[out] > 0 {
+		used[name]++
+		out = fmt.Sprintf("%s_%d", name, used[name])
 	}
-	used[out] = true
+	used[out] = 1
 	return out
 }
 
