@@ -8,14 +8,22 @@ import (
 	"strings"
 )
 
-// FormatOf returns the format that matches the extension of a path. It ignores the
-// extension of a compression. For unknown extensions it returns Auto.
-func FormatOf(path string) Format {
+// unpacked returns a path in lower case, without the extension of a compression.
+func unpacked(path string) string {
 	path = strings.ToLower(path)
 	for _, packed := range []string{".gz", ".gzip", ".zst", ".zstd", ".bz2"} {
 		path = strings.TrimSuffix(path, packed)
 	}
-	switch filepath.Ext(path) {
+	return path
+}
+
+// IsTextName reports whether a path has the extension .txt. Such a file can still hold JSON.
+func IsTextName(path string) bool { return filepath.Ext(unpacked(path)) == ".txt" }
+
+// FormatOf returns the format that matches the extension of a path. It ignores the
+// extension of a compression. For unknown extensions it returns Auto.
+func FormatOf(path string) Format {
+	switch filepath.Ext(unpacked(path)) {
 	case ".csv":
 		return CSV
 	case ".tsv", ".tab":
@@ -45,6 +53,10 @@ func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
 		return "", err
 	}
 	format := FormatOf(r.name)
+	if format == XLSX || format == Parquet {
+		r.note("does not have the format %s, so farm reads it as JSON Lines", format)
+		return Lines, nil
+	}
 	isJSON := format == Lines || format == JSON
 	if isJSON && !o.DescribesTable() {
 		return format, nil
@@ -61,13 +73,19 @@ func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
 	switch {
 	case format == CSV || format == TSV:
 		return r.tableOrLines(t, line, format, o), nil
-	case isJSON && (nested || beginsJSON(line) && o.Header == 0), nested && o.DescribesTable():
+	case isJSON && (nested || beginsJSON(line) && o.Header <= 0), nested && o.DescribesTable() && o.Header <= 0:
 		r.note("is JSON, so the flags for tables do not apply to it")
 		return cmp.Or(format, Lines), nil
-	case o.DescribesTable():
+	case err != nil:
+		return Lines, nil //nolint:nilerr // a long array: its elements are read one by one
+	case o.needsTable(line):
 		return CSV, nil
-	case err != nil, nested && line[0] == '[' && o.Arrays != ArraysByType:
+	case o.NoQuotes && o.Type.isText():
+		return Text, nil
+	case o.Arrays != ArraysByType && line[0] == '[' && (nested || !IsTextName(r.name)): // it is meant as the whole list
 		return Lines, nil
+	case IsTextName(r.name) && o.Type.Kind == String && line[0] == '"' && !beginsJSON(line): // such as a quotation
+		return Text, nil
 	}
 	return guessFormat(line, t.line, o)
 }
@@ -122,6 +140,13 @@ func (t *Type) wantsText(line []byte) bool {
 
 // DescribesTable reports whether an option is set that only tables have.
 func (o *ReaderOptions) DescribesTable() bool { return o.Header != 0 || o.Separator != 0 || o.NoQuotes }
+
+// needsTable reports whether the options make a table of a file that begins with line. Lines of
+// text have no header and no quotation marks either.
+func (o *ReaderOptions) needsTable(line []byte) bool {
+	oneValue := o.Type.Kind.scalar() || o.Type.Kind == Any && !bytes.ContainsAny(line, string(separators))
+	return o.Header > 0 || o.Separator != 0 || o.DescribesTable() && !oneValue
+}
 
 // describesText reports whether an option is set that JSON does not have, and lines of text
 // would fit the type.

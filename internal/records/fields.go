@@ -55,10 +55,8 @@ func (t *Type) candidates(s *types.Struct, depth int, path []*types.Struct) (all
 		name, rest, _ := strings.Cut(tag, ",")
 		options := strings.Split(rest, ",")
 		c := candidate{level: len(path), tagged: validTag(name)}
-		if slices.ContainsFunc(options, func(o string) bool { return !slices.Contains(tagOptions, o) }) {
-			c.Tag = tag // the comma belongs to the name
-		} else if !c.tagged {
-			c.Tag = name
+		if whole := withoutOptions(tag); whole != name || !c.tagged {
+			c.Tag = whole
 		}
 		inner := structOf(f.Type())
 		switch {
@@ -82,8 +80,17 @@ func (t *Type) candidates(s *types.Struct, depth int, path []*types.Struct) (all
 	return all
 }
 
-// tagOptions are the words that can follow the name in a json tag.
-var tagOptions = []string{"", "omitempty", "omitzero", "string"}
+// withoutOptions returns a json tag without the options at its end. Other commas are probably
+// part of the name of a column.
+func withoutOptions(tag string) string {
+	for {
+		i := strings.LastIndexByte(tag, ',')
+		if i < 0 || !slices.Contains([]string{"omitempty", "omitzero", "string"}, tag[i+1:]) {
+			return tag
+		}
+		tag = tag[:i]
+	}
+}
 
 // validTag reports whether encoding/json accepts a name in a tag.
 func validTag(name string) bool {
@@ -217,11 +224,20 @@ func (b *tableReader) matchFields(sample []row) error {
 	case b.header == 0 && len(filled) == 0 && b.numbered:
 		return at(1, "begins a table of %d columns without names, and %s needs %d: a field can choose its column with a tag such as `json:\"column1\"`", len(b.columns), b.typ.Name, len(b.typ.Fields))
 	case b.typ.Tuple || len(filled) == 0:
-		return at(max(b.header, 1), "is the header of a table: %s%s", what, b.suggestHeader(sample))
+		b.noFields = at(max(b.header, 1), "is the header of a table: %s%s", what, b.suggestHeader(sample))
+		if !b.onlyNulls(sample) {
+			return b.noFields
+		}
 	default:
 		b.r.note("%s%s", what, b.suggestHeader(sample))
 	}
 	return nil
+}
+
+// onlyNulls reports whether a table begins like one into which farm wrote only null.
+func (b *tableReader) onlyNulls(sample []row) bool {
+	rows := b.data(sample)
+	return len(b.columns) == 1 && b.columns[0].name == valueColumn && len(rows) > 0 && !slices.ContainsFunc(rows, func(r row) bool { return !r.empty() })
 }
 
 // suggestHeader returns advice about --header for a table whose header lacks fields, or "".

@@ -26,11 +26,12 @@ type tableReader struct {
 	conv   converter
 
 	header   int  // line number of the header; 0: none
-	guessed  bool // no option has named that line
+	guessed  bool // the first row is the header only because that is usual
 	numbered bool // the columns are column1, column2 and so on
 	marks    bool // only cells that need them have quotation marks, so "" differs from no value
 	literal  bool // "" in the header is a name
 	columns  []column
+	noFields error // no column fits a field, so only null can be a record
 
 	last    row             // the latest row that became a record
 	noted   map[string]bool // the formats of the notes that noteOnce has added
@@ -121,9 +122,10 @@ func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 
 // match assigns each column its name and the type that the function expects.
 func (b *tableReader) match(names []Cell, sample []row) error {
-	used := map[string]bool{}
+	const mostNotes = 10
+	used, renamed := map[string]int{}, 0
 	for _, c := range names {
-		used[c.Text] = true
+		used[c.Text] = 1
 	}
 	seen := map[string]bool{}
 	b.numbered = true
@@ -134,7 +136,11 @@ func (b *tableReader) match(names []Cell, sample []row) error {
 			col.name = unusedName(fmt.Sprintf("column%d", i+1), used)
 		} else if seen[c.Text] {
 			col.name = unusedName(c.Text, used)
-			b.r.note("two columns are called %s: column %d is %s here", quote(c.Text), i+1, quote(col.name))
+			if renamed++; renamed <= mostNotes {
+				b.r.note("two columns are called %s: column %d is %s here", quote(c.Text), i+1, quote(col.name))
+			} else {
+				b.noteOnce("further columns have the names of earlier ones, and get a number too")
+			}
 		}
 		seen[col.name] = true
 		b.numbered = b.numbered && col.name == fmt.Sprintf("column%d", i+1)
@@ -163,13 +169,15 @@ func (b *tableReader) match(names []Cell, sample []row) error {
 	return nil
 }
 
-// unusedName returns an unused column name based on name, and marks it as used.
-func unusedName(name string, used map[string]bool) string {
+// unusedName returns an unused column name based on name. used has the highest number that each
+// name has had.
+func unusedName(name string, used map[string]int) string {
 	out := name
-	for n := 2; used[out]; n++ {
-		out = fmt.Sprintf("%s_%d", name, n)
+	for used[out] > 0 {
+		used[name]++
+		out = fmt.Sprintf("%s_%d", name, used[name])
 	}
-	used[out] = true
+	used[out] = 1
 	return out
 }
 
@@ -297,6 +305,8 @@ func (b *tableReader) record(r row) ([]byte, error) {
 	switch {
 	case b.takes(r.exact):
 		return b.typ.appendRenamed(nil, r.exact), nil
+	case b.noFields != nil:
+		return nil, b.noFields
 	case b.typ.Kind.scalar():
 		return b.appendCell(nil, &r, 0)
 	case b.typ.Tuple:
@@ -390,6 +400,9 @@ func (b *tableReader) appendCell(out []byte, r *row, i int) (_ []byte, err error
 		out = appendText(out, c.Text)
 	default:
 		out, err = b.conv.appendCell(out, c, col.typ)
+	}
+	if err != nil && r.isTotal() && !b.schema {
+		return nil, at(r.line, "begins with %s, and column %s cannot be read: remove the line if it holds sums", quote(r.cells[0].Text), quote(col.name))
 	}
 	if err != nil {
 		return nil, at(r.line, "cannot be read: column %s: %w", quote(col.name), err)
