@@ -145,7 +145,7 @@ func TestLimitsOfParquet(t *testing.T) {
 		"a huge schema":    {slices.Concat([]byte("PAR1"), huge, []byte{byte(len(huge)), 0, 0, 0}, []byte("PAR1")), "damaged"},
 		"a long text":      {parquetOf(t, []text{{strings.Repeat("x", testMaxRecord+1)}}), "in row 1: limit exceeded"},
 		"a long list":      {parquetOf(t, []list{{slices.Repeat([]string{strings.Repeat("x", 10_000)}, 1000)}}), "in row 1: limit exceeded"},
-		"JSON":             {[]byte(`{"written by":"an earlier farm"}`), "--format"},
+		"another format":   {[]byte("name,amount\nx,1\n"), "--format"},
 	} {
 		_, _, err := read(records.Parquet, c.file, records.ReaderOptions{})
 		if !strings.Contains(fmt.Sprint(err), c.want) || errors.Is(err, records.ErrLimit) != strings.Contains(c.want, "limit") {
