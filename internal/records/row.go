@@ -2,16 +2,9 @@ package records
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
+	"slices"
 	"unicode/utf8"
 )
-
-// cell is a field of a table.
-type cell struct {
-	text   string
-	quoted bool
-}
 
 // rowEnd is the result of parsing a row.
 type rowEnd int
@@ -25,9 +18,11 @@ const (
 
 // row is a parsed row.
 type row struct {
-	cells      []cell
+	cells      []Cell
 	line       int
 	size       int    // bytes, with the end of the line
+	lines      int    // the number of lines, if a quoted cell joins lines that could each be a row
+	exact      []byte // the record that farm wrote into this row, if a Source knows it
 	afterQuote string // the text after a closing quotation mark, if it is a mistake
 }
 
@@ -38,11 +33,18 @@ func (r *row) empty() bool { return r.filled() == 0 }
 func (r *row) filled() int {
 	n := 0
 	for _, c := range r.cells {
-		if c.text != "" {
+		if c.Text != "" {
 			n++
 		}
 	}
 	return n
+}
+
+// pad appends empty cells until the row has at least n.
+func (r *row) pad(n int) {
+	if len(r.cells) < n {
+		r.cells = append(slices.Clip(r.cells), make([]Cell, n-len(r.cells))...)
+	}
 }
 
 // splitter splits rows into cells. White space around a cell is removed unless it is in
@@ -58,7 +60,7 @@ func (s splitter) split(b []byte, last bool) (r row, end rowEnd) {
 	mark := sep[:utf8.EncodeRune(sep[:], s.separator)]
 	lineEnd := -1
 	for i := 0; len(r.cells) <= MaxColumns; {
-		var c cell
+		var c Cell
 		start := i
 		for i < len(b) && (b[i] == ' ' || b[i] == '\t' && mark[0] != '\t') {
 			i++
@@ -69,7 +71,7 @@ func (s splitter) split(b []byte, last bool) (r row, end rowEnd) {
 				return r, rowUnfinished
 			}
 			i += 1 + n
-			c, start = cell{text, true}, i
+			c, start = Cell{Text: text, quoted: true}, i
 		}
 		// The cell ends at the next separator or line end.
 		if lineEnd < i {
@@ -91,7 +93,7 @@ func (s splitter) split(b []byte, last bool) (r row, end rowEnd) {
 			return r, rowWrong
 		}
 		if !c.quoted {
-			c.text = text
+			c.Text = text
 		}
 		r.cells = append(r.cells, c)
 		if !more {
@@ -122,8 +124,14 @@ func quotation(b []byte, last bool) (string, int) {
 	}
 }
 
-// next reads the next row from t. It returns a row without cells at the end of the text.
-func (s splitter) next(t *textBuffer) (row, error) {
+// textRows reads the rows of a CSV or TSV file.
+type textRows struct {
+	splitter
+	t *textBuffer
+}
+
+func (s *textRows) next() (row, error) {
+	t := s.t
 	if len(t.unread()) == 0 && !t.readMore() {
 		return row{}, t.failure()
 	}
@@ -133,25 +141,37 @@ func (s splitter) next(t *textBuffer) (row, error) {
 		r.line = t.line
 		switch {
 		case end == rowWrong:
-			return row{}, at(t.line, "has %s after a closing quotation mark: double the marks inside a field, or use --no-quotes", quote(r.afterQuote))
+			return row{}, at(t.line, "has %s after a closing quotation mark: put the whole field in marks and double those inside it; or, if no field is in marks, use --no-quotes", quote(r.afterQuote))
 		case end == rowTooWide:
 			return row{}, at(t.line, "has more than %d columns: %w", MaxColumns, ErrLimit)
 		case end == rowComplete && r.size > t.max:
 			return row{}, t.tooLong(t.line)
 		case end == rowComplete:
+			r.lines = s.joinedLines(b[:r.size], len(r.cells))
 			t.skip(r.size)
 			return r, nil
+		case len(b) > t.max && bytes.IndexByte(b[:t.max], '"') >= 0:
+			return row{}, at(t.line, "begins a record of more than %d bytes, or has a quotation mark that is not closed: %w", t.max, ErrLimit)
 		case t.ended():
 			return row{}, at(t.line, "has a quotation mark that is never closed (--no-quotes reads the marks as text)")
 		}
 		t.fill(2 * len(b)) // reads much text at once, so that a long row is not parsed many times
-		if len(t.unread()) > len(b) || t.ended() {
-			continue
+		if len(t.unread()) == len(b) && !t.ended() {
+			return row{}, t.failure()
 		}
-		err := t.failure()
-		if errors.Is(err, ErrLimit) && bytes.IndexByte(t.unread(), '"') >= 0 {
-			return row{}, fmt.Errorf("%w (a quotation mark may not be closed)", err)
-		}
-		return row{}, err
 	}
+}
+
+// joinedLines returns the number of lines in the text of a row, if there are several and each has
+// enough separators to be a row itself. Otherwise it returns 0.
+func (s splitter) joinedLines(text []byte, cells int) (n int) {
+	if i := bytes.IndexByte(text, '\n'); i < 0 || i == len(text)-1 {
+		return 0
+	}
+	for line := range bytes.Lines(text) {
+		if n++; len(trimBlank(line)) > 0 && bytes.Count(line, []byte(string(s.separator))) < cells-1 {
+			return 0
+		}
+	}
+	return n
 }
