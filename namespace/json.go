@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"go/token"
 	"go/types"
 	"slices"
 	"strings"
 
 	"farm/engine/cell"
+	"farm/internal/unicode15"
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
 )
@@ -216,7 +216,7 @@ func wrapSetError(name string, err error) error {
 // checkVariableName returns an error unless name is a variable or can become one.
 func checkVariableName(items Items, name string) error {
 	switch {
-	case !token.IsIdentifier(name) || name == "_":
+	case !unicode15.IsIdentifier(name) || name == "_":
 		return fmt.Errorf("%w: %q is not an identifier", ErrBadName, name)
 	case strings.HasPrefix(name, cell.Reserved):
 		return fmt.Errorf("%w: %s: names that begin with %s are reserved", ErrBadName, name, cell.Reserved)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"farm/internal/names"
+	"farm/internal/unicode15"
 )
 
 // Code is the kind of answer to a command.
@@ -233,7 +234,7 @@ func noRoom(format string, args ...any) Result {
 }
 
 func refuse(c Code, format string, args ...any) Result {
-	return Result{Code: c, Detail: fmt.Sprintf(format, args...)}
+	return Result{Code: c, Detail: unicode15.Sprintf(format, args...)} // causes and problems store the text, and %q depends on the Go version
 }
 
 func (s *State) foundCluster(c *FoundCluster) Result {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -92,7 +91,7 @@ func (t *tx) setFromJSON(ctx context.Context, v cell.Var, to reflect.Value, j []
 	if has == nil || !t.inst.eng.CompiledSeesMethods() {
 		return value.ReadOptions{Strict: t.run.Strict}.DecodeJSON(v.Type, to, j)
 	}
-	into := reflect.New(to.Type())
+	into, decoded := reflect.New(to.Type()), false
 	err := t.inst.eng.CallCompiled(ctx, func() error {
 		d := json.NewDecoder(bytes.NewReader(j))
 		if t.run.Strict {
@@ -102,16 +101,17 @@ func (t *tx) setFromJSON(ctx context.Context, v cell.Var, to reflect.Value, j []
 			d.UseNumber()
 			defer func() { floatNumbers(into.Elem()) }()
 		}
-		return d.Decode(into.Interface())
+		decoded = d.Decode(into.Interface()) == nil
+		return nil
 	})
-	if err == nil {
+	if err != nil {
+		return err
+	}
+	if decoded {
 		to.Set(into.Elem())
 		return nil
 	}
-	if _, wrong := errors.AsType[*json.UnmarshalTypeError](err); !wrong {
-		return err
-	}
-	// Package value accepts more input and returns clearer errors than encoding/json.
+	// Package value accepts more input than encoding/json, whose errors depend on the Go version.
 	opt := value.ReadOptions{Strict: t.run.Strict}
 	if !value.HasUnmarshaler(to.Type()) {
 		return opt.DecodeJSON(v.Type, to, j)
