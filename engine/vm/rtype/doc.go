@@ -1,10 +1,10 @@
 // Package rtype contains all unsafe code of the virtual machine: access to memory, run-time types
 // and function values. No other package of the VM imports unsafe.
 //
-// The package depends on the memory layout of run-time types, interfaces and function values in the
-// Go version of go.mod. Packages internal/abi and reflect define these layouts. The tests create
-// each kind of object and inspect it with package reflect, so they fail if a new Go version changes
-// a layout.
+// The package depends on the memory layout of run-time types, interfaces and function values, which
+// packages internal/abi and reflect define. It measures the sizes of run-time types in the running
+// program. Supported checks all other assumptions, so a Go version that breaks one causes an error
+// and no wrong result.
 //
 // The package and its users maintain these invariants:
 //

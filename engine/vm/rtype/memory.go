@@ -204,14 +204,16 @@ const (
 // BoundsError returns the error of the Go runtime for an invalid index or slice bound x. The
 // constants above explain x and y. signed reports whether x has a signed type.
 func BoundsError(x uint64, signed bool, y int, kind uint8) error {
-	var err error
-	func() {
-		defer func() { err, _ = recover().(error) }()
-		_ = make([]int, zero)[zero]
-	}()
-	v := reflect.New(reflect.TypeOf(err))
+	v := reflect.New(boundsErrorType())
 	*(*boundsError)(v.UnsafePointer()) = boundsError{int64(x), y, signed, kind}
 	return v.Elem().Interface().(error)
+}
+
+// boundsErrorType returns the type runtime.boundsError.
+func boundsErrorType() (t reflect.Type) {
+	defer func() { t = reflect.TypeOf(recover()) }()
+	_ = make([]int, zero)[zero]
+	return nil
 }
 
 var zero int

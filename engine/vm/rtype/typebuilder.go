@@ -2,11 +2,9 @@ package rtype
 
 import (
 	"errors"
-	"fmt"
 	"hash/fnv"
 	"iter"
 	"reflect"
-	"runtime"
 	"sync"
 	"unsafe"
 )
@@ -59,6 +57,11 @@ type abiArray struct {
 	Len         uintptr
 }
 
+type abiFunc struct {
+	abiType
+	In, Out uint16
+}
+
 type abiInterface struct {
 	abiType
 	PkgPath *byte
@@ -76,13 +79,6 @@ type abiUncommon struct {
 }
 
 type abiMethod struct{ Name, Mtyp, Ifn, Tfn int32 }
-
-// kindSize contains the size of the run-time type for each kind that has more than the common
-// fields, in bytes. Other data can follow it.
-var kindSize = map[reflect.Kind]uintptr{
-	reflect.Array: 72, reflect.Chan: 64, reflect.Func: 56, reflect.Interface: 80, reflect.Map: 112,
-	reflect.Pointer: 56, reflect.Slice: 56, reflect.Struct: 80,
-}
 
 // Layout contains the properties of a type that must be known before the types of its components
 // exist. Recursive types need this.
@@ -188,12 +184,8 @@ type TypeBuilder struct {
 // together with it.
 func NewTypeBuilder(text, pkg string, named bool, l Layout, methods, ptrMethods int) *TypeBuilder {
 	f := &TypeBuilder{pkgPath: pkg}
-	head, ok := kindSize[l.Kind]
-	if !ok {
-		head = unsafe.Sizeof(abiType{})
-	}
-	f.typ = (*abiType)(allocateType(head, l.Params, methods))
-	f.ptrType = (*abiType)(allocateType(kindSize[reflect.Pointer], 0, ptrMethods))
+	f.typ = (*abiType)(allocateType(headSize(l.Kind), l.Params, methods))
+	f.ptrType = (*abiType)(allocateType(headSize(reflect.Pointer), 0, ptrMethods))
 	t := f.typ
 	t.Size, t.Align, t.FieldAlign, t.Kind = l.Size, uint8(l.Align), uint8(l.Align), uint8(l.Kind)
 	t.TFlag = flagUncommon
@@ -313,13 +305,14 @@ func (f *TypeBuilder) SetFields(fields []Field) {
 func (f *TypeBuilder) SetUnderlying(under reflect.Type) {
 	u := TypeOf(under)
 	f.equal = (*abiType)(u).Equal
-	head := kindSize[under.Kind()]
+	head := headSize(under.Kind())
 	switch under.Kind() {
 	case reflect.Interface:
-		*(*[2]unsafe.Pointer)(unsafe.Add(unsafe.Pointer(f.typ), 48)) = *(*[2]unsafe.Pointer)(unsafe.Add(u, 48))
-		*(*[2]uintptr)(unsafe.Add(unsafe.Pointer(f.typ), 64)) = *(*[2]uintptr)(unsafe.Add(u, 64))
+		to, from := (*abiInterface)(unsafe.Pointer(f.typ)), (*abiInterface)(u)
+		to.PkgPath, to.Methods = from.PkgPath, from.Methods
 	case reflect.Func:
-		*(*[2]uint16)(unsafe.Add(unsafe.Pointer(f.typ), 48)) = *(*[2]uint16)(unsafe.Add(u, 48))
+		to, from := (*abiFunc)(unsafe.Pointer(f.typ)), (*abiFunc)(u)
+		to.In, to.Out = from.In, from.Out
 		at := head + unsafe.Sizeof(abiUncommon{})
 		for _, list := range []iter.Seq[reflect.Type]{under.Ins(), under.Outs()} {
 			for t := range list {
@@ -328,7 +321,7 @@ func (f *TypeBuilder) SetUnderlying(under reflect.Type) {
 			}
 		}
 	default:
-		for off := uintptr(48); off < head; off += 8 {
+		for off := unsafe.Sizeof(abiType{}); off < head; off += 8 {
 			*(*unsafe.Pointer)(unsafe.Add(unsafe.Pointer(f.typ), off)) = *(*unsafe.Pointer)(unsafe.Add(u, off))
 		}
 	}
@@ -340,12 +333,9 @@ var errNoMethodEntries = errors.New("this farm process cannot create more types 
 // SetMethods sets the methods of the type or, if ptr is true, of the pointer type. They must be
 // sorted by name, and their number must be the one that NewTypeBuilder received.
 func (f *TypeBuilder) SetMethods(ptr bool, methods []Method) error {
-	t, head := f.typ, kindSize[reflect.Kind(f.typ.Kind)]
-	if head == 0 {
-		head = unsafe.Sizeof(abiType{})
-	}
+	t, head := f.typ, headSize(reflect.Kind(f.typ.Kind))
 	if ptr {
-		t, head = f.ptrType, kindSize[reflect.Pointer]
+		t, head = f.ptrType, headSize(reflect.Pointer)
 	}
 	u := (*abiUncommon)(unsafe.Add(unsafe.Pointer(t), head))
 	u.PkgPath = nameOff(f.pkgPath, false)
@@ -421,7 +411,7 @@ func FreeMethodEntries() int {
 func (f *TypeBuilder) takeEntry(fn Pointer) (int32, error) {
 	methodEntries.Lock()
 	defer methodEntries.Unlock()
-	if err := Supported(); err != nil {
+	if err := checkProcessor(); err != nil {
 		return 0, err
 	}
 	i := methodEntries.n
@@ -456,11 +446,3 @@ var releasedMethod = PointerWord(reflect.ValueOf(func() { panic("rtype: call of 
 
 // codePointer returns the address of machine code as a pointer. The garbage collector ignores it.
 func codePointer(pc uintptr) unsafe.Pointer { return *(*unsafe.Pointer)(unsafe.Pointer(&pc)) }
-
-// Supported returns an error if the VM does not support this processor.
-func Supported() error {
-	if firstEntry() == 0 {
-		return fmt.Errorf("farm's virtual machine does not support %s processors; use --engine yaegi", runtime.GOARCH)
-	}
-	return nil
-}
