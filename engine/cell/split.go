@@ -5,6 +5,8 @@ import (
 	"go/scanner"
 	"go/token"
 	"strings"
+
+	"farm/internal/unicode15"
 )
 
 // MaxNesting limits the depth of brackets in a cell, because the parser and the type checker are
@@ -55,7 +57,7 @@ func splitCell(src string) ([]piece, error) {
 		current = current[:0]
 	}
 	for {
-		pos, t, _ := s.Scan()
+		pos, t, text := s.Scan()
 		off := f.Offset(pos)
 		switch t {
 		case token.EOF:
@@ -67,6 +69,10 @@ func splitCell(src string) ([]piece, error) {
 				return nil, bracketError(f.Position(f.Pos(len(strings.TrimRight(src, " \t\r\n")))), open, endOfCell)
 			}
 			return pieces, nil
+		case token.IDENT:
+			if !unicode15.IsIdentifier(text) {
+				errs.Add(f.Position(pos), fmt.Sprintf("the name %s has a character that Unicode 15.0 lacks", unicode15.Quote(text)))
+			}
 		case token.LPAREN, token.LBRACK, token.LBRACE:
 			p := f.Position(pos)
 			if open = append(open, bracket{t, p}); len(open) > MaxNesting {

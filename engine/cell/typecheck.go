@@ -155,7 +155,7 @@ func (c *Compiler) typecheckWith(conf types.Config, f *ast.File) (*types.Package
 	}
 	info := newInfo()
 	pkg, _ := conf.Check("main", c.fset, []*ast.File{f}, info)
-	return pkg, info, allowUnexported(list, info)
+	return pkg, info, append(allowUnexported(list, info), laterInferences(f, info)...)
 }
 
 func newInfo() *types.Info {

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"go/types"
 	"os"
+	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
 	"farm/engine/typeinfo"
@@ -15,6 +17,9 @@ import (
 
 // TestBlobsAreFresh fails if the files are not the output of go generate.
 func TestBlobsAreFresh(t *testing.T) {
+	if !strings.HasPrefix(runtime.Version(), "go1.26") {
+		t.Skip("the files describe Go 1.26, the oldest version that builds farm")
+	}
 	for file, list := range map[string][]string{"std.bin": packages.Allowed, "gonum.bin": packages.Gonum} {
 		want, err := blob.Make(list)
 		if err != nil {

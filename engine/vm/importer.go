@@ -30,6 +30,8 @@ type Importer struct {
 	pkgs       map[string]*types.Package
 	provided   map[string]*types.Package // packages that the user of the importer supplied
 	fromSource map[string]*sourcePackage
+	symbols    Symbols                // see UseLayouts
+	adjusted   map[*types.Package]int // number of members when the layouts were last adjusted
 }
 
 // sourcePackage is a package that the VM compiles from source.
@@ -116,6 +118,7 @@ func (im *Importer) importLocked(path string) (*types.Package, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer im.adjustLayouts()
 	return gcexportdata.Read(bytes.NewReader(b), im.fset, im.pkgs, path)
 }
 

@@ -5,6 +5,7 @@ import (
 	"go/token"
 	"go/types"
 	"reflect"
+	"runtime"
 	"sort"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/tools/go/types/typeutil"
 
 	"farm/engine/vm/rtype"
+	celljson "farm/internal/celljson"
 )
 
 // vmType contains everything that the VM knows about a type: the type checker's type, the run-time
@@ -303,10 +305,7 @@ func (tt *typeTable) namedType(t *types.Named) reflect.Type {
 	}
 	path := o.Pkg().Path()
 	if t.TypeArgs().Len() == 0 && o.Parent() == o.Pkg().Scope() {
-		if rt := tt.machine.symbols.Type(path, o.Name()); rt != nil {
-			return rt
-		}
-		if rt := tt.unexportedType(o); rt != nil {
+		if rt := tt.nativeType(t); rt != nil {
 			return rt
 		}
 	}
@@ -323,6 +322,20 @@ func (tt *typeTable) namedType(t *types.Named) reflect.Type {
 		return f.Type()
 	}
 	return tt.buildType(t, text, path, true)
+}
+
+// nativeType returns the run-time type that the farm binary has for t, or nil.
+func (tt *typeTable) nativeType(t *types.Named) reflect.Type {
+	o := t.Obj()
+	rt := tt.machine.symbols.Type(o.Pkg().Path(), o.Name())
+	if rt == nil {
+		rt = tt.unexportedType(o)
+	}
+	// A type that the host supplies in place of the declared one has another import path.
+	if rt != nil && rt.PkgPath() == o.Pkg().Path() && !sameLayout(t, rt) {
+		panic(&compileError{refused: true, msg: fmt.Sprintf("the type %s has an unknown layout in %s; build farm with Go 1.26 or 1.27", t, runtime.Version())})
+	}
+	return rt
 }
 
 func (tt *typeTable) setInterfaceMethods(f *rtype.TypeBuilder, t *types.Interface) {
@@ -359,7 +372,7 @@ func (tt *typeTable) structFields(s *types.Struct) []rtype.Field {
 	out := make([]rtype.Field, s.NumFields())
 	for i := range out {
 		v := s.Field(i)
-		out[i] = rtype.Field{Name: v.Name(), Tag: s.Tag(i), Type: tt.reflectType(v.Type()), Offset: uintptr(offs[i]), Embedded: v.Embedded(), Exported: v.Exported()}
+		out[i] = rtype.Field{Name: v.Name(), Tag: celljson.RuntimeTag(s.Tag(i)), Type: tt.reflectType(v.Type()), Offset: uintptr(offs[i]), Embedded: v.Embedded(), Exported: v.Exported()}
 	}
 	return out
 }
@@ -377,7 +390,7 @@ func (tt *typeTable) structType(s *types.Struct) reflect.Type {
 	fields := make([]reflect.StructField, s.NumFields())
 	for i := range fields {
 		v := s.Field(i)
-		fields[i] = reflect.StructField{Name: v.Name(), Type: tt.reflectType(v.Type()), Tag: reflect.StructTag(s.Tag(i))}
+		fields[i] = reflect.StructField{Name: v.Name(), Type: tt.reflectType(v.Type()), Tag: reflect.StructTag(celljson.RuntimeTag(s.Tag(i)))}
 		if !v.Exported() {
 			fields[i].PkgPath = v.Pkg().Path()
 		}

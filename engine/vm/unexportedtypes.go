@@ -58,6 +58,9 @@ func (tt *typeTable) matchType(t types.Type, rt reflect.Type) {
 }
 
 func (tt *typeTable) matchUnderlying(t types.Type, rt reflect.Type) {
+	if kindOf(t) != rt.Kind() { // the private parts of a package can differ from its export data
+		return
+	}
 	switch t := t.(type) {
 	case *types.Pointer:
 		tt.matchType(t.Elem(), rt.Elem())

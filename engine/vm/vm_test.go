@@ -55,6 +55,7 @@ func run(ctx context.Context, t testing.TB, src string, lim vm.MachineLimits, ou
 	if err != nil {
 		t.Fatal(err)
 	}
+	im.UseLayouts(stdlib.Std())
 	f, err := parser.ParseFile(fset, "main.go", src, parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +69,7 @@ func run(ctx context.Context, t testing.TB, src string, lim vm.MachineLimits, ou
 	prog, sp := im.Build(pkg, []*ast.File{f}, info)
 	m, err := vm.New(prog, vm.MachineOptions{Stdout: out, Stderr: out, Symbols: stdlib.Std(), Fset: fset, Limits: lim})
 	if err != nil {
-		t.Skip(err) // the VM does not support this processor
+		t.Skip(err) // the VM does not support this processor, or a test of package rtype fails
 	}
 	return m.RunMain(ctx, sp)
 }

@@ -9,16 +9,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"go/ast"
 	"go/parser"
 	"io"
+	"maps"
 	"path"
 	"reflect"
+	"strconv"
 	"strings"
 
 	"github.com/traefik/yaegi/interp"
 	"github.com/traefik/yaegi/stdlib"
 
 	"farm/engine/typeinfo/packages"
+	celljson "farm/internal/celljson"
 )
 
 // InterpreterOptions configures an Engine.
@@ -90,6 +94,7 @@ func nativeSymbols(opt InterpreterOptions) interp.Exports {
 			ex[p+"//"+base] = s
 		}
 	}
+	ex[celljson.Path+"//json"] = jsonSymbols()
 	printFuncs := map[string][2]any{
 		"Print":   {fmt.Print, func(a ...any) (int, error) { return fmt.Fprint(opt.Stdout, a...) }},
 		"Printf":  {fmt.Printf, func(f string, a ...any) (int, error) { return fmt.Fprintf(opt.Stdout, f, a...) }},
@@ -132,6 +137,28 @@ func nativeSymbols(opt InterpreterOptions) interp.Exports {
 	return ex
 }
 
+// jsonSymbols returns package encoding/json as cells see it.
+func jsonSymbols() map[string]reflect.Value {
+	symbols := maps.Clone(stdlib.Symbols[celljson.Path+"/json"])
+	symbols["RawMessage"] = reflect.ValueOf((*celljson.RawMessage)(nil))
+	symbols["Encoder"] = reflect.ValueOf((*celljson.Encoder)(nil))
+	symbols["NewEncoder"] = reflect.ValueOf(celljson.NewEncoder)
+	return symbols
+}
+
+// setRuntimeTags gives the fields of all structs in a file the tags of their run-time types.
+func setRuntimeTags(f *ast.File) {
+	ast.Inspect(f, func(n ast.Node) bool {
+		if field, ok := n.(*ast.Field); ok && field.Tag != nil {
+			declared, _ := strconv.Unquote(field.Tag.Value) // the parser has checked the literal
+			if tag := celljson.RuntimeTag(declared); tag != declared {
+				field.Tag.Value = strconv.Quote(tag)
+			}
+		}
+		return true
+	})
+}
+
 // Load loads the declarations of a source file. Each load needs another name. If Load returns a
 // *LoadError, the engine cannot be used any more.
 func (e *Engine) Load(name, src string) (err error) {
@@ -145,6 +172,7 @@ func (e *Engine) Load(name, src string) (err error) {
 	if err != nil {
 		return &LoadError{Msg: err.Error()}
 	}
+	setRuntimeTags(f)
 	p, err := e.interp.CompileAST(f)
 	if err != nil {
 		return &LoadError{Msg: err.Error()}

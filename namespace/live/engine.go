@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"farm/engine/cell"
+	"farm/engine/vm/rtype"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )
@@ -93,6 +94,9 @@ func emptyInstance(g *outputGate) *instance {
 
 // newInstance creates an instance of the named engine for units that comp compiles.
 func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, error) {
+	if err := checkSupported(name); err != nil {
+		return nil, err
+	}
 	g := &outputGate{}
 	opt.Stdout, opt.Stderr = gatedWriter{g, opt.Stdout}, gatedWriter{g, opt.Stderr}
 	if progress := opt.Progress; progress != nil {
@@ -115,6 +119,21 @@ func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, 
 		return nil, err
 	}
 	return inst, nil
+}
+
+var checkStoredTypes = sync.OnceValue(value.CheckGoVersion)
+
+// checkSupported refuses all cells of an engine if this build of farm could compute or store wrong
+// values with it.
+func checkSupported(engine string) error {
+	err := checkStoredTypes()
+	if err == nil && engine == ns.EngineVM {
+		err = rtype.Supported()
+	}
+	if err != nil {
+		return &ns.NotAllowedError{What: "this cell", Why: err.Error(), Pos: "1:1"}
+	}
+	return nil
 }
 
 // outputGate closes when an engine instance is discarded. Code that still runs there can

@@ -22,6 +22,7 @@ import (
 	"farm/engine/vm"
 	"farm/engine/vm/gonum"
 	"farm/engine/vm/stdlib"
+	celljson "farm/internal/celljson"
 	"farm/internal/nsimport"
 	ns "farm/namespace"
 	"farm/namespace/internal/os"
@@ -74,6 +75,7 @@ var importer = sync.OnceValues(func() (*vm.Importer, error) {
 	fset.AddFile("", -1, sourceBase)
 	im, err := vm.NewImporter(fset, typeinfo.Export, sources, cell.HostPackages()...)
 	if err == nil {
+		im.UseLayouts(compiledPackages())
 		im.Provide(cell.FarmPackage(im))
 		im.AddSource(nsimport.Library, cell.LibraryFiles())
 	}
@@ -122,8 +124,24 @@ func newVMEngine(comp *cell.Compiler, opt LoadOptions) (*vmEngine, error) {
 var compiledPackages = sync.OnceValue(func() stdlib.Table {
 	all := maps.Clone(stdlib.Std())
 	maps.Copy(all, gonum.Packages())
+	all[celljson.Path] = cellJSON(all[celljson.Path])
 	return all
 })
+
+// cellJSON returns package encoding/json as cells see it.
+func cellJSON(std stdlib.Package) stdlib.Package {
+	own := map[string]reflect.Type{"RawMessage": reflect.TypeFor[celljson.RawMessage](), "Encoder": reflect.TypeFor[celljson.Encoder]()}
+	return stdlib.Package{
+		Type: func(name string) reflect.Type { return cmp.Or(own[name], std.Type(name)) },
+		Func: func(name string) any {
+			if name == "NewEncoder" {
+				return celljson.NewEncoder
+			}
+			return std.Func(name)
+		},
+		Var: std.Var,
+	}
+}
 
 // symbols combines the host's packages with the compiled packages.
 type symbols struct {

@@ -214,7 +214,7 @@ func (o *ownJSON) value(v reflect.Value, depth int) bool {
 // typ examines a type. own reports whether t or a type inside it has a JSON method. held reports
 // whether values of t can contain interfaces.
 func (o *ownJSON) typ(t reflect.Type) (own, held bool) {
-	if isStdPackage(t.PkgPath()) && t.Name() != "" && t.PkgPath() != "" {
+	if pkg, _ := storedName(t); isStdPackage(pkg) {
 		return false, false
 	}
 	if t.Name() != "" && t.Kind() != reflect.Interface {

@@ -32,15 +32,16 @@ func (m typesOf) of(rt reflect.Type) types.Type {
 	if n := m.named[rt]; n != nil {
 		return n
 	}
-	pkg := m.pkgs[rt.PkgPath()]
+	path, name := storedName(rt)
+	pkg := m.pkgs[path]
 	if pkg == nil {
-		pkg = types.NewPackage(rt.PkgPath(), rt.PkgPath())
-		m.pkgs[rt.PkgPath()] = pkg
+		pkg = types.NewPackage(path, path)
+		m.pkgs[path] = pkg
 	}
 	if rt.PkgPath() == "farm/namespace/value" {
 		pkg = mainPkg
 	}
-	obj := types.NewTypeName(token.NoPos, pkg, rt.Name(), nil)
+	obj := types.NewTypeName(token.NoPos, pkg, name, nil)
 	n := types.NewNamed(obj, nil, nil)
 	pkg.Scope().Insert(obj)
 	m.named[rt] = n

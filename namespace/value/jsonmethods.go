@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// This file converts values that need both the JSON methods of their types, which only
-// encoding/json calls, and farm's notation for NaN and similar values, which encoding/json refuses.
+// This file converts values whose types have JSON methods. It calls only the methods through
+// encoding/json, which refuses NaN and similar values, and whose output depends on the Go version.
 
 var (
 	textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
@@ -21,15 +21,10 @@ var (
 )
 
 // MarshalWithMethods returns the JSON of v in the notation of Marshal, and calls the JSON methods
-// of its types. It can call a method twice. A JSON of more than maxBytes is a *LimitError.
+// of its types. A JSON of more than maxBytes is a *LimitError.
 func MarshalWithMethods(v any, maxBytes int) (json.RawMessage, error) {
-	w := &methodWriter{maxBytes: maxBytes, open: map[openReference]int{}}
-	err := w.standard(v)
-	_, badValue := errors.AsType[*json.UnsupportedValueError](err)
-	_, badType := errors.AsType[*json.UnsupportedTypeError](err)
-	if badValue || badType {
-		err = w.value(reflect.ValueOf(v), "$")
-	}
+	w := &methodWriter{maxBytes: maxBytes, open: map[openReference]int{}, fields: map[reflect.Type][]jsonField[reflect.Type]{}}
+	err := w.value(reflect.ValueOf(&v).Elem(), "$")
 	if err == nil {
 		err = w.checkLimits()
 	}
@@ -39,12 +34,13 @@ func MarshalWithMethods(v any, maxBytes int) (json.RawMessage, error) {
 	return w.out, nil
 }
 
-// methodWriter writes the structure of a value, and passes its leaves to encoding/json.
+// methodWriter writes the structure of a value, and passes values with methods to encoding/json.
 type methodWriter struct {
 	out      []byte
 	maxBytes int
 	path     []string
 	open     map[openReference]int // number of steps in path that lead to each reference
+	fields   map[reflect.Type][]jsonField[reflect.Type]
 }
 
 // openReference identifies a pointer, map or slice that is being written.
@@ -90,8 +86,10 @@ func marshalsItself(t reflect.Type) bool {
 
 // value writes v. step is the path from its parent to v.
 func (w *methodWriter) value(v reflect.Value, step string) error {
-	w.path = append(w.path, step)
-	defer func() { w.path = w.path[:len(w.path)-1] }()
+	if step != "" {
+		w.path = append(w.path, step)
+		defer func() { w.path = w.path[:len(w.path)-1] }()
+	}
 	if err := w.checkLimits(); err != nil {
 		return err
 	}
@@ -99,6 +97,14 @@ func (w *methodWriter) value(v reflect.Value, step string) error {
 		return w.standard(r.Interface())
 	}
 	switch v.Kind() {
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+		w.out = strconv.AppendInt(w.out, v.Int(), 10)
+		return nil
+	case reflect.String:
+		if v.Type() != reflect.TypeFor[json.Number]() {
+			w.out = appendJSONText(w.out, v.String())
+			return nil
+		}
 	case reflect.Float32, reflect.Float64:
 		w.out = appendJSONFloat(w.out, v.Float(), v.Type().Bits())
 		return nil
@@ -161,7 +167,12 @@ func (w *methodWriter) list(v reflect.Value) error {
 
 func (w *methodWriter) object(v reflect.Value) error {
 	w.out = append(w.out, '{')
-	for _, f := range jsonFields(v.Type(), reflectShape) {
+	fields, known := w.fields[v.Type()]
+	if !known {
+		fields = jsonFields(v.Type(), reflectShape)
+		w.fields[v.Type()] = fields
+	}
+	for _, f := range fields {
 		field, err := v.FieldByIndexErr(f.path) // fails at a nil pointer to an embedded struct
 		if err != nil || f.omitEmpty && isEmptyField(field) || f.omitZero && isZeroField(field) {
 			continue
@@ -226,6 +237,8 @@ func (w *methodWriter) key(k reflect.Value, asJSON bool) (string, error) {
 	case asJSON:
 	case k.Kind() == reflect.String:
 		return k.String(), nil
+	case hasText && k.Kind() == reflect.Pointer && k.IsNil():
+		return "", nil
 	case hasText:
 		text, err := m.MarshalText()
 		return string(text), err
@@ -275,7 +288,7 @@ func reflectShape(t reflect.Type) structShape[reflect.Type] {
 	case reflect.Pointer:
 		s.elem = t.Elem()
 	case reflect.Struct:
-		for f := range t.Fields() {
+		for _, f := range storedFields(t) {
 			s.fields = append(s.fields, structField[reflect.Type]{f.Name, string(f.Tag), f.Anonymous, f.Type})
 		}
 	}

@@ -279,8 +279,9 @@ func (b *planBuilder) fillNamed(p *plan, n *types.Named) *plan {
 	if isLocal(obj) {
 		return b.refuse(p, p.id, "of type "+obj.Name()+", which is declared inside a function")
 	}
-	base, _, _ := strings.Cut(p.rt.Name(), "[")
-	if p.rt.PkgPath() == p.pkg && base == obj.Name() && p.pkg != declaredPath && p.pkg != libraryPath {
+	pkg, name := storedName(p.rt)
+	base, _, _ := strings.Cut(name, "[")
+	if pkg == p.pkg && base == obj.Name() && p.pkg != declaredPath && p.pkg != libraryPath {
 		q := b.ofReflect(p.rt)
 		*p = plan{kind: q.kind, id: p.id, pkg: p.pkg, name: p.name, rt: q.rt, typ: n, size: q.size, len: q.len,
 			key: q.key, elem: q.elem, fields: q.fields, opaque: q.opaque, reason: q.reason}
@@ -405,7 +406,7 @@ func (b *planBuilder) ofReflect(rt reflect.Type) *plan {
 		p.id, p.name = "error", "error"
 		return p
 	case rt.PkgPath() != "" && rt.Name() != "":
-		p.pkg, p.name = rt.PkgPath(), rt.Name()
+		p.pkg, p.name = storedName(rt)
 		p.id = p.pkg + "." + p.name
 		if useStdEncoding(p, b.extended) {
 			return p
@@ -434,8 +435,7 @@ func (b *planBuilder) fillReflected(p *plan) {
 		p.key = b.ofReflect(rt.Key())
 		p.elem = b.ofReflect(rt.Elem())
 	case kStruct:
-		for i := range rt.NumField() {
-			f := rt.Field(i)
+		for _, f := range storedFields(rt) {
 			p.fields = append(p.fields, field{f.Name, string(f.Tag), f.Anonymous, f.Offset, b.ofReflect(f.Type)})
 		}
 	}

@@ -29,6 +29,8 @@ import (
 	"text/tabwriter"
 	"time"
 	"unsafe"
+
+	celljson "farm/internal/celljson"
 )
 
 // opaque is the encoding of a standard library type that is not encoded field by field. The
@@ -61,7 +63,7 @@ var fieldwiseTypes = map[reflect.Type]bool{
 var extendedTypes = func() map[reflect.Type]bool {
 	m := map[reflect.Type]bool{
 		reflect.TypeFor[bufio.Reader](): true, reflect.TypeFor[bufio.Writer](): true, reflect.TypeFor[bufio.Scanner](): true,
-		reflect.TypeFor[csv.Reader](): true, reflect.TypeFor[csv.Writer](): true, reflect.TypeFor[json.Encoder](): true,
+		reflect.TypeFor[csv.Reader](): true, reflect.TypeFor[csv.Writer](): true, reflect.TypeFor[celljson.Encoder](): true,
 		reflect.TypeFor[tabwriter.Writer](): true, reflect.TypeFor[oldrand.Rand](): true, reflect.TypeFor[io.SectionReader](): true,
 		reflect.TypeFor[url.Userinfo](): true, reflect.TypeFor[oldrand.Zipf](): true, reflect.TypeFor[rand.Zipf](): true,
 		reflect.TypeFor[strings.Replacer](): true,
@@ -73,7 +75,7 @@ var extendedTypes = func() map[reflect.Type]bool {
 	for _, pairs := range [][]string{{"a", "b"}, {"a", "bc"}, {"ab", "c"}, {"ab", "c", "d", "e"}} {
 		r := strings.NewReplacer(pairs...)
 		r.Replace("") // the Replacer chooses its algorithm here
-		if f := reflect.ValueOf(r).Elem().FieldByName("r"); f.IsValid() {
+		if f := reflect.ValueOf(r).Elem().FieldByName("r"); f.Kind() == reflect.Interface && f.Elem().Kind() == reflect.Pointer {
 			m[f.Elem().Type().Elem()] = true
 		}
 	}

@@ -35,7 +35,7 @@ var stdTypes = func() map[string]reflect.Type {
 	m := map[string]reflect.Type{}
 	add := func(ts ...reflect.Type) {
 		for _, t := range ts {
-			m[t.PkgPath()+"."+t.Name()] = t
+			m[storedID(t)] = t
 		}
 	}
 	for _, err := range privateErrors {
@@ -65,7 +65,7 @@ var stdTypes = func() map[string]reflect.Type {
 // addNamedTypes adds a type and the types of its fields and elements, if they have names.
 func addNamedTypes(t reflect.Type, to map[string]reflect.Type) {
 	if t.Name() != "" && t.PkgPath() != "" {
-		key := t.PkgPath() + "." + t.Name()
+		key := storedID(t)
 		if to[key] != nil {
 			return
 		}

@@ -5,6 +5,8 @@ import (
 	"go/token"
 	"go/types"
 	"reflect"
+
+	celljson "farm/internal/celljson"
 )
 
 // dynamicTypes reads the types that occur only in interfaces. It finds their Go types or makes
@@ -85,6 +87,9 @@ func (m *typeMaker) plan(i, depth int) *plan {
 func (m *typeMaker) named(desc *typeDesc) *plan {
 	if desc.pkg == "" && desc.name == "error" {
 		return planOfReflect(errorType)
+	}
+	if m.d.codec.Engine != nil && desc.pkg == celljson.Path && desc.name == "RawMessage" {
+		return planOfReflect(reflect.TypeFor[celljson.RawMessage]())
 	}
 	if rt := stdTypes[desc.pkg+"."+desc.name]; rt != nil {
 		return planOfReflect(rt)
@@ -178,7 +183,7 @@ func (m *typeMaker) structType(p *plan, desc *typeDesc, next func(int) *plan) {
 		if f.embedded || !token.IsIdentifier(f.name) || !token.IsExported(f.name) {
 			m.d.fail("a struct without a name with field %q", f.name)
 		}
-		fs = append(fs, reflect.StructField{Name: f.name, Type: pl.rt, Tag: reflect.StructTag(f.tag)})
+		fs = append(fs, reflect.StructField{Name: f.name, Type: pl.rt, Tag: reflect.StructTag(celljson.RuntimeTag(f.tag))})
 		p.fields = append(p.fields, field{name: f.name, tag: f.tag, plan: pl})
 	}
 	p.rt = m.makeStruct(fs)
@@ -234,7 +239,7 @@ func (pl *plan) unfindable() string {
 
 func (pl *plan) findUnfindable() string {
 	if pl.name != "" {
-		if rt, known := stdTypes[pl.id]; known && rt == pl.rt || pl.rt == errorType {
+		if rt, known := stdTypes[pl.id]; known && (rt == pl.rt || jsonTypeNames[pl.rt] != "") || pl.rt == errorType {
 			return ""
 		}
 		return pl.id

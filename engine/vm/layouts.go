@@ -1,0 +1,125 @@
+package vm
+
+import (
+	"go/token"
+	"go/types"
+	"reflect"
+)
+
+// The VM computes sizes, offsets and pointer maps from static types. The static types of native
+// packages come from export data, which another Go version may have written. This file gives them
+// the fields that they have in the running program.
+
+// UseLayouts makes the importer give native struct types the layouts of their run-time types in
+// symbols. Call it before checking a program. Without it, a machine refuses the types whose layouts
+// differ from the export data.
+func (im *Importer) UseLayouts(symbols Symbols) {
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	im.symbols, im.adjusted = symbols, map[*types.Package]int{}
+	im.adjustLayouts()
+}
+
+// adjustLayouts adjusts the types that were imported since its last call. The export data of a
+// package also adds types to other packages.
+func (im *Importer) adjustLayouts() {
+	if im.symbols == nil {
+		return
+	}
+	for path, p := range im.pkgs {
+		if im.adjusted[p] == p.Scope().Len() {
+			continue
+		}
+		im.adjusted[p] = p.Scope().Len()
+		for _, name := range p.Scope().Names() {
+			if o, ok := p.Scope().Lookup(name).(*types.TypeName); ok {
+				if rt := im.symbols.Type(path, name); rt != nil {
+					adjustLayout(o.Type(), rt)
+				}
+			}
+		}
+	}
+}
+
+// adjustLayout gives a named struct type the fields of rt, unless it has their layout already.
+// Fields that both types have remain. The others become private fields.
+func adjustLayout(t types.Type, rt reflect.Type) {
+	named, isNamed := t.(*types.Named)
+	s, isStruct := t.Underlying().(*types.Struct)
+	if !isNamed || !isStruct || named.TypeArgs().Len() > 0 || rt.Kind() != reflect.Struct || named.Obj().Name() != rt.Name() || sameLayout(t, rt) {
+		return
+	}
+	pkg := named.Obj().Pkg()
+	fields, tags := standInFields(pkg, rt), make([]string, rt.NumField())
+	for i := range s.NumFields() {
+		f, ok := rt.FieldByName(s.Field(i).Name())
+		if !ok || len(f.Index) > 1 || f.Name == "_" {
+			continue
+		}
+		if adjustLayout(s.Field(i).Type(), f.Type); sameLayout(s.Field(i).Type(), f.Type) {
+			fields[f.Index[0]], tags[f.Index[0]] = s.Field(i), s.Tag(i)
+		}
+	}
+	named.SetUnderlying(types.NewStruct(fields, tags))
+}
+
+// sameLayout reports whether a value of type t has the same parts in the same places as a value of
+// type rt. It does not follow pointers.
+func sameLayout(t types.Type, rt reflect.Type) bool {
+	if kindOf(t) != rt.Kind() {
+		return kindOf(t) == reflect.UnsafePointer && isPointerWord(rt.Kind())
+	}
+	switch u := t.Underlying().(type) {
+	case *types.Interface:
+		return (u.NumMethods() == 0) == (rt.NumMethod() == 0)
+	case *types.Array:
+		return u.Len() == int64(rt.Len()) && sameLayout(u.Elem(), rt.Elem())
+	case *types.Struct:
+		if u.NumFields() != rt.NumField() {
+			return false
+		}
+		for i := range u.NumFields() {
+			v, f := u.Field(i), rt.Field(i)
+			if v.Exported() && v.Name() != f.Name || !sameLayout(v.Type(), f.Type) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// isPointerWord reports whether a value of the kind consists of one pointer.
+func isPointerWord(k reflect.Kind) bool {
+	return k == reflect.Pointer || k == reflect.UnsafePointer || k == reflect.Map || k == reflect.Chan || k == reflect.Func
+}
+
+// standInFields returns private fields with the layout of the struct type rt.
+func standInFields(pkg *types.Package, rt reflect.Type) (fields []*types.Var) {
+	for f := range rt.Fields() {
+		name := f.Name
+		if f.IsExported() {
+			name = "_" + name
+		}
+		fields = append(fields, types.NewField(token.NoPos, pkg, name, standIn(pkg, f.Type), false))
+	}
+	return fields
+}
+
+// standIn returns a type with the layout of rt.
+func standIn(pkg *types.Package, rt reflect.Type) types.Type {
+	switch k := rt.Kind(); {
+	case isPointerWord(k):
+		return types.Typ[types.UnsafePointer]
+	case k == reflect.Struct:
+		return types.NewStruct(standInFields(pkg, rt), nil)
+	case k == reflect.Array:
+		return types.NewArray(standIn(pkg, rt.Elem()), int64(rt.Len()))
+	case k == reflect.Slice:
+		return types.NewSlice(types.NewStruct(nil, nil))
+	case k == reflect.Interface && rt.NumMethod() > 0:
+		return types.Universe.Lookup("error").Type()
+	case k == reflect.Interface:
+		return types.Universe.Lookup("any").Type()
+	}
+	return types.Universe.Lookup(rt.Kind().String()).Type()
+}

@@ -1,0 +1,212 @@
+package live
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"go/types"
+	"os"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"farm/engine/typeinfo"
+	"farm/engine/typeinfo/packages"
+	ns "farm/namespace"
+	"farm/namespace/value"
+)
+
+// The tests in this file have the same expectations for every Go version. Release 6eb0433, built
+// with Go 1.26, has written their files in testdata, which must never change.
+
+// versionCases use what differs between Go 1.26 and Go 1.27.
+var versionCases = []struct {
+	name, make, use, want string
+	vmOnly                bool
+}{
+	{name: "named map", make: `type M map[string]int
+func (m M) Sum() int { return m["a"] + m["b"] }
+m := M{"a": 1, "b": 2}`, use: `m["c"] = 4
+m.Sum() + len(m)`, want: `6`},
+	{name: "changed structs in fields", make: `import ("encoding/json"; "compress/flate"; "archive/zip"; "bytes"; "strings"; "io")
+func f() []int {
+	type W struct { E json.Encoder; A int; D json.Decoder; B int; Z flate.Writer; C int; F [2]zip.File; U json.UnmarshalTypeError; N int }
+	w := &W{A: 1, B: 2, C: 3, N: 4}
+	w.E.SetIndent("x", "yy")
+	w.D = *json.NewDecoder(strings.NewReader("5"))
+	var n int
+	w.D.Decode(&n)
+	var b bytes.Buffer
+	z, _ := flate.NewWriter(&b, 9)
+	w.Z = *z
+	w.Z.Write([]byte("abcdef"))
+	w.Z.Close()
+	text, _ := io.ReadAll(flate.NewReader(&b))
+	w.F[1].Name, w.U.Field = "1234567", "12345678"
+	return []int{w.A, w.B, w.C, w.N, n, len(text), len(w.F[1].Name), len(w.U.Field)}
+}`, use: `f()`, want: `[1,2,3,4,5,6,7,8]`, vmOnly: true},
+	{name: "encoder", make: `import ("encoding/json"; "bytes"; "fmt")
+var b bytes.Buffer
+enc := json.NewEncoder(&b)
+enc.SetEscapeHTML(false)
+enc.Encode("<")
+enc.SetIndent("", " ")
+var held any = json.NewEncoder(&b)`, use: `enc.Encode([]string{">"})
+held.(*json.Encoder).Encode("&")
+fmt.Sprintf("%T %s", enc, b.String())`, want: `"*json.Encoder \"<\"\n[\n \">\"\n]\n\"\\u0026\"\n"`},
+	{name: "encoder after an error", make: `import ("encoding/json"; "os")
+var closed *os.File
+enc := json.NewEncoder(closed)
+err := enc.Encode(1)`, use: `err != nil && enc.Encode(func() {}) == err`, want: `true`},
+	{name: "raw message", make: `import ("encoding/json"; "fmt")
+type T struct { R json.RawMessage; P *json.RawMessage }
+var t T
+err := json.Unmarshal([]byte("{\"R\": [1], \"P\": 2}"), &t)
+var held any = []json.RawMessage{t.R}
+var one any = t.R`, use: `_, text := one.(fmt.Stringer)
+[]any{t, held.([]json.RawMessage), one.(json.RawMessage), text, fmt.Sprintf("%T %v", t.R, t.R)}`, want: `[{"R":[1],"P":2},[[1]],[1],false,"json.RawMessage [91 49 93]"]`},
+	{name: "interfaces and errors of json", make: `import ("encoding/json"; "errors"; "time")
+var m json.Marshaler = time.Unix(0, 0).UTC()
+var u []json.Unmarshaler
+var e *json.UnmarshalTypeError
+byValue := json.UnmarshalTypeError{Field: "f"}
+var d *json.Decoder`, use: `func field() string {
+	var e *json.UnmarshalTypeError
+	var v struct{ A int }
+	errors.As(json.Unmarshal([]byte("{\"A\": true}"), &v), &e)
+	return e.Field + e.Value
+}
+[]any{m.(time.Time), len(u), e == nil, byValue.Field, d == nil, field()}`, want: `["1970-01-01T00:00:00Z",0,true,"f",true,"Abool"]`},
+	{name: "tags", make: "import \"encoding/json\"\ntype In struct{ N int }\n" +
+		"type T struct { A int `json:\"Pay (£),omitempty\"`; B int `json:\"a'b\"`; C In `json:\"c,embed\"`; D []byte `json:\",format:hex\"`; E int `json:\"-,x\"` }\n" +
+		"t := T{B: 2, D: []byte{1}}\nvar held any = struct{ A int `json:\"£\"` }{7}",
+		use:  "a, _ := json.Marshal(t)\nb, _ := json.Marshal(held.(struct{ A int `json:\"£\"` }))\nstring(a) + string(b)",
+		want: `"{\"B\":2,\"c\":{\"N\":0},\"D\":\"AQ==\",\"-\":0}{\"A\":7}"`},
+	{name: "results with methods", make: `type C int
+func (C) MarshalJSON() ([]byte, error) { return []byte("0"), nil }`,
+		use: `[]any{C(1), "a\xff", map[any]int{"a": 1}, map[*int]int{}}`, want: `[0,"a\ufffd",[["a",1]],[]]`, vmOnly: true},
+}
+
+// releasedItems returns the namespaces that release 6eb0433 has stored, by engine and case.
+func releasedItems(t *testing.T) (all map[string]ns.Items) {
+	t.Helper()
+	b, err := os.ReadFile("testdata/go1.26-items.json")
+	if err == nil {
+		err = json.Unmarshal(b, &all)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+func TestResultsAndItemsOfGo126(t *testing.T) {
+	released := releasedItems(t)
+	onEngines(t, func(t *testing.T, engine string) {
+		for _, x := range versionCases {
+			if x.vmOnly && engine != ns.EngineVM {
+				continue
+			}
+			t.Run(x.name, func(t *testing.T) {
+				warm, cold := newOn(t, engine, LoadOptions{}), New(LoadOptions{})
+				defer warm.Close()
+				defer cold.Close()
+				mustRun(t, warm, x.make)
+				sameItems(t, released[engine+"/"+x.name], warm.Items())
+				if err := cold.Restore(released[engine+"/"+x.name]); err != nil {
+					t.Fatal(err)
+				}
+				for name, l := range map[string]*Loaded{"warm": warm, "restored": cold} {
+					if r, err := run(t, l, x.use); err != nil || string(r.JSON) != x.want {
+						t.Errorf("%s: %s %v, want %s", name, r.JSON, err, x.want)
+					}
+				}
+			})
+		}
+	})
+}
+
+// storedForms returns a line for each type of the standard library. It has a hash of the encodings of
+// a nil pointer to the type and of its zero value, both in a variable of that type and in an interface.
+func storedForms(t *testing.T) string {
+	t.Helper()
+	var lines strings.Builder
+	im := typeinfo.New()
+	for _, path := range packages.Allowed {
+		p, err := im.Import(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range p.Scope().Names() {
+			rt := compiledPackages().Type(path, name)
+			if rt == nil {
+				continue
+			}
+			static, hash := p.Scope().Lookup(name).Type(), sha256.New()
+			held := reflect.Zero(reflect.SliceOf(rt)).Interface()
+			for _, root := range []value.Root{
+				{Type: types.NewPointer(static), Value: reflect.New(reflect.PointerTo(rt)).Elem()},
+				{Type: static, Value: reflect.New(rt).Elem()},
+				{Type: types.Universe.Lookup("any").Type(), Value: reflect.ValueOf(&held).Elem()},
+			} {
+				units, err := value.Encode([]value.Root{root}, value.CodecLimits{})
+				fmt.Fprint(hash, units, err != nil)
+			}
+			fmt.Fprintf(&lines, "%s.%s %x\n", path, name, hash.Sum(nil)[:4])
+		}
+	}
+	return lines.String()
+}
+
+func TestStoredFormsOfGo126(t *testing.T) {
+	want, err := os.ReadFile("testdata/go1.26-types.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := "\n" + storedForms(t)
+	for line := range strings.Lines(string(want)) {
+		if !strings.Contains(got, "\n"+line) {
+			t.Errorf("the stored form of %s has changed", strings.Fields(line)[0])
+		}
+	}
+}
+
+// A namespace must not get code that a worker with Go 1.26 cannot load.
+func TestLanguageOfGo126(t *testing.T) {
+	const prelude = "import \"slices\"\nfunc id[T any](x T) T { return x }\ntype F func(int) int\n"
+	l := New(LoadOptions{})
+	defer l.Close()
+	for src, want := range map[string]string{
+		"var \U00010D4A = 1":                                                      "U+10D4A|Unicode 15.0",
+		"func f() { _ = []F{id} }":                                                "cannot use generic function id without instantiation",
+		"func f() { _ = struct{ A F }{A: id} }":                                   "cannot use generic function id without instantiation",
+		"func f() { _ = F(id) }":                                                  "cannot use generic function id without instantiation",
+		"func f(c chan F) { c <- id }":                                            "cannot use generic function id without instantiation",
+		"func f() { _ = append([]F{}, id) }":                                      "cannot use generic function id without instantiation",
+		"_ = []func([]int) int{slices.Max}":                                       "cannot use generic function slices.Max without instantiation",
+		"func (F) M[T any]() {}":                                                  "^4:",
+		"type A struct{ N int }\ntype B struct{ A }\n_ = B{N: 1}":                 "unknown field N|promoted field",
+		"slices.Max([]int{1})\nimport \"strings\"\nstrings.CutLast(\"a\", \"b\")": "undefined: strings.CutLast",
+	} {
+		if _, err := run(t, l, prelude+src); err == nil || !regexp.MustCompile(strings.ReplaceAll(want, "+", `\+`)).MatchString(err.Error()) {
+			t.Errorf("%s: got %v, want %s", src, err, want)
+		}
+	}
+	r := mustRun(t, l, prelude+"func g(f F) F { return id }\nfunc h() int { var f F = id; f = id; return []F{id[int], f, g(id)}[2](id(7)) }\nh()")
+	if string(r.JSON) != "7" {
+		t.Errorf("got %s", r.JSON)
+	}
+}
+
+// encoding/json refuses these inputs, with errors whose types depend on the Go version.
+func TestArgumentsWithMethods(t *testing.T) {
+	l := New(LoadOptions{})
+	defer l.Close()
+	mustRun(t, l, "type C int\nfunc (c *C) UnmarshalText([]byte) error { *c = 1; return nil }\n"+
+		"type T struct { C C; N int `json:\",string\"` }\nfunc F(t T) int { return int(t.C) + t.N }")
+	r, err := l.Run(t.Context(), ns.Run{Call: "F", Inputs: []json.RawMessage{[]byte(`{"C": "x", "N": 2}`)}})
+	if err != nil || string(r.Results[0].JSON) != "3" {
+		t.Errorf("got %+v, %v", r.Results, err)
+	}
+}
