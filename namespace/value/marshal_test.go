@@ -25,6 +25,14 @@ func compiled(v any) (string, error) {
 	return strings.TrimSuffix(b.String(), "\n"), err
 }
 
+var replacementEscape = regexp.MustCompile(`\\+ufffd`)
+
+// asCompiled reports whether farm's JSON equals that of compiled. Go 1.27 replaces invalid UTF-8 by a
+// character, for which Go 1.26 and farm write an escape.
+func asCompiled(got, want string) bool {
+	return got == want || replacementEscape.ReplaceAllString(got, "\ufffd") == want
+}
+
 // marshal1 encodes a value as a variable and writes it as JSON.
 func marshal1(t testing.TB, v any, opt MarshalOptions) (string, error) {
 	t.Helper()
@@ -83,7 +91,7 @@ type (
 		TextS   string          `json:",string"`
 		TextP   *int            `json:",string"`
 		TextL   []int           `json:",string"`
-		Bad     int             `json:"in\"valid"`
+		Bad     int             `json:"\"invalid"`
 		Uni     int             `json:"größe"`
 		Spaces  int             `json:"a b<&>"`
 		Raw     json.RawMessage `json:"raw"`
@@ -166,8 +174,11 @@ func TestMarshalAsCompiled(t *testing.T) {
 			t.Errorf("%T: encoding/json: %v", v, err)
 			continue
 		}
-		if got, err := marshal1(t, v, MarshalOptions{}); err != nil || got != want {
+		if got, err := marshal1(t, v, MarshalOptions{}); err != nil || !asCompiled(got, want) {
 			t.Errorf("%T:\n got %.600s %v\nwant %.600s", v, got, err, want)
+		}
+		if got, err := MarshalWithMethods(v, 1<<20); err != nil || !asCompiled(string(got), want) {
+			t.Errorf("%T with methods:\n got %.600s %v\nwant %.600s", v, got, err, want)
 		}
 	}
 }
@@ -277,11 +288,14 @@ func checkAsCompiled(t testing.TB, seed uint64) {
 	if err != nil {
 		return
 	}
+	if got, err := MarshalWithMethods(v.Interface(), 1<<20); err != nil || !asCompiled(string(got), want) {
+		t.Errorf("seed %d, %v with methods:\n got %.600s %v\nwant %.600s", seed, v.Type(), got, err, want)
+	}
 	units, err := Encode([]Root{{Name: "v", Type: static.of(v.Type()), Value: v}}, CodecLimits{})
 	if err != nil {
 		return // some types cannot be stored, such as a struct with an exported field of a local type
 	}
-	if got, err := Marshal(units[0].Data, 0, MarshalOptions{}); err != nil || string(got) != want {
+	if got, err := Marshal(units[0].Data, 0, MarshalOptions{}); err != nil || !asCompiled(string(got), want) {
 		t.Errorf("seed %d, %v:\n got %.600s %v\nwant %.600s", seed, v.Type(), got, err, want)
 	}
 }
