@@ -148,7 +148,7 @@ func TestUnknownGoVersion(t *testing.T) {
 	go func() { served <- m.Serve(serving, mux, tasks.WorkerOptions{}) }()
 	defer func() { stop(); <-served }()
 	for _, x := range []struct{ command, want string }{
-		{"submit --handler double --input 21", "42"}, {"set data n 7", ""}, {"get data n", "7"}, {"status", "n1"},
+		{"submit --handler double --json-input 21", "42"}, {"set data n 7", ""}, {"get data n", "7"}, {"status", "n1"},
 	} {
 		if out, err := m.command(binary, strings.Fields(x.command)...); err != nil || !strings.Contains(out, x.want) {
 			t.Errorf("farm %s: %v: %s", x.command, err, out)
