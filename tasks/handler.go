@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -79,7 +78,7 @@ func HandleFunc[In any](m *Mux, name string, fn func(ctx context.Context, in In)
 // A handler can run more than once for a task, because a worker can be lost before it reports the
 // result. So its effects outside farm must tolerate a repetition; Attempt.Task identifies the task.
 func Handle[In, Out any](m *Mux, name string, fn func(ctx context.Context, in In) (Out, error), options ...HandlerOption) {
-	m.add(&handler{name: name, resultType: reflect.TypeFor[Out]().String(), call: func(ctx context.Context, input json.RawMessage) (json.RawMessage, error) {
+	m.add(&handler{name: name, resultType: typeName[Out](), call: func(ctx context.Context, input json.RawMessage) (json.RawMessage, error) {
 		var in In
 		if len(input) > 0 {
 			if err := json.Unmarshal(input, &in); err != nil {
