@@ -83,7 +83,7 @@ func Handle[In, Out any](m *Mux, name string, fn func(ctx context.Context, in In
 		if len(input) > 0 {
 			if err := json.Unmarshal(input, &in); err != nil {
 				// During a deployment, a worker with a newer type may exist.
-				return nil, fmt.Errorf("%w: the input does not fit type %v: %w", ErrInvalid, reflect.TypeFor[In](), err)
+				return nil, fmt.Errorf("%w: the input does not fit type %s: %w", ErrInvalid, typeName[In](), err)
 			}
 		}
 		out, err := fn(ctx, in)
