@@ -1651,11 +1651,15 @@ type Work struct {
 	Files  map[string][]byte `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // files that the code can read, by name
 	// Engine that runs the code: "ssa" (the vm) or "yaegi". Empty: the engine of the namespace, or
 	// "ssa" if it has none.
-	Engine        string   `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`
-	Handler       string   `protobuf:"bytes,30,opt,name=handler,proto3" json:"handler,omitempty"`                        // instead of source: name of the handler to call
-	Input         []byte   `protobuf:"bytes,31,opt,name=input,proto3" json:"input,omitempty"`                            // input of the handler, as JSON
-	IsMessage     bool     `protobuf:"varint,260,opt,name=is_message,json=isMessage,proto3" json:"is_message,omitempty"` // call the function once, with inputs as its arguments
-	Encoded       [][]byte `protobuf:"bytes,261,rep,name=encoded,proto3" json:"encoded,omitempty"`                       // for a message: the inputs in farm's own encoding
+	Engine    string   `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`
+	Handler   string   `protobuf:"bytes,30,opt,name=handler,proto3" json:"handler,omitempty"`                        // instead of source: name of the handler to call
+	Input     []byte   `protobuf:"bytes,31,opt,name=input,proto3" json:"input,omitempty"`                            // input of the handler, as JSON
+	IsMessage bool     `protobuf:"varint,260,opt,name=is_message,json=isMessage,proto3" json:"is_message,omitempty"` // call the function once, with inputs as its arguments
+	Encoded   [][]byte `protobuf:"bytes,261,rep,name=encoded,proto3" json:"encoded,omitempty"`                       // for a message: the inputs in farm's own encoding
+	// For a task of a map: if its inputs cannot succeed together, the farm may divide it. The task then
+	// keeps the first inputs, and new tasks with the IDs JOB.POSITION get the others.
+	Divisible     bool   `protobuf:"varint,320,opt,name=divisible,proto3" json:"divisible,omitempty"`
+	DividedAfter  uint32 `protobuf:"varint,321,opt,name=divided_after,json=dividedAfter,proto3" json:"divided_after,omitempty"` // number of the attempt after which the farm divided the task; 0 if it did not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1772,6 +1776,20 @@ func (x *Work) GetEncoded() [][]byte {
 		return x.Encoded
 	}
 	return nil
+}
+
+func (x *Work) GetDivisible() bool {
+	if x != nil {
+		return x.Divisible
+	}
+	return false
+}
+
+func (x *Work) GetDividedAfter() uint32 {
+	if x != nil {
+		return x.DividedAfter
+	}
+	return 0
 }
 
 type Submit struct {
@@ -4197,6 +4215,7 @@ type SealJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Total         uint64                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	Inputs        uint64                 `protobuf:"varint,320,opt,name=inputs,proto3" json:"inputs,omitempty"` // if not 0, the farm compares the number of inputs instead of total, which changes when it divides a task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4241,6 +4260,13 @@ func (x *SealJob) GetId() string {
 func (x *SealJob) GetTotal() uint64 {
 	if x != nil {
 		return x.Total
+	}
+	return 0
+}
+
+func (x *SealJob) GetInputs() uint64 {
+	if x != nil {
+		return x.Inputs
 	}
 	return 0
 }
@@ -4401,6 +4427,7 @@ type RetryJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Round         uint64                 `protobuf:"varint,2,opt,name=round,proto3" json:"round,omitempty"`
+	Resume        bool                   `protobuf:"varint,320,opt,name=resume,proto3" json:"resume,omitempty"` // a cancelled job that lacks the end of its input accepts tasks again; otherwise it is refused
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4447,6 +4474,13 @@ func (x *RetryJob) GetRound() uint64 {
 		return x.Round
 	}
 	return 0
+}
+
+func (x *RetryJob) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
 }
 
 // ListJobs returns the open jobs, and the finished ones that the farm still keeps.
@@ -7370,11 +7404,13 @@ type Job struct {
 	FirstError    string                 `protobuf:"bytes,10,opt,name=first_error,json=firstError,proto3" json:"first_error,omitempty"`
 	Created       int64                  `protobuf:"varint,11,opt,name=created,proto3" json:"created,omitempty"`
 	Finished      int64                  `protobuf:"varint,12,opt,name=finished,proto3" json:"finished,omitempty"`
-	Inputs        uint64                 `protobuf:"varint,50,opt,name=inputs,proto3" json:"inputs,omitempty"`   // inputs of the job's tasks; 0 if they are not counted
-	Done          uint64                 `protobuf:"varint,51,opt,name=done,proto3" json:"done,omitempty"`       // inputs with a result
-	Retries       uint64                 `protobuf:"varint,52,opt,name=retries,proto3" json:"retries,omitempty"` // number of retries of the job
-	Spawned       uint64                 `protobuf:"varint,40,opt,name=spawned,proto3" json:"spawned,omitempty"` // those of the total tasks that other tasks submitted
-	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`           // token that opened the job
+	Inputs        uint64                 `protobuf:"varint,50,opt,name=inputs,proto3" json:"inputs,omitempty"`          // inputs of the job's tasks; 0 if they are not counted
+	Done          uint64                 `protobuf:"varint,51,opt,name=done,proto3" json:"done,omitempty"`              // inputs with a result
+	Retries       uint64                 `protobuf:"varint,52,opt,name=retries,proto3" json:"retries,omitempty"`        // number of retries of the job
+	Spawned       uint64                 `protobuf:"varint,40,opt,name=spawned,proto3" json:"spawned,omitempty"`        // those of the total tasks that other tasks submitted
+	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                  // token that opened the job
+	Incomplete    string                 `protobuf:"bytes,320,opt,name=incomplete,proto3" json:"incomplete,omitempty"`  // if the job lacks the end of its input: a sentence that says so, and how to continue it
+	Cancelling    bool                   `protobuf:"varint,321,opt,name=cancelling,proto3" json:"cancelling,omitempty"` // the job is cancelled, but some of its tasks have not ended
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7526,6 +7562,20 @@ func (x *Job) GetBy() string {
 		return x.By
 	}
 	return ""
+}
+
+func (x *Job) GetIncomplete() string {
+	if x != nil {
+		return x.Incomplete
+	}
+	return ""
+}
+
+func (x *Job) GetCancelling() bool {
+	if x != nil {
+		return x.Cancelling
+	}
+	return false
 }
 
 type JobList struct {
@@ -12131,7 +12181,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06result\"D\n" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xd6\x03\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\x9b\x04\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -12145,7 +12195,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05input\x18\x1f \x01(\fR\x05input\x12\x1e\n" +
 	"\n" +
 	"is_message\x18\x84\x02 \x01(\bR\tisMessage\x12\x19\n" +
-	"\aencoded\x18\x85\x02 \x03(\fR\aencoded\x1a7\n" +
+	"\aencoded\x18\x85\x02 \x03(\fR\aencoded\x12\x1d\n" +
+	"\tdivisible\x18\xc0\x02 \x01(\bR\tdivisible\x12$\n" +
+	"\rdivided_after\x18\xc1\x02 \x01(\rR\fdividedAfter\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -12344,10 +12396,11 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"/\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"H\n" +
 	"\aSealJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x04R\x05total\",\n" +
+	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x17\n" +
+	"\x06inputs\x18\xc0\x02 \x01(\x04R\x06inputs\",\n" +
 	"\x06GetJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04wait\x18\x02 \x01(\bR\x04wait\"\x1b\n" +
@@ -12355,10 +12408,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"4\n" +
 	"\fListFailures\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
-	"\x04from\x18\x02 \x01(\x04R\x04from\"0\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from\"I\n" +
 	"\bRetryJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05round\x18\x02 \x01(\x04R\x05round\"6\n" +
+	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x17\n" +
+	"\x06resume\x18\xc0\x02 \x01(\bR\x06resume\"6\n" +
 	"\bListJobs\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"\x1d\n" +
@@ -12631,7 +12685,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xab\x03\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xed\x03\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -12652,7 +12706,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x04done\x183 \x01(\x04R\x04done\x12\x18\n" +
 	"\aretries\x184 \x01(\x04R\aretries\x12\x18\n" +
 	"\aspawned\x18( \x01(\x04R\aspawned\x12\x0f\n" +
-	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"+\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02by\x12\x1f\n" +
+	"\n" +
+	"incomplete\x18\xc0\x02 \x01(\tR\n" +
+	"incomplete\x12\x1f\n" +
+	"\n" +
+	"cancelling\x18\xc1\x02 \x01(\bR\n" +
+	"cancelling\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xb6\x04\n" +
 	"\x06Status\x12\x16\n" +
