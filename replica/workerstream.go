@@ -187,6 +187,9 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 					d.n.traceChildren(s, c)
 				})
 			}
+			if apiconv.MayDivide(c) {
+				d.n.fsm.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
+			}
 			cmd = scheduler.WithToken(x.token, c)
 			failpoint.Here("complete.before-propose")
 		}
@@ -222,7 +225,7 @@ func (x *session) dropForeignOutput(m *api.FromWorker) {
 func oversizedReport(c *scheduler.Complete) *scheduler.Complete {
 	task := c.Task[:min(len(c.Task), maxEntry/2)] // no task has such a long ID, so the report is stale
 	return &scheduler.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
-		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", maxEntry), Duration: c.Duration}
+		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", maxEntry), Duration: c.Duration, Parts: c.Parts}
 }
 
 // endIfFailed ends the stream if a command of the worker may not have reached the log, so that the

@@ -13,7 +13,7 @@ func (s *State) complete(c *Complete) Result {
 		return refuse(Stale, "namespace %s is at epoch %d version %d, the attempt began from epoch %d version %d", n.Name, n.Epoch, n.Version, c.Epoch, c.BaseVersion)
 	}
 	r := s.completeAllowed(c, n)
-	cause := r.Detail
+	cause, parts := r.Detail, c.Parts
 	var children []*Submit
 	var rerun bool
 	var rerunBy string
@@ -40,9 +40,12 @@ func (s *State) complete(c *Complete) Result {
 		e.Version = n.Version
 	}
 	s.emit(e)
-	if rerun && r.Code == OK {
+	switch {
+	case s.divides(t, c.Status, parts):
+		s.divide(t, c, parts)
+	case rerun && r.Code == OK:
 		s.rerun(t, c, rerunBy)
-	} else {
+	default:
 		s.endAttempt(t, c, children)
 	}
 	return Result{Code: OK, Order: t.Order}

@@ -39,7 +39,7 @@ const (
 	cmdSlots          = 31
 
 	cmdCompleteSubmits = 35 // Complete with submitted tasks
-	cmdCounted         = 37 // number of inputs, then the Submit or Complete to which it belongs
+	cmdCounted         = 37 // number of inputs, then the Submit, Complete or SealJob to which it belongs
 	cmdReplace         = 38
 	cmdFoundCluster    = 39
 	cmdRaiseLevel      = 40 // the first command that release bd744d1 does not know
@@ -57,7 +57,8 @@ const (
 	cmdChangeMember    = 54
 	cmdAccessed        = 55 // Access, then the Complete to which it belongs
 	cmdConfirmBackup   = 66
-	cmdNewest          = cmdConfirmBackup
+	cmdParts           = 75 // parts, then the Complete to which they belong
+	cmdNewest          = cmdParts
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -130,6 +131,8 @@ type Complete struct {
 	LargeResult *chunk.Manifest
 	// Access has the reads and writes of a transaction, also those in its own namespace.
 	Access *Access
+	// Parts divide the task if the attempt does not succeed, see divide.go.
+	Parts []Part
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -202,6 +205,8 @@ type OpenJob struct {
 type SealJob struct {
 	ID    string
 	Total uint64
+	// Inputs, if not 0, is compared in place of Total. It needs the level WholeJobs.
+	Inputs uint64
 }
 
 // CancelJob seals a job and cancels its tasks.
@@ -263,7 +268,7 @@ func (c *Cancel) AppendTo(b []byte) []byte { return wire.AppendString(append(b, 
 
 // AppendTo implements Command.
 func (c *Complete) AppendTo(b []byte) []byte {
-	b = appendLargeResult(appendCount(b, c.InputsDone), c.LargeResult)
+	b = appendLargeResult(appendCount(appendParts(b, c.Parts), c.InputsDone), c.LargeResult)
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
@@ -367,7 +372,7 @@ func (c *OpenJob) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *SealJob) AppendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendString(append(b, cmdSealJob), c.ID), c.Total)
+	return wire.AppendUint(wire.AppendString(append(appendCount(b, c.Inputs), cmdSealJob), c.ID), c.Total)
 }
 
 // AppendTo implements Command.
@@ -450,6 +455,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		}
 	case cmdCounted:
 		return decodeCounted(r)
+	case cmdParts:
+		return decodeParts(r)
 	case cmdLargeResult:
 		return decodeLargeResult(r)
 	case cmdAccessed:

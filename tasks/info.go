@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/label"
+	"farm/internal/plainjson"
 	"farm/internal/taskopts"
 	"farm/internal/text"
 )
@@ -118,7 +119,8 @@ type Task struct {
 // MaxFiles is the greatest size of all files of a task or job together, in bytes.
 const MaxFiles = 768 << 10
 
-// MaxInput is the greatest size of a handler's input, in bytes.
+// MaxInput is the greatest size of a handler's input, in bytes of JSON. An escaped character counts
+// with its own size.
 const MaxInput = 768 << 10
 
 // checkHandler returns an error if the handler's fields contradict each other or the other fields.
@@ -132,8 +134,8 @@ func (t *Task) checkHandler() error {
 		return fmt.Errorf("%w: a task with a Handler cannot have Source, Call, Inputs or Files", ErrInvalid)
 	case t.Namespace != "":
 		return fmt.Errorf("%w: a task with a Handler cannot have a Namespace", ErrInvalid)
-	case len(t.Input) > MaxInput:
-		return fmt.Errorf("%w: the input has %d bytes, the limit is %d", ErrLimit, len(t.Input), MaxInput)
+	case len(t.Input) > MaxInput && plainjson.Size(t.Input) > MaxInput:
+		return fmt.Errorf("%w: the input has %d bytes, the limit is %d", ErrLimit, plainjson.Size(t.Input), MaxInput)
 	case t.Input != nil && !json.Valid(t.Input):
 		return fmt.Errorf("%w: the input of the handler is not valid JSON", ErrInvalid)
 	}
@@ -364,12 +366,17 @@ type Job struct {
 	Created    time.Time
 	Finished   time.Time
 	By         string // ID of the token that opened the job; empty in an open farm
+	// Incomplete is empty if the job has received the end of its input. Otherwise it is a sentence
+	// that says so, and how to continue the job. Such a job does not succeed.
+	Incomplete string
+
+	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
 
 func newJob(j *api.Job) *Job {
 	return &Job{ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
 		Folds: j.GetFolds(), Folded: j.GetFolded(), FoldFailed: j.GetFoldFailed(), LastFold: j.GetLastFold(), FirstError: j.GetFirstError(),
-		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(),
+		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(), Incomplete: incompleteText(j), cancelling: j.GetCancelling(),
 		Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
 }
 

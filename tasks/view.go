@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"farm/internal/plainjson"
 )
 
 // viewParallel is how many namespaces of a view are processed at the same time.
@@ -141,7 +143,7 @@ func (v *View) Exec(ctx context.Context, source string) ([]*Info, error) {
 
 // Push sets a variable to the same value in each namespace. See Namespace.Set.
 func (v *View) Push(ctx context.Context, key string, value any) error {
-	j, err := json.Marshal(value)
+	j, err := plainjson.Marshal(value)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
@@ -192,7 +194,7 @@ func Pull[T any](ctx context.Context, v *View, key string) ([]T, error) {
 func Scatter[T any](ctx context.Context, v *View, key string, values []T) error {
 	list := make([]json.RawMessage, len(values))
 	for i, x := range values {
-		j, err := json.Marshal(x)
+		j, err := plainjson.Marshal(x)
 		if err != nil {
 			return fmt.Errorf("%w: value %d: %w", ErrInvalid, i, err)
 		}

@@ -64,6 +64,7 @@ type engine interface {
 type host struct {
 	stdout, stderr io.Writer
 	progress       func(done, total int) // safe for concurrent use
+	nextInput      func()                // announces each call of a function after the first
 	stuck          func(*response)       // sends the response if run cannot return; called by another goroutine
 	limits         childLimits
 }
@@ -99,7 +100,7 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 	c := &connection{out: os.NewFile(responseFD, "responses"), nextFrames: make(chan frame)}
 	c.in = bufio.NewReaderSize(os.NewFile(requestFD, "requests"), readAhead)
 	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) } // after that, the worker kills this process; if sending fails, the worker has ended
-	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, stuck: stuck, limits: l})
+	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, stuck: stuck, limits: l})
 	if err := c.send(frameReady, func(b []byte) []byte { return appendStrings(b, denied) }); err != nil {
 		return exitOrphan
 	}
@@ -119,6 +120,7 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 			return exitProtocol
 		}
 		ctx, cancel := context.WithCancel(context.Background())
+		c.lastInput = time.Now()
 		c.requestStarted(cancel)
 		resp := runRequest(ctx, e, req)
 		c.requestEnded()
@@ -192,6 +194,7 @@ type connection struct {
 	out *os.File      // responses and progress
 
 	lastYield time.Time // time of the last call of the Go scheduler
+	lastInput time.Time // time of the request, or of the last frameNextInput
 
 	mu       sync.Mutex // guards cancel, watching and timer
 	cancel   context.CancelFunc

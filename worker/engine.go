@@ -37,7 +37,7 @@ const maxPrograms = 64
 
 func newLiveEngine(h host) engine {
 	e := &liveEngine{programs: map[string]*program{}}
-	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, StackBytes: h.limits.stack,
+	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits: namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
 		Stuck: func(err error) {
 			resp := failureResponse(e.current.ctx, e.current.request, err)
@@ -150,8 +150,9 @@ func successResponse(req *request, res namespace.RunResult) *response {
 		resp.results = append(resp.results, nil)
 		resp.failed = append(resp.failed, inputError{i, text.Clip(r.Error, maxInputError)})
 	}
+	resp.failMissingResults(req)
 	if len(resp.failed) > 0 {
-		return partialFailure(req, resp)
+		return partialFailure(req, resp, len(res.Submissions) > 0)
 	}
 	if (req.fold || req.message) && len(resp.results) > 0 {
 		last := len(resp.results) - 1
@@ -182,13 +183,18 @@ func successResponse(req *request, res namespace.RunResult) *response {
 const maxInputError = 1 << 10
 
 // partialFailure returns the response of a call that failed for some of its inputs. It
-// contains the results of the others.
-func partialFailure(req *request, resp *response) *response {
+// contains the results of the others. In a job it has none if the others have submitted tasks,
+// because a failed task submits nothing.
+func partialFailure(req *request, resp *response, submitted bool) *response {
 	message := inputMessage(req, resp.failed[0].index, resp.failed[0].message)
 	if n := len(resp.failed) - 1; n > 0 {
 		message += fmt.Sprintf(" (%d other inputs of the task failed too)", n)
 	}
-	return &response{failure: &failure{kind: kindCall, message: message}, failed: resp.failed, results: resp.results}
+	f := &failure{kind: kindCall, message: message}
+	if submitted && req.job != "" && len(req.inputs) > 1 {
+		return &response{failure: f}
+	}
+	return &response{failure: f, failed: resp.failed, results: resp.results, missingResults: resp.missingResults, encoded: resp.encoded, resultType: resp.resultType}
 }
 
 // encodeSubmission converts a task that a cell submits into the message that clients also

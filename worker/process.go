@@ -42,6 +42,7 @@ type process struct {
 	responseMemory *memoryBudget // memory for large responses
 	denied         []string      // confinement measures that the system denied, as "name: reason"
 	buf            []byte
+	inputs         inputClock // of the current exchange
 
 	mu           sync.Mutex
 	interruption interruption
@@ -181,6 +182,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(do
 	if n, err := p.requests.Write(b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.endExchange()}
 	}
+	p.inputs = newInputClock(req, timeout)
 	asked := false
 	for {
 		resp, err := p.awaitResponse(progress)
@@ -287,6 +289,8 @@ func (p *process) awaitResponse(progress func(done, total int64)) (*response, er
 				resp.reservedBytes, taken = taken, 0
 			}
 			return resp, err
+		case frameNextInput:
+			p.restartTimeout()
 		case frameProgress:
 			r := wire.NewReader(body)
 			done, total := r.Int(), r.Int()

@@ -36,9 +36,10 @@ const (
 
 // Types of frames from a child.
 const (
-	frameReady    = 1
-	frameResponse = 2
-	frameProgress = 3
+	frameReady     = 1
+	frameResponse  = 2
+	frameProgress  = 3
+	frameNextInput = 7 // the function is called with another input, see inputs.go
 )
 
 var errFrame = errors.New("worker: invalid frame")
@@ -291,7 +292,7 @@ type failure struct {
 }
 
 // response contains the result of an attempt. After a failure, only the first group of
-// fields and results have a meaning.
+// fields and those about results have a meaning.
 type response struct {
 	failure     *failure
 	failed      []inputError // errors of single inputs; results has the results of the others
@@ -324,7 +325,8 @@ func (resp *response) append(b []byte) []byte {
 		b = appendStrings(b, f.stack)
 		b = wire.AppendBool(b, f.permanent)
 		b = appendItemNames(appendStrings(b, resp.neededImports), resp.neededValues)
-		return appendBlobs(appendInputErrors(b, resp.failed), resp.results)
+		b = appendBlobs(appendInputErrors(b, resp.failed), resp.results)
+		return wire.AppendString(appendBlobs(appendInputErrors(b, resp.missingResults), resp.encoded), resp.resultType)
 	}
 	b = wire.AppendBytes(b, resp.value)
 	b = wire.AppendString(b, resp.valueType)
@@ -347,6 +349,7 @@ func readResponse(body []byte) (*response, error) {
 		resp.failure = &failure{kind: r.String(), message: r.String(), stack: readStrings(r), permanent: r.Bool()}
 		resp.neededImports, resp.neededValues = readStrings(r), readItemNames(r)
 		resp.failed, resp.results = readInputErrors(r), readBlobs(r)
+		resp.missingResults, resp.encoded, resp.resultType = readInputErrors(r), readBlobs(r), r.String()
 	} else {
 		resp.value, resp.valueType, resp.results, resp.submitted = r.Bytes(), r.String(), readBlobs(r), readBlobs(r)
 		resp.valueMissing, resp.valueShown, resp.missingResults = r.String(), r.Bytes(), readInputErrors(r)

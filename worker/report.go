@@ -165,15 +165,13 @@ func (w *Worker) fillPartial(o *api.Outcome, resp *response) {
 	if len(resp.failed) == 0 {
 		return
 	}
-	o.Results = resp.results
+	resp.addResults(o)
 	n := 0
-	for _, x := range resp.failed {
-		e := text.TaskError(kindCall, x.message, nil)
-		n += proto.Size(e)
-		o.Failed = append(o.Failed, &api.InputError{Index: uint32(x.index), Error: e})
+	for _, x := range o.Failed {
+		n += proto.Size(x.Error)
 	}
 	if n+leaderstream.OutcomeSize(o) > maxOutcomeBytes && (n > maxFailed || !w.storesLargeResults()) {
-		o.Results, o.Failed = nil, nil
+		o.Results, o.Failed, o.Missing, o.Encoded, o.ResultType = nil, nil, nil, nil, ""
 	}
 }
 
@@ -218,12 +216,9 @@ func (w *Worker) failureOf(a *attempts.Attempt, res result) *failure {
 // if they exceed a limit.
 func (w *Worker) fillSuccess(r *api.Complete, resp *response) *failure {
 	o := r.Outcome
-	o.Value, o.Type, o.Results = resp.value, resp.valueType, resp.results
+	o.Value, o.Type = resp.value, resp.valueType
 	o.ValueMissing, o.ValueShown = resp.valueMissing, resp.valueShown
-	o.Encoded, o.ResultType = resp.encoded, resp.resultType
-	for _, x := range resp.missingResults {
-		o.Missing = append(o.Missing, &api.InputError{Index: uint32(x.index), Error: &api.TaskError{Kind: kindLimit, Message: x.message}})
-	}
+	resp.addResults(o)
 	if n := leaderstream.OutcomeSize(&api.Outcome{Results: o.Results, Encoded: o.Encoded, Missing: o.Missing}); n > maxResults && !w.storesLargeResults() {
 		o.Value, o.Type, o.Results, o.Encoded, o.Missing = nil, "", nil, nil, nil
 		return &failure{kind: kindLimit, message: fmt.Sprintf("results: %d bytes is over the limit of %d; give each task fewer inputs (--chunk)", n, maxResults)}

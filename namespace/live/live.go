@@ -52,6 +52,8 @@ type LoadOptions struct {
 	Limits         ns.Limits
 	// Progress, if set, is called for each farm.Progress of a cell, from any goroutine.
 	Progress func(done, total int)
+	// NextInput, if set, is called by Run before each call of a function except the first.
+	NextInput func()
 	// StackBytes limits the stack of one goroutine in the engine vm. 0 means
 	// DefaultStackBytes. Yaegi uses the stack of the process, which this option does not
 	// limit.

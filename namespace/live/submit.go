@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"farm/engine/cell"
+	"farm/internal/plainjson"
 	"farm/internal/taskopts"
 	ns "farm/namespace"
 	"farm/namespace/internal/farm"
@@ -60,6 +61,9 @@ func (s *submissions) add(t farm.Task, encoded [][]byte) (string, error) {
 		return "", err
 	}
 	x.Encoded = encoded
+	if s.bytes+x.Size() > ns.MaxSubmissionBytes {
+		s.dropSecondForms(&x)
+	}
 	n := s.bytes + x.Size()
 	if n > ns.MaxSubmissionBytes {
 		return "", &ns.LimitError{What: "bytes of the tasks that a task submits", Limit: ns.MaxSubmissionBytes, Got: int64(n)}
@@ -196,7 +200,7 @@ func encodeInput(args ...any) string {
 	case 1:
 		v = args[0]
 	}
-	b, err := json.Marshal(v)
+	b, err := plainjson.Marshal(v)
 	if err != nil {
 		panic("farm.Input: " + err.Error())
 	}

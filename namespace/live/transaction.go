@@ -373,6 +373,9 @@ func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
 	}
 	out := make([]ns.CallResult, 0, n)
 	for i := range n {
+		if next := t.live.opt.NextInput; i > 0 && next != nil {
+			next()
+		}
 		mark := t.submissions.mark()
 		r, err := t.call(ctx, u, i, !t.run.Last || i == n-1)
 		switch {
