@@ -116,6 +116,9 @@ type failedInput struct {
 func loadFailures(ctx context.Context, c *tasks.Client, job string) (*jobFailures, error) {
 	list := &jobFailures{}
 	for f, err := range c.Failures(ctx, job) {
+		if errors.Is(err, tasks.ErrIncomplete) { // the page says so at its top
+			break
+		}
 		if list.More = errors.Is(err, tasks.ErrNotFound) || len(list.Rows) == PageRows; list.More {
 			break
 		} else if err != nil {

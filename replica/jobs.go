@@ -45,42 +45,23 @@ func (n *service) listJobs(c *call, q *api.ListJobs) {
 // This node leads, or led a moment ago. If the leader changes, the next leader repeats the call
 // and continues with the remaining tasks.
 func (n *service) retryJob(c *call, q *api.RetryJob) {
-	for {
-		var list []*scheduler.TaskRecord
-		var over, known bool
-		n.fsm.View(func(s *scheduler.State) { list, over, known = apiconv.NextToReplace(s, q) })
-		if !known {
-			c.fail(api.Code_NOT_FOUND, "there is no job %s", q.Id)
+	// The state removes replaced tasks from its list of failed tasks, so each pass finds others.
+	for over := false; !over; {
+		var steps []*scheduler.Replace
+		var refusal *api.Error
+		n.fsm.View(func(s *scheduler.State) { steps, over, refusal = apiconv.NextRetrySteps(s, q) })
+		if refusal != nil {
+			c.fail(refusal.Code, "%s", refusal.Message)
 			return
 		}
-		// The state removes replaced tasks from its list of failed tasks, so the next round
-		// finds others.
-		for _, t := range list {
-			if err := n.replaceTask(c, q, t); err != nil {
+		for _, cmd := range steps {
+			if err := n.commit(n.ctx, c.request(cmd)); err != nil {
 				n.retry(c, err)
 				return
 			}
 		}
-		if over {
-			n.show(c, apiconv.ShowJob(q.Id))
-			return
-		}
 	}
-}
-
-// replaceTask replaces a failed task by tasks that try its inputs again. It proposes as many
-// commands as it needs for them.
-func (n *service) replaceTask(c *call, q *api.RetryJob, t *scheduler.TaskRecord) error {
-	commands, err := apiconv.ReplaceCommands(q, t)
-	if err != nil {
-		return err
-	}
-	for _, cmd := range commands {
-		if err := n.commit(n.ctx, c.request(cmd)); err != nil {
-			return err
-		}
-	}
-	return nil
+	n.show(c, apiconv.ShowJob(q.Id))
 }
 
 const (

@@ -172,7 +172,7 @@ func (s *State) foldMore() {
 // written.
 func (s *State) loadFolding() {
 	for _, j := range s.OpenJobs() {
-		if !j.Ordered || j.foldTasks() >= MaxFoldsAhead {
+		if !j.Ordered || j.Resuming || j.foldTasks() >= MaxFoldsAhead {
 			continue
 		}
 		if _, b := s.nextFinished(j); b != nil {
@@ -206,7 +206,9 @@ func (s *State) stopFolding(j *Job) {
 	for _, key := range keys {
 		s.rec.Delete(key)
 	}
-	j.FoldAt = lastPosition - 1 // a retry folds results as they come
+	if s.Level < WholeJobs {
+		j.FoldAt = lastPosition - 1 // a retry folds results as they come
+	}
 	delete(s.folding, j.ID)
 }
 

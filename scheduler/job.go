@@ -38,6 +38,11 @@ type Job struct {
 	Ordered         bool
 	FoldAt, Waiting uint64
 
+	// AtCancel tells whether a cancelled job had received the end of its input.
+	AtCancel InputEnd
+	// Resuming is set while a retry brings back the tasks of a cancelled job, see resume.go.
+	Resuming bool
+
 	dirty, stored bool
 }
 
@@ -53,8 +58,8 @@ func (s *State) loadJob(b []byte) error {
 func decodeJob(b []byte) (*Job, error) {
 	r := wire.NewReader(b)
 	by, v := readOwner(r)
-	if v != recordVersion && (v < countedVersion || v > orderedVersion) || v == 3 {
-		return nil, &VersionError{"job record", v, orderedVersion}
+	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
+		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
 	j := &Job{By: by, ID: r.String(), Body: r.Bytes(), Fold: r.String(), Sealed: r.Bool(), Cancelled: r.Bool(), Total: r.Uint(), Succeeded: r.Uint(),
 		Failed: r.Uint(), Folds: r.Uint(), Folded: r.Uint(), FoldFailed: r.Uint(), LastFold: r.String(), FirstError: r.String(), Created: r.Int(), Finished: r.Int()}
@@ -64,8 +69,11 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == countedVersion || v >= bothVersion {
 		j.Inputs, j.Done, j.Round, j.Mark = r.Uint(), r.Uint(), r.Uint(), r.Uint()
 	}
-	if v == orderedVersion {
+	if v >= orderedVersion {
 		j.Ordered, j.FoldAt, j.Waiting = true, r.Uint(), r.Uint()
+	}
+	if v == cancelledVersion {
+		j.Ordered, j.AtCancel, j.Resuming = r.Bool(), InputEnd(r.Byte()), r.Bool()
 	}
 	return j, r.Done()
 }
@@ -80,6 +88,10 @@ const bothVersion = 5
 // orderedVersion is the record format of an ordered job. It has all fields of bothVersion.
 const orderedVersion = 6
 
+// cancelledVersion is the record format of a job with AtCancel or Resuming. It has all fields of
+// orderedVersion.
+const cancelledVersion = 7
+
 // counted reports whether the job counts its inputs. Such a job also records its failed tasks
 // for a retry.
 func (j *Job) counted() bool { return j.Inputs > 0 }
@@ -87,6 +99,8 @@ func (j *Job) counted() bool { return j.Inputs > 0 }
 // format returns the record format of the job.
 func (j *Job) format() byte {
 	switch {
+	case j.AtCancel != EndUnknown || j.Resuming:
+		return cancelledVersion
 	case j.Ordered:
 		return orderedVersion
 	case j.counted() && j.Spawned > 0:
@@ -122,8 +136,11 @@ func (j *Job) append(b []byte) []byte {
 			b = wire.AppendUint(b, v)
 		}
 	}
-	if format == orderedVersion {
+	if format >= orderedVersion {
 		b = wire.AppendUint(wire.AppendUint(b, j.FoldAt), j.Waiting)
+	}
+	if format == cancelledVersion {
+		b = wire.AppendBool(append(wire.AppendBool(b, j.Ordered), byte(j.AtCancel)), j.Resuming)
 	}
 	return b
 }
@@ -162,6 +179,10 @@ func (s *State) sealJob(c *SealJob) Result {
 		return refuse(NotFound, "there is no job %s", c.ID)
 	case j.Sealed && j.Round > 0:
 		return Result{Code: Duplicate} // retries have added tasks since, so Total no longer fits the client's number
+	case c.Inputs > 0 && s.Level >= WholeJobs:
+		if j.Inputs != c.Inputs {
+			return refuse(Conflict, "job %s has %d inputs, not %d", c.ID, j.Inputs, c.Inputs)
+		}
 	case j.Total-j.Spawned != c.Total:
 		return refuse(Conflict, "job %s has %d tasks, not %d", c.ID, j.Total-j.Spawned, c.Total)
 	}
@@ -179,7 +200,12 @@ func (s *State) cancelJob(c *CancelJob) Result {
 		}
 		return refuse(NotFound, "there is no job %s", c.ID)
 	}
-	j.Sealed, j.Cancelled = true, true
+	if s.Level >= WholeJobs && !j.Cancelled {
+		if j.AtCancel = EndMissing; j.Sealed {
+			j.AtCancel = EndReceived
+		}
+	}
+	j.Sealed, j.Cancelled, j.Resuming = true, true, false
 	s.touchJob(j)
 	s.stopFolding(j)
 	for _, t := range s.liveWhere(func(t *TaskRecord) bool { return t.Job == c.ID }) {
@@ -252,12 +278,16 @@ func foldID(id string) string { return id + "/fold" }
 // endJob finishes a job if nothing is left to do. Call it after each change of the job. In an
 // ordered job it also creates the fold tasks that are next.
 func (s *State) endJob(j *Job) {
+	if j.Resuming {
+		return
+	}
 	if j.Ordered && j.Finished == 0 {
 		s.foldNext(j)
 	}
 	if !j.Sealed || j.Finished != 0 || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds {
 		return
 	}
+	s.countLostResults(j)
 	j.Finished = max(s.Clock, 1)
 	delete(s.jobs, j.ID)
 	if j.stored {

@@ -16,6 +16,8 @@ import (
 // Round is the number of the retry. Its first Replace opens the job again, and determines the
 // tasks that it can replace: those that had failed by then. A repeated request therefore
 // continues the same retry.
+//
+// The retry of a cancelled job has two further steps, see resume.go.
 type Replace struct {
 	Job   string
 	Round uint64
@@ -65,7 +67,7 @@ func appendCount(b []byte, n uint64) []byte {
 // decodeCounted decodes a number of inputs and the command to which it belongs.
 func decodeCounted(r *wire.Reader) (Command, error) {
 	n, t := r.Uint(), r.Byte()
-	if n == 0 || t == cmdCounted {
+	if n == 0 || t == cmdCounted || t == cmdParts {
 		return nil, wire.ErrCorrupt
 	}
 	c, err := decodeCommand(r, t)
@@ -77,6 +79,8 @@ func decodeCounted(r *wire.Reader) (Command, error) {
 		c.Inputs = n
 	case *Complete:
 		c.InputsDone = n
+	case *SealJob:
+		c.Inputs = n
 	default:
 		return nil, wire.ErrCorrupt
 	}
@@ -186,6 +190,8 @@ func (s *State) removeUnfinished(job string) bool {
 func (s *State) replace(c *Replace) Result {
 	j, t := s.Job(c.Job), s.Task(c.Task)
 	switch {
+	case j != nil && c.Task == "" && s.Level >= WholeJobs:
+		return s.resumeJob(c, j)
 	case j == nil || t == nil:
 		return refuse(NotFound, "there is no job %s with a task %s", c.Job, c.Task)
 	case t.Job != j.ID || s.rec.Get(unfinishedKey(j.ID, t.Order)) == nil:
@@ -194,13 +200,17 @@ func (s *State) replace(c *Replace) Result {
 	if r := s.roundAllowed(c, j, t); r.Code != OK {
 		return r
 	}
+	if j.Resuming && c.Round == j.Round && t.State == Cancelled && len(c.Items) == 0 {
+		return s.resumeTask(j, t)
+	}
 	if r := s.replaceAllowed(c, t); r.Code != OK {
 		return r
 	}
 	if c.Round != j.Round {
-		j.Round, j.Mark, j.Cancelled = c.Round, s.Order, false
+		s.beginRound(j, c.Round)
 	}
 	s.reopenJob(j)
+	sealed := j.Sealed
 	j.Sealed = false // so that the job cannot finish before all new tasks are counted
 	for i := range c.Items {
 		s.createReplacement(j, t, &c.Items[i])
@@ -208,19 +218,30 @@ func (s *State) replace(c *Replace) Result {
 	if c.Last {
 		s.uncountReplaced(j, t)
 	}
-	j.Sealed = true
-	s.touchJob(j)
-	s.endJob(j)
+	j.Sealed = sealed
+	s.endRetryStep(j)
 	return Result{Code: OK}
 }
 
 // roundAllowed checks whether a retry of a job can begin or continue with task t.
 func (s *State) roundAllowed(c *Replace, j *Job, t *TaskRecord) Result {
 	switch {
+	case s.Level >= WholeJobs && j.Cancelled && j.LacksEnd():
+		return refuse(Conflict, "job %s is cancelled, and lacks the end of its input", j.ID)
+	case s.Level >= WholeJobs && j.Cancelled && c.Round == j.Round:
+		return refuse(Conflict, "job %s was cancelled during its retry", j.ID)
 	case c.Round == j.Round && c.Round > 0 && t.Order <= j.Mark:
+		return Result{Code: OK}
 	case c.Round != j.Round+1:
 		return refuse(Stale, "round %d of job %s is not for task %s", c.Round, j.ID, t.ID)
-	case !j.Sealed:
+	}
+	return s.nextRoundAllowed(j)
+}
+
+// nextRoundAllowed checks whether another retry of a job can begin.
+func (s *State) nextRoundAllowed(j *Job) Result {
+	switch {
+	case !j.Sealed && !j.Resuming:
 		return refuse(Conflict, "job %s is still being submitted", j.ID)
 	case j.Cancelled && j.Finished == 0:
 		return refuse(Conflict, "job %s is being cancelled", j.ID)
@@ -236,6 +257,9 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 	}
 	if t.State == Succeeded && len(c.Items) > 0 {
 		return refuse(Invalid, "task %s succeeded: it cannot be replaced", t.ID)
+	}
+	if t.State == Cancelled && len(c.Items) == 0 && s.Level >= WholeJobs {
+		return refuse(Conflict, "task %s cannot run again, because job %s is not being resumed", t.ID, t.Job)
 	}
 	if t.Kind != Run && len(c.Items) > 0 {
 		return refuse(Invalid, "task %s is a change of a namespace: it cannot be replaced", t.ID)
@@ -287,7 +311,12 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement) {
 	default:
 		j.Total++
 	}
-	n := &TaskRecord{ID: it.ID, By: t.By, Namespace: t.Namespace, Job: j.ID, FoldOf: t.FoldOf, Kind: t.Kind, Body: slices.Clone(it.Body),
+	s.addTask(s.copyTask(t, it.ID, it.Body))
+}
+
+// copyTask returns a new task with the job and the options of t.
+func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
+	n := &TaskRecord{ID: id, By: t.By, Namespace: t.Namespace, Job: t.Job, FoldOf: t.FoldOf, Kind: t.Kind, Body: slices.Clone(body),
 		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth, heapIndex: -1}
 	if t.Options != nil {
 		n.Options = t.Options.clone()
@@ -295,7 +324,7 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement) {
 		s.noteEndStates(n)
 		s.renewDeadline(n)
 	}
-	s.addTask(n)
+	return n
 }
 
 // uncountReplaced removes a replaced task from the counts of its job.
@@ -317,6 +346,8 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	}
 	if owed {
 		s.foldResults(j, t)
+	} else if j.Resuming && j.Ordered {
+		s.foldInTurn(j, t, false) // cancelling has removed the record of its turn
 	}
 	if j.FirstError != t.ID {
 		return

@@ -2,8 +2,9 @@ package tasks
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
+
+	"farm/internal/plainjson"
 )
 
 // Submit submits a call of a handler with one input. t has the other options of the task; its
@@ -64,7 +65,7 @@ func (t *Task) setCall(handler string, in any) error {
 	if t.Handler != "" || t.Input != nil {
 		return fmt.Errorf("%w: Handler and Input of the task must be empty, because the call sets them", ErrInvalid)
 	}
-	b, err := json.Marshal(in)
+	b, err := plainjson.Marshal(in)
 	if err != nil {
 		return fmt.Errorf("%w: the input cannot be encoded as JSON: %w", ErrInvalid, err)
 	}

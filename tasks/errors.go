@@ -17,6 +17,8 @@ var (
 	// ErrConflict is returned if the request contradicts the present state. For example, a task
 	// with the same ID and other code exists.
 	ErrConflict = errors.New("conflict")
+	// ErrIncomplete is returned if a job has not received the end of its input, see Job.Incomplete.
+	ErrIncomplete = errors.New("incomplete job")
 	// ErrLimit is returned if the request is larger than a limit, or would exceed one.
 	ErrLimit = errors.New("limit reached")
 	// ErrInvalid is returned if the request is wrong, so that it would fail at any time.

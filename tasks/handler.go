@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"farm/internal/names"
+	"farm/internal/plainjson"
 )
 
 // HandlerFunc is a handler with JSON as input and result. If it returns an error, the attempt has
@@ -91,7 +92,7 @@ func Handle[In, Out any](m *Mux, name string, fn func(ctx context.Context, in In
 		if err != nil {
 			return nil, err
 		}
-		b, err := json.Marshal(out)
+		b, err := plainjson.Marshal(out)
 		if err != nil {
 			return nil, DoNotRetry(fmt.Errorf("the result cannot be encoded as JSON: %w", err))
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/text"
 )
 
 // JobSpec describes a job for OpenJob. Most programs use Client.Map instead.
@@ -56,7 +57,35 @@ func (c *Client) openJob(ctx context.Context, s JobSpec) (*Job, error) {
 
 // SealJob completes a job: it has the given number of tasks, and its client submits no more.
 func (c *Client) SealJob(ctx context.Context, id string, tasks int) (*Job, error) {
-	return c.job(ctx, "seal", id, false, &api.Call{Op: &api.Call_SealJob{SealJob: &api.SealJob{Id: id, Total: uint64(tasks)}}})
+	return c.sealJob(ctx, &api.SealJob{Id: id, Total: uint64(tasks)})
+}
+
+func (c *Client) sealJob(ctx context.Context, q *api.SealJob) (*Job, error) {
+	return c.job(ctx, "seal", q.Id, false, &api.Call{Op: &api.Call_SealJob{SealJob: q}})
+}
+
+// incompleteText returns Job.Incomplete. Nodes of earlier releases do not send it.
+func incompleteText(j *api.Job) string {
+	if j.GetIncomplete() == "" && j.GetState() == "open" {
+		return text.OpenJob(j.GetId())
+	}
+	return j.GetIncomplete()
+}
+
+// incompleteError is the error about a job that lacks the end of its input. It is Job.Incomplete, and
+// matches ErrIncomplete and ErrConflict.
+type incompleteError string
+
+func (e incompleteError) Error() string { return string(e) }
+
+func (incompleteError) Is(target error) bool { return target == ErrIncomplete || target == ErrConflict }
+
+// checkEnd returns an error if the job lacks the end of its input.
+func (j *Job) checkEnd() error {
+	if j.Incomplete == "" {
+		return nil
+	}
+	return incompleteError(j.Incomplete)
 }
 
 // Job returns the current description of a job.
@@ -64,12 +93,54 @@ func (c *Client) Job(ctx context.Context, id string) (*Job, error) {
 	return c.job(ctx, "get", id, false, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}})
 }
 
-// WaitJob waits until all tasks of a sealed job have ended, including those of its fold.
+// WaitJob waits until all tasks of a sealed job have ended, including those of its fold. It also
+// waits for a job to be sealed. If the context ends before that, the error says so and matches
+// ErrIncomplete.
 func (c *Client) WaitJob(ctx context.Context, id string) (*Job, error) {
+	if err := c.waitUntilSealed(ctx, id); err != nil {
+		return nil, fmt.Errorf("wait for job %s: %w", id, err)
+	}
 	return c.job(ctx, "wait for", id, true, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id, Wait: true}}})
 }
 
-// CancelJob seals a job and cancels its unfinished tasks.
+// firstSealPause is the first pause between two requests for an open job. It grows to watchJobEvery.
+const firstSealPause = 5 * time.Millisecond
+
+func (c *Client) waitUntilSealed(ctx context.Context, id string) error {
+	last := &Job{}
+	for pause := firstSealPause; ; pause = min(pause+pause/4, watchJobEvery) {
+		r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}}, false)
+		if err != nil {
+			return last.explain(err)
+		}
+		if last = newJob(r.GetJob()); last.State != "open" {
+			return nil
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return last.explain(contextError(ctx))
+		}
+	}
+}
+
+// explain adds to the error of a wait that the job lacks the end of its input, if it does.
+func (j *Job) explain(err error) error {
+	if j.Incomplete == "" {
+		return err
+	}
+	return fmt.Errorf("%w: %w", err, notEnded(j.Incomplete))
+}
+
+// notEnded is like incompleteError, but it is no conflict.
+type notEnded string
+
+func (e notEnded) Error() string { return string(e) }
+
+func (notEnded) Is(target error) bool { return target == ErrIncomplete }
+
+// CancelJob cancels the unfinished tasks of a job, which then accepts no others. RetryJob or ResumeJob
+// continue it.
 func (c *Client) CancelJob(ctx context.Context, id string) (*Job, error) {
 	return c.job(ctx, "cancel", id, false, &api.Call{Op: &api.Call_CancelJob{CancelJob: &api.CancelJob{Id: id}}})
 }
@@ -106,7 +177,8 @@ func (c *Client) Jobs(ctx context.Context, f JobFilter) ([]*Job, error) {
 // also yields the failed tasks of the job's fold. RetryJob retries all of them.
 //
 // If Failures yields an error that is not nil, that is the last element. ErrNotFound means that the
-// job does not exist, or that farm no longer keeps some of the failed tasks. For jobs from before
+// job does not exist, or that farm no longer keeps some of the failed tasks. ErrIncomplete means that
+// the job has ended before all inputs had arrived, so that the list lacks these. For jobs from before
 // farm recorded failures, Failures yields nothing.
 func (c *Client) Failures(ctx context.Context, id string) iter.Seq2[*InputError, error] {
 	return func(yield func(*InputError, error) bool) {
@@ -129,6 +201,14 @@ func (c *Client) Failures(ctx context.Context, id string) iter.Seq2[*InputError,
 		}
 		if lost > 0 {
 			yield(nil, fmt.Errorf("failures of job %s: %w: farm no longer keeps %d of the failed tasks", id, ErrNotFound, lost))
+			return
+		}
+		job, err := c.Job(ctx, id)
+		if err == nil && job.State != "open" {
+			err = job.checkEnd()
+		}
+		if err != nil {
+			yield(nil, fmt.Errorf("failures of job %s: %w", id, err))
 		}
 	}
 }
@@ -141,16 +221,57 @@ func newInputError(f *api.Failure) *InputError {
 	return e
 }
 
-// RetryJob retries the failed and cancelled inputs of a job, each in its own task, and folds the
-// new results. Existing results stay, and are not folded again. RetryJob returns the running job,
-// or an unchanged one if nothing had failed. It returns ErrConflict while the job's tasks are still
-// being submitted or cancelled.
+// RetryJob retries the failed and cancelled inputs of a job, each failed one in its own task, and
+// folds the new results. Existing results stay, and are not folded again. RetryJob returns the running
+// job, or an unchanged one if nothing had failed.
+//
+// It returns ErrConflict while the job's tasks are being cancelled. If the job lacks the end of its
+// input, the error also matches ErrIncomplete: continue such a job with Map or ResumeJob.
 func (c *Client) RetryJob(ctx context.Context, id string) (*Job, error) {
 	job, err := c.Job(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return c.job(ctx, "retry", id, false, &api.Call{Op: &api.Call_RetryJob{RetryJob: &api.RetryJob{Id: id, Round: job.Retries + 1}}})
+	return c.retryJob(ctx, job, false)
+}
+
+// ResumeJob continues a cancelled job, and leaves any other job unchanged. It retries the inputs
+// without a result, like RetryJob. If the job lacks the end of its input, it becomes open: submit the
+// other tasks, and call SealJob. A Map with the ID of a cancelled job does all this itself.
+func (c *Client) ResumeJob(ctx context.Context, id string) (*Job, error) {
+	job, err := c.Job(ctx, id)
+	if err == nil && job.cancelling {
+		job, err = c.WaitJob(ctx, id)
+	}
+	if err != nil || !job.resumable() {
+		return job, err
+	}
+	return c.retryJob(ctx, job, true)
+}
+
+// resumable reports whether a job is cancelled, or was resumed by a request that may have been
+// interrupted.
+func (j *Job) resumable() bool {
+	return j.cancelling || j.State == "cancelled" || j.State == "open" && j.Retries > 0
+}
+
+// resumeLevel is the feature level from which a farm knows whether a cancelled job has all its inputs.
+const resumeLevel = 3
+
+func (c *Client) retryJob(ctx context.Context, job *Job, resume bool) (*Job, error) {
+	if job.State == "cancelled" {
+		known, err := c.conn.atLevel(ctx, resumeLevel)
+		if err == nil && !known {
+			err = incompleteError(text.JobNeedsLevel(job.ID))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("retry job %s: %w", job.ID, err)
+		}
+	}
+	if err := job.checkEnd(); err != nil && !resume {
+		return nil, fmt.Errorf("retry job %s: %w", job.ID, err)
+	}
+	return c.job(ctx, "retry", job.ID, false, &api.Call{Op: &api.Call_RetryJob{RetryJob: &api.RetryJob{Id: job.ID, Round: job.Retries + 1, Resume: resume}}})
 }
 
 // watchJobEvery is the interval at which WatchJob asks for the job.
@@ -166,7 +287,7 @@ func (c *Client) WatchJob(ctx context.Context, id string) iter.Seq2[*Job, error]
 		for {
 			j, err := c.Job(ctx, id)
 			if err != nil {
-				yield(nil, err)
+				yield(nil, last.explain(err))
 				return
 			}
 			if *j != last && !yield(j, nil) {
@@ -178,7 +299,7 @@ func (c *Client) WatchJob(ctx context.Context, id string) iter.Seq2[*Job, error]
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
-				yield(nil, fmt.Errorf("watch job %s: %w", id, contextError(ctx)))
+				yield(nil, fmt.Errorf("watch job %s: %w", id, last.explain(contextError(ctx))))
 				return
 			}
 		}
@@ -207,7 +328,7 @@ func (h *JobHandle) Wait(ctx context.Context) (*Job, error) { return h.c.WaitJob
 // Watch yields the job each time it has changed. See Client.WatchJob.
 func (h *JobHandle) Watch(ctx context.Context) iter.Seq2[*Job, error] { return h.c.WatchJob(ctx, h.ID) }
 
-// Cancel seals the job and cancels its tasks. See Client.CancelJob.
+// Cancel cancels the tasks of the job. See Client.CancelJob.
 func (h *JobHandle) Cancel(ctx context.Context) (*Job, error) { return h.c.CancelJob(ctx, h.ID) }
 
 // Retry retries the failed inputs of the job. See Client.RetryJob.
@@ -228,8 +349,8 @@ func (h *JobHandle) Results(ctx context.Context) iter.Seq2[json.RawMessage, erro
 // job's tasks.
 //
 // For an input that failed, JobResults yields an *InputError and continues. Any other error is the
-// last element: ErrConflict if the job's client has not submitted all inputs yet, ErrNotFound if
-// farm no longer keeps the tasks or no map created them.
+// last element: ErrIncomplete, with ErrConflict, if the job lacks the end of its input; ErrNotFound
+// if farm no longer keeps the tasks or no map created them.
 func (c *Client) JobResults(ctx context.Context, id string) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		if err := c.jobResults(ctx, id, yield); err != nil {
@@ -253,13 +374,10 @@ func (c *Client) jobResults(ctx context.Context, id string, yield func(json.RawM
 			if job, err = c.Job(ctx, id); err != nil {
 				return err
 			}
-			switch {
-			case job.State == "open":
-				return fmt.Errorf("%w: its client has not submitted everything yet", ErrConflict)
-			case job.hasMore(first, n):
-				return fmt.Errorf("%w: farm does not have the task of input %d", ErrNotFound, first)
+			if job.State != "open" && job.hasMore(first, n) {
+				return job.explain(fmt.Errorf("%w: farm does not have the task of input %d", ErrNotFound, first))
 			}
-			return nil
+			break
 		}
 		if i == nil {
 			return err
@@ -270,7 +388,7 @@ func (c *Client) jobResults(ctx context.Context, id string, yield func(json.RawM
 		}
 		first += uint64(inputs)
 	}
-	return nil
+	return job.checkEnd()
 }
 
 // hasMore reports whether the job has, or can still get, inputs beyond the given number of inputs
@@ -290,12 +408,10 @@ func (j *Job) hasMore(inputs, tasks uint64) bool {
 // consumer wants more.
 func (c *Client) taskResults(ctx context.Context, i *Info, yield func(json.RawMessage, error) bool) (n int, more bool, err error) {
 	if i.State == Succeeded {
-		lacking := i.notJSON
-		for _, j := range i.Results {
+		for k, j := range i.Results {
 			var err error
-			if j == nil && len(lacking) > 0 {
-				lacking[0].Position += firstInput(i.ID)
-				err, lacking = lacking[0], lacking[1:]
+			if why := i.whyNotJSON(k); why != nil {
+				err = &InputError{Task: i.ID, Position: firstInput(i.ID) + uint64(k), Err: why}
 			}
 			if !yield(j, err) {
 				return 0, false, nil
@@ -342,6 +458,10 @@ func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, r
 			failed.Err = newTaskError(i.ID, f.GetError())
 		}
 	}
+	if why := i.whyNotJSON(k); why != nil {
+		failed.Err = why
+		return nil, failed, nil
+	}
 	if failed.Err == nil {
 		failed.Err = &TaskError{Task: i.ID, Kind: "cancelled"}
 	}
@@ -352,14 +472,29 @@ func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, r
 			continue
 		case again == nil:
 			return nil, nil, err
+		case again.whyNotJSON(0) != nil:
+			failed.Task, failed.Err = again.ID, again.whyNotJSON(0)
 		case again.State == Succeeded && len(again.Results) == 1:
 			return again.Results[0], nil, nil
+		case len(again.Failed) == 1:
+			failed.Task, failed.Err = again.ID, again.Failed[0].Err
 		case again.Error != nil:
 			failed.Task, failed.Err = again.ID, again.Error
 		}
 		break
 	}
 	return nil, failed, nil
+}
+
+// whyNotJSON returns the reason why the result of input k has no JSON, or nil. The task must come from
+// a request without its inputs, in which positions count from the task's first input.
+func (i *Info) whyNotJSON(k int) *TaskError {
+	for _, e := range i.notJSON {
+		if e.Position == uint64(k) {
+			return e.Err
+		}
+	}
+	return nil
 }
 
 // firstInput returns the position of a task's first input, which is the last part of the task's ID.

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/plainjson"
+	"farm/internal/text"
 )
 
 // Limits of a map. A batch is the inputs of one task.
@@ -23,6 +25,8 @@ const (
 	// MaxChunkBytes is the greatest size of a batch in bytes, unless a single input is larger. A
 	// map also chooses its batches so that their results have at most half of this size.
 	MaxChunkBytes = 256 << 10
+	// maxTaskBytes is the size that the inputs and the arguments of a task can have together.
+	maxTaskBytes = 1<<20 - 8<<10
 	// A map awaits the results of windowPerSlot tasks for each slot of the farm at once, but at
 	// least minWindow and at most maxWindow.
 	minWindow, maxWindow, windowPerSlot = 16, 128, 4
@@ -47,7 +51,8 @@ const (
 // Map describes a function and how to call it with each of many inputs. See Client.Map.
 type Map struct {
 	// ID of the job; empty: NewID. A map with the ID and inputs of an earlier one continues it:
-	// results that exist are not computed again. Other inputs are ErrConflict; see MapRun.Check.
+	// results that exist are not computed again, and a cancelled job is resumed. Other inputs are
+	// ErrConflict; see MapRun.Check.
 	ID string
 	// Source is a program, and Call the name of its function to call for each input. If the
 	// function has several parameters, each input is a JSON array of arguments.
@@ -58,7 +63,7 @@ type Map struct {
 	FoldNamespace string
 	FoldCall      string
 	// FoldAnyOrder folds each result as soon as it is ready. Otherwise farm folds results in the
-	// order of their inputs. In both cases, results of RetryJob come last.
+	// order of their inputs. In both cases, results of failed inputs that are retried come last.
 	FoldAnyOrder bool
 	// Strict refuses inputs with fields that the type of Call's parameter does not have. Otherwise
 	// farm ignores such fields, like encoding/json.
@@ -74,9 +79,10 @@ type Map struct {
 	// limit is MaxFiles bytes together. The job stores them once for all tasks.
 	Files map[string][]byte
 	// Chunk is the number of inputs in each task, at most MaxChunk. 0 adjusts it to the time that
-	// inputs take.
+	// inputs take. It changes no outcome, unless Call changes package variables: farm divides a task
+	// whose inputs cannot succeed together.
 	Chunk int
-	// Timeout and Retries apply to a task, which has Chunk inputs.
+	// Timeout and Retries apply to each input.
 	Timeout  time.Duration
 	Retries  int
 	Priority int
@@ -93,7 +99,7 @@ type Map struct {
 func Values[T any](values []T) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		for _, v := range values {
-			j, err := json.Marshal(v)
+			j, err := plainjson.Marshal(v)
 			if !yield(j, err) || err != nil {
 				return
 			}
@@ -134,16 +140,21 @@ func (c *Client) Map(spec Map, inputs iter.Seq2[json.RawMessage, error]) *MapRun
 func (r *MapRun) Progress() (submitted, done int64) { return r.submitted.Load(), r.completed.Load() }
 
 // Fold waits until farm has folded every result, and returns the last task of the fold. Its value
-// is the result of the fold. Call Fold after Results has ended without an error.
+// is the result of the fold, which skips failed inputs. Call Fold after Results has ended without an
+// error. If the job was cancelled, the error matches ErrCancelled.
 func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 	job, err := r.c.WaitJob(ctx, r.ID)
 	if err != nil {
 		return nil, err
 	}
-	if job.FoldFailed > 0 && job.FirstError != "" {
+	switch {
+	case job.State == "cancelled":
+		return nil, job.explain(fmt.Errorf("the fold of job %s lacks results: %w", r.ID, ErrCancelled))
+	case job.FoldFailed > 0 && job.FirstError != "":
 		return r.c.Wait(ctx, job.FirstError)
-	}
-	if job.LastFold == "" {
+	case job.FoldFailed > 0:
+		return nil, fmt.Errorf("%w: job %s could not fold all of its results", ErrNotFound, r.ID)
+	case job.LastFold == "":
 		return nil, fmt.Errorf("%w: job %s has folded no results", ErrNotFound, r.ID)
 	}
 	return r.c.Wait(ctx, job.LastFold)
@@ -154,8 +165,8 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 //
 // Results submits inputs ahead of the results that the loop has taken, but keeps few results in
 // memory. If the loop ends early, because of an error, the context or a break, Results cancels the
-// job. If this program dies, the job continues with the submitted inputs; a Map with the same ID
-// and inputs then continues it.
+// job. If this program dies, the job continues with the submitted inputs, but does not end. In both
+// cases a Map with the same ID and inputs continues it.
 func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		m := newMapper(r)
@@ -173,6 +184,7 @@ func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] 
 type mapper struct {
 	*MapRun
 	job        *Job // the job when it was opened, nil before; it has tasks if this map continues an earlier one
+	resumed    bool // the job was cancelled, and this map has resumed it
 	slots      int
 	maxAwaited int // number of tasks whose results may be awaited at once
 
@@ -182,10 +194,13 @@ type mapper struct {
 	batch       []json.RawMessage // current batch, not yet submitted
 	timer       *time.Timer       // fires maxBatchWait after the batch's first input
 	batchBytes  int
+	maxBytes    int             // size of a batch that has several inputs
+	leftOver    json.RawMessage // input that did not fit into the current batch
 	first       uint64
 	inputsEnded bool // there are no more inputs
 	tasks       int
 	foundTasks  uint64 // number of these tasks that the job already had
+	foundInputs uint64 // number of their inputs
 
 	// Only the goroutine that yields results uses these fields.
 	awaited        []*mapTask
@@ -204,18 +219,24 @@ type mapper struct {
 func newMapper(r *MapRun) *mapper {
 	m := &mapper{MapRun: r, sent: make(chan *mapTask, maxAhead), allTaken: make(chan struct{})}
 	m.batchSize.Store(int64(max(r.spec.Chunk, 1)))
+	m.maxBytes = maxTaskBytes
+	for name, value := range r.spec.Args {
+		m.maxBytes -= len(name) + len(value)
+	}
+	m.maxBytes = max(min(m.maxBytes, MaxChunkBytes), 1)
 	return m
 }
 
 // mapTask is one submitted task of a map, with one batch of inputs.
 type mapTask struct {
-	id    string
-	first uint64
-	n     int
-	size  int
-	acked chan error // receives the answer to a submission that did not ask for the result; nil otherwise
-	done  chan mapTaskEnd
-	call  *pendingCall // call that waits for the result; nil before it is made
+	id      string
+	first   uint64
+	n       int
+	size    int
+	counted bool       // its inputs count as done: they are the rest of a divided task
+	acked   chan error // receives the answer to a submission that did not ask for the result; nil otherwise
+	done    chan mapTaskEnd
+	call    *pendingCall // call that waits for the result; nil before it is made
 }
 
 type mapTaskEnd struct {
@@ -233,6 +254,9 @@ type mapInput struct {
 func (m *mapper) initFold(ctx context.Context) error {
 	if m.spec.FoldNamespace == "" || m.spec.Continue {
 		return nil
+	}
+	if _, err := m.c.Job(ctx, m.ID); !errors.Is(err, ErrNotFound) {
+		return err // the task below would protect the variables only as long as farm keeps it
 	}
 	engine := m.spec.Engine
 	if engine != "" { // a namespace with content keeps its own engine
@@ -258,7 +282,7 @@ func (m *mapper) run(ctx context.Context, yield func(json.RawMessage, error) boo
 	if err := m.initFold(ctx); err != nil {
 		return true, err // the job does not exist yet
 	}
-	if err := m.openJob(ctx); err != nil {
+	if err := m.openOrResume(ctx); err != nil {
 		return false, err
 	}
 	m.flow = newFlow(m.maxAwaited)
@@ -303,7 +327,7 @@ const sealInterval = 100 * time.Millisecond
 // farm refuses while it has not received all tasks; when all results have arrived, it has.
 func (m *mapper) seal(ctx context.Context) error {
 	for last := false; ; {
-		_, err := m.c.SealJob(ctx, m.ID, m.tasks)
+		_, err := m.sealJob(ctx)
 		if last || !errors.Is(err, ErrConflict) {
 			return err
 		}
@@ -315,6 +339,15 @@ func (m *mapper) seal(ctx context.Context) error {
 			return contextError(ctx)
 		}
 	}
+}
+
+// sealJob tells the farm that the job has all its inputs. It fails if the job was cancelled before.
+func (m *mapper) sealJob(ctx context.Context) (*Job, error) {
+	job, err := m.c.sealJob(ctx, &api.SealJob{Id: m.ID, Total: uint64(m.tasks), Inputs: m.first})
+	if err == nil && job.Incomplete != "" {
+		return nil, job.explain(ErrCancelled)
+	}
+	return job, err
 }
 
 // receive yields the results of the submitted tasks. It returns false for more if the consumer
@@ -381,7 +414,9 @@ func (m *mapper) onResult(task *mapTask) func(*api.Reply, error) {
 			task.done <- mapTaskEnd{nil, err}
 			return
 		}
-		m.completed.Add(int64(task.n))
+		if !task.counted {
+			m.completed.Add(int64(task.n))
+		}
 		task.done <- mapTaskEnd{r.GetTask(), nil}
 	}
 }
@@ -407,6 +442,23 @@ func (m *mapper) openJob(ctx context.Context) error {
 	m.maxAwaited = min(max(windowPerSlot*m.slots, minWindow), maxWindow)
 	m.adaptedAt = time.Now()
 	return nil
+}
+
+// openOrResume is like openJob, but it also resumes a cancelled job, if the farm can do that.
+func (m *mapper) openOrResume(ctx context.Context) error {
+	if err := m.openJob(ctx); err != nil || !m.job.resumable() {
+		return err
+	}
+	known, err := m.c.conn.atLevel(ctx, resumeLevel)
+	if !known {
+		return err
+	}
+	m.resumed = true
+	job, err := m.c.ResumeJob(ctx, m.ID)
+	if err == nil {
+		m.job = job
+	}
+	return err
 }
 
 // readInputs reads inputs on its own goroutine, because reading can block.
@@ -466,7 +518,7 @@ func (m *mapper) fillBatch(ctx context.Context, inputs <-chan mapInput) error {
 		}
 		select {
 		case in, ok := <-inputs:
-			if err := m.addInput(in, ok); err != nil {
+			if err := m.offerInput(in, ok); err != nil {
 				return err
 			}
 		case <-late:
@@ -479,7 +531,16 @@ func (m *mapper) fillBatch(ctx context.Context, inputs <-chan mapInput) error {
 }
 
 func (m *mapper) full() bool {
-	return len(m.batch) >= int(m.batchSize.Load()) || m.batchBytes >= MaxChunkBytes
+	return len(m.batch) >= int(m.batchSize.Load()) || m.batchBytes >= m.maxBytes || m.leftOver != nil
+}
+
+// offerInput adds an input to the current batch, or keeps it for the next one if it does not fit.
+func (m *mapper) offerInput(in mapInput, ok bool) error {
+	if in.err == nil && len(m.batch) > 0 && m.batchBytes+len(in.json) > m.maxBytes {
+		m.leftOver = in.json
+		return nil
+	}
+	return m.addInput(in, ok)
 }
 
 // addInput adds an input to the current batch.
@@ -491,12 +552,16 @@ func (m *mapper) addInput(in mapInput, ok bool) error {
 	if in.err != nil {
 		return in.err
 	}
+	m.extendBatch(in.json)
+	return nil
+}
+
+func (m *mapper) extendBatch(input json.RawMessage) {
 	if len(m.batch) == 0 && m.timer != nil {
 		m.timer.Reset(maxBatchWait)
 	}
-	m.batch = append(m.batch, in.json)
-	m.batchBytes += len(in.json)
-	return nil
+	m.batch = append(m.batch, input)
+	m.batchBytes += len(input)
 }
 
 // submitBatch submits the current batch. If the client can await its result at once, the submission
@@ -504,7 +569,7 @@ func (m *mapper) addInput(in mapInput, ok bool) error {
 func (m *mapper) submitBatch(ctx context.Context) error {
 	task := m.newMapTask()
 	now := m.flow.add(task.size)
-	msg, err := m.task().request(now)
+	msg, err := m.request(now)
 	if err != nil {
 		return err
 	}
@@ -530,13 +595,21 @@ func (m *mapper) newMapTask() *mapTask {
 	return &mapTask{id: mapTaskID(m.ID, m.first), first: m.first, n: len(m.batch), size: m.batchBytes, done: make(chan mapTaskEnd, 1)}
 }
 
-// task returns the task for the current batch.
-func (m *mapper) task() *Task {
-	return &Task{
+// request returns the submission of the current batch.
+func (m *mapper) request(wait bool) (*api.Submit, error) {
+	if len(m.batch) == 1 && m.batchBytes > maxTaskBytes {
+		return nil, fmt.Errorf("%w: input %d has %d bytes as JSON, the limit is %d", ErrLimit, m.first, m.batchBytes, maxTaskBytes)
+	}
+	t := &Task{
 		ID: mapTaskID(m.ID, m.first), Job: m.ID, First: m.first, Call: m.spec.Call, Inputs: m.batch, Args: m.spec.Args,
 		Timeout: m.spec.Timeout, Retries: m.spec.Retries, Priority: m.spec.Priority, Labels: m.spec.Labels, Queue: m.spec.Queue, Key: m.spec.Key,
 		Backoff: m.spec.Backoff, BackoffMax: m.spec.BackoffMax, Keep: m.spec.Keep, WaitForRoom: true,
 	}
+	msg, err := t.request(wait)
+	if err == nil {
+		msg.Work.Divisible = true
+	}
+	return msg, err
 }
 
 // mapTaskID returns the ID of the job's task that begins with input first. JobResults finds the
@@ -549,6 +622,10 @@ func (m *mapper) nextBatch() {
 	m.tasks++
 	m.first += uint64(len(m.batch))
 	m.batch, m.batchBytes = nil, 0
+	if m.leftOver != nil {
+		m.extendBatch(m.leftOver)
+		m.leftOver = nil
+	}
 }
 
 // ---- continuing an earlier map ----
@@ -635,16 +712,31 @@ func (m *mapper) refuseExtraInputs(ctx context.Context, inputs <-chan mapInput) 
 	if m.job.State != "running" && m.job.Finished.IsZero() {
 		return nil
 	}
+	known := true
+	if m.job.resumable() {
+		var err error
+		if known, err = m.c.conn.atLevel(ctx, resumeLevel); err != nil || known && m.job.Incomplete != "" {
+			return err // Check: the map will resume the job
+		}
+	}
 	err := m.takeInputs(ctx, inputs, 1)
 	switch {
 	case err != nil || len(m.batch) == 0:
 		return err
-	case m.job.State == "cancelled":
-		return fmt.Errorf("%w: job %s is cancelled and has no input %d: use another ID", ErrConflict, m.ID, m.first)
-	case m.first < m.job.Inputs && m.foundTasks < m.job.Total-m.job.Spawned:
+	case !known:
+		return incompleteError(text.JobNeedsLevel(m.ID))
+	case m.first < m.job.Inputs && !m.foundAll():
 		return fmt.Errorf("%w: job %s no longer has the task of input %d: use another ID", ErrConflict, m.ID, m.first)
 	}
 	return m.differentInputs("it has only %d", m.first)
+}
+
+// foundAll reports whether the map has found all tasks that the job had when it was opened.
+func (m *mapper) foundAll() bool {
+	if m.job.Inputs > 0 { // the number of tasks changes when farm divides or retries one
+		return m.foundInputs >= m.job.Inputs
+	}
+	return m.foundTasks >= m.job.Total-m.job.Spawned
 }
 
 // differentInputs returns the conflict with the job's inputs. detail is a format for n.
@@ -665,7 +757,7 @@ func (m *mapper) findTask(ctx context.Context, first uint64) (*api.Task, error) 
 // If an earlier client died while it submitted tasks, the farm may have stored one of them without
 // the one before it.
 func (m *mapper) inputsToNextTask(ctx context.Context) (int, error) {
-	if m.foundTasks >= m.job.Total-m.job.Spawned {
+	if m.foundAll() {
 		return 0, nil
 	}
 	for n := 1; n <= MaxChunk; n++ {
@@ -701,6 +793,7 @@ func (m *mapper) takeInputsOf(ctx context.Context, inputs <-chan mapInput, t *ap
 		return err
 	}
 	m.foundTasks++
+	m.foundInputs += uint64(len(t.GetInputs()))
 	switch {
 	case len(m.batch) < len(t.GetInputs()):
 		return m.differentInputs("it has more than %d", m.first+uint64(len(m.batch)))
@@ -713,8 +806,8 @@ func (m *mapper) takeInputsOf(ctx context.Context, inputs <-chan mapInput, t *ap
 // sameInput reports whether two inputs are the same JSON value. Like the nodes, it ignores spaces
 // and the order of an object's members.
 func sameInput(a json.RawMessage, b []byte) bool {
-	decode := func(text []byte, v *any) bool {
-		d := json.NewDecoder(bytes.NewReader(text))
+	decode := func(j []byte, v *any) bool {
+		d := json.NewDecoder(bytes.NewReader(j))
 		d.UseNumber()
 		return d.Decode(v) == nil
 	}
@@ -756,13 +849,18 @@ func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(jso
 		m.yieldedBytes += int64(len(j))
 		return yield(j, err)
 	})
+	m.consumerTime += time.Since(begun)
 	switch {
 	case err != nil || !more:
 		return false, err
-	case n != task.n:
+	case n > task.n:
 		return false, fmt.Errorf("%w: task %s has %d inputs, not %d; give each map its own ID", ErrConflict, task.id, n, task.n)
+	case n < task.n: // farm has divided the task, and the next part has the following input
+		first := task.first + uint64(n)
+		rest := &mapTask{id: mapTaskID(m.ID, first), first: first, n: task.n - n, size: task.size, counted: true, done: task.done}
+		m.awaited = slices.Insert(m.awaited, 0, rest)
+		return true, m.requestResult(ctx, rest)
 	}
-	m.consumerTime += time.Since(begun)
 	m.flow.remove(task.size)
 	m.adaptBatchSize()
 	return true, nil
@@ -807,9 +905,9 @@ func (m *mapper) maxTasksAhead() int {
 }
 
 // cancel cancels the job, also if the caller's context has ended. After a conflict an existing job
-// continues, because it belongs to another map.
+// keeps its state, because it belongs to another map.
 func (m *mapper) cancel(cause error) {
-	if m.job == nil || m.job.Total > 0 && errors.Is(cause, ErrConflict) {
+	if m.job == nil || m.job.Total > 0 && !m.resumed && errors.Is(cause, ErrConflict) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), cancelTimeout)
@@ -837,7 +935,7 @@ func (m *mapper) handOver(ctx context.Context) (*Job, error) {
 	if err := m.initFold(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.openJob(ctx); err != nil {
+	if err := m.openOrResume(ctx); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -872,14 +970,19 @@ func (m *mapper) handOver(ctx context.Context) (*Job, error) {
 			return nil, err
 		}
 	}
-	return m.c.SealJob(ctx, m.ID, m.tasks)
+	return m.sealJob(ctx)
 }
 
 // completeBatch adds inputs to the current batch until it is full or the inputs have ended.
 func (m *mapper) completeBatch(ctx context.Context, inputs <-chan mapInput) error {
 	for !m.inputsEnded && !m.full() {
-		if err := m.takeInputs(ctx, inputs, len(m.batch)+1); err != nil {
-			return err
+		select {
+		case in, ok := <-inputs:
+			if err := m.offerInput(in, ok); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return contextError(ctx)
 		}
 	}
 	return nil
@@ -902,7 +1005,7 @@ func (m *mapper) handOverBatch(ctx context.Context, tokens chan error) error {
 	if err := takeToken(ctx, tokens); err != nil {
 		return err
 	}
-	msg, err := m.task().request(false)
+	msg, err := m.request(false)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/plainjson"
 )
 
 // Namespace refers to a durable namespace. Creating a Namespace value makes no request; the first
@@ -71,7 +72,7 @@ func (n *Namespace) Set(ctx context.Context, key string, v any) error {
 
 // encode returns a value as JSON or, if that could lose something, as an encoded unit.
 func (n *Namespace) encode(ctx context.Context, v any) (value []byte, unit bool, err error) {
-	j, err := json.Marshal(v)
+	j, err := plainjson.Marshal(v)
 	if err != nil || mayExceedJSON(reflect.TypeOf(v)) {
 		if value, err := n.encodeValue(ctx, v); err != nil || value != nil {
 			return value, true, err

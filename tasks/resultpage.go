@@ -14,6 +14,8 @@ import (
 type ResultPage struct {
 	Results []InputResult // in the order of the inputs
 	Next    string        // cursor of the next page; empty after the last submitted input
+	// Incomplete is as in Job: if it is not empty, the job can have inputs beyond its last page.
+	Incomplete string
 }
 
 // InputResult describes one input of a map.
@@ -62,7 +64,7 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 	if err != nil {
 		return nil, err
 	}
-	page, size := &ResultPage{}, 0
+	page, size := &ResultPage{Incomplete: job.Incomplete}, 0
 	for _, t := range r.GetTasks().GetTasks() {
 		if err := c.readResult(ctx, t); err != nil {
 			return nil, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"farm/api"
+	"farm/namespace/value"
 )
 
 // TaskInput is the code and the data with which a task was submitted. Task describes the fields.
@@ -35,7 +36,12 @@ func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
 	if w.GetIsMessage() {
 		in.Kind = "message"
 	}
-	for _, j := range w.GetInputs() {
+	for i, j := range w.GetInputs() {
+		if len(j) == 0 && i < len(w.Encoded) { // a large message has only the encoded value
+			if j, err = value.Marshal(w.Encoded[i], 0, value.MarshalOptions{}); err != nil {
+				return nil, fmt.Errorf("input of task %s: %w", id, err)
+			}
+		}
 		in.Inputs = append(in.Inputs, j)
 	}
 	return in, nil

@@ -178,6 +178,7 @@ func newRequest(a *attempts.Attempt) *request {
 		wk = &api.Work{}
 	}
 	req.args, req.files = wk.Args, wk.Files
+	req.attempt -= min(wk.DividedAfter, a.Number-1) // attempts with other inputs do not count for the code
 	for _, d := range a.Assign.After {
 		if d.LargeResult != nil {
 			continue // fetchInputs adds these

@@ -68,18 +68,50 @@ func (a *app) runJobLs(ctx context.Context, conn *connection, f tasks.JobFilter,
 	if !asJSON && (len(list) > 0 || !a.io.outTerm) {
 		t.print()
 	}
+	if !asJSON {
+		a.noteIncomplete(list...)
+	}
 	return nil
 }
 
+// maxIncompleteNotes is the largest number of incomplete jobs that a command reports one by one.
+const maxIncompleteNotes = 5
+
+// noteIncomplete tells the user which jobs lack the end of their input, and how to continue them.
+func (a *app) noteIncomplete(jobs ...*tasks.Job) {
+	n := 0
+	for _, j := range jobs {
+		if j.Incomplete == "" {
+			continue
+		}
+		if n++; n <= maxIncompleteNotes {
+			a.io.message("%s", j.Incomplete)
+		}
+	}
+	if n -= maxIncompleteNotes; n > 0 {
+		a.io.message("the same holds for %d other %s without a total in DONE", n, plural(n, "job"))
+	}
+}
+
+// noteJobEnd is noteIncomplete for the ID of a job. The note only adds to another message, so it is
+// left out if the farm does not answer soon.
+func (a *app) noteJobEnd(ctx context.Context, conn *connection, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobAskEvery)
+	defer cancel()
+	if j, err := conn.Job(ctx, id); err == nil {
+		a.noteIncomplete(j)
+	}
+}
+
 // doneText returns the finished and the total number of a job's inputs, or of its tasks if
-// the farm does not count the inputs. While the job is open, the total is unknown and
-// missing.
+// the farm does not count the inputs. The total is missing until the job has the end of its
+// input.
 func doneText(j *tasks.Job) string {
 	done, all := j.Done, j.Inputs
 	if all == 0 {
 		done, all = j.Succeeded, j.Total
 	}
-	if j.State == "open" {
+	if j.Incomplete != "" {
 		return fmt.Sprint(done)
 	}
 	return fmt.Sprintf("%d/%d", done, all)
@@ -114,6 +146,7 @@ func (a *app) showJob(j *tasks.Job) {
 	}
 	line("id", j.ID)
 	line("state", j.State)
+	line("incomplete", j.Incomplete)
 	line("inputs", j.Inputs)
 	line("done", j.Done)
 	line("retries", j.Retries)
@@ -134,7 +167,8 @@ func (a *app) jobWaitCommand() *cli.Command {
 	return &cli.Command{
 		Name: "wait", Usage: "wait for a job", UsageText: "farm job wait [flags] ID",
 		Description: "Show the progress, and print the value of the last fold if the job has one. The exit code is 1 if the job " +
-			"failed. Ctrl-C ends the waiting, not the job.",
+			"failed or was cancelled. A job that has not received the end of its input does not end, and the command says so. " +
+			"Ctrl-C ends the waiting, not the job.",
 		Flags: a.clientFlags(&cli.DurationFlag{Name: "timeout", Usage: "wait at most `TIME`, and then end with exit code 3", Destination: &timeout}),
 		Action: func(c *cli.Context) error {
 			args, err := wantArgs(c, 1, 1)
@@ -157,10 +191,17 @@ func (a *app) jobWaitCommand() *cli.Command {
 }
 
 func (a *app) runJobWait(ctx context.Context, conn *connection, id string, asJSON bool) error {
+	j, err := conn.Job(ctx, id)
+	if err != nil {
+		return err
+	}
+	if j.State == "open" {
+		a.noteIncomplete(j)
+	}
 	watch := &jobProgress{ctx: ctx, conn: conn, id: id, begun: time.Now()}
 	bar := a.io.progress(watch.line)
 	defer bar.end()
-	j, err := conn.WaitJob(ctx, id)
+	j, err = conn.WaitJob(ctx, id)
 	bar.end()
 	if err != nil {
 		a.reportWorkContinues(ctx, "job "+id, "farm job wait "+id)
@@ -192,6 +233,7 @@ func (a *app) jobError(ctx context.Context, conn *connection, j *tasks.Job, tell
 		return nil
 	}
 	err := fmt.Errorf("job %s %s: %d of %d tasks succeeded, %d folds failed", j.ID, j.State, j.Succeeded, j.Total, j.FoldFailed)
+	a.noteIncomplete(j)
 	if !tell {
 		return fmt.Errorf("%w (%w)", errSilent, err)
 	}
@@ -267,7 +309,7 @@ func jobLine(first, j *tasks.Job, passed time.Duration) string {
 		if j.Inputs > 0 {
 			what = "inputs"
 		}
-		return fmt.Sprintf("%d %s done, still being submitted  %s", done, what, perSecond(float64(done-before)/max(passed.Seconds(), 0.001)))
+		return fmt.Sprintf("%d %s done, waiting for the end of the input  %s", done, what, perSecond(float64(done-before)/max(passed.Seconds(), 0.001)))
 	}
 	line := bar(done, all)
 	rate := float64(done-before) / max(passed.Seconds(), 0.001)
@@ -290,8 +332,8 @@ func (a *app) jobResultsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "results", Usage: "print the results of a job, in the order of its inputs", UsageText: "farm job results [flags] ID",
 		Description: "Print one JSON value per line, and wait for missing results. You can repeat the command while farm keeps the " +
-			"tasks of the job. It ends at the first failed input with exit code 1, unless you set --max-failures. Ctrl-C " +
-			"ends the command, not the job.",
+			"tasks of the job. It ends at the first failed input with exit code 1, unless you set --max-failures. It also fails " +
+			"if the job has not received the end of its input. Ctrl-C ends the command, not the job.",
 		Flags: append(a.addrFlags(outFlag(&out)), &cli.IntFlag{Name: "max-failures", Usage: "print null for up to `N` failed inputs, and stop at the next one; -1 means that any number may fail (default: 0)", Destination: &most}),
 		Action: func(c *cli.Context) error {
 			args, err := wantArgs(c, 1, 1)
@@ -318,6 +360,9 @@ func (a *app) runJobResults(ctx context.Context, conn *connection, id, out strin
 	switch {
 	case err != nil:
 		a.reportWorkContinues(ctx, "job "+id, "farm job results "+id)
+		if _, ok := errors.AsType[*tasks.InputError](err); ok {
+			a.noteJobEnd(ctx, conn, id)
+		}
 		return a.taskEnd(source{name: "program"}, nil, err, "")
 	case failed > 0:
 		return failedInputsError(id, failed)
@@ -339,7 +384,11 @@ func (a *app) jobFailuresCommand() *cli.Command {
 func (a *app) runJobFailures(ctx context.Context, conn *connection, id string, asJSON bool) error {
 	t := a.io.table("INPUT", "VALUE", "ERROR", "TASK").keepReadable("ERROR")
 	n := 0
+	defer a.noteJobEnd(ctx, conn, id)
 	for f, err := range conn.Failures(ctx, id) {
+		if errors.Is(err, tasks.ErrIncomplete) {
+			break
+		}
 		if err != nil {
 			return err
 		}
@@ -379,8 +428,9 @@ func shortenText(s string) string {
 func (a *app) jobRetryCommand() *cli.Command {
 	return &cli.Command{
 		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: a.clientFlags(),
-		Description: "Run each input without a result again, in a task of its own, and fold the result if the job has a fold. " +
-			"Existing results stay, and each input counts once. \"farm job wait\" waits for the end.",
+		Description: "Run each input without a result again, and fold the result if the job has a fold. Existing results stay, and " +
+			"each input counts once. \"farm job wait\" waits for the end. A job that has not received the end of its input is " +
+			"refused: repeat its \"farm map\" with --id instead.",
 		Action: a.farmAction(1, -1, func(ctx context.Context, conn *connection, c *cli.Context, args []string) error {
 			return a.forEach(ctx, args, func(ctx context.Context, id string) (func() error, error) {
 				j, err := conn.RetryJob(ctx, id)
@@ -398,14 +448,14 @@ func (a *app) jobRetryCommand() *cli.Command {
 func (a *app) jobCancelCommand() *cli.Command {
 	return &cli.Command{
 		Name: "cancel", Usage: "cancel jobs", UsageText: "farm job cancel [flags] ID...", Flags: a.clientFlags(),
-		Description: "Finished tasks and folded results stay unchanged.",
+		Description: "Finished tasks and folded results stay unchanged. \"farm map\" with the --id of the job continues it.",
 		Action: a.farmAction(1, -1, func(ctx context.Context, conn *connection, c *cli.Context, args []string) error {
 			return a.forEach(ctx, args, func(ctx context.Context, id string) (func() error, error) {
 				j, err := conn.CancelJob(ctx, id)
 				if err != nil {
 					return nil, err
 				}
-				return func() error { return a.printObject(c, jsonJob(j), func() {}) }, nil
+				return func() error { return a.printObject(c, jsonJob(j), func() { a.noteIncomplete(j) }) }, nil
 			})
 		}),
 	}

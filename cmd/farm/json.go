@@ -303,6 +303,7 @@ type jobJSON struct {
 	Retries    uint64 `json:"retries,omitempty" about:"number of retries of the job"`
 	Created    string `json:"created" about:"time of its creation"`
 	Finished   string `json:"finished,omitempty" about:"end of its last task"`
+	Incomplete string `json:"incomplete,omitempty" about:"if it has not received the end of its input: a sentence that says so, and how to continue it"`
 }
 
 type failureJSON struct {
@@ -323,7 +324,7 @@ func jsonFailure(f *tasks.InputError) failureJSON {
 
 func jsonJob(j *tasks.Job) jobJSON {
 	return jobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
-		j.Inputs, j.Done, j.Retries, jsonTime(j.Created), jsonTime(j.Finished)}
+		j.Inputs, j.Done, j.Retries, jsonTime(j.Created), jsonTime(j.Finished), j.Incomplete}
 }
 
 type idJSON struct {

@@ -55,9 +55,11 @@ func (a *app) mapCommand() *cli.Command {
 			"The first failed input ends the job. With --max-failures N the job continues until more than N inputs have failed: " +
 			"the output has null for each of them, and the exit code is 1. \"farm job failures\" lists them, and \"farm job retry\" " +
 			"runs them again.\n\n" +
-			"Ctrl-C cancels the job. If the command is killed, the job continues with the inputs that it has: \"farm job wait\" " +
-			"and \"farm job results\" return to it, and the same command with --id continues it. With --detach the command ends " +
-			"as soon as the farm has all inputs.",
+			"--timeout and --retries apply to each input. An input that hangs, crashes or exhausts memory fails alone. Each task " +
+			"starts with fresh package variables, so the command warns if FUNC changes one.\n\n" +
+			"Ctrl-C cancels the job. If the command is killed, the job continues with the inputs that it has, but it succeeds only " +
+			"after it has received all of them. In both cases the same command with --id continues the job. With --detach the " +
+			"command ends as soon as the farm has all inputs.",
 		Flags: a.clientFlags(o.flags()...),
 		Action: func(c *cli.Context) error {
 			if err := o.readData(c); err != nil {
@@ -166,6 +168,7 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 		return a.taskEnd(src, nil, err, "")
 	}
 	o.Source = src.text
+	a.warnOfVariables(o)
 	if o.Files, err = readFiles(o.files); err != nil {
 		return err
 	}
@@ -179,7 +182,11 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 			return err
 		}
 		defer conn.close()
-		return a.submitMap(ctx, conn, src, conn.Map(o.Map, in.lines), in.total, o)
+		run, err := o.prepare(ctx, conn, in.lines, in.total)
+		if err != nil {
+			return err
+		}
+		return a.submitMap(ctx, conn, src, run, in.total, o)
 	}
 	results := &resultFile{Writer: io.Discard}
 	if o.FoldCall == "" || o.out != "" {
@@ -193,13 +200,28 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 		return err
 	}
 	defer conn.close()
-	run := conn.Map(o.Map, in.lines)
-	if o.ID != "" && in.total > 0 { // inputs with a known number can be read again
-		if err := run.Check(ctx); err != nil {
-			return err
-		}
+	run, err := o.prepare(ctx, conn, in.lines, in.total)
+	if err != nil {
+		return err
 	}
 	return a.completeMap(ctx, conn, src, run, results, in.total, o)
+}
+
+// prepare returns the map, after comparing its inputs with those of an existing job if possible.
+func (o *mapOptions) prepare(ctx context.Context, conn *connection, inputs iter.Seq2[json.RawMessage, error], total int64) (*tasks.MapRun, error) {
+	run := conn.Map(o.Map, inputs)
+	if o.ID == "" || total == 0 { // only inputs with a known number can be read again
+		return run, nil
+	}
+	return run, run.Check(ctx)
+}
+
+// warnOfVariables names the package variables that the function of a map changes.
+func (a *app) warnOfVariables(o *mapOptions) {
+	if names := namespace.ChangedVariables(o.Source, o.Call); len(names) > 0 {
+		a.io.message("warning: %s changes the package %s %s, but each task starts with fresh variables, so the results can depend on how farm groups "+
+			"the inputs; use local variables, and seed a generator from the input (see docs/jobs.md)", o.Call, plural(len(names), "variable"), strings.Join(names, ", "))
+	}
 }
 
 // submitMap submits all inputs of a map and names the commands that return to the job.
@@ -209,7 +231,7 @@ func (a *app) submitMap(ctx context.Context, conn *connection, src source, run *
 	job, err := run.Submit(ctx)
 	bar.end()
 	if err != nil {
-		return a.mapFailed(ctx, src, run, err)
+		return a.mapFailed(ctx, conn, src, run, err)
 	}
 	submitted, _ := run.Progress()
 	a.io.message("submitted %d inputs in %d tasks; \"farm job wait %s\" waits for them, and \"farm job results %s\" prints the results", submitted, job.Total, job.ID, job.ID)
@@ -239,7 +261,7 @@ func (a *app) completeMap(ctx context.Context, conn *connection, src source, run
 		if results.file != nil && results.file.Replaces() {
 			a.io.message("%s is unchanged", o.out)
 		}
-		return a.mapFailed(ctx, src, run, err)
+		return a.mapFailed(ctx, conn, src, run, err)
 	}
 	if err := results.commit(); err != nil {
 		return err
@@ -247,7 +269,7 @@ func (a *app) completeMap(ctx context.Context, conn *connection, src source, run
 	if failed > 0 {
 		if o.FoldCall != "" { // fold the results of the other inputs
 			if _, err := run.Handle().Wait(ctx); err != nil {
-				return a.mapFailed(ctx, src, run, err)
+				return a.mapFailed(ctx, conn, src, run, err)
 			}
 		}
 		bar.end()
@@ -259,7 +281,7 @@ func (a *app) completeMap(ctx context.Context, conn *connection, src source, run
 	info, err := run.Fold(ctx)
 	bar.end()
 	if err != nil {
-		return a.mapFailed(ctx, src, run, err)
+		return a.mapFailed(ctx, conn, src, run, err)
 	}
 	return a.showFold(info, o.json)
 }
@@ -335,9 +357,14 @@ func (s source) checkProgram(call, fold string) (*records.Type, error) {
 	return inputs, nil
 }
 
-func (a *app) mapFailed(ctx context.Context, src source, run *tasks.MapRun, err error) error {
+func (a *app) mapFailed(ctx context.Context, conn *connection, src source, run *tasks.MapRun, err error) error {
 	if ctx.Err() != nil {
 		a.io.message("cancelled job %s", run.ID)
+	}
+	if !errors.Is(err, tasks.ErrIncomplete) {
+		a.noteJobEnd(ctx, conn, run.ID)
+	}
+	if ctx.Err() != nil {
 		return err
 	}
 	return a.taskEnd(src, nil, err, "")

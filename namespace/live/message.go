@@ -1,20 +1,22 @@
 package live
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"go/types"
 	"reflect"
 
 	"farm/engine/cell"
+	"farm/internal/plainjson"
 	ns "farm/namespace"
 	"farm/namespace/internal/farm"
 	"farm/namespace/value"
 )
 
 // A message carries each argument twice. The encoded value is exact, but fits only a type with the
-// same name and structure. The JSON serves all other types.
+// same name and structure. The JSON serves all other types. If the messages of a task would
+// exceed their limit, they lose the JSON that their receivers can write themselves.
 
 // send is farm.Send.
 func (s *hostPackages) send(namespace, function string, args ...any) string {
@@ -24,7 +26,7 @@ func (s *hostPackages) send(namespace, function string, args ...any) string {
 	t, encoded := farm.Task{Namespace: namespace, Call: function}, make([][]byte, len(args))
 	for i, arg := range args {
 		encoded[i], _ = value.FromGo(arg) // JSON may omit the part that cannot be encoded
-		j, err := json.Marshal(arg)
+		j, err := plainjson.Marshal(arg)
 		if err != nil && encoded[i] != nil {
 			j, err = value.Marshal(encoded[i], 0, value.MarshalOptions{})
 		}
@@ -34,6 +36,36 @@ func (s *hostPackages) send(namespace, function string, args ...any) string {
 		t.Inputs = append(t.Inputs, string(j))
 	}
 	return s.submissions.Load().submitWith("farm.Send", t, encoded)
+}
+
+// dropSecondForms removes the JSON that follows from an encoded value, in the submitted messages and
+// in the next one.
+func (s *submissions) dropSecondForms(next *ns.Submission) {
+	dropSecondForm(next)
+	for i := range s.list {
+		s.bytes -= dropSecondForm(&s.list[i])
+	}
+}
+
+// dropSecondForm does this for one message, and returns the number of removed bytes.
+func dropSecondForm(x *ns.Submission) (removed int) {
+	for i, encoded := range x.Encoded {
+		if encoded == nil || len(x.Inputs[i]) == 0 {
+			continue
+		}
+		if j, err := value.Marshal(encoded, 0, value.MarshalOptions{}); err == nil && bytes.Equal(j, x.Inputs[i]) {
+			removed, x.Inputs[i] = removed+len(j), nil
+		}
+	}
+	return removed
+}
+
+// messageJSON returns the JSON of argument i of a message.
+func (t *tx) messageJSON(i int) ([]byte, error) {
+	if j := t.run.Inputs[i]; len(j) > 0 {
+		return j, nil
+	}
+	return value.Marshal(t.encodedInput(i), 0, value.MarshalOptions{})
 }
 
 // setMessageArgs sets the parameters of a function from the arguments of a message.
@@ -58,7 +90,11 @@ func (t *tx) setMessageArgs(ctx context.Context, u *unit) error {
 		if t.setExactly(v.Type, to, t.encodedInput(i)) {
 			continue
 		}
-		if err := t.setFromJSON(ctx, v, to, t.run.Inputs[i]); err != nil {
+		j, err := t.messageJSON(i)
+		if err == nil {
+			err = t.setFromJSON(ctx, v, to, j)
+		}
+		if err != nil {
 			return fmt.Errorf("%w: argument %d of %s: %w", ns.ErrBadValue, i+1, t.run.Call, err)
 		}
 	}

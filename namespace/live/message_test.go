@@ -37,3 +37,27 @@ func TestMessageArguments(t *testing.T) {
 		}
 	}
 }
+
+// The limit counts each argument once, also if it needs its JSON at the receiver.
+func TestLargeMessages(t *testing.T) {
+	w := newTown(t)
+	w.play(`to> type Fs []float64; func Same(xs []float64) int { return len(xs) }; func Other(xs Fs) int { return len(xs) }; func Page(s string) int { return len(s) }`)
+	const floats = `xs := make([]float64, 30000); for i := range xs { xs[i] = 1 / float64(i+3) }; `
+	for source, want := range map[string]string{
+		floats + `for range 4 { farm.Send("to", "Same", xs) }`:                                                               "30000",
+		floats + `for range 4 { farm.Send("to", "Other", xs) }`:                                                              "30000",
+		`farm.Send("to", "Page", strings.Repeat("<b>", 300000))`:                                                             "900000",
+		`farm.Submit(farm.Task{Namespace: "to", Call: "Page", Inputs: []string{farm.Input(strings.Repeat("<b>", 300000))}})`: "900000",
+	} {
+		sent, err := w.run("", ns.Run{Source: `import ("farm"; "strings"); ` + source})
+		if err != nil || len(sent.Submissions) == 0 {
+			t.Fatalf("%s: %v", source, err)
+		}
+		for _, m := range sent.Submissions {
+			res, err := w.run(m.Namespace, ns.Run{Call: m.Call, Inputs: m.Inputs, Encoded: m.Encoded, Message: m.Encoded != nil, Strict: true})
+			if err != nil || string(res.Results[0].JSON) != want {
+				t.Errorf("%s: got %s, %v", source, res.Results, err)
+			}
+		}
+	}
+}

@@ -148,8 +148,10 @@ func contentError(kind, id string, what []string) string {
 	return fmt.Sprintf("%s %s exists with different %s: use another ID", kind, id, strings.Join(what, " and "))
 }
 
+// sameInputs reports whether a request b has the inputs of an existing task a. A divided task has
+// kept only the first inputs of its request.
 func sameInputs(a, b *api.Work) bool {
-	if len(a.Inputs) != len(b.Inputs) || a.First != b.First {
+	if a.First != b.First || len(a.Inputs) > len(b.Inputs) || len(a.Inputs) < len(b.Inputs) && a.DividedAfter == 0 {
 		return false
 	}
 	for i := range a.Inputs {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/text"
 	"farm/scheduler"
 )
 
@@ -63,6 +64,17 @@ func (l *Jobs) shrink() {
 func (l *Jobs) Newest() []*api.Job {
 	l.shrink()
 	return l.jobs
+}
+
+// incomplete returns the sentence about a job that lacks the end of its input, or "".
+func incomplete(j *scheduler.Job) string {
+	switch {
+	case !j.LacksEnd():
+		return ""
+	case j.Cancelled:
+		return text.CancelledJob(j.ID, j.AtCancel == scheduler.EndMissing)
+	}
+	return text.OpenJob(j.ID)
 }
 
 // Work decodes the work of a task.
@@ -140,18 +152,23 @@ func retryTasks(t *scheduler.TaskRecord, round uint64) ([]scheduler.Replacement,
 	if err != nil {
 		return nil, err
 	}
-	if len(work.Inputs) <= 1 {
+	if len(work.Inputs) <= 1 && work.DividedAfter == 0 {
 		return []scheduler.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.Body}}, nil
 	}
 	var out []scheduler.Replacement
 	first, inputs := work.First, work.Inputs
+	work.DividedAfter = 0
 	for _, i := range missing(Task(t), len(inputs)) {
 		work.First, work.Inputs = first+uint64(i), inputs[i:i+1]
 		body, err := proto.Marshal(work)
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, scheduler.Replacement{ID: fmt.Sprintf("%s/%d/r%d", base, i, round), Body: body})
+		id := fmt.Sprintf("%s/%d/r%d", base, i, round)
+		if len(inputs) == 1 {
+			id = fmt.Sprintf("%s/r%d", base, round)
+		}
+		out = append(out, scheduler.Replacement{ID: id, Body: body})
 	}
 	return out, nil
 }
@@ -184,6 +201,39 @@ func ReplaceCommands(q *api.RetryJob, t *scheduler.TaskRecord) (out []*scheduler
 	}
 }
 
+// NextRetrySteps returns the next commands of the retry of a job, or the reason why the job cannot be
+// retried. over reports that no other commands follow.
+func NextRetrySteps(s *scheduler.State, q *api.RetryJob) (steps []*scheduler.Replace, over bool, refusal *api.Error) {
+	j := s.Job(q.Id)
+	switch {
+	case j == nil:
+		return nil, true, Failure(api.Code_NOT_FOUND, "there is no job %s", q.Id).Error
+	case q.Round <= j.Round: // the request repeats or continues a round
+	case j.Cancelled && s.Level < scheduler.WholeJobs:
+		return nil, true, Failure(api.Code_CONFLICT, "%s", text.JobNeedsLevel(j.ID)).Error
+	case j.LacksEnd() && !q.Resume:
+		return nil, true, Failure(api.Code_CONFLICT, "%s", incomplete(j)).Error
+	case j.Cancelled || j.Resuming:
+		return []*scheduler.Replace{{Job: q.Id, Round: q.Round}}, false, nil
+	case q.Resume:
+		return nil, true, nil
+	}
+	list, over, _ := NextToReplace(s, q)
+	for _, t := range list {
+		// A task with dependencies is replaced, because it cannot always wait for them again.
+		if j.Resuming && q.Round == j.Round && t.State == scheduler.Cancelled && (t.Options == nil || len(t.Options.After) == 0) {
+			steps = append(steps, &scheduler.Replace{Job: q.Id, Round: q.Round, Task: t.ID, Last: true})
+			continue
+		}
+		commands, err := ReplaceCommands(q, t)
+		if err != nil {
+			return nil, true, Failure(api.Code_INVALID, "%v", err).Error
+		}
+		steps = append(steps, commands...)
+	}
+	return steps, over, nil
+}
+
 // NextToReplace returns the next failed tasks that a retry of a job must replace. over reports that
 // no others remain, and known that the job exists. Expired tasks cannot be tried again.
 func NextToReplace(s *scheduler.State, q *api.RetryJob) (list []*scheduler.TaskRecord, over, known bool) {
@@ -204,7 +254,7 @@ func NextToReplace(s *scheduler.State, q *api.RetryJob) (list []*scheduler.TaskR
 				over = true // later failures belong to the next round
 				break
 			}
-			if t := s.UnfinishedTask(u); t != nil {
+			if t := s.TaskToRetry(u); t != nil {
 				list = append(list, t)
 			}
 		}

@@ -68,7 +68,7 @@ func OperationOf(c *api.Call) *Operation {
 	case *api.Call_OpenJob:
 		return openJob(op.OpenJob)
 	case *api.Call_SealJob:
-		return Change(&scheduler.SealJob{ID: op.SealJob.Id, Total: op.SealJob.Total}, ShowJob(op.SealJob.Id))
+		return sealJob(op.SealJob)
 	case *api.Call_CancelJob:
 		return Change(&scheduler.CancelJob{ID: op.CancelJob.Id}, ShowJob(op.CancelJob.Id))
 	case *api.Call_ListMapTasks:
@@ -184,6 +184,16 @@ func openJob(q *api.OpenJob) *Operation {
 			}
 		}
 		return ShowJob(q.Id)(s)
+	}}
+}
+
+func sealJob(q *api.SealJob) *Operation {
+	return &Operation{Reply: ShowJob(q.Id), Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+		c := &scheduler.SealJob{ID: q.Id, Total: q.Total}
+		if s.Level >= scheduler.WholeJobs {
+			c.Inputs = q.Inputs
+		}
+		return c, nil
 	}}
 }
 

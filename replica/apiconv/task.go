@@ -142,7 +142,8 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 func Job(j *scheduler.Job) *api.Job {
 	v := &api.Job{Id: j.ID, Total: j.Total, Succeeded: j.Succeeded, Failed: j.Failed, Folds: j.Folds, Folded: j.Folded,
 		FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError, Created: j.Created, Finished: j.Finished,
-		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By}
+		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By,
+		Incomplete: incomplete(j), Cancelling: j.Cancelled && j.Finished == 0}
 	switch {
 	case j.Finished != 0 && j.Cancelled:
 		v.State = "cancelled"

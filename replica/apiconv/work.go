@@ -106,7 +106,7 @@ func listMapTasks(q *api.ListMapTasks) View {
 
 // mapTask returns the task of a map that begins with input first, or nil.
 func mapTask(s *scheduler.State, job string, first uint64) (*scheduler.TaskRecord, *api.Work) {
-	t := s.Task(fmt.Sprintf("%s.%d", job, first))
+	t := s.Task(mapTaskID(job, first))
 	if t == nil || t.Job != job {
 		return nil, nil
 	}

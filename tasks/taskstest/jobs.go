@@ -23,19 +23,16 @@ func (n *fakeNode) jobs(q *api.ListJobs) *api.Reply {
 // retryJob creates a new task for each failed input of a job.
 func (n *fakeNode) retryJob(q *api.RetryJob, reply func(*api.Reply)) {
 	for over := false; !over; {
-		var list []*scheduler.TaskRecord
-		list, over, _ = apiconv.NextToReplace(n.state, q) // if the job does not exist, the answer below reports it
-		for _, t := range list {
-			commands, err := apiconv.ReplaceCommands(q, t)
-			if err != nil {
-				reply(apiconv.Failure(api.Code_INVALID, "%v", err))
+		var steps []*scheduler.Replace
+		var refusal *api.Error
+		if steps, over, refusal = apiconv.NextRetrySteps(n.state, q); refusal != nil {
+			reply(&api.Reply{Error: refusal})
+			return
+		}
+		for _, c := range steps {
+			if r := n.step(c); r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
+				reply(refused(r))
 				return
-			}
-			for _, c := range commands {
-				if r := n.step(c); r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
-					reply(refused(r))
-					return
-				}
 			}
 		}
 	}

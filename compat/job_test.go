@@ -1,0 +1,77 @@
+package compat
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"testing"
+
+	"farm/internal/released"
+	"farm/tasks"
+)
+
+const hungryProgram = `
+func F(n int) int {
+	if n < 0 {
+		return len(make([]byte, 8<<30))
+	}
+	return 1
+}
+
+var total int
+
+func Add(n int) int { total += n; return total }`
+
+// Tasks are divided and jobs are resumed only when all nodes know these rules. A job that the release
+// has cancelled cannot succeed without the end of its input.
+func TestJobRulesWaitForTheUpgrade(t *testing.T) {
+	m := startMixed(t, released.Level2)
+	failures := func() (n int) {
+		for _, err := range m.Map(tasks.Map{Source: hungryProgram, Call: "F", Chunk: 3}, tasks.Values([]int{1, -1, 1})).Results(m.ctx) {
+			if _, ok := errors.AsType[*tasks.InputError](err); !ok {
+				m.must(err)
+				continue
+			}
+			n++
+		}
+		return n
+	}
+	spec := tasks.Map{ID: "sum", Source: hungryProgram, Call: "F", FoldNamespace: "sum", FoldCall: "Add", Chunk: 2}
+	m.lead(oldNode)
+	broken := errors.New("broken input")
+	for _, err := range m.Map(spec, func(yield func(json.RawMessage, error) bool) {
+		_ = yield([]byte("1"), nil) && yield([]byte("1"), nil) && yield(nil, broken)
+	}).Results(m.ctx) {
+		if !errors.Is(err, broken) {
+			m.must(err)
+		}
+	}
+	all := tasks.Values(slices.Repeat([]int{1}, 9))
+	for _, leader := range []int{oldNode, newNode} {
+		m.lead(leader)
+		_, err := m.WaitJob(m.ctx, "sum")
+		m.must(err)
+		_, retry := m.RetryJob(m.ctx, "sum")
+		if _, again := m.Map(spec, all).Submit(m.ctx); !errors.Is(retry, tasks.ErrIncomplete) || !errors.Is(again, tasks.ErrIncomplete) {
+			t.Errorf("before the upgrade: %v; %v", retry, again)
+		}
+		if n := failures(); n != 3 {
+			t.Errorf("%d inputs have failed before the upgrade", n)
+		}
+	}
+	m.upgradeAll()
+	if _, err := m.RetryJob(m.ctx, "sum"); !errors.Is(err, tasks.ErrIncomplete) {
+		t.Errorf("retry after the upgrade: %v", err)
+	}
+	run := m.Map(spec, all)
+	_, err := run.Submit(m.ctx)
+	m.must(err)
+	if fold, err := run.Fold(m.ctx); err != nil || string(fold.Value) != "9" {
+		t.Errorf("the continued job: %+v, %v", fold, err)
+	}
+	if n := failures(); n != 1 {
+		t.Errorf("%d inputs have failed after the upgrade", n)
+	}
+	m.compare()
+	m.replay()
+}

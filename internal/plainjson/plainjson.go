@@ -1,0 +1,43 @@
+// Package plainjson writes and measures the JSON of users' values, so that escapes do not count
+// against limits.
+package plainjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// Marshal is like json.Marshal, but it does not escape <, > and &.
+func Marshal(v any) ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(v); err != nil {
+		return nil, err
+	}
+	return b.Bytes()[:b.Len()-1], nil // without the line break
+}
+
+// Size returns the length of a JSON text, in which each escape counts like the character for which
+// it stands.
+func Size(text []byte) int {
+	const long = len(`\u0000`)
+	n := len(text)
+	for {
+		i := bytes.IndexByte(text, '\\')
+		if i < 0 || i+1 == len(text) {
+			return n
+		}
+		written, meant := len(`\n`), 1
+		if text = text[i:]; text[1] == 'u' && len(text) >= long {
+			r, _ := strconv.ParseUint(string(text[2:long]), 16, 16) // callers refuse invalid JSON
+			if written, meant = long, utf8.RuneLen(rune(r)); utf16.IsSurrogate(rune(r)) {
+				meant = utf8.UTFMax / 2
+			}
+		}
+		n, text = n-written+meant, text[written:]
+	}
+}

@@ -1,0 +1,26 @@
+package plainjson
+
+import (
+	"encoding/json"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+func TestSizeCountsTheBytesOfTheText(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := rapid.StringOf(rapid.OneOf(rapid.Rune(), rapid.SampledFrom([]rune("<&\"\\u\n\x00\u2028")))).Draw(t, "s")
+		plain, _ := Marshal(s)
+		escaped, _ := json.Marshal(s)
+		var back string
+		if err := json.Unmarshal(plain, &back); err != nil || back != s || Size(plain) != len(s)+2 || Size(escaped) != len(s)+2 {
+			t.Fatalf("%s has the size %d, and %s has %d: %v", plain, Size(plain), escaped, Size(escaped), err)
+		}
+	})
+	if n := Size([]byte(`"\ud83d\ude00"`)); n != len(`"😀"`) {
+		t.Errorf("a surrogate pair has the size %d", n)
+	}
+	if b, _ := Marshal(json.RawMessage(`"<&>"`)); string(b) != `"<&>"` {
+		t.Errorf("%s", b)
+	}
+}

@@ -1,0 +1,23 @@
+package text
+
+import "fmt"
+
+// OpenJob returns the sentence about a job that waits for the end of its input.
+func OpenJob(id string) string {
+	return fmt.Sprintf(`job %s has not received the end of its input; if its command has ended, repeat it with "--id %[1]s" to continue the job`, id)
+}
+
+// CancelledJob returns the sentence about a cancelled job that lacks the end of its input. If certain
+// is false, the farm does not know whether the end has arrived.
+func CancelledJob(id string, certain bool) string {
+	what := "was cancelled before it received the end of its input"
+	if !certain {
+		what = "may lack the end of its input, because it was cancelled below feature level 3, which does not record that"
+	}
+	return fmt.Sprintf(`job %s %s; repeat its command with "--id %[1]s" to continue the job`, id, what)
+}
+
+// JobNeedsLevel returns the reason why a farm below feature level 3 does not continue a cancelled job.
+func JobNeedsLevel(id string) string {
+	return fmt.Sprintf("job %s is cancelled and may lack the end of its input, which a farm below feature level 3 does not record: upgrade all nodes to continue the job, or run it again with another ID", id)
+}

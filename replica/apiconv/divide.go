@@ -1,0 +1,84 @@
+package apiconv
+
+import (
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/scheduler"
+)
+
+// maxRepeatedBytes limits the size of everything that the parts of a task repeat, such as its
+// arguments. A task beyond it gets fewer parts, which can be divided again.
+const maxRepeatedBytes = 512 << 10
+
+// MayDivide reports whether a report can need AddParts. A success needs it if the scheduler can
+// refuse its effects.
+func MayDivide(c *scheduler.Complete) bool {
+	switch c.Status {
+	case scheduler.Failure, scheduler.Permanent, scheduler.Blocked:
+		return true
+	case scheduler.Success:
+		return c.InputsDone > 1 && (len(c.Submits) > 0 || c.Access != nil && len(c.Access.Writes) > 0)
+	}
+	return false
+}
+
+// AddParts adds the parts to a report into which the scheduler divides a task of a map. It adds none
+// if the report has the final outcome of each input.
+func AddParts(s *scheduler.State, c *scheduler.Complete) {
+	t := s.Task(c.Task)
+	if s.Level < scheduler.DividedTasks || t == nil || t.Job == "" || t.State != scheduler.Running {
+		return
+	}
+	work, err := Work(t)
+	if err != nil || !work.Divisible || len(work.Inputs) < 2 || t.ID != mapTaskID(t.Job, work.First) {
+		return
+	}
+	var o api.Outcome
+	if proto.Unmarshal(c.Outcome, &o) != nil || len(o.Failed) > 0 && t.Failures >= t.Retries {
+		return
+	}
+	first, inputs := work.First, work.Inputs
+	work.Inputs = nil
+	most := min(max(maxRepeatedBytes/proto.Size(work), 2), scheduler.MaxParts)
+	bounds := partBounds(len(inputs), o.Failed, most)
+	work.DividedAfter = c.Attempt
+	for i, from := range bounds[:len(bounds)-1] {
+		work.First, work.Inputs = first+uint64(from), inputs[from:bounds[i+1]]
+		body, err := proto.MarshalOptions{Deterministic: true}.Marshal(work)
+		if err != nil {
+			c.Parts = nil
+			return
+		}
+		span := scheduler.Span{First: work.First, Count: uint64(len(work.Inputs))}
+		c.Parts = append(c.Parts, scheduler.Part{ID: mapTaskID(t.Job, work.First), Body: body, Span: span})
+		work.DividedAfter = 0 // the other parts are new tasks
+	}
+}
+
+// partBounds returns the index of the first input of each part, and then n, the number of inputs.
+// Each failed input becomes a part of its own. If the failed inputs are not known, all do.
+func partBounds(n int, failed []*api.InputError, most int) []int {
+	bounds := []int{0, n}
+	for _, f := range failed {
+		if i := int(f.GetIndex()); i < n {
+			bounds = append(bounds, i, i+1)
+		}
+	}
+	slices.Sort(bounds)
+	if bounds = slices.Compact(bounds); len(bounds) > 2 && len(bounds)-1 <= most {
+		return bounds
+	}
+	parts := min(n, most)
+	bounds = make([]int, parts+1)
+	for i := range bounds {
+		bounds[i] = i * n / parts
+	}
+	return bounds
+}
+
+// mapTaskID returns the ID of the task of a map that begins with input first.
+func mapTaskID(job string, first uint64) string { return fmt.Sprintf("%s.%d", job, first) }

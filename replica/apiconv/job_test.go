@@ -1,0 +1,299 @@
+package apiconv
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/internal/wire"
+	"farm/scheduler"
+)
+
+type memoryRecords map[string][]byte
+
+func (r memoryRecords) Get(key string) []byte        { return r[key] }
+func (r memoryRecords) Put(key string, value []byte) { r[key] = append([]byte{}, value...) }
+func (r memoryRecords) Delete(key string)            { delete(r, key) }
+
+func (r memoryRecords) Scan(prefix, from string, fn func(string, []byte) bool) {
+	for _, k := range slices.Sorted(maps.Keys(r)) {
+		if k >= from && strings.HasPrefix(k, prefix) && !fn(k, r[k]) {
+			return
+		}
+	}
+}
+
+// jobWorld plays the client, the leader and the worker of job "j", whose inputs are 0 to inputs-1.
+type jobWorld struct {
+	*testing.T
+	*scheduler.State
+	rnd     *rand.Rand
+	records memoryRecords
+	inputs  uint64
+	sent    uint64
+	ordered bool
+	bad     map[uint64]bool // inputs that return an error
+	fatal   map[uint64]bool // inputs that end their process
+	failed  map[uint64]bool // inputs that have failed at least once
+	folded  []uint64
+	pending *api.RetryJob
+}
+
+func newJobWorld(t *testing.T, seed, level uint64) *jobWorld {
+	w := &jobWorld{T: t, rnd: rand.New(rand.NewPCG(seed, 0)), records: memoryRecords{}, bad: map[uint64]bool{}, fatal: map[uint64]bool{}, failed: map[uint64]bool{}}
+	w.inputs, w.ordered = 1+w.rnd.Uint64N(40), w.rnd.IntN(3) > 0
+	for range w.rnd.IntN(3) {
+		w.bad[w.rnd.Uint64N(w.inputs)], w.fatal[w.rnd.Uint64N(w.inputs)] = true, true
+	}
+	w.load()
+	w.do(&scheduler.RaiseLevel{Level: level})
+	w.do(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3})
+	w.do(&scheduler.OpenJob{ID: "j", Fold: "f", Ordered: w.ordered})
+	return w
+}
+
+func (w *jobWorld) load() {
+	var err error
+	if w.State, err = scheduler.Load(w.records); err != nil {
+		w.Fatal(err)
+	}
+}
+
+// do applies a command as it is read from the log.
+func (w *jobWorld) do(c scheduler.Command) scheduler.Result {
+	c, err := scheduler.DecodeCommand(wire.NewReader(c.AppendTo(nil)))
+	if err != nil {
+		w.Fatal(err)
+	}
+	w.Advance(w.Clock + 1)
+	r := w.Step(c)
+	w.Effects()
+	w.Settle()
+	if j := w.Job("j"); j != nil {
+		w.check(Job(j))
+	}
+	return r
+}
+
+func (w *jobWorld) check(j *api.Job) {
+	if j.State == "succeeded" && (j.Done != w.inputs || len(w.folded) != int(w.inputs)) {
+		w.Fatalf("the job has succeeded with %d results and %d folds of %d inputs", j.Done, len(w.folded), w.inputs)
+	}
+	if w.sent < w.inputs && !strings.Contains(j.Incomplete, `"--id j"`) {
+		w.Fatalf("the job has %d of %d inputs, but does not say so: %v", w.sent, w.inputs, j)
+	}
+}
+
+// submit submits the next batch, or seals the job.
+func (w *jobWorld) submit() {
+	if w.pending != nil || w.Job("j").Sealed {
+		return
+	}
+	if w.sent == w.inputs {
+		j := w.Job("j")
+		c, _ := sealJob(&api.SealJob{Id: "j", Total: j.Total, Inputs: w.sent}).Command(w.State, 0)
+		w.do(c)
+		return
+	}
+	work := &api.Work{First: w.sent, Divisible: true}
+	for n := 1 + w.rnd.IntN(8); n > 0 && w.sent < w.inputs; n-- {
+		work.Inputs = append(work.Inputs, strconv.AppendUint(nil, w.sent, 10))
+		w.sent++
+	}
+	c, _ := Submit(&api.Submit{Id: mapTaskID("j", work.First), Job: "j", Work: work})
+	AddSpan(c, work, w.Job("j"))
+	if r := w.do(c); r.Code != scheduler.OK {
+		w.Fatal(r)
+	}
+}
+
+// work ends one attempt, and reports whether there was one.
+func (w *jobWorld) work() bool {
+	running := slices.DeleteFunc(slices.Clone(w.Assigned("w")), func(t *scheduler.TaskRecord) bool { return t.FoldOf != "" && w.Head("f") != t })
+	if len(running) == 0 {
+		return false
+	}
+	t := running[w.rnd.IntN(len(running))]
+	c := &scheduler.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Status: scheduler.Success}
+	if t.FoldOf != "" {
+		c.Epoch, c.BaseVersion = w.Namespace("f").Epoch, w.Namespace("f").Version
+	}
+	switch {
+	case t.Cancelling && (t.FoldOf != "" || w.rnd.IntN(2) == 0):
+		c.Status = scheduler.Stopped
+	case t.FoldOf != "":
+		w.fold(w.Task(t.FoldOf))
+	default:
+		w.call(t, c)
+	}
+	if MayDivide(c) {
+		AddParts(w.State, c)
+	}
+	if r := w.do(c); r.Code != scheduler.OK {
+		w.Fatal(r)
+	}
+	return true
+}
+
+func (w *jobWorld) fold(of *scheduler.TaskRecord) {
+	var o api.Outcome
+	var a api.Assign
+	if err := proto.Unmarshal(of.Outcome, &o); err != nil {
+		w.Fatal(err)
+	}
+	transfer.FoldInputs(&a, &o)
+	for _, r := range a.Results {
+		n, _ := strconv.ParseUint(string(r), 10, 64)
+		w.folded = append(w.folded, n)
+	}
+}
+
+// call fills the report of an attempt that returns each input as its result.
+func (w *jobWorld) call(t *scheduler.TaskRecord, c *scheduler.Complete) {
+	work, _ := Work(t)
+	o := &api.Outcome{}
+	for i, in := range work.Inputs {
+		n := work.First + uint64(i)
+		if w.fatal[n] {
+			o, c.Status, c.InputsDone = &api.Outcome{}, scheduler.Failure, 0
+			break
+		}
+		if o.Results = append(o.Results, in); w.bad[n] {
+			o.Results[i], o.Failed, c.Status = nil, append(o.Failed, &api.InputError{Index: uint32(i)}), scheduler.Failure
+			continue
+		}
+		c.InputsDone++
+	}
+	for i := range work.Inputs {
+		n := work.First + uint64(i)
+		w.failed[n] = w.failed[n] || w.bad[n] || w.fatal[n] || w.Level < scheduler.DividedTasks && c.Status != scheduler.Success
+	}
+	c.Outcome, _ = proto.Marshal(o)
+}
+
+// retry takes one step of a retry, so that other events happen between its steps.
+func (w *jobWorld) retry(resume bool) {
+	if w.pending == nil {
+		w.pending = &api.RetryJob{Id: "j", Round: w.Job("j").Round + 1, Resume: resume}
+	}
+	steps, _, _ := NextRetrySteps(w.State, w.pending)
+	if len(steps) == 0 || w.do(steps[0]).Code != scheduler.OK {
+		w.pending = nil
+	}
+}
+
+// finish runs everything that is possible without a retry.
+func (w *jobWorld) finish() {
+	for w.pending != nil {
+		w.retry(true)
+	}
+	for !w.Job("j").Sealed {
+		w.submit()
+	}
+	for w.work() {
+	}
+}
+
+func (w *jobWorld) play(steps int) {
+	for range steps {
+		switch x := w.rnd.IntN(30); {
+		case x < 7:
+			w.submit()
+		case x < 19:
+			w.work()
+		case x == 19:
+			w.do(&scheduler.CancelJob{ID: "j"})
+		case x == 20:
+			w.load()
+		case x == 21:
+			w.pending = nil // the client and the leader die
+		default:
+			w.retry(x < 27)
+		}
+	}
+}
+
+// A job succeeds only if each input has a result, whatever is cancelled, retried and divided, also if
+// it began at level 2. It can always be continued, and it folds each result once and in order.
+func TestJobSucceedsOnlyWithAllResults(t *testing.T) {
+	for seed := range uint64(400) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			w := newJobWorld(t, seed, 2+min(seed%4, 1))
+			if w.Level == 2 {
+				for range w.rnd.IntN(20) {
+					w.submit()
+					w.work()
+				}
+				w.do(&scheduler.CancelJob{ID: "j"})
+				w.play(w.rnd.IntN(10))
+				w.do(&scheduler.RaiseLevel{Level: 3})
+			}
+			w.play(w.rnd.IntN(150))
+			w.bad, w.fatal = nil, nil
+			for _, resume := range []bool{true, true, false} {
+				w.retry(resume)
+				w.finish()
+			}
+			if j := Job(w.Job("j")); j.State != "succeeded" || j.Incomplete != "" {
+				t.Fatalf("the job cannot be continued: %v", j)
+			}
+			if all := slices.Compact(slices.Sorted(slices.Values(w.folded))); len(all) != int(w.inputs) {
+				t.Fatalf("folded %v of %d inputs", w.folded, w.inputs)
+			}
+			if good := slices.DeleteFunc(w.folded, func(n uint64) bool { return w.failed[n] }); w.ordered && !slices.IsSorted(good) {
+				t.Fatalf("folded in the order %v", good)
+			}
+		})
+	}
+}
+
+// Whatever the batches are, only the inputs fail that would fail alone.
+func TestDividedTasksFailAlone(t *testing.T) {
+	for seed := range uint64(100) {
+		w := newJobWorld(t, seed, scheduler.DividedTasks)
+		w.finish()
+		want, got := maps.Clone(w.bad), map[uint64]bool{}
+		maps.Copy(want, w.fatal)
+		for _, f := range jobFailures(w.State, &api.ListFailures{Job: "j"}).Failures {
+			got[f.Position] = true
+		}
+		if j := w.Job("j"); !maps.Equal(got, want) || j.Finished == 0 || int(j.Done) != int(w.inputs)-len(want) || len(w.folded) != int(j.Done) {
+			t.Fatalf("seed %d: the inputs %v have failed, not %v: %+v", seed, got, want, j)
+		}
+	}
+}
+
+// A result that expires between the cancellation and the retry of its job is missing in the fold.
+func TestJobWithExpiredResultFails(t *testing.T) {
+	w := newJobWorld(t, 0, scheduler.WholeJobs)
+	w.inputs, w.sent, w.bad, w.fatal = 1, 1, nil, nil
+	c, _ := Submit(&api.Submit{Id: "j.0", Job: "j", Keep: 1e9, Work: &api.Work{Inputs: [][]byte{[]byte("0")}}})
+	w.do(c)
+	w.submit()
+	w.do(&scheduler.CancelJob{ID: "j"})
+	w.do(&scheduler.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, InputsDone: 1})
+	w.Advance(w.Clock + 2e9)
+	w.retry(false)
+	w.finish()
+	if j := Job(w.Job("j")); j.State != "failed" {
+		t.Errorf("%v", j)
+	}
+}
+
+// A client can repeat its submission after farm has divided the task.
+func TestDividedTaskIsTheSameWork(t *testing.T) {
+	inputs := [][]byte{[]byte("1"), []byte("2")}
+	asked := &api.Work{Inputs: inputs}
+	if !sameInputs(&api.Work{Inputs: inputs[:1], DividedAfter: 1}, asked) || sameInputs(&api.Work{Inputs: inputs[:1]}, asked) ||
+		sameInputs(&api.Work{Inputs: inputs[1:], DividedAfter: 1}, asked) {
+		t.Error("only the first inputs of a divided task may stand for all")
+	}
+}

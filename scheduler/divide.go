@@ -1,0 +1,117 @@
+package scheduler
+
+import (
+	"bytes"
+	"math"
+	"strings"
+
+	"farm/internal/wire"
+)
+
+// A task of a map has many inputs, but the fate of one input must not depend on the others. If an
+// attempt cannot give each input its own outcome, for example because its process ran out of
+// memory, the task is divided. It keeps its first inputs, and new tasks get the others. The attempt
+// has no effect, and uses no retry.
+//
+// The scheduler cannot read bodies, so the leader adds the parts to each report that may need them.
+
+// DividedTasks is the level from which tasks can be divided.
+const DividedTasks = 3
+
+// MaxParts is the number of parts into which one report can divide a task.
+const MaxParts = 256
+
+// Part is one of the tasks into which a task is divided. The first part is that task itself.
+type Part struct {
+	ID   string
+	Body []byte
+	Span Span
+}
+
+// appendParts appends the parts of a task before the Complete to which they belong.
+func appendParts(b []byte, parts []Part) []byte {
+	if len(parts) == 0 {
+		return b
+	}
+	b = wire.AppendUint(append(b, cmdParts), uint64(len(parts)))
+	for _, p := range parts {
+		b = wire.AppendBytes(wire.AppendString(b, p.ID), p.Body)
+		b = wire.AppendUint(wire.AppendUint(b, p.Span.First), p.Span.Count)
+	}
+	return b
+}
+
+// decodeParts decodes the parts of a task and the Complete to which they belong.
+func decodeParts(r *wire.Reader) (Command, error) {
+	var parts []Part
+	for range r.Count() {
+		parts = append(parts, Part{r.String(), r.Bytes(), Span{r.Uint(), r.Uint()}})
+	}
+	t := r.Byte()
+	if len(parts) == 0 || t == cmdParts || t == cmdAs {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := decodeCommand(r, t)
+	if err != nil {
+		return nil, err
+	}
+	x, ok := c.(*Complete)
+	if !ok {
+		return nil, wire.ErrCorrupt
+	}
+	x.Parts = parts
+	return x, nil
+}
+
+// divides reports whether an attempt that ends with the given status divides its task.
+func (s *State) divides(t *TaskRecord, status Status, parts []Part) bool {
+	switch {
+	case len(parts) < 2 || len(parts) > MaxParts || s.Level < DividedTasks:
+		return false
+	case status != Failure && status != Permanent && status != Blocked:
+		return false
+	case s.jobs[t.Job] == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
+		return false
+	case len(s.tasks)+len(parts) > s.maxLive():
+		return false
+	}
+	taken := map[string]bool{}
+	for i, p := range parts {
+		if len(p.Body) > MaxBodyBytes || p.Span.Count == 0 || p.Span.First > maxPosition || p.Span.Count > maxPosition {
+			return false
+		}
+		if i > 0 && (taken[p.ID] || !s.validID(p.ID) || !strings.HasPrefix(p.ID, t.Job+".") || s.Task(p.ID) != nil) {
+			return false
+		}
+		taken[p.ID] = true
+	}
+	return true
+}
+
+// divide ends an attempt without effect, and queues the parts of its task.
+func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
+	s.observe().Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
+	if t.Cancelling {
+		s.finish(t, Cancelled, nil)
+		return
+	}
+	j := s.jobs[t.Job]
+	j.Total += uint64(len(parts) - 1)
+	s.touchJob(j)
+	ordered := t.span().Count > 0
+	s.requeue(t)
+	if t.Priority < math.MaxInt32 {
+		t.Priority++ // the inputs have had their turn, and must not wait behind the rest of the job
+	}
+	if t.Body = bytes.Clone(parts[0].Body); ordered {
+		t.Options.Span = parts[0].Span
+	}
+	s.enqueue(t)
+	for _, p := range parts[1:] {
+		n := s.copyTask(t, p.ID, p.Body)
+		if ordered {
+			n.Options.Span = p.Span
+		}
+		s.addTask(n)
+	}
+}

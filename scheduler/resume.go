@@ -1,0 +1,99 @@
+package scheduler
+
+// A job succeeds only if each of its inputs has a result. Cancelling seals a job, so the job records
+// whether it had received the end of its input by then. If it had not, a retry opens it for further
+// tasks, and it ends only after a client has sealed it.
+//
+// The retry of a cancelled job begins with a Replace without a task. A Replace without items then
+// lets a cancelled task run again as it is, so that its results keep their turn in the fold. Until
+// the retry has handled all tasks, the job is Resuming: it neither ends nor folds results in order.
+
+// WholeJobs is the level from which a job records whether it has received the end of its input, from
+// which a cancelled job can be resumed, and from which a job is sealed by its number of inputs.
+const WholeJobs = 3
+
+// InputEnd tells whether a job has received the end of its input.
+type InputEnd uint8
+
+// The values of InputEnd.
+const (
+	EndUnknown InputEnd = iota // the job is not cancelled, or it was cancelled below the level WholeJobs
+	EndReceived
+	EndMissing
+)
+
+// LacksEnd reports whether the job may have further inputs that it has not received.
+func (j *Job) LacksEnd() bool { return !j.Sealed || j.Cancelled && j.AtCancel != EndReceived }
+
+// resumeJob begins the retry of a cancelled job, or one that takes over from an interrupted retry.
+func (s *State) resumeJob(c *Replace, j *Job) Result {
+	switch {
+	case c.Round <= j.Round || !j.Cancelled && !j.Resuming:
+		return Result{Code: Duplicate}
+	case c.Round != j.Round+1:
+		return refuse(Stale, "round %d is not the next one of job %s", c.Round, j.ID)
+	}
+	if r := s.nextRoundAllowed(j); r.Code != OK {
+		return r
+	}
+	s.beginRound(j, c.Round)
+	s.reopenJob(j)
+	s.endRetryStep(j)
+	return Result{Code: OK}
+}
+
+// beginRound begins a retry of a job.
+func (s *State) beginRound(j *Job, round uint64) {
+	if j.Cancelled && s.Level >= WholeJobs {
+		j.Sealed, j.Resuming = !j.LacksEnd(), true
+		if j.FoldAt == lastPosition-1 { // the position is lost, so the job folds in order when all tasks have ended
+			j.FoldAt = 0
+		}
+	}
+	j.Round, j.Mark, j.Cancelled, j.AtCancel = round, s.Order, false, EndUnknown
+}
+
+// resumeTask lets a cancelled task of a job run again.
+func (s *State) resumeTask(j *Job, t *TaskRecord) Result {
+	r := s.retry(&Retry{ID: t.ID})
+	if r.Code == OK {
+		s.endRetryStep(j)
+	}
+	return r
+}
+
+// endRetryStep updates a job after a step of its retry.
+func (s *State) endRetryStep(j *Job) {
+	j.Resuming = j.Resuming && s.leftToRetry(j)
+	s.touchJob(j)
+	s.endJob(j)
+}
+
+// leftToRetry reports whether the current retry of a job has not handled all tasks yet.
+func (s *State) leftToRetry(j *Job) (left bool) {
+	s.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
+		u := mustUnfinished(key, value)
+		left = u.Order <= j.Mark && s.TaskToRetry(u) != nil
+		return !left && u.Order <= j.Mark
+	})
+	return left
+}
+
+// TaskToRetry returns the task of u. It returns nil if farm no longer keeps that task, or the results
+// that the task folds.
+func (s *State) TaskToRetry(u Unfinished) *TaskRecord {
+	t := s.UnfinishedTask(u)
+	if t == nil || t.FoldOf != "" && s.Task(t.FoldOf) == nil {
+		return nil
+	}
+	return t
+}
+
+// countLostResults counts a failed fold for a job that ends although some results have expired before
+// a retry could fold them.
+func (s *State) countLostResults(j *Job) {
+	if s.Level >= WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(s.Unfinished(j.ID, 0, 1)) > 0 {
+		j.Folds++
+		j.FoldFailed++
+	}
+}
