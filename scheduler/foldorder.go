@@ -198,6 +198,9 @@ func (s *State) stopFolding(j *Job) {
 			j.Folds--
 			if t := s.Task(f.task); j.counted() {
 				t.inputsDone = f.count // the task's record does not contain this number
+				if s.Level >= WholeJobs && s.rec.Get(unfinishedKey(j.ID, t.Order)) == nil {
+					t.inputsDone = 0 // no failed input is left, see OnlyUnfolded
+				}
 				s.recordUnfinished(j, t, true)
 			}
 		}

@@ -258,6 +258,9 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 	if t.State == Succeeded && len(c.Items) > 0 {
 		return refuse(Invalid, "task %s succeeded: it cannot be replaced", t.ID)
 	}
+	if s.OnlyUnfolded(t) && len(c.Items) > 0 {
+		return refuse(Conflict, "other tasks have replaced task %s", t.ID)
+	}
 	if t.State == Cancelled && len(c.Items) == 0 && s.Level >= WholeJobs {
 		return refuse(Conflict, "task %s cannot run again, because job %s is not being resumed", t.ID, t.Job)
 	}
@@ -331,9 +334,10 @@ func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	key := unfinishedKey(j.ID, t.Order)
 	owed := mustUnfinished(key, s.rec.Get(key)).Owed
+	onlyUnfolded := s.OnlyUnfolded(t)
 	s.rec.Delete(key)
 	switch {
-	case t.State == Succeeded:
+	case onlyUnfolded:
 	case t.FoldOf != "":
 		j.FoldFailed--
 		j.Folds--

@@ -268,7 +268,7 @@ func TestNewerRecords(t *testing.T) {
 		case "q/x":
 			known = largeVersion
 		case "j/x":
-			known = orderedVersion
+			known = cancelledVersion
 		}
 		_, err := Load(plainRecords{key: {known + 1}})
 		if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("%q", key)) || !strings.Contains(err.Error(), fmt.Sprintf("format %d, this farm knows up to %d", known+1, known)) {

@@ -1,5 +1,11 @@
 package scheduler
 
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
 // A job succeeds only if each of its inputs has a result. Cancelling seals a job, so the job records
 // whether it had received the end of its input by then. If it had not, a retry opens it for further
 // tasks, and it ends only after a client has sealed it.
@@ -87,6 +93,41 @@ func (s *State) TaskToRetry(u Unfinished) *TaskRecord {
 		return nil
 	}
 	return t
+}
+
+// OnlyUnfolded reports whether an unfinished task of a job lacks nothing but the fold of its results:
+// it has succeeded, or a retry has replaced its failed inputs.
+func (s *State) OnlyUnfolded(t *TaskRecord) bool {
+	key := unfinishedKey(t.Job, t.Order)
+	note := s.rec.Get(key)
+	if t.State == Succeeded || note == nil || s.Level < WholeJobs {
+		return t.State == Succeeded
+	}
+	u := mustUnfinished(key, note)
+	return u.Owed && !u.Part
+}
+
+// CancelledFolds returns the cancelled fold tasks of an ordered job in the order of their inputs.
+func (s *State) CancelledFolds(j *Job) (list []*TaskRecord) {
+	if !j.Ordered || j.FoldFailed == 0 {
+		return nil
+	}
+	position := map[*TaskRecord]uint64{}
+	s.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
+		u := mustUnfinished(key, value)
+		if !strings.HasSuffix(u.Task, foldID("")) {
+			return true
+		}
+		if t := s.TaskToRetry(u); t != nil && t.State == Cancelled {
+			list, position[t] = append(list, t), lastPosition
+			if span := s.Task(t.FoldOf).span(); span.Count > 0 {
+				position[t] = span.First
+			}
+		}
+		return uint64(len(list)) < j.FoldFailed
+	})
+	slices.SortStableFunc(list, func(a, b *TaskRecord) int { return cmp.Compare(position[a], position[b]) })
+	return list
 }
 
 // countLostResults counts a failed fold for a job that ends although some results have expired before

@@ -53,9 +53,11 @@ func TestIncompleteJob(t *testing.T) {
 	command := func(id string, more ...string) []string {
 		return append(append([]string{"map", "--id", id, "--call", "F", "--fold", id + ":Add", "--chunk", "2"}, more...), "f.go")
 	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
 	// begin gives a map 20 inputs, but not the end of its input.
 	begin := func(id string, more ...string) (kill func(), wait func() error) {
-		cmd := farmProcess(t.Context(), dir, command(id, more...)...)
+		cmd := farmProcess(ctx, dir, command(id, more...)...)
 		in, err := cmd.StdinPipe()
 		if err := errors.Join(err, cmd.Start()); err != nil {
 			t.Fatal(err)
@@ -70,13 +72,16 @@ func TestIncompleteJob(t *testing.T) {
 	}
 	setGate(false)
 	_, wait := begin("stopped")
-	if wait() == nil {
-		t.Fatal("the map with a failed input has succeeded")
+	if wait() == nil || ctx.Err() != nil {
+		t.Fatal("the map has not failed at its failed input")
 	}
 	setGate(true)
 	for _, id := range []string{"killed", "cancelled"} {
 		kill, wait := begin(id, "--detach")
-		for j, err := c.Job(t.Context(), id); err != nil || j.Done < 20; j, err = c.Job(t.Context(), id) {
+		for j, err := c.Job(ctx, id); err != nil || j.Done < 20; j, err = c.Job(ctx, id) {
+			if ctx.Err() != nil {
+				t.Fatalf("job %s: %+v, %v", id, j, err)
+			}
 			time.Sleep(10 * time.Millisecond)
 		}
 		kill()

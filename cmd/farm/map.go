@@ -33,6 +33,8 @@ type mapOptions struct {
 
 	maxFailures int // number of inputs that may fail before the job is cancelled; negative: any number
 
+	stopReading func() // ends a read of the inputs that waits for a pipe
+
 	addr   string
 	detach bool
 	json   bool
@@ -172,7 +174,10 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 	if o.Files, err = readFiles(o.files); err != nil {
 		return err
 	}
-	in, err := a.openInputs(ctx, &o.data)
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	o.stopReading = stop
+	in, err := a.openInputs(reading, &o.data)
 	if err != nil {
 		return err
 	}
@@ -248,7 +253,7 @@ func (a *app) submitMap(ctx context.Context, conn *connection, src source, run *
 func (a *app) completeMap(ctx context.Context, conn *connection, src source, run *tasks.MapRun, results *resultFile, total int64, o *mapOptions) error {
 	bar := a.io.progress((&mapProgress{run: run, total: total, begun: time.Now(), end: "waiting for the end of the job"}).line)
 	defer bar.end()
-	failed, err := a.writeResults(results, run.Results(ctx), o.maxFailures)
+	failed, err := a.writeResults(results, o.results(ctx, run), o.maxFailures)
 	if err != nil {
 		bar.end()
 		var input *tasks.InputError
@@ -284,6 +289,18 @@ func (a *app) completeMap(ctx context.Context, conn *connection, src source, run
 		return a.mapFailed(ctx, conn, src, run, err)
 	}
 	return a.showFold(info, o.json)
+}
+
+// results yields the results of a map. If the loop ends early, the map does not wait for its next input.
+func (o *mapOptions) results(ctx context.Context, run *tasks.MapRun) iter.Seq2[json.RawMessage, error] {
+	return func(yield func(json.RawMessage, error) bool) {
+		for j, err := range run.Results(ctx) {
+			if !yield(j, err) {
+				o.stopReading()
+				return
+			}
+		}
+	}
 }
 
 // maxReportedInputs is the largest number of failed inputs that the command reports one by one.

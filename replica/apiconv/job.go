@@ -214,15 +214,20 @@ func NextRetrySteps(s *scheduler.State, q *api.RetryJob) (steps []*scheduler.Rep
 	case j.LacksEnd() && !q.Resume:
 		return nil, true, Failure(api.Code_CONFLICT, "%s", incomplete(j)).Error
 	case j.Cancelled || j.Resuming:
-		return []*scheduler.Replace{{Job: q.Id, Round: q.Round}}, false, nil
+		steps = append(steps, &scheduler.Replace{Job: q.Id, Round: q.Round})
+		for _, t := range s.CancelledFolds(j) {
+			steps = append(steps, withoutItems(q, t))
+		}
+		return steps, false, nil
 	case q.Resume:
 		return nil, true, nil
 	}
 	list, over, _ := NextToReplace(s, q)
 	for _, t := range list {
 		// A task with dependencies is replaced, because it cannot always wait for them again.
-		if j.Resuming && q.Round == j.Round && t.State == scheduler.Cancelled && (t.Options == nil || len(t.Options.After) == 0) {
-			steps = append(steps, &scheduler.Replace{Job: q.Id, Round: q.Round, Task: t.ID, Last: true})
+		asItIs := j.Resuming && t.State == scheduler.Cancelled && (t.Options == nil || len(t.Options.After) == 0)
+		if asItIs || s.OnlyUnfolded(t) {
+			steps = append(steps, withoutItems(q, t))
 			continue
 		}
 		commands, err := ReplaceCommands(q, t)
@@ -232,6 +237,11 @@ func NextRetrySteps(s *scheduler.State, q *api.RetryJob) (steps []*scheduler.Rep
 		steps = append(steps, commands...)
 	}
 	return steps, over, nil
+}
+
+// withoutItems returns the step of a retry that creates no task in place of t.
+func withoutItems(q *api.RetryJob, t *scheduler.TaskRecord) *scheduler.Replace {
+	return &scheduler.Replace{Job: q.Id, Round: q.Round, Task: t.ID, Last: true}
 }
 
 // NextToReplace returns the next failed tasks that a retry of a job must replace. over reports that
@@ -281,6 +291,9 @@ func jobFailures(s *scheduler.State, q *api.ListFailures) *api.FailureList {
 		t := s.UnfinishedTask(u)
 		if t == nil {
 			list.Lost++
+			continue
+		}
+		if s.OnlyUnfolded(t) {
 			continue
 		}
 		for _, f := range failures(t) {

@@ -45,6 +45,7 @@ type jobWorld struct {
 	failed  map[uint64]bool // inputs that have failed at least once
 	folded  []uint64
 	pending *api.RetryJob
+	steps   []*scheduler.Replace // next steps of pending
 }
 
 func newJobWorld(t *testing.T, seed, level uint64) *jobWorld {
@@ -184,10 +185,14 @@ func (w *jobWorld) retry(resume bool) {
 	if w.pending == nil {
 		w.pending = &api.RetryJob{Id: "j", Round: w.Job("j").Round + 1, Resume: resume}
 	}
-	steps, _, _ := NextRetrySteps(w.State, w.pending)
-	if len(steps) == 0 || w.do(steps[0]).Code != scheduler.OK {
-		w.pending = nil
+	if len(w.steps) == 0 {
+		w.steps, _, _ = NextRetrySteps(w.State, w.pending)
 	}
+	if len(w.steps) == 0 || w.do(w.steps[0]).Code != scheduler.OK {
+		w.pending, w.steps = nil, nil
+		return
+	}
+	w.steps = w.steps[1:]
 }
 
 // finish runs everything that is possible without a retry.
@@ -214,7 +219,7 @@ func (w *jobWorld) play(steps int) {
 		case x == 20:
 			w.load()
 		case x == 21:
-			w.pending = nil // the client and the leader die
+			w.pending, w.steps = nil, nil // the client and the leader die
 		default:
 			w.retry(x < 27)
 		}
