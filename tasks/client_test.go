@@ -717,10 +717,10 @@ func TestMapResetsFold(t *testing.T) {
 		if s := load[*api.OpenJob](calls, "open").Spec; s.FoldNamespace != "ns" || s.FoldCall != "g" || s.Call != "f" {
 			t.Errorf("opened %v", s)
 		}
-		calls := slices.DeleteFunc(slices.Clone(n.calls()), func(c *api.Call) bool { return c.GetGetJob() != nil })
-		first := calls[0].GetSubmit()
+		made := slices.DeleteFunc(slices.Clone(n.calls()), func(c *api.Call) bool { return c.GetGetJob() != nil })
+		first := made[0].GetSubmit()
 		if began := first != nil && first.Namespace == "ns" && first.Id == "j.begin" && first.Work.Source == "var total int" && first.Job == ""; began == goOn {
-			t.Errorf("continue %v: first call %v", goOn, calls[0])
+			t.Errorf("continue %v: first call %v", goOn, made[0])
 		}
 	}
 }

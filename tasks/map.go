@@ -255,8 +255,11 @@ func (m *mapper) initFold(ctx context.Context) error {
 	if m.spec.FoldNamespace == "" || m.spec.Continue {
 		return nil
 	}
-	if _, err := m.c.Job(ctx, m.ID); !errors.Is(err, ErrNotFound) {
-		return err // the task below would protect the variables only as long as farm keeps it
+	switch job, err := m.c.Job(ctx, m.ID); {
+	case err == nil && job.Total > 0:
+		return nil // the ID of the task below protects the variables only as long as farm keeps that task
+	case err != nil && !errors.Is(err, ErrNotFound):
+		return err
 	}
 	engine := m.spec.Engine
 	if engine != "" { // a namespace with content keeps its own engine

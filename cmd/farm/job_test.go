@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strconv"
 	"testing"
 
 	"farm/api"
@@ -11,8 +12,9 @@ func TestJobCommands(t *testing.T) {
 	f.jobs = map[string]*api.Job{"bad": {Id: "bad", State: "failed", Total: 3, Succeeded: 2, Failed: 1, FirstError: "bad.1", Created: 1_000_000_000, Finished: 2_000_000_000}}
 	f.tasks["bad.1"] = &api.Task{Id: "bad.1", State: "failed", Error: &api.TaskError{Kind: "panic", Message: "no"}}
 	run := func(args ...string) commandResult { t.Helper(); return farmCommand(t.Context(), t, f, "", args...) }
-	run("job", "list").check(t, 0, "j2\topen\t3\t0\t\t1970-01-01T00:00:02Z\t\nj1\tfailed\t8/9\t1\t8/8\t1970-01-01T00:00:01Z\t1.5s\n", "")
-	run("job", "list", "--json").check(t, 0, `{"id":"j2","state":"open","total":0,"succeeded":3,"failed":0,"created":"1970-01-01T00:00:02Z"}`+"\n"+
+	const open = `job j2 has not received the end of its input; if its command has ended, repeat it with "--id j2" to continue the job`
+	run("job", "list").check(t, 0, "j2\topen\t3\t0\t\t1970-01-01T00:00:02Z\t\nj1\tfailed\t8/9\t1\t8/8\t1970-01-01T00:00:01Z\t1.5s\n", "farm: "+open+"\n")
+	run("job", "list", "--json").check(t, 0, `{"id":"j2","state":"open","total":0,"succeeded":3,"failed":0,"created":"1970-01-01T00:00:02Z","incomplete":`+strconv.Quote(open)+"}\n"+
 		`{"id":"j1","state":"failed","total":9,"succeeded":8,"failed":1,"folds":8,"folded":8,"created":"1970-01-01T00:00:01Z","finished":"1970-01-01T00:00:02.5Z"}`+"\n", "")
 	run("job", "wait", "good").check(t, 0, "{\n  \"sum\": 10\n}\n", "")
 	run("job", "wait", "bad").check(t, 1, "", "farm: task bad.1:\n  panic: no\nfarm: job bad failed: 2 of 3 tasks succeeded, 0 folds failed\n")

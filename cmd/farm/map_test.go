@@ -3,8 +3,11 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"farm/api"
 )
 
 func TestMapCommand(t *testing.T) {
@@ -37,7 +40,7 @@ func TestMapCommand(t *testing.T) {
 		t.Errorf("bad input: %+v", r)
 	}
 	f.mu.Lock()
-	cancelled := f.calls[len(f.calls)-1].GetCancelJob() != nil
+	cancelled := slices.ContainsFunc(f.calls, func(c *api.Call) bool { return c.GetCancelJob() != nil })
 	f.mu.Unlock()
 	if !cancelled {
 		t.Error("bad input: the job was not cancelled")

@@ -35,21 +35,22 @@ func (r memoryRecords) Scan(prefix, from string, fn func(string, []byte) bool) {
 type jobWorld struct {
 	*testing.T
 	*scheduler.State
-	rnd     *rand.Rand
-	records memoryRecords
-	inputs  uint64
-	sent    uint64
-	ordered bool
-	bad     map[uint64]bool // inputs that return an error
-	fatal   map[uint64]bool // inputs that end their process
-	failed  map[uint64]bool // inputs that have failed at least once
-	folded  []uint64
-	pending *api.RetryJob
-	steps   []*scheduler.Replace // next steps of pending
+	rnd         *rand.Rand
+	records     memoryRecords
+	inputs      uint64
+	incarnation uint64 // of the worker
+	sent        uint64
+	ordered     bool
+	bad         map[uint64]bool // inputs that return an error
+	fatal       map[uint64]bool // inputs that end their process
+	failed      map[uint64]bool // inputs that have failed at least once
+	folded      []uint64
+	pending     *api.RetryJob
+	steps       []*scheduler.Replace // next steps of pending
 }
 
 func newJobWorld(t *testing.T, seed, level uint64) *jobWorld {
-	w := &jobWorld{T: t, rnd: rand.New(rand.NewPCG(seed, 0)), records: memoryRecords{}, bad: map[uint64]bool{}, fatal: map[uint64]bool{}, failed: map[uint64]bool{}}
+	w := &jobWorld{T: t, incarnation: 1, rnd: rand.New(rand.NewPCG(seed, 0)), records: memoryRecords{}, bad: map[uint64]bool{}, fatal: map[uint64]bool{}, failed: map[uint64]bool{}}
 	w.inputs, w.ordered = 1+w.rnd.Uint64N(40), w.rnd.IntN(3) > 0
 	for range w.rnd.IntN(3) {
 		w.bad[w.rnd.Uint64N(w.inputs)], w.fatal[w.rnd.Uint64N(w.inputs)] = true, true
@@ -123,7 +124,7 @@ func (w *jobWorld) work() bool {
 		return false
 	}
 	t := running[w.rnd.IntN(len(running))]
-	c := &scheduler.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Status: scheduler.Success}
+	c := &scheduler.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: w.incarnation, Status: scheduler.Success}
 	if t.FoldOf != "" {
 		c.Epoch, c.BaseVersion = w.Namespace("f").Epoch, w.Namespace("f").Version
 	}
@@ -218,6 +219,10 @@ func (w *jobWorld) play(steps int) {
 			w.do(&scheduler.CancelJob{ID: "j"})
 		case x == 20:
 			w.load()
+		case x == 22: // the worker is killed
+			w.do(&scheduler.WorkerLost{Worker: "w", Incarnation: w.incarnation})
+			w.incarnation++
+			w.do(&scheduler.WorkerUp{Worker: "w", Incarnation: w.incarnation, Slots: 3})
 		case x == 21:
 			w.pending, w.steps = nil, nil // the client and the leader die
 		default:
