@@ -172,7 +172,7 @@ func (s *State) foldMore() {
 // written.
 func (s *State) loadFolding() {
 	for _, j := range s.OpenJobs() {
-		if !j.Ordered || j.foldTasks() >= MaxFoldsAhead {
+		if !j.Ordered || j.Resuming || j.foldTasks() >= MaxFoldsAhead {
 			continue
 		}
 		if _, b := s.nextFinished(j); b != nil {
@@ -198,6 +198,9 @@ func (s *State) stopFolding(j *Job) {
 			j.Folds--
 			if t := s.Task(f.task); j.counted() {
 				t.inputsDone = f.count // the task's record does not contain this number
+				if s.Level >= WholeJobs && s.rec.Get(unfinishedKey(j.ID, t.Order)) == nil {
+					t.inputsDone = 0 // no failed input is left, see OnlyUnfolded
+				}
 				s.recordUnfinished(j, t, true)
 			}
 		}
@@ -206,7 +209,9 @@ func (s *State) stopFolding(j *Job) {
 	for _, key := range keys {
 		s.rec.Delete(key)
 	}
-	j.FoldAt = lastPosition - 1 // a retry folds results as they come
+	if s.Level < WholeJobs {
+		j.FoldAt = lastPosition - 1 // a retry folds results as they come
+	}
 	delete(s.folding, j.ID)
 }
 

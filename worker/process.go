@@ -45,6 +45,7 @@ type process struct {
 	denied         []string      // confinement measures that the system denied, as "name: reason"
 	killsBefore    uint64        // result of memoryKills at the start
 	buf            []byte
+	inputs         inputClock // of the current exchange
 
 	mu           sync.Mutex
 	interruption interruption
@@ -192,6 +193,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(do
 	if n, err := p.requests.Write(b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.endExchange()}
 	}
+	p.inputs = newInputClock(req, timeout)
 	asked := false
 	for {
 		resp, err := p.awaitResponse(progress)
@@ -298,6 +300,8 @@ func (p *process) awaitResponse(progress func(done, total int64)) (*response, er
 				resp.reservedBytes, taken = taken, 0
 			}
 			return resp, err
+		case frameNextInput:
+			p.restartTimeout()
 		case frameProgress:
 			r := wire.NewReader(body)
 			done, total := r.Int(), r.Int()
