@@ -30,6 +30,8 @@ VERSION    ?=
 MAINTAINER ?=
 # With FULL=1, "make test-packages" also runs the builds that cannot use the build cache.
 FULL   ?=
+# Toolchain for "make test-next-go". The go command downloads it.
+NEXT_GO ?= go1.27.3
 # New module path for "make module-path".
 MODULE ?=
 LINT   := $(GO) tool -modfile=tools/go.mod golangci-lint
@@ -74,6 +76,15 @@ test: deps ## vet, then run every test
 test-race: ## run the tests of the concurrent packages with the race detector
 	$(GO) test -race -timeout 30m -skip '^TestAllNodesMove$$' $(RACE)
 
+# The tests of namespace/live that measure memory or run yaegi on large samples are left to "make test".
+.PHONY: test-next-go
+test-next-go: ## test what depends on the Go version with NEXT_GO, and a farm with nodes of both versions
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -timeout 30m -skip '^(TestMemoryIsFlat|TestZoo.*)$$' \
+	  ./engine/vm/... ./engine/cell ./engine/yaegi ./namespace ./namespace/value ./namespace/live ./worker ./tasks \
+	  ./internal/records ./internal/unicode15
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -run GoVersion ./scheduler
+	FARM_TEST_NEXT_GO=$(NEXT_GO) $(GO) test -count=1 -run '^TestMixedGoVersions$$' ./compat
+
 .PHONY: gotest
 gotest: ## run Go's own test programs: SAMPLE=10 for every tenth, ENGINE=yaegi; the list is in bin/gotest.json
 	@mkdir -p bin
@@ -90,9 +101,10 @@ lint: ## run golangci-lint and gofmt; the first run builds the linter
 	$(LINT) run
 	lint=$$($(GO) tool -modfile=tools/go.mod -n golangci-lint) && cd tools/dist && "$$lint" run
 
+# The generated type data must be that of Go 1.26, whichever version is installed.
 .PHONY: generate
 generate: ## update the generated files: protobuf, type data, example texts
-	$(GO) generate ./...
+	GOTOOLCHAIN=go1.26.8 $(GO) generate ./...
 
 # This target compares the checkout before and after, so it also works with uncommitted changes.
 .PHONY: check-generate

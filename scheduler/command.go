@@ -57,7 +57,7 @@ const (
 	cmdChangeMember    = 54
 	cmdAccessed        = 55 // Access, then the Complete to which it belongs
 	cmdConfirmBackup   = 66
-	cmdParts           = 75 // parts, then the Complete to which they belong
+	cmdParts           = 67 // parts, then the Complete to which they belong
 	cmdNewest          = cmdParts
 )
 

@@ -33,12 +33,12 @@ type place struct {
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
 	{pkg: "api/..."},
-	{pkg: "scheduler", uses: []string{"internal/wire", "internal/chunk", "internal/names"}},
+	{pkg: "scheduler", uses: []string{"internal/wire", "internal/chunk", "internal/names", "internal/unicode15"}},
 	{pkg: "fsm", uses: []string{"scheduler", "leaf"}},
 	{pkg: "replica/consensus", uses: []string{"leaf"}, tests: []string{"fsm", "scheduler"}},
 	{pkg: "replica/...", uses: []string{"replica/...", "fsm", "scheduler", "worker", "namespace", "api", "leaf"}, tests: []string{"tasks"}},
-	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport"}, tests: []string{"namespace", "namespace/live", "internal/gcpace"}},
-	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport"}, tests: []string{"internal/testcells"}},
+	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport", "internal/celljson", "internal/unicode15"}, tests: []string{"namespace", "namespace/live", "internal/gcpace"}},
+	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport", "internal/celljson", "internal/unicode15", "internal/plainjson"}, tests: []string{"internal/testcells"}},
 	{pkg: "worker/...", uses: []string{"worker/...", "namespace/...", "engine/cell", "api", "leaf"}},
 	{pkg: "tasks/taskstest", uses: []string{"tasks", "replica/apiconv", "replica/leases", "replica/taskindex", "scheduler", "api", "leaf"}, tests: []string{"tasks/..."}},
 	{pkg: "tasks/...", uses: []string{"tasks/...", "namespace/value", "api", "leaf"}},
@@ -85,8 +85,13 @@ var outside = map[string][]string{
 	"github.com/urfave/cli":               {"cmd/..."},
 	"golang.org/x/net":                    {"replica"},
 	"golang.org/x/term":                   {"cmd/...", "internal/lineedit"},
-	"golang.org/x/text":                   {"internal/records", "cmd/..."},
+	"golang.org/x/text":                   {"internal/records", "internal/unicode15", "cmd/..."},
 	"github.com/klauspost/compress":       {"internal/records", "internal/atomicfile", "internal/tablefile", "backup", "cmd/..."},
+	"github.com/xuri/excelize":            {"internal/tablefile"},
+	"github.com/parquet-go/parquet-go":    {"internal/tablefile"},
+	"github.com/andybalholm/brotli":       {"internal/tablefile"},
+	"github.com/pierrec/lz4":              {"internal/tablefile"},
+	"github.com/bmatcuk/doublestar":       {"internal/glob"},
 	"github.com/BurntSushi/toml":          {"cmd/..."},
 	"github.com/coreos/go-systemd":        {"cmd/..."},
 	"filippo.io/age":                      {"backup"},
@@ -172,6 +177,9 @@ func checkFiles(pkg string, files map[string]string, uses []string, test bool) [
 // refusal returns the reason why pkg must not import imp, or "" if it can.
 func refusal(pkg, imp string, uses []string, test bool) string {
 	if own, ok := strings.CutPrefix(imp, module+"/"); ok {
+		if own == "internal/tablefile" && !fits("cmd/...", pkg) {
+			return "only the command may link its large libraries"
+		}
 		if own != pkg && !fitsAny(uses, own) {
 			return fmt.Sprintf("it may import of farm only %q", uses)
 		}
