@@ -320,6 +320,7 @@ func TestViolationsAreSeen(t *testing.T) {
 		{"fsm", "farm/localfarm", "may import of farm only"},
 		{"tasks", "farm/scheduler", "may import of farm only"},
 		{"tasks", "farm/namespace", "may import of farm only"},
+		{"tasks", "farm/internal/tablefile", "only the command may link"},
 		{"engine/cell", "farm/worker", "may import of farm only"},
 		{"worker", "farm/replica", "may import of farm only"},
 		{"api", "farm/tasks", "may import of farm only"},
