@@ -68,22 +68,24 @@ func diskFull(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	n := all[i]
 	ballast := filepath.Join(n.dir, "ballast")
 	from := x.cluster.logSize(n)
-	if err := fillDisk(ballast); err != nil {
+	var filled error
+	err := x.waitUntil(ctx, n.id+" ends", func() bool {
+		filled = fillDisk(ballast) // again and again, because the node frees space
+		return filled != nil || n.proc.hasExited()
+	})
+	if err := errors.Join(err, filled, os.Remove(ballast)); err != nil {
 		return "", err
 	}
-	code, sig, err := x.cluster.awaitExit(ctx, n, healthLimit)
-	if err := errors.Join(err, os.Remove(ballast)); err != nil {
-		return "", err
-	}
+	code, sig := n.proc.exitStatus()
 	if (code != exitDisk && code != exitState) || !x.cluster.logged(n, from, "no space left") {
 		return "", fmt.Errorf("the disk of %s is full, but the node ended with exit code %d, signal %v%s", n.id, code, sig, x.cluster.logTail(n))
 	}
 	return fmt.Sprintf("%s ended with exit code %d because its disk was full", n.id, code), x.cluster.spawn(n)
 }
 
-// fillDisk writes to a new file until the file system is full.
+// fillDisk appends to a file until the file system is full.
 func fillDisk(path string) error {
-	f, err := os.Create(path)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}

@@ -122,6 +122,7 @@ func (n *replica) openRaft() error {
 		FSM:       n.fsm,
 		Snapshots: n.fsm.Snapshots(),
 		LogStore:  n.cfg.LogStore,
+		Space:     n.logSpace,
 		Now:       n.farmClock.logTime,
 
 		SnapshotThreshold: uint64(n.cfg.SnapshotEntries),
