@@ -16,6 +16,9 @@
 //   - A read looks in three layers: the records changed since the last freeze, the frozen records,
 //     and the file.
 //
+// New records fill the space that removed ones have left in the file. [Machine.Shrink] returns that
+// space to the file system if it is most of the file.
+//
 // # Guarantees
 //
 // The state, its hash, the chain hash and the bytes of a snapshot depend only on the log. They do

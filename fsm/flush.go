@@ -56,6 +56,7 @@ func (m *Machine) writeGeneration() error {
 		return err
 	}
 	m.hook("flush: committed")
+	m.noteRewritten(m.overlay.frozen)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.overlay.frozen = nil

@@ -21,8 +21,8 @@ import (
 
 const (
 	stateFile      = "state.db"
-	restorePrefix  = "restore-"  // begins the name of a state file that a restore is building
-	incomingPrefix = "incoming-" // begins the name of a snapshot that the node is receiving
+	restorePrefix  = "restore-"  // begins the name of a state file that Restore or Shrink is building
+	incomingPrefix = "incoming-" // begins the name of a snapshot that a release up to 6eb0433 was receiving
 
 	defaultFlushEvery   = 500 * time.Millisecond
 	defaultFlushRecords = 1 << 18
@@ -37,8 +37,8 @@ const (
 
 // MachineOptions configure a Machine. Open copies them.
 type MachineOptions struct {
-	// Dir is the data folder. It contains state.db and, during the installation of a snapshot,
-	// temporary files. Only one machine at a time can use it.
+	// Dir is the data folder. It contains state.db and, while Restore or Shrink replaces that,
+	// a temporary file. Only one machine at a time can use it.
 	Dir string
 	// FlushEvery is the longest time between two flushes. The default is 500 ms.
 	FlushEvery time.Duration
@@ -97,8 +97,12 @@ type Machine struct {
 	reported      chan struct{}      // closed when the failure has been reported
 	hook          func(point string) // for tests: called at points where a crash is interesting
 	commitLimit   time.Duration      // see commitLimit
+	shrinkBytes   uint64             // see shrinkBytes
 
 	writing sync.Mutex // held while the store is written or replaced; lock it before mu
+	// rewritten contains the keys of the records that were flushed since Shrink began its copy. It
+	// is nil if there is no copy. writing guards it.
+	rewritten map[string]struct{}
 
 	backups atomic.Int32 // number of open backups
 
@@ -123,7 +127,7 @@ func Open(o MachineOptions) (*Machine, error) {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("fsm: data folder: %w", err)
 	}
-	m := &Machine{opts: o, flushRequests: make(chan struct{}, 1), stop: make(chan struct{}), reported: make(chan struct{}), generation: 1, commitLimit: commitLimit, hook: func(string) {}}
+	m := &Machine{opts: o, flushRequests: make(chan struct{}, 1), stop: make(chan struct{}), reported: make(chan struct{}), generation: 1, commitLimit: commitLimit, shrinkBytes: shrinkBytes, hook: func(string) {}}
 	path := filepath.Join(o.Dir, stateFile)
 	if err := boltfile.Prepare(path); errors.Is(err, boltfile.ErrShort) {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -358,5 +362,5 @@ func (m *Machine) Close() error {
 	defer m.writing.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return errors.Join(m.failed(), m.store.close())
+	return errors.Join(m.failed(), m.store.close(), m.received.discard())
 }

@@ -27,7 +27,7 @@ const (
 // back. The error can be ErrCorrupt, ErrNewerFormat, ErrClosed or an error of the file system.
 func (m *Machine) Restore(rc io.ReadCloser) error {
 	defer rc.Close()
-	st, err := m.build(rc)
+	st, err := m.storeOf(rc)
 	if err != nil {
 		return err
 	}
@@ -39,13 +39,26 @@ func (m *Machine) Restore(rc io.ReadCloser) error {
 		replaced, err = m.replace(st, ov, state)
 	}
 	if !replaced {
-		err = errors.Join(err, st.close(), os.Remove(st.path))
+		err = errors.Join(err, st.discard())
 	}
 	return err
 }
 
-// build creates a complete, synced state file from a snapshot.
-func (m *Machine) build(rc io.ReadCloser) (*store, error) {
+// storeOf returns a state file with the content of a snapshot. A snapshot that another replica
+// sent has its file already.
+func (m *Machine) storeOf(rc io.ReadCloser) (*store, error) {
+	switch r := rc.(type) {
+	case *receivedStream:
+		return r.take()
+	case raft.ReadCloserWrapper:
+		return m.storeOf(r.WrappedReadCloser())
+	}
+	return m.build(rc, nil)
+}
+
+// build creates a complete, synced state file from a snapshot. c is the position that raft assigns
+// to the snapshot, or nil.
+func (m *Machine) build(r io.Reader, c *claim) (*store, error) {
 	f, err := os.CreateTemp(m.opts.Dir, restorePrefix)
 	if err == nil {
 		err = f.Close()
@@ -57,26 +70,14 @@ func (m *Machine) build(rc io.ReadCloser) (*store, error) {
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(f.Name()))
 	}
-	if err := st.fill(newSnapshotReader(rc), claimOf(rc)); err != nil {
-		return nil, errors.Join(err, st.close(), os.Remove(f.Name()))
+	if err := st.fill(newSnapshotReader(r), c); err != nil {
+		return nil, errors.Join(err, st.discard())
 	}
 	return st, nil
 }
 
-// claimOf returns the claim of a snapshot that another replica sent, and nil for any other
-// snapshot.
-func claimOf(rc io.ReadCloser) *claim {
-	for {
-		switch r := rc.(type) {
-		case *receivedFile:
-			return &r.claim
-		case raft.ReadCloserWrapper:
-			rc = r.WrappedReadCloser()
-		default:
-			return nil
-		}
-	}
-}
+// discard closes and deletes a store that has not become the state.
+func (s *store) discard() error { return errors.Join(s.close(), os.Remove(s.path)) }
 
 // fill writes a snapshot into a new store.
 func (s *store) fill(r *snapshotReader, c *claim) error {
@@ -148,16 +149,8 @@ func (m *Machine) replace(st *store, ov *overlay, state *scheduler.State) (bool,
 		m.opts.Logger.Info("ignored a snapshot that is not newer than the state", "snapshot", index, "state", m.reached.Load())
 		return false, nil
 	}
-	path := filepath.Join(m.opts.Dir, stateFile)
-	if err := os.Rename(st.path, path); err != nil {
-		return false, fmt.Errorf("fsm: restore: %w", err)
-	}
-	st.path = path
-	m.hook("restore: renamed")
-	failpoint.Here("restore.renamed")
-	if err := syncFolder(m.opts.Dir); err != nil {
-		m.fail(err) // a crash could now leave either of the two states
-		return true, err
+	if renamed, err := m.renameToState(st); err != nil {
+		return renamed, err
 	}
 	old := m.store
 	m.adopt(st, ov, state)
@@ -165,6 +158,23 @@ func (m *Machine) replace(st *store, ov *overlay, state *scheduler.State) (bool,
 	m.flushes.reach(m.generation - 1)
 	if err := old.close(); err != nil {
 		m.opts.Logger.Warn("could not close the replaced state file", "error", err)
+	}
+	return true, nil
+}
+
+// renameToState gives the file of a complete store the name of the state file, durably. It reports
+// whether the file has that name. The caller must hold writing and mu.
+func (m *Machine) renameToState(st *store) (bool, error) {
+	path := filepath.Join(m.opts.Dir, stateFile)
+	if err := os.Rename(st.path, path); err != nil {
+		return false, fmt.Errorf("fsm: replace the state file: %w", err)
+	}
+	st.path = path
+	m.hook("restore: renamed")
+	failpoint.Here("restore.renamed")
+	if err := syncFolder(m.opts.Dir); err != nil {
+		m.fail(err) // a crash could now leave either of the two files
+		return true, err
 	}
 	return true, nil
 }

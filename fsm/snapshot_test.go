@@ -262,7 +262,7 @@ func TestReceivedSnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if meta.Size != int64(len(good)) || meta.Index != index+7 || meta.Term != 9 {
+	if size, err := io.Copy(io.Discard, rc); err != nil || meta.Size != size || meta.Index != index+7 || meta.Term != 9 {
 		t.Errorf("description of the snapshot: %+v", meta)
 	}
 	if err := errors.Join(m.Restore(rc), rc.Close()); err != nil {

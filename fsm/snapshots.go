@@ -2,12 +2,7 @@ package fsm
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
-	"os"
-	"path/filepath"
-	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -66,8 +61,8 @@ func (m *Machine) openStream() (*meta, *snapshotStream, error) {
 }
 
 // Snapshots returns the machine's raft.SnapshotStore. Its only snapshot is the state file, which
-// is always the newest one. A snapshot from another replica is kept in a temporary file until it
-// is restored. The state on disk is never behind a snapshot, so raft must run with
+// is always the newest one. A snapshot from another replica becomes a second state file while it
+// arrives. The state on disk is never behind a snapshot, so raft must run with
 // NoSnapshotRestoreOnStart.
 func (m *Machine) Snapshots() raft.SnapshotStore { return &snapshots{m: m} }
 
@@ -127,21 +122,15 @@ type claim struct {
 	configurationIndex uint64
 }
 
-// receivedSnapshots contains the claims of received snapshots, by snapshot ID.
-type receivedSnapshots struct {
-	mu     sync.Mutex
-	claims map[string]claim
-}
-
 // sink receives a snapshot, either from Persist, which writes no data, or from another replica.
 // Only one goroutine uses it.
 type sink struct {
-	m     *Machine
-	id    string
-	claim claim
-	local bool     // Persist uses the sink
-	file  *os.File // the received data, nil if there is none
-	done  bool
+	m       *Machine
+	id      string
+	claim   claim
+	local   bool     // Persist uses the sink
+	arrival *arrival // nil until data arrives
+	done    bool
 }
 
 // ID implements raft.SnapshotSink.
@@ -149,15 +138,11 @@ func (k *sink) ID() string { return k.id }
 
 // Write implements io.Writer.
 func (k *sink) Write(p []byte) (int, error) {
-	if k.file == nil {
-		f, err := os.CreateTemp(k.m.opts.Dir, incomingPrefix)
-		if err != nil {
-			return 0, fmt.Errorf("fsm: receive snapshot: %w", err)
-		}
-		k.file, k.id = f, filepath.Base(f.Name())
+	if k.arrival == nil {
+		k.arrival = k.m.beginArrival(&k.claim)
 	}
 	failpoint.Here("snapshot.receive")
-	return k.file.Write(p)
+	return k.arrival.data.Write(p)
 }
 
 // Close implements raft.SnapshotSink. Further calls do nothing.
@@ -168,27 +153,28 @@ func (k *sink) Close() error {
 	case k.local:
 		k.done = true
 		return k.m.recordClaim(k.claim)
-	case k.file == nil:
+	case k.arrival == nil:
 		return badSnapshot("no data was received")
 	}
 	k.done = true
-	in := &k.m.received
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if in.claims == nil {
-		in.claims = map[string]claim{}
+	st, err := k.arrival.end()
+	if err == nil {
+		k.id = k.m.received.add(st)
 	}
-	in.claims[k.id] = k.claim
-	return k.file.Close()
+	return err
 }
 
 // Cancel implements raft.SnapshotSink.
 func (k *sink) Cancel() error {
-	k.done = true
-	if k.file == nil {
+	if k.done || k.arrival == nil {
+		k.done = true
 		return nil
 	}
-	return errors.Join(k.file.Close(), os.Remove(k.file.Name()))
+	k.done = true
+	if st, _ := k.arrival.end(); st != nil { // an incomplete snapshot has removed its file already
+		return st.discard()
+	}
+	return nil
 }
 
 // recordClaim records, durably, that the state is complete up to a claim. After a restart raft
@@ -207,45 +193,4 @@ func (m *Machine) recordClaim(c claim) error {
 func (p *position) applyClaim(c *claim) {
 	p.CoverIndex, p.CoverTerm = c.index, c.term
 	p.Configuration, p.ConfigurationIndex = c.configuration, c.configurationIndex
-}
-
-// receivedFile reads a snapshot that another replica sent. Close deletes the file.
-type receivedFile struct {
-	*os.File
-	m     *Machine
-	claim claim
-}
-
-func (m *Machine) openReceived(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	m.received.mu.Lock()
-	defer m.received.mu.Unlock()
-	c, ok := m.received.claims[id]
-	if !ok {
-		return nil, nil, fmt.Errorf("fsm: there is no snapshot %q", id)
-	}
-	f, err := os.Open(filepath.Join(m.opts.Dir, id))
-	if err != nil {
-		return nil, nil, fmt.Errorf("fsm: open snapshot: %w", err)
-	}
-	size, err := f.Seek(0, io.SeekEnd)
-	if err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("fsm: open snapshot: %w", err), f.Close())
-	}
-	return &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, ID: id, Index: c.index, Term: c.term,
-		Configuration: c.configuration, ConfigurationIndex: c.configurationIndex, Size: size}, &receivedFile{f, m, c}, nil
-}
-
-// Close implements io.Closer.
-func (r *receivedFile) Close() error {
-	err := r.File.Close()
-	if errors.Is(err, os.ErrClosed) {
-		return nil
-	}
-	r.m.received.mu.Lock()
-	defer r.m.received.mu.Unlock()
-	delete(r.m.received.claims, filepath.Base(r.Name()))
-	return errors.Join(err, os.Remove(r.Name()))
 }

@@ -1,0 +1,163 @@
+package fsm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"go.etcd.io/bbolt"
+)
+
+// The state file shrinks when its free pages have at least shrinkBytes, and shrinkFactor times the
+// size of the used ones. So a copy writes at most half of the bytes that it frees.
+const (
+	shrinkBytes  = 32 << 20
+	shrinkFactor = 2
+)
+
+// Shrink replaces the state file by a copy without free pages, if most of the file is free and the
+// copy needs at most room bytes. bbolt itself never makes a file smaller. Shrink returns the number
+// of bytes by which the file became smaller. It does nothing while a snapshot or backup is open.
+//
+// Entries are applied and flushed during the copy. Flushes wait only while Shrink copies the records
+// that have changed meanwhile. A crash leaves one of the two files, which have the same content.
+func (m *Machine) Shrink(ctx context.Context, room uint64) (freed uint64, err error) {
+	from, err := m.beginCopy(room)
+	if from == nil {
+		return 0, err
+	}
+	old := from.store
+	st, err := m.build(contextReader{ctx, from}, nil)
+	_ = from.Close() // always nil
+	m.hook("shrink: copied")
+	freed, renamed, err := m.endCopy(old, st, err)
+	switch {
+	case renamed && err == nil:
+		return freed, old.close() // deletes the file, which can take long
+	case !renamed && st != nil:
+		err = errors.Join(err, st.discard())
+	}
+	return 0, err
+}
+
+// beginCopy returns a stream of the state on disk, and lets flushes record their keys. The stream
+// is nil if the file should not shrink.
+func (m *Machine) beginCopy(room uint64) (*snapshotStream, error) {
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if m.closed {
+		return nil, ErrClosed
+	}
+	free := uint64(m.store.db.Stats().FreeAlloc)
+	used := m.store.pageBytes() - free
+	if m.rewritten != nil || free < max(m.shrinkBytes, shrinkFactor*used) || used > room || m.store.hasStreams() {
+		return nil, nil
+	}
+	if freeAddressSpace()/2 < uint64(m.store.maxBytes) { // the copy could not grow as far as the file
+		return nil, nil
+	}
+	from, err := m.store.openStream()
+	if err == nil {
+		m.rewritten = map[string]struct{}{}
+	}
+	return from, err
+}
+
+// noteRewritten records the keys of a flushed generation for Shrink. The caller must hold writing.
+func (m *Machine) noteRewritten(g *generation) {
+	if m.rewritten == nil {
+		return
+	}
+	for _, r := range g.records {
+		m.rewritten[r.key] = struct{}{}
+	}
+}
+
+// endCopy brings st, a copy of old, up to date and makes it the state file. buildErr is the error
+// of the copy. endCopy reports whether st has the name of the state file. It gives up if a snapshot
+// has replaced old, or if a stream has begun to read old.
+func (m *Machine) endCopy(old, st *store, buildErr error) (freed uint64, renamed bool, err error) {
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	keys := m.rewritten
+	m.rewritten = nil
+	m.mu.RLock()
+	outdated := m.closed || m.store != old || m.failed() != nil
+	m.mu.RUnlock()
+	if outdated {
+		return 0, false, nil
+	}
+	if buildErr != nil {
+		return 0, false, buildErr
+	}
+	if err := m.copyRecords(st, old, slices.Sorted(maps.Keys(keys))); err != nil {
+		return 0, false, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if old.hasStreams() {
+		return 0, false, nil
+	}
+	defer m.watchCommit(0, 0)()
+	if renamed, err := m.renameToState(st); err != nil {
+		return 0, renamed, err
+	}
+	st.live.Store(true)
+	m.store, m.overlay.store = st, st
+	return old.pageBytes() - min(old.pageBytes(), st.pageBytes()), true, nil
+}
+
+// copyRecords gives the records with the keys, and the position, the same values in one store as in
+// the other. Then both must have the same totals. The caller must hold writing.
+func (m *Machine) copyRecords(to, from *store, keys []string) error {
+	want := from.durable.Load()
+	for more := true; more; more = len(keys) > 0 {
+		g := newGeneration(nil)
+		for ; len(keys) > 0 && g.bytes < flushBytes; keys = keys[1:] {
+			g.put(keys[0], from.get(keys[0]))
+		}
+		stop := m.watchCommit(len(g.records), g.bytes)
+		err := to.commit(want.position, g)
+		stop()
+		if err != nil {
+			return err
+		}
+	}
+	if to.durable.Load().totals != want.totals {
+		return fmt.Errorf("%w: the copy of %s has other records", ErrCorrupt, from.path)
+	}
+	return nil
+}
+
+// pageBytes returns the size of all pages of the file, both used and free.
+func (s *store) pageBytes() (bytes uint64) {
+	_ = s.db.View(func(tx *bbolt.Tx) error { // fails only if the store is closed
+		bytes = uint64(tx.Size())
+		return nil
+	})
+	return bytes
+}
+
+func (s *store) hasStreams() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.streams) > 0
+}
+
+// contextReader fails when its context ends.
+type contextReader struct {
+	ctx context.Context
+	r   io.Reader
+}
+
+func (c contextReader) Read(p []byte) (int, error) {
+	if err := c.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return c.r.Read(p)
+}
