@@ -65,8 +65,8 @@ type Config struct {
 	Labels   map[string]string
 	LogStore string // wal or boltdb; empty: the log store in Data, or wal
 	// The node takes a snapshot after SnapshotEntries new log entries (0: 8192), which it
-	// counts every SnapshotEvery (0: 20 s). Then it removes old entries from the log, but keeps
-	// at least the newest 10,240.
+	// counts every SnapshotEvery (0: 20 s). Then it removes all but the newest 10,240 entries from
+	// the log. It removes large entries earlier, whatever these settings are.
 	SnapshotEntries int
 	SnapshotEvery   time.Duration
 	// Heartbeat is the time after which the others replace a silent leader (0: 700 ms). All

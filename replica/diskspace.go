@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,11 +22,11 @@ import (
 // because all of that needs log entries. The farm therefore refuses new work earlier, while
 // some space is left.
 const (
-	// neededSpace is the free space in bytes that a node needs to accept new data. Two log
-	// segments of 64 MiB each and the largest changes of the running attempts fit into it.
+	// neededSpace is the free space in bytes that a node needs to accept new data. The largest
+	// changes of the running attempts fit into it, in the log and in the state.
 	neededSpace = 512 << 20
 	// On small file systems, a node needs only 1/neededShare of their size, but at least
-	// neededOnSmallDisk bytes. Two log segments and the growth of the state file fit into
+	// neededOnSmallDisk bytes. A short log and the growth of the state file fit into
 	// neededOnSmallDisk.
 	neededShare       = 4
 	neededOnSmallDisk = 160 << 20
@@ -37,6 +38,10 @@ const (
 	resumeEighths = 9
 	// updateSpaceEvery is the shortest time between two updates of the free space in the state.
 	updateSpaceEvery = 10 * time.Second
+	// A node checks every shrinkEvery whether its state file should shrink. After a copy it waits
+	// for shrinkPause, so that data which comes and goes does not keep the disk busy.
+	shrinkEvery = time.Second
+	shrinkPause = 5 * time.Second
 )
 
 // disk describes the space for the data of one node.
@@ -63,11 +68,40 @@ func (n *members) readDisk() disk {
 		n.log.Debug("the free space is not known", "folder", folder, "error", err)
 		return disk{folder: folder}
 	}
-	d := disk{folder, free, min(neededSpace, max(neededOnSmallDisk, size/neededShare))}
+	d := disk{folder, free, neededOn(size)}
 	if free >= d.needed/neededLogShare {
 		d.free += n.fsm.FreeBytes()
 	}
 	return d
+}
+
+// neededOn returns the free space that a node needs on a file system of a size.
+func neededOn(size uint64) uint64 { return min(neededSpace, max(neededOnSmallDisk, size/neededShare)) }
+
+// logSpace returns the free space of the file system, and the part of it that the log should leave
+// free so that the farm takes work. If the space is unknown, it does not limit the log.
+func (n *replica) logSpace() (free, reserve uint64) {
+	free, size, err := n.cfg.fileSystem(n.cfg.Data)
+	if err != nil {
+		return math.MaxInt64, 0
+	}
+	return free, neededOn(size) * resumeEighths / 8
+}
+
+// shrinkState returns the space of removed data to the file system, until ctx ends.
+func (n *replica) shrinkState(ctx context.Context) {
+	for wait := shrinkEvery; sleep(ctx, wait); {
+		free, _ := n.logSpace()
+		freed, err := n.fsm.Shrink(ctx, free/2)
+		switch wait = shrinkPause; {
+		case err != nil && ctx.Err() == nil:
+			n.log.Warn("could not make the state file smaller", "error", err)
+		case freed > 0:
+			n.log.Info("made the state file smaller", "bytes", freed)
+		default:
+			wait = shrinkEvery
+		}
+	}
 }
 
 func fileSystem(dir string) (free, size uint64, err error) {
@@ -76,7 +110,7 @@ func fileSystem(dir string) (free, size uint64, err error) {
 	}
 	var s unix.Statfs_t
 	err = unix.Statfs(dir, &s)
-	return s.Bavail * uint64(s.Bsize), s.Blocks * uint64(s.Bsize), err
+	return s.Bavail * blockBytes(&s), s.Blocks * blockBytes(&s), err
 }
 
 // disks holds the free space of this node and of the other nodes that answer the leader.

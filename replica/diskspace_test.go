@@ -2,11 +2,14 @@ package replica
 
 import (
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"farm/api"
+	"farm/replica/consensus"
 )
 
 // Two of three disks become full and later have space again. Meanwhile the farm refuses new
@@ -51,4 +54,57 @@ func TestFullDisks(t *testing.T) {
 	}
 	free[1].Store(neededShare * neededSpace)
 	eventually(t, "room", func() bool { return set(`"larger than nothing"`) == nil })
+}
+
+// folderSize returns the size of all files in a folder.
+func folderSize(dir string) (bytes uint64) {
+	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
+		if err == nil {
+			if info, err := e.Info(); err == nil && !e.IsDir() {
+				bytes += uint64(info.Size())
+			}
+		}
+		return nil // files come and go
+	})
+	return bytes
+}
+
+// A farm fills its disk with data, which is then removed. Each time the farm takes work again, and
+// the state file shrinks.
+func TestFullFarmRecoversAfterARemoval(t *testing.T) {
+	for _, kind := range []string{consensus.LogStoreWAL, consensus.LogStoreBoltDB} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			const size = neededOnSmallDisk + 90<<20
+			dir := t.TempDir()
+			n, err := Start(testContext(t), Config{Data: dir, LogStore: kind, Slots: 1, Logger: testLogger(t),
+				fileSystem: func(string) (uint64, uint64, error) { return size - min(size, folderSize(dir)), size, nil }})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer stopNode(t, n)
+			cl, id := dial(t, n.API()), 0
+			set := func(ns string, bytes int) *api.Error {
+				id++
+				n.members.checkDisks(t.Context()) // more often than the node does
+				return cl.set(fmt.Sprint("s", id), ns, fmt.Sprint("x", id), `"`+strings.Repeat(fmt.Sprintf("%08d", id), bytes/8)+`"`).Error
+			}
+			for round := range 2 {
+				var namespaces []string
+				for err := (*api.Error)(nil); err == nil; {
+					namespaces = append(namespaces, fmt.Sprint("c", id))
+					if err = set(namespaces[len(namespaces)-1], 900_000); err != nil && !strings.Contains(err.Message, "no new work") {
+						t.Fatal(err)
+					}
+				}
+				for _, ns := range namespaces[:len(namespaces)-1] {
+					if r := cl.call(&api.Call{Op: &api.Call_Drop{Drop: &api.DropNamespace{Id: "drop-" + ns, Namespace: ns}}}); r.Error != nil {
+						t.Fatal(r.Error)
+					}
+				}
+				eventually(t, fmt.Sprint("new work in round ", round), func() bool { return set("small", 8) == nil })
+			}
+			eventually(t, "a small state file", func() bool { return folderSize(filepath.Join(dir, "state.db")) < 20<<20 })
+		})
+	}
 }

@@ -39,6 +39,7 @@ func (n *members) start() {
 	n.goroutines.Go(func() { n.promoteMembers(n.ctx) })
 	n.goroutines.Go(func() { n.followLevel(n.ctx) })
 	n.goroutines.Go(func() { n.checkClocksAndDisks(n.ctx) })
+	n.goroutines.Go(func() { n.shrinkState(n.ctx) })
 }
 
 // Join implements api.PeersServer. The leader adds a node to the cluster, or records its new

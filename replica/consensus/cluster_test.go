@@ -152,6 +152,7 @@ type link struct {
 	mu          sync.Mutex
 	hold        chan struct{} // if set, successful answers to AppendEntries wait for it
 	heldAnswers int           // number of waiting answers
+	onSnapshot  func()        // if set, it is called before a snapshot is sent
 }
 
 func (l *link) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
@@ -196,6 +197,19 @@ func (p pipe) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEnt
 		return nil, errCut
 	}
 	return p.AppendPipeline.AppendEntries(req, resp)
+}
+
+func (l *link) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if !l.net.open(l.self, id) {
+		return errCut
+	}
+	l.mu.Lock()
+	on := l.onSnapshot
+	l.mu.Unlock()
+	if on != nil {
+		on()
+	}
+	return l.transport.InstallSnapshot(id, to, req, resp, data)
 }
 
 func (l *link) RequestVote(id raft.ServerID, to raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
@@ -324,7 +338,7 @@ func (c *cluster) start(m *member) {
 	c.t.Helper()
 	m.toy = &toy{seen: map[uint64]toyResult{}}
 	config := m.config
-	config.FSM = m.toy
+	setDefault[raft.BatchingFSM](&config.FSM, m.toy)
 	config.hooks.transport = func(t transport) transport {
 		m.link = &link{transport: t, net: c.net, self: raft.ServerID(m.config.ID), noPipeline: m.link != nil && m.link.noPipeline}
 		return m.link

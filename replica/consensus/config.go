@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"os"
 	"strings"
@@ -20,9 +21,8 @@ type Result = any
 
 // Limits that cannot be configured.
 const (
-	// MinTrailingLogs is the smallest number of entries that the log keeps behind a snapshot. With
-	// fewer, raft could install a snapshot that is older than a follower's log, and that follower
-	// would never catch up.
+	// MinTrailingLogs is the smallest value of Config.TrailingLogs. The log keeps fewer entries if
+	// they are large, or if the disk is nearly full.
 	MinTrailingLogs = 10240
 
 	// StallLimit is the longest time that one write to the log or stable store may take. raft
@@ -92,6 +92,10 @@ type Config struct {
 	// LogStoreWAL for a new folder. The first start records the kind in Dir, and it cannot change.
 	LogStore string
 
+	// Space, if set, returns the free bytes of the file system of Dir, and how many of them should
+	// stay free. The log becomes shorter when the two come close.
+	Space func() (free, reserve uint64)
+
 	// With shorter timeouts, the cluster replaces a dead leader sooner, but is more likely to
 	// mistake a slow disk for a dead leader.
 	HeartbeatTimeout   time.Duration // default 700 ms
@@ -131,11 +135,12 @@ type Guard interface {
 	Handshake(context.Context, net.Conn) (net.Conn, error)
 }
 
-// hooks let the tests of this package replace the transport, the store and StallLimit.
+// hooks let the tests of this package replace the transport, the store and limits.
 type hooks struct {
 	transport  func(transport) transport
 	store      func(store) store
 	stallLimit time.Duration
+	keptBytes  uint64
 }
 
 // Server is one member of the cluster.
@@ -196,6 +201,10 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.MaxWaitingBytes, DefaultMaxWaitingBytes)
 	setDefault(&c.Logger, slog.Default())
 	setDefault(&c.hooks.stallLimit, StallLimit)
+	setDefault(&c.hooks.keptBytes, keptBytes)
+	if c.Space == nil {
+		c.Space = func() (free, reserve uint64) { return math.MaxInt64, 0 }
+	}
 	if c.LogLevel == nil {
 		c.LogLevel = slog.LevelWarn
 	}

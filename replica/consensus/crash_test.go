@@ -79,6 +79,18 @@ func storeVote(name string) step {
 	}
 }
 
+// shrinkFile does nothing to a WAL.
+var shrinkFile = step{
+	func(g *guard) (err error) {
+		if s, ok := g.store.(*boltStore); ok {
+			fatal := s.shrink(func(skipped error) { err = skipped })
+			err = errors.Join(err, fatal)
+		}
+		return err
+	},
+	func(*logState) {},
+}
+
 var reopen = step{effect: func(*logState) {}}
 
 func entriesOfSize(from, to uint64, size int) []*raft.Log {
@@ -107,6 +119,7 @@ var history = []step{
 	storeVote("b"),
 	storeEntries(15, 40, 700),
 	deleteEntries(1, 20), // the beginning of the log, as after a snapshot
+	shrinkFile,
 	storeEntries(41, 41, 30_000),
 	reopen,
 	storeEntries(42, 44, 10),

@@ -37,4 +37,8 @@
 //     open it (see repairTail, boltfile and prepareStart).
 //   - Errors and stalls of the disk end the process, and entries and votes have checksums (see
 //     guard).
+//   - The log is limited by bytes as well as by entries (see cut.go). A leader keeps the entries that
+//     a follower needs after a snapshot (see outbound), and a follower works with a log of any length
+//     (see inbound).
+//   - A pipeline ends after a refusal, where raft's own could block for ever (see pipeline).
 package consensus

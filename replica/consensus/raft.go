@@ -31,7 +31,10 @@ type Raft struct {
 	raft        *raft.Raft
 	folder      *folder
 	guard       *guard
+	log         *sizedLog
 	acks        *acks
+	outbound    *outbound
+	inbound     *inbound
 	moved       moved
 	tracker     *tracker
 	proposals   *proposer
@@ -82,7 +85,7 @@ func start(c Config, f *folder, log hclog.Logger) (*Raft, error) {
 	if err := r.connect(net); err != nil {
 		return nil, errors.Join(err, net.Close())
 	}
-	r.tracker = &tracker{BatchingFSM: c.FSM, snapshots: c.Snapshots, recheck: func() { r.reads.recheck() }}
+	r.tracker = &tracker{BatchingFSM: c.FSM, snapshots: c.Snapshots, recheck: func() { r.reads.recheck() }, restored: r.cutAtSnapshot}
 	r.tracker.readConfigurationIndex()
 	r.reads = r.newReads()
 	if err := r.launch(log); err != nil {
@@ -91,6 +94,8 @@ func start(c Config, f *folder, log hclog.Logger) (*Raft, error) {
 	r.proposals = newProposer(r.config, func(entry []byte) raft.ApplyFuture { return r.raft.Apply(entry, 0) }, r.fatal)
 	r.loops.Go(r.watch)
 	r.loops.Go(r.reads.run)
+	r.loops.Go(r.inbound.run)
+	r.loops.Go(r.limitLog)
 	r.guard.arm(r.fatal)
 	return r, nil
 }
@@ -116,6 +121,7 @@ func (r *Raft) connect(t *raft.NetworkTransport) error {
 		recheck:   func() { r.reads.recheck() },
 		peers:     map[raft.ServerID]ack{},
 	}
+	r.outbound = &outbound{acks: r.acks, needs: map[raft.ServerID]need{}}
 	return nil
 }
 
@@ -146,10 +152,18 @@ func (r *Raft) launch(log hclog.Logger) (err error) {
 	}
 	r.guard = newGuard(disk, r.config.hooks.stallLimit)
 	r.guard.onWrite = r.config.OnWrite
-	if err := prepareStart(r.guard, r.config.Snapshots); err != nil {
+	if err := errors.Join(removeSpools(r.config.Dir), prepareStart(r.guard, r.config.Snapshots)); err != nil {
 		return err
 	}
-	cache := newCache(r.guard, cachedEntries, cachedBytes)
+	state, err := newestSnapshot(r.config.Snapshots)
+	if err != nil {
+		return err
+	}
+	if r.log, err = openSizedLog(newCache(r.guard, cachedEntries, cachedBytes), state, r.config.hooks.keptBytes); err != nil {
+		return err
+	}
+	r.log.needed = r.outbound.oldestNeeded
+	r.inbound = r.newInbound(state.Index)
 	defer func() {
 		if p := recover(); p != nil {
 			if err = r.guard.failure(); err == nil {
@@ -157,7 +171,7 @@ func (r *Raft) launch(log hclog.Logger) (err error) {
 			}
 		}
 	}()
-	r.raft, err = raft.NewRaft(r.config.raft(log), r.tracker, cache, r.guard, r.config.Snapshots, r.acks)
+	r.raft, err = raft.NewRaft(r.config.raft(log), r.tracker, r.log, r.guard, r.config.Snapshots, r.inbound)
 	if failed := r.guard.failure(); failed != nil {
 		return failed
 	}

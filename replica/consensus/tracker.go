@@ -15,6 +15,7 @@ type tracker struct {
 	applied            atomic.Uint64      // index of the last applied command or configuration
 	configurationIndex atomic.Uint64      // index of the last applied configuration
 	recheck            func()             // called after each batch
+	restored           func() error       // called after a snapshot was installed
 }
 
 func (t *tracker) ApplyBatch(logs []*raft.Log) []any {
@@ -37,7 +38,7 @@ func (t *tracker) Restore(from io.ReadCloser) error {
 		return err
 	}
 	t.readConfigurationIndex()
-	return nil
+	return t.restored()
 }
 
 // readConfigurationIndex reads the index of the last configuration from the newest snapshot.
