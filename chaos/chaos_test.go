@@ -69,6 +69,9 @@ func TestScenarios(t *testing.T) {
 		if sc.Name == "storm" || sc.Name == "failover" {
 			continue // they repeat the faults of other scenarios
 		}
+		if sc.Name == "catch-up" {
+			continue // it writes gigabytes; package consensus tests the same with small limits
+		}
 		t.Run(sc.Name, func(t *testing.T) {
 			t.Parallel() // scenarios wait most of the time
 			log := *store

@@ -71,6 +71,7 @@ var faults = map[string]fault{
 	"remove-node":         {"remove a node, possibly the leader", removeNode},
 	"replace-node":        {"delete the data of a node and replace it with an empty node", replaceNode},
 	"install-snapshot":    {"let a node need a snapshot, and kill it at each step of the transfer", installSnapshot},
+	"outrun-node":         {"rewrite a large variable without a pause, while a node is down and while it catches up", outrunNode},
 	"crash-log":           {"kill a node before or after a write to its log", crashAt("log.before-write", "log.after-write")},
 	"crash-state":         {"kill a node before or after a write to its state file", crashAt("state.before-commit", "state.after-commit")},
 	"crash-vote":          {"kill a node before it stores a vote", crashAt("vote.before-write")},

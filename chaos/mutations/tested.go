@@ -47,6 +47,26 @@ var testedMutations = []mutation{
 		edits: []edit{{"replica/consensus/guard.go", "for to >= from+deleteStep {", "for false {"}},
 	},
 	{
+		name: "long-log", what: "the log is not cut by bytes", test: "TestLogIsCutByBytes/wal", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/cut.go", "return r.log.cut(through)\n\t}\n\treturn nil", "return nil\n\t}\n\treturn nil"}},
+	},
+	{
+		name: "snapshot-loop", what: "the leader cuts the entries that follow a snapshot on its way", test: "TestFollowerCatchesUpDuringLargeWrites/wal", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/outbound.go", "oldest = min(oldest, n.index)", "oldest = max(oldest, n.index)"}},
+	},
+	{
+		name: "short-log", what: "a follower refuses messages that name entries which it has cut", test: "TestSnapshotMeetsAConflictingLog", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/inbound.go", "if req.PrevLogEntry > base {", "if true {"}},
+	},
+	{
+		name: "old-snapshot", what: "a follower installs a snapshot that its log is ahead of", test: "TestLeaderIsBehindTheCutOfAFollower", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/inbound.go", "if snapshot.LastLogIndex > last {", "if last > 0 {"}},
+	},
+	{
+		name: "pipeline", what: "a pipeline blocks after a refusal", test: "TestPipelineEndsAfterARefusal", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/pipeline.go", "x.req != nil {", "false {"}},
+	},
+	{
 		name: "slow-client", what: "a client leaves a node during a slow transfer", test: "TestSlowLinkCarriesVariable", pkg: "./replica",
 		edits: []edit{{"tasks/transfer.go", "if receiving || sending {", "if sending && false {"}},
 	},

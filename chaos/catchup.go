@@ -1,0 +1,146 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"farm/tasks"
+)
+
+const (
+	rewrittenBytes = 8 << 20 // size of the variable that outrunNode rewrites
+	folderLimit    = 1 << 30 // bytes that the folder of a node must not reach meanwhile
+	// A node is down for missedWrites, which are more than a leader ever holds for it. During its
+	// snapshot it stands still for pausedWrites, which are more than the leader keeps anyway.
+	missedWrites = 48
+	pausedWrites = 24
+	// maxSnapshots is the number of snapshots with which a node must catch up. One is enough unless
+	// the leader changes or the node gets less processor time than the others.
+	maxSnapshots = 3
+	measureEvery = 50 * time.Millisecond
+)
+
+// rewriter rewrites one large variable, and measures the folders of all nodes.
+type rewriter struct {
+	writes  atomic.Int64
+	largest atomic.Int64 // bytes of the largest folder so far
+}
+
+// outrunNode lets a node fall behind large writes that never pause. The node must catch up, and the
+// disk use of all nodes must stay bounded.
+func outrunNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+	n, err := x.cluster.follower(ctx, r.IntN)
+	if err != nil {
+		return "", err
+	}
+	w, stop := x.startRewriter(ctx)
+	defer stop()
+	if err := errors.Join(x.kill(n), w.await(ctx, x, missedWrites)); err != nil {
+		return "", err
+	}
+	from := x.cluster.logSize(n)
+	if err := x.cluster.spawn(n); err != nil {
+		return "", err
+	}
+	if err := x.waitUntil(ctx, n.id+" receives a snapshot", func() bool { return x.snapshotsOf(n, from) > 0 }); err != nil {
+		return "", err
+	}
+	if err := errors.Join(n.proc.signal(syscall.SIGSTOP), w.await(ctx, x, pausedWrites), n.proc.signal(syscall.SIGCONT)); err != nil {
+		return "", err
+	}
+	if err := x.awaitCaughtUp(ctx, n); err != nil {
+		return "", fmt.Errorf("after %d snapshots: %w", x.snapshotsOf(n, from), err)
+	}
+	snapshots, largest := x.snapshotsOf(n, from), w.largest.Load()
+	if snapshots > maxSnapshots {
+		x.violate(promiseLive, "%s needed %d snapshots to catch up", n.id, snapshots)
+	}
+	if largest >= folderLimit {
+		x.violate(promiseBounded, "the folder of a node had %d MiB, although one variable of %d MiB was rewritten", largest>>20, rewrittenBytes>>20)
+	}
+	return fmt.Sprintf("%s caught up during %d writes of %d MiB; snapshots: %d; largest folder: %d MiB", n.id, w.writes.Load(), rewrittenBytes>>20, snapshots, largest>>20), nil
+}
+
+// startRewriter starts a rewriter, which runs until the caller calls stop.
+func (x *run) startRewriter(ctx context.Context) (w *rewriter, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	w = &rewriter{}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for ctx.Err() == nil {
+			cell := fmt.Sprintf("import \"math/rand\"\nb := make([]byte, %d)\n{ rand.New(rand.NewSource(%d)).Read(b) }", rewrittenBytes, x.lastNumber.Add(1))
+			if _, err := x.load.clients[0].Run(ctx, x.load.withEngine(tasks.Task{Namespace: "rewritten", Source: cell})); err == nil {
+				w.writes.Add(1)
+			}
+		}
+	})
+	wg.Go(func() {
+		for sleep(ctx, measureEvery) == nil {
+			for _, n := range x.cluster.members() {
+				w.largest.Store(max(w.largest.Load(), folderBytes(n.dir)))
+			}
+		}
+	})
+	return w, func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// await waits for a number of further writes.
+func (w *rewriter) await(ctx context.Context, x *run, writes int) error {
+	for range writes {
+		done := w.writes.Load()
+		if err := x.waitUntil(ctx, "the large variable is written", func() bool { return w.writes.Load() > done }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitCaughtUp waits until a node has applied all entries that the leader had applied just before.
+func (x *run) awaitCaughtUp(ctx context.Context, n *node) error {
+	return x.waitUntil(ctx, n.id+" has caught up", func() bool {
+		l := x.cluster.leader(ctx)
+		if l == nil {
+			return false
+		}
+		goal, err1 := x.cluster.info(ctx, l, false)
+		err2 := sleep(ctx, 4*pollEvery)
+		is, err3 := x.cluster.info(ctx, n, false)
+		return errors.Join(err1, err2, err3) == nil && is.Applied >= goal.Applied
+	})
+}
+
+// snapshotsOf returns the number of snapshots that a node has begun to receive after the first from
+// bytes of its log.
+func (x *run) snapshotsOf(n *node, from int64) int {
+	b, err := os.ReadFile(x.cluster.logPath(n))
+	if err != nil {
+		return 0
+	}
+	return strings.Count(string(b[from:]), "this node receives a copy of the state")
+}
+
+// folderBytes returns the size of all files in a folder. Files that disappear meanwhile do not count.
+func folderBytes(dir string) (bytes int64) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if e.Type() == fs.ModeDir {
+			bytes += folderBytes(filepath.Join(dir, e.Name()))
+		} else if info, err := e.Info(); err == nil {
+			bytes += info.Size()
+		}
+	}
+	return bytes
+}
