@@ -152,12 +152,12 @@ func TestLeaderIsBehindTheCutOfAFollower(t *testing.T) {
 		if err := l.to.log.cut(7); err != nil {
 			t.Fatal(err)
 		}
-		for _, index := range []uint64{4, 7, 9} {
+		for _, index := range []uint64{9, 7, 4} {
 			if ok, err := l.sendSnapshot(index); !ok || err != nil {
 				t.Fatalf("the follower refuses a snapshot at entry %d: %v", index, err)
 			}
-			if last, err := l.to.guard.LastIndex(); last != 10 || err != nil {
-				t.Fatalf("after a snapshot at entry %d the log ends with entry %d, %v", index, last, err)
+			if last, err := l.to.guard.LastIndex(); last != 10 || err != nil || m.Applied() != 8 {
+				t.Fatalf("after a snapshot at entry %d the state ends with entry %d, and the log with %d, %v", index, m.Applied(), last, err)
 			}
 		}
 		l.term--
