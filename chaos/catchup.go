@@ -24,10 +24,10 @@ const (
 	// snapshot it stands still for pausedWrites, which are more than the leader keeps anyway.
 	missedWrites = 48
 	pausedWrites = 24
-	// maxSnapshots is the number of snapshots with which a node must catch up. One is enough unless
-	// the leader changes or the node gets less processor time than the others.
-	maxSnapshots = 3
-	measureEvery = 50 * time.Millisecond
+	// A node must catch up with snapshotsPerTerm snapshots for each leader. It needs the second one
+	// only if it gets less processor time than the others.
+	snapshotsPerTerm = 2
+	measureEvery     = 50 * time.Millisecond
 )
 
 // rewriter rewrites one large variable, and measures the folders of all nodes.
@@ -48,7 +48,7 @@ func outrunNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err := errors.Join(x.kill(n), w.await(ctx, x, missedWrites)); err != nil {
 		return "", err
 	}
-	from := x.cluster.logSize(n)
+	from, term := x.cluster.logSize(n), x.highestTerm(ctx)
 	if err := x.cluster.spawn(n); err != nil {
 		return "", err
 	}
@@ -62,7 +62,7 @@ func outrunNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		return "", fmt.Errorf("after %d snapshots: %w", x.snapshotsOf(n, from), err)
 	}
 	snapshots, largest := x.snapshotsOf(n, from), w.largest.Load()
-	if snapshots > maxSnapshots {
+	if terms := max(x.highestTerm(ctx), term) - term + 1; uint64(snapshots) > terms*snapshotsPerTerm {
 		x.violate(promiseLive, "%s needed %d snapshots to catch up", n.id, snapshots)
 	}
 	if largest >= folderLimit {
@@ -120,6 +120,16 @@ func (x *run) awaitCaughtUp(ctx context.Context, n *node) error {
 		is, err3 := x.cluster.info(ctx, n, false)
 		return errors.Join(err1, err2, err3) == nil && is.Applied >= goal.Applied
 	})
+}
+
+// highestTerm returns the highest term of the nodes that answer.
+func (x *run) highestTerm(ctx context.Context) (term uint64) {
+	for _, n := range x.cluster.running() {
+		if i, err := x.cluster.info(ctx, n, false); err == nil {
+			term = max(term, i.Term)
+		}
+	}
+	return term
 }
 
 // snapshotsOf returns the number of snapshots that a node has begun to receive after the first from
