@@ -120,7 +120,7 @@ func TestPreview(t *testing.T) {
 	const note = "farm: a.csv: table of 2 columns, separated by semicolon, header on line 3\n" +
 		"farm: a.csv: the table begins on line 3, below a title (--header 1 takes the first line as the header)\n"
 	run("map", "--preview", "--in", "a.csv").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
-	run("map", "--preview", "--in", "a.csv", "--call", "F", "row.go").check(t, 0, strings.Repeat(`{"ID":7}`+"\n", 10), note)
+	run("map", "--preview", "--in", "a.csv", "--call", "F", "row.go").check(t, 0, strings.Repeat(`{"ID":7}`+"\n", 10), strings.Split(note, " (--header")[0]+"\n")
 	farmCommand(t.Context(), t, newFakeFarm(t), "", "scatter", "--preview", "c0", "x", "a.csv").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
 	farmCommand(t.Context(), t, newFakeFarm(t), "", "set", "--preview", "--in", "a.csv", "c0", "x").check(t, 0, strings.Repeat(`{"id":"007","price":"1.234,5"}`+"\n", 10), note)
 }

@@ -129,6 +129,13 @@ func TestFieldsAndKeys(t *testing.T) {
 	}
 }
 
+// rawMessage describes json.RawMessage.
+var rawMessage = func() *Type {
+	name := types.NewTypeName(token.NoPos, types.NewPackage("encoding/json", "json"), "RawMessage", nil)
+	method := types.NewFunc(token.NoPos, name.Pkg(), "UnmarshalJSON", types.NewSignatureType(nil, nil, nil, nil, nil, false))
+	return TypeOf(types.NewNamed(name, types.NewSlice(types.Typ[types.Byte]), []*types.Func{method}))
+}()
+
 // A type that reads JSON by itself gets JSON, not the text of the JSON.
 func TestTypesWithJSONMethods(t *testing.T) {
 	const source = `package p
@@ -147,8 +154,7 @@ type Row struct{ A, B Own }`
 		t.Fatal(err)
 	}
 	of := func(name string) ReaderOptions { return ReaderOptions{Type: TypeOf(pkg.Scope().Lookup(name).Type())} }
-	rawMessage := types.NewTypeName(token.NoPos, types.NewPackage("encoding/json", "json"), "RawMessage", nil)
-	raw := ReaderOptions{Type: TypeOf(types.NewNamed(rawMessage, types.NewSlice(types.Typ[types.Byte]), nil))}
+	raw := ReaderOptions{Type: rawMessage}
 	for _, c := range []example{
 		{name: "-", text: `{"k":2}`, o: raw, want: `{"k":2}`},
 		{name: "-", text: "[1,2]", o: raw, want: "[1,2]"},

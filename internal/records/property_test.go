@@ -190,8 +190,12 @@ func TestWrittenJSONIsRead(t *testing.T) {
 		"struct{A int; B []int}{}": rapid.Ptr(rapid.Just(map[string]any{"A": 1, "B": []int{2}}), true).AsAny(),
 		"func(a, b int)":           rapid.SliceOfN(rapid.Int(), 2, 2).AsAny(),
 	}
+	values["json.RawMessage"] = rapid.OneOf(values[""], rapid.SliceOf(rapid.Int()).AsAny())
 	for goType, value := range values {
-		typ := typeOf(t, goType)
+		typ := rawMessage
+		if goType != "json.RawMessage" {
+			typ = typeOf(t, goType)
+		}
 		t.Run(goType, rapid.MakeCheck(func(t *rapid.T) {
 			var want []string
 			for _, v := range rapid.SliceOfN(value, 0, 3).Draw(t, "results") {
@@ -203,6 +207,9 @@ func TestWrittenJSONIsRead(t *testing.T) {
 			}
 			text := strings.Join(append(slices.Clone(want), ""), "\n")
 			name := rapid.SampledFrom([]string{"-", "out", "out.txt", "out.json", "out.jsonl", "out.ndjson"}).Draw(t, "name")
+			if name == "out.json" && typ == rawMessage && len(want) == 1 { // one array in such a file is a list of records
+				name = "out"
+			}
 			if got := readAll(strings.NewReader(text), name, ReaderOptions{Type: typ}); !slices.Equal(got.records, want) || got.err != "" || len(got.notes) > 0 {
 				t.Fatalf("%q: %s", text, got)
 			}
