@@ -78,16 +78,8 @@ func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
 		return cmp.Or(format, Lines), nil
 	case err != nil:
 		return Lines, nil //nolint:nilerr // a long array: its elements are read one by one
-	case o.needsTable(line):
-		return CSV, nil
-	case o.NoQuotes && o.Type.isText():
-		return Text, nil
-	case o.Arrays != ArraysByType && line[0] == '[' && (nested || !IsTextName(r.name)): // it is meant as the whole list
-		return Lines, nil
-	case IsTextName(r.name) && o.Type.Kind == String && line[0] == '"' && !beginsJSON(line): // such as a quotation
-		return Text, nil
 	}
-	return guessFormat(line, t.line, o)
+	return r.guessFormat(line, t.line, o)
 }
 
 // tableOrLines returns the format of a file that is named like a table and begins with line.
@@ -114,8 +106,17 @@ func (r *Reader) tableOrLines(t *textBuffer, line []byte, format Format, o *Read
 }
 
 // guessFormat returns the format of a file from its first line, which has the given number.
-func guessFormat(line []byte, number int, o *ReaderOptions) (Format, error) {
+func (r *Reader) guessFormat(line []byte, number int, o *ReaderOptions) (Format, error) {
+	isText := IsTextName(r.name)
 	switch {
+	case o.needsTable(line):
+		return CSV, nil
+	case o.NoQuotes && o.Type.isText():
+		return Text, nil
+	case o.Arrays != ArraysByType && line[0] == '[' && (!isText || beginsJSON(line)): // it is meant as the whole list
+		return Lines, nil
+	case isText && o.Type.Kind == String && line[0] == '"' && !beginsJSON(line): // such as a quotation
+		return Text, nil
 	case o.Type.wantsText(line), o.describesText() && line[0] != '"':
 		return Text, nil
 	case json.Valid(line) || line[0] == '{' || line[0] == '[':
