@@ -11,6 +11,7 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -379,12 +380,20 @@ func (a *app) runPreview(ctx context.Context, o *dataOptions) error {
 // withVariable calls do with a connection and the type of a variable, which decides how the files
 // are read. The type is nil if the variable does not exist. With --preview the connection is nil.
 func (a *app) withVariable(c *cli.Context, o *dataOptions, selection, key string, do func(*connection, *records.Type) error) error {
-	if _, err := a.checkInputs(o); err != nil { // find mistakes before connecting
+	regular, err := a.checkInputs(o)
+	if err != nil {
 		return err
+	}
+	if regular && !o.preview && o.isJSON() { // its mistakes do not depend on the type, so find them before connecting
+		for _, err := range a.records(o, false) {
+			if err = cmp.Or(err, context.Cause(c.Context)); err != nil {
+				return err
+			}
+		}
 	}
 	a.onlyReads = o.preview
 	var typ *records.Type
-	err := a.withFarm(c, func(ctx context.Context, conn *connection) (err error) {
+	err = a.withFarm(c, func(ctx context.Context, conn *connection) (err error) {
 		if typ, err = variableType(ctx, conn, selection, key); o.preview {
 			return err
 		}
@@ -431,6 +440,14 @@ func elementType(t *records.Type) *records.Type {
 		return nil
 	}
 	return t.Elem
+}
+
+// isJSON reports whether a flag or their names say that all files are JSON.
+func (o *dataOptions) isJSON() bool {
+	return !o.DescribesTable() && !slices.ContainsFunc(o.paths, func(path string) bool {
+		format := cmp.Or(o.Format, records.FormatOf(path))
+		return format != records.JSON && format != records.Lines
+	})
 }
 
 // holdsList reports whether the format of the files makes their content a list, even if it

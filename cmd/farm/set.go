@@ -96,12 +96,13 @@ func (a *app) valueFromArgs(c *cli.Context, args []string) (*setValue, error) {
 	if len(args) == 3 {
 		v.paths = []string{records.Stdin}
 	}
+	v.MaxRecord, v.Arrays = tasks.MaxSetBytes, records.ArraysWhole
 	return v, nil
 }
 
 // readAs prepares the reading of the files for a variable of a type, which may be nil.
 func (v *setValue) readAs(variable *records.Type) {
-	v.MaxRecord, v.Arrays, v.isList, v.Type = tasks.MaxSetBytes, records.ArraysWhole, v.holdsList(), elementType(variable)
+	v.isList, v.Type = v.holdsList(), elementType(variable)
 	if v.isList {
 		return
 	}

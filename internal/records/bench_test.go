@@ -25,3 +25,14 @@ func BenchmarkRecords(b *testing.B) {
 		})
 	}
 }
+
+func BenchmarkNumbers(b *testing.B) {
+	o := ReaderOptions{MaxRecord: 1 << 20, Header: NoHeader, Type: typeOf(b, "struct{A int; B, C float64}{}")}
+	r, err := NewReader(&endless{line: "12345,0.25,-1234.5\n", left: b.N + 1}, "a.csv", o)
+	for err == nil {
+		_, err = r.Next()
+	}
+	if !errors.Is(err, io.EOF) {
+		b.Fatal(err)
+	}
+}

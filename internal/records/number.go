@@ -43,8 +43,11 @@ type number struct {
 	ambiguous bool // the only separator can be a decimal sign or separate thousands
 }
 
-// thousands removes spaces and apostrophes between groups of digits.
-var thousands = strings.NewReplacer(" ", "", "\u00a0", "", "\u2009", "", "\u202f", "", "'", "", "’", "")
+// thousands removes the signs between groups of digits.
+var thousands = strings.NewReplacer(".", "", ",", "", " ", "", "\u00a0", "", "\u2009", "", "\u202f", "", "'", "", "’", "")
+
+// groupSigns replaces the spaces and apostrophes between groups of digits by NUL.
+var groupSigns = strings.NewReplacer(" ", "\x00", "\u00a0", "\x00", "\u2009", "\x00", "\u202f", "\x00", "'", "\x00", "’", "\x00")
 
 // parseNumber splits a number into its parts. The decimal sign need not be known.
 func parseNumber(s string) (n number, ok bool) {
@@ -96,7 +99,7 @@ func grouped(s string, sign byte) bool {
 	if sign != 0 {
 		s = strings.ReplaceAll(s, string(sign), "\x00")
 	}
-	s = strings.NewReplacer(" ", "\x00", "\u00a0", "\x00", "\u2009", "\x00", "\u202f", "\x00", "'", "\x00", "’", "\x00").Replace(s)
+	s = groupSigns.Replace(s)
 	groups := strings.Split(s, "\x00")
 	if s != "" && s[0] == '0' {
 		return false
@@ -156,7 +159,9 @@ func (d *notation) json(s string, t *Type) (string, error) {
 		n.decimal == 0 && d.decimal != 0 && strings.IndexByte(n.whole, d.decimal) >= 0 {
 		return "", fmt.Errorf("%s does not fit the decimal sign %q of this file (--decimal)", quote(s), string(d.decimal))
 	}
-	n.whole = thousands.Replace(strings.NewReplacer(".", "", ",", "").Replace(n.whole))
+	if !digits(n.whole) {
+		n.whole = thousands.Replace(n.whole)
+	}
 	if t.Kind == Integer {
 		return n.integer(s, t)
 	}

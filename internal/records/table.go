@@ -253,7 +253,7 @@ func (b *tableReader) next() (Record, error) {
 		}
 		b.noteRow(&r)
 		out, err := b.record(r)
-		if err != nil && r.empty() && !b.schema && !b.typ.Tuple { // a TableWriter writes null like this
+		if err != nil && r.empty() && (!b.schema || b.noFields != nil) && !b.typ.Tuple { // a TableWriter writes null like this
 			b.noteOnce("line %d has no values, so its record is null, which a function gets as the zero value", r.line)
 			out, err = []byte("null"), nil
 		}
