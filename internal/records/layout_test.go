@@ -66,6 +66,9 @@ func TestLayouts(t *testing.T) {
 		{text: "a,b\n,\n1,2\n,\n", want: `{"a":"1","b":"2"}`, says: "only empty cells: 2, the first on line 2"},
 		{text: "a\n1\n\n2\n\n", want: `{"a":"1"} {"a":"2"}`, says: "line 3 is empty"},
 		{text: "a,b\n\"\",\n", typ: ab, want: "null", says: "line 2 has no values"},
+		{text: "value\n\"\"\n", typ: ab, want: "null", says: "line 2 has no values"},
+		{text: "\"\",\"a\"\n1,2\n", want: `{"":"1","a":"2"}`},
+		{text: "\"\",\"a\"\n\"1\",2\n", want: `{"column1":"1","a":"2"}`},
 		{text: "value\nx;y\nx;z\n", want: `{"value":"x;y"} {"value":"x;z"}`},
 		{text: "a,b\r1,\"x\ny\"\r", want: `{"a":"1","b":"x\ny"}`},
 		{name: "t.tsv", text: "a,b\n1,2\n", typ: ab, want: `{"A":1,"B":2}`, says: "has no tabs"},
@@ -129,6 +132,13 @@ func TestFieldsAndKeys(t *testing.T) {
 	}
 }
 
+// rawMessage describes json.RawMessage.
+var rawMessage = func() *Type {
+	name := types.NewTypeName(token.NoPos, types.NewPackage("encoding/json", "json"), "RawMessage", nil)
+	method := types.NewFunc(token.NoPos, name.Pkg(), "UnmarshalJSON", types.NewSignatureType(nil, nil, nil, nil, nil, false))
+	return TypeOf(types.NewNamed(name, types.NewSlice(types.Typ[types.Byte]), []*types.Func{method}))
+}()
+
 // A type that reads JSON by itself gets JSON, not the text of the JSON.
 func TestTypesWithJSONMethods(t *testing.T) {
 	const source = `package p
@@ -147,8 +157,7 @@ type Row struct{ A, B Own }`
 		t.Fatal(err)
 	}
 	of := func(name string) ReaderOptions { return ReaderOptions{Type: TypeOf(pkg.Scope().Lookup(name).Type())} }
-	rawMessage := types.NewTypeName(token.NoPos, types.NewPackage("encoding/json", "json"), "RawMessage", nil)
-	raw := ReaderOptions{Type: TypeOf(types.NewNamed(rawMessage, types.NewSlice(types.Typ[types.Byte]), nil))}
+	raw := ReaderOptions{Type: rawMessage}
 	for _, c := range []example{
 		{name: "-", text: `{"k":2}`, o: raw, want: `{"k":2}`},
 		{name: "-", text: "[1,2]", o: raw, want: "[1,2]"},
