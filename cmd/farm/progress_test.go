@@ -31,10 +31,10 @@ func TestJobLine(t *testing.T) {
 		"[==============================] 100/100  8.0/s  3 failed":                             {State: "failed", Total: 100, Succeeded: 97, Failed: 3},
 		"[=========                     ] 60/200  4.0/s  35s left":                              {State: "running", Total: 100, Succeeded: 40, Folds: 40, Folded: 20},
 		"[======                        ] 20/100  0.0/s":                                        begun,
-		"40 tasks done, waiting for the end of the input  2.0/s":                                           {State: "open", Succeeded: 40},
+		"40 tasks done, waiting for the end of the input  2.0/s":                                {State: "open", Succeeded: 40},
 		"[==============================] 198/198  18/s  2 failed":                              {State: "failed", Total: 100, Succeeded: 98, Failed: 2, Folds: 98, Folded: 98},
 		"[===============               ] 500/1000  48/s  10s left  1/3 tasks folded  1 failed": {State: "running", Total: 8, Succeeded: 3, Failed: 1, Folds: 3, Folded: 1, Inputs: 1000, Done: 500},
-		"70 inputs done, waiting for the end of the input  5.0/s":                                          {State: "open", Succeeded: 2, Inputs: 90, Done: 70},
+		"70 inputs done, waiting for the end of the input  5.0/s":                               {State: "open", Succeeded: 2, Inputs: 90, Done: 70},
 	} {
 		if got := jobLine(begun, j, 10*time.Second); got != want {
 			t.Errorf("%q, want %q", got, want)
