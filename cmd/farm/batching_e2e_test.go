@@ -17,7 +17,7 @@ import (
 // fateProgram does with each input what the input says. Its results have a field that only farm's own
 // encoding carries to the fold.
 const fateProgram = `
-import ("errors"; "farm"; "os"; "time")
+import ("errors"; "farm"; "math/rand"; "os"; "time")
 
 type Result struct{ N, hidden int }
 
@@ -42,11 +42,7 @@ func Fate(n int, fate string) (Result, error) {
 	case "error":
 		return Result{}, errors.New("no")
 	case "flaky":
-		if farm.Attempt() == 1 {
-			return Result{}, errors.New("not yet")
-		}
-	case "twice":
-		if farm.Attempt() <= 2 {
+		if rand.Intn(3) == 0 {
 			return Result{}, errors.New("not yet")
 		}
 	case "panic":
@@ -67,7 +63,7 @@ func Fate(n int, fate string) (Result, error) {
 `
 
 // fateKinds has the kind of error for each fate that fails.
-var fateKinds = map[string]string{"error": "call", "flaky": "call", "twice": "call", "panic": "call", "exit": "call", "hang": "timeout", "memory": "memory", "refused": "conflict"}
+var fateKinds = map[string]string{"error": "call", "panic": "call", "exit": "call", "hang": "timeout", "memory": "memory", "refused": "conflict"}
 
 // Each input has the outcome that it would have alone, whatever the size of the batches.
 func TestBatchingChangesNoOutcome(t *testing.T) {
@@ -80,20 +76,20 @@ func TestBatchingChangesNoOutcome(t *testing.T) {
 	var all sync.WaitGroup
 	run := func(name string, fn func(*testing.T)) { all.Go(func() { t.Run(name, fn) }) }
 	for seed, list := range [][]string{
-		{"error", "flaky", "panic", "exit"}, {"error", "flaky", "twice", "flaky", "submit"},
-		{"hang", "memory", "error", "submit", "refused"}, {"memory", "twice", "flaky"}, {"error", "submit", "submit"},
+		{"error", "panic", "exit"}, {"error", "panic", "submit"},
+		{"hang", "memory", "error", "submit", "refused"}, {"memory", "error"}, slices.Repeat([]string{"flaky"}, 20),
 	} {
 		rnd := rand.New(rand.NewPCG(uint64(seed), 0))
 		fates := append(make([]string, 10+rnd.IntN(30)), list...)
 		rnd.Shuffle(len(fates), func(i, j int) { fates[i], fates[j] = fates[j], fates[i] })
-		if i := slices.Index(fates, "twice"); i > 0 { // the first input keeps the task that had the whole batch
-			fates[0], fates[i] = fates[i], fates[0]
-		}
 		for i, chunk := range []int{0, 1, 2 + rnd.IntN(10), tasks.MaxChunk} {
 			id := fmt.Sprintf("seed%d-chunk%d", seed, chunk)
 			spec := tasks.Map{ID: id, Source: fateProgram, Call: "Fate", FoldNamespace: id, FoldCall: "Note", Chunk: chunk, Retries: seed % 2, Backoff: -1}
-			if slices.Contains(list, "hang") {
+			switch list[0] {
+			case "hang":
 				spec.Timeout = 3 * time.Second
+			case "flaky":
+				spec.Retries = 30 // enough for one input, but not for 20 that must succeed at once
 			}
 			run(id, func(t *testing.T) { checkFates(t, c, spec, fates, (seed+i)%2 == 0) })
 		}
@@ -140,7 +136,7 @@ func checkFates(t *testing.T, c *tasks.Client, spec tasks.Map, fates []string, d
 	var wantFold, gotFold []int
 	for n, fate := range fates {
 		inputs = append(inputs, []any{n, fate})
-		if kind := fateKinds[fate]; kind != "" && (fate != "flaky" || spec.Retries == 0) {
+		if kind := fateKinds[fate]; kind != "" {
 			want, wantFailed = append(want, fmt.Sprint(n, " ", kind)), append(wantFailed, fmt.Sprint(n, " ", kind))
 			continue
 		}
