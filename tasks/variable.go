@@ -11,7 +11,6 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
-	"farm/internal/nsimport"
 	"farm/namespace/value"
 )
 
@@ -28,7 +27,7 @@ type Variable struct {
 	Type    string          // Go type of the variable
 	Version uint64          // version of the namespace that last changed it
 	Age     time.Duration   // for Stale reads: time since the node last heard from a leader
-	Index   uint64          // for View.Pull: the log index of all its values, or 0 if they have none in common
+	Index   uint64          // for View.Pull: the log index of all its values; 0 if the node does not report it
 }
 
 // Variable reads a variable. If a type in it has its own JSON methods, such as MarshalJSON, a task
@@ -144,14 +143,11 @@ func (n *Namespace) encodedValue(ctx context.Context, a *api.Variable) ([]byte, 
 
 // evaluate returns the JSON of a variable. A task in the namespace computes it.
 func (n *Namespace) evaluate(ctx context.Context, key string) (json.RawMessage, error) {
-	task := Task{Namespace: n.name, Source: key, Keep: readKeep}
-	if n.snapshot != nil && n.snapshot.mayHold { // a task in the namespace would wait for the handler
-		task.Namespace, task.Source = "", fmt.Sprintf("import n %q; n.%s", nsimport.Prefix+n.name, key)
+	run := n.c.Run
+	if n.snapshot != nil {
+		run = n.snapshot.evaluate
 	}
-	info, err := n.c.Run(ctx, task)
-	if err == nil && n.snapshot != nil {
-		err = n.snapshot.checkCurrent(ctx, n.name)
-	}
+	info, err := run(ctx, Task{Namespace: n.name, Source: key, Keep: readKeep})
 	if err != nil {
 		return nil, err
 	}

@@ -54,9 +54,6 @@ func (a *app) runGet(ctx context.Context, conn *connection, o *getOptions) error
 	for i, name := range names {
 		values[name] = list[i]
 	}
-	if len(list) > 1 && list[0] != nil && list[0].Index == 0 {
-		a.warnOfMixedValues(ctx, conn)
-	}
 	return a.forEach(ctx, names, func(ctx context.Context, ns string) (func() error, error) {
 		v, err := values[ns], errs[ns]
 		if err != nil && (v == nil || !o.showType) {
@@ -78,11 +75,4 @@ func (a *app) runGet(ctx context.Context, conn *connection, o *getOptions) error
 			return nil
 		}, nil
 	})
-}
-
-// warnOfMixedValues reports values without a common log index, unless the farm is too old to have one.
-func (a *app) warnOfMixedValues(ctx context.Context, conn *connection) {
-	if s, err := conn.Status(ctx); err == nil && s.Level > 1 {
-		a.io.message("the values kept changing while they were read, so they belong to different moments")
-	}
 }
