@@ -1651,11 +1651,14 @@ type Work struct {
 	Files  map[string][]byte `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // files that the code can read, by name
 	// Engine that runs the code: "ssa" (the vm) or "yaegi". Empty: the engine of the namespace, or
 	// "ssa" if it has none.
-	Engine        string   `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`
-	Handler       string   `protobuf:"bytes,30,opt,name=handler,proto3" json:"handler,omitempty"`                        // instead of source: name of the handler to call
-	Input         []byte   `protobuf:"bytes,31,opt,name=input,proto3" json:"input,omitempty"`                            // input of the handler, as JSON
-	IsMessage     bool     `protobuf:"varint,260,opt,name=is_message,json=isMessage,proto3" json:"is_message,omitempty"` // call the function once, with inputs as its arguments
-	Encoded       [][]byte `protobuf:"bytes,261,rep,name=encoded,proto3" json:"encoded,omitempty"`                       // for a message: the inputs in farm's own encoding
+	Engine    string   `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`
+	Handler   string   `protobuf:"bytes,30,opt,name=handler,proto3" json:"handler,omitempty"`                        // instead of source: name of the handler to call
+	Input     []byte   `protobuf:"bytes,31,opt,name=input,proto3" json:"input,omitempty"`                            // input of the handler, as JSON
+	IsMessage bool     `protobuf:"varint,260,opt,name=is_message,json=isMessage,proto3" json:"is_message,omitempty"` // call the function once, with inputs as its arguments
+	Encoded   [][]byte `protobuf:"bytes,261,rep,name=encoded,proto3" json:"encoded,omitempty"`                       // for a message: the inputs in farm's own encoding
+	// Log index that the leader has pinned (see ReadVariables). The cell gets its imports as they were
+	// there, and changes nothing. 0: the present. From feature level 3.
+	ReadAt        uint64 `protobuf:"varint,262,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1772,6 +1775,13 @@ func (x *Work) GetEncoded() [][]byte {
 		return x.Encoded
 	}
 	return nil
+}
+
+func (x *Work) GetReadAt() uint64 {
+	if x != nil {
+		return x.ReadAt
+	}
+	return 0
 }
 
 type Submit struct {
@@ -9057,9 +9067,10 @@ type Complete struct {
 	// Tasks that the attempt submits. The farm accepts them together with the attempt's success, or
 	// not at all. Their field wait is ignored. Their IDs can be derived from the ID of this task
 	// (docs/develop/format.md).
-	Submits       []*Submit `protobuf:"bytes,40,rep,name=submits,proto3" json:"submits,omitempty"`
-	Access        *Access   `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
-	LargeResult   *Manifest `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
+	Submits       []*Submit  `protobuf:"bytes,40,rep,name=submits,proto3" json:"submits,omitempty"`
+	Access        *Access    `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
+	Condition     *Condition `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
+	LargeResult   *Manifest  `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9192,11 +9203,103 @@ func (x *Complete) GetAccess() *Access {
 	return nil
 }
 
+func (x *Complete) GetCondition() *Condition {
+	if x != nil {
+		return x.Condition
+	}
+	return nil
+}
+
 func (x *Complete) GetLargeResult() *Manifest {
 	if x != nil {
 		return x.LargeResult
 	}
 	return nil
+}
+
+// Condition describes for what an attempt waits, and how it has used the channels of package coord.
+type Condition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Guard         uint64                 `protobuf:"fixed64,1,opt,name=guard,proto3" json:"guard,omitempty"`                  // equal for attempts that wait under the same circumstances; 0: unknown
+	GuardIn       string                 `protobuf:"bytes,2,opt,name=guard_in,json=guardIn,proto3" json:"guard_in,omitempty"` // the only namespace on which guard depends; empty: all of the task
+	Channel       bool                   `protobuf:"varint,3,opt,name=channel,proto3" json:"channel,omitempty"`               // the attempt has sent to a channel or closed one
+	Closes        bool                   `protobuf:"varint,4,opt,name=closes,proto3" json:"closes,omitempty"`                 // it has closed a full channel
+	Room          bool                   `protobuf:"varint,5,opt,name=room,proto3" json:"room,omitempty"`                     // it waits for room in a channel
+	Sent          bool                   `protobuf:"varint,6,opt,name=sent,proto3" json:"sent,omitempty"`                     // it has sent a message before it waited
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Condition) Reset() {
+	*x = Condition{}
+	mi := &file_farm_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Condition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Condition) ProtoMessage() {}
+
+func (x *Condition) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Condition.ProtoReflect.Descriptor instead.
+func (*Condition) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *Condition) GetGuard() uint64 {
+	if x != nil {
+		return x.Guard
+	}
+	return 0
+}
+
+func (x *Condition) GetGuardIn() string {
+	if x != nil {
+		return x.GuardIn
+	}
+	return ""
+}
+
+func (x *Condition) GetChannel() bool {
+	if x != nil {
+		return x.Channel
+	}
+	return false
+}
+
+func (x *Condition) GetCloses() bool {
+	if x != nil {
+		return x.Closes
+	}
+	return false
+}
+
+func (x *Condition) GetRoom() bool {
+	if x != nil {
+		return x.Room
+	}
+	return false
+}
+
+func (x *Condition) GetSent() bool {
+	if x != nil {
+		return x.Sent
+	}
+	return false
 }
 
 type Item struct {
@@ -9211,7 +9314,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9223,7 +9326,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9236,7 +9339,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Item) GetKey() string {
@@ -9278,7 +9381,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9290,7 +9393,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9303,7 +9406,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -9330,7 +9433,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9342,7 +9445,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9355,7 +9458,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -9382,7 +9485,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9394,7 +9497,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9407,7 +9510,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -9435,7 +9538,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9447,7 +9550,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9460,7 +9563,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -9493,7 +9596,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9505,7 +9608,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9518,7 +9621,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -9538,7 +9641,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9550,7 +9653,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9563,7 +9666,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -9590,7 +9693,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9602,7 +9705,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9615,7 +9718,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -9642,7 +9745,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9654,7 +9757,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9667,7 +9770,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -9695,7 +9798,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9707,7 +9810,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9720,7 +9823,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -9851,7 +9954,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9863,7 +9966,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9876,7 +9979,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -9921,7 +10024,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9933,7 +10036,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9946,7 +10049,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Assign) GetTask() string {
@@ -10102,7 +10205,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10114,7 +10217,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10127,7 +10230,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Dependency) GetTask() string {
@@ -10172,7 +10275,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10184,7 +10287,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10197,7 +10300,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -10233,7 +10336,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10245,7 +10348,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10258,7 +10361,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Shared) GetOwn() string {
@@ -10293,7 +10396,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10305,7 +10408,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10318,7 +10421,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -10347,7 +10450,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10359,7 +10462,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10372,7 +10475,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -10408,7 +10511,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10420,7 +10523,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10433,7 +10536,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -10469,7 +10572,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10481,7 +10584,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10494,7 +10597,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -10521,16 +10624,20 @@ func (x *NamespaceDelta) GetDelete() []string {
 // Commit sets variables of several namespaces if the reads are current. The answer is the finished
 // task, or the error CONFLICT. A task that fails with a conflict has changed nothing either.
 type Commit struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ID of the task
-	Access        *Access                `protobuf:"bytes,2,opt,name=access,proto3" json:"access,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ID of the task
+	Access *Access                `protobuf:"bytes,2,opt,name=access,proto3" json:"access,omitempty"`
+	// Instead of access: reserve these namespaces for a later Commit with the same ID. The answer is the
+	// task: "running" if it holds them, or "queued" after a while. The client must repeat the call within
+	// 10 seconds, until it commits or cancels the task. From feature level 3.
+	Reserve       []string `protobuf:"bytes,3,rep,name=reserve,proto3" json:"reserve,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10542,7 +10649,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10555,7 +10662,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Commit) GetId() string {
@@ -10572,18 +10679,31 @@ func (x *Commit) GetAccess() *Access {
 	return nil
 }
 
+func (x *Commit) GetReserve() []string {
+	if x != nil {
+		return x.Reserve
+	}
+	return nil
+}
+
 // ReadVariables reads encoded variables at one log index.
 type ReadVariables struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Keys          []*GetKey              `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
-	Unchanged     []*Stamp               `protobuf:"bytes,2,rep,name=unchanged,proto3" json:"unchanged,omitempty"` // the answer is the error CONFLICT unless these are current
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Keys      []*GetKey              `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	Unchanged []*Stamp               `protobuf:"bytes,2,rep,name=unchanged,proto3" json:"unchanged,omitempty"` // the answer is the error CONFLICT unless these are current
+	// Keep the namespaces of this log index readable, until nobody has used them for a while. Ignored
+	// below feature level 3.
+	Pin bool `protobuf:"varint,3,opt,name=pin,proto3" json:"pin,omitempty"`
+	// Pinned log index at which to read if unchanged is outdated. The answer is CONFLICT if the node no
+	// longer has it.
+	At            uint64 `protobuf:"varint,4,opt,name=at,proto3" json:"at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10595,7 +10715,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10608,7 +10728,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -10625,19 +10745,34 @@ func (x *ReadVariables) GetUnchanged() []*Stamp {
 	return nil
 }
 
+func (x *ReadVariables) GetPin() bool {
+	if x != nil {
+		return x.Pin
+	}
+	return false
+}
+
+func (x *ReadVariables) GetAt() uint64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
 // VariableList is the answer to ReadVariables.
 type VariableList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	Stamps        []*Stamp               `protobuf:"bytes,2,rep,name=stamps,proto3" json:"stamps,omitempty"` // one for each key; empty if the caller cannot read the namespace
-	Values        []*VariableOrError     `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"` // for the first keys, as many as fit
+	Stamps        []*Stamp               `protobuf:"bytes,2,rep,name=stamps,proto3" json:"stamps,omitempty"`  // one for each key; empty if the caller cannot read the namespace
+	Values        []*VariableOrError     `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"`  // for the first keys, as many as fit
+	Pinned        bool                   `protobuf:"varint,4,opt,name=pinned,proto3" json:"pinned,omitempty"` // index is pinned
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10649,7 +10784,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10662,7 +10797,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -10686,6 +10821,13 @@ func (x *VariableList) GetValues() []*VariableOrError {
 	return nil
 }
 
+func (x *VariableList) GetPinned() bool {
+	if x != nil {
+		return x.Pinned
+	}
+	return false
+}
+
 // VariableOrError is one element of a VariableList.
 type VariableOrError struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10697,7 +10839,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10709,7 +10851,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10722,7 +10864,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -10750,7 +10892,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10762,7 +10904,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10775,7 +10917,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -10808,7 +10950,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10820,7 +10962,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10833,7 +10975,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -10892,7 +11034,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10904,7 +11046,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10917,7 +11059,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -10971,7 +11113,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10983,7 +11125,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10996,7 +11138,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 type RemoveRequest struct {
@@ -11008,7 +11150,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11020,7 +11162,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11033,7 +11175,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -11054,7 +11196,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11066,7 +11208,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11079,7 +11221,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -11111,7 +11253,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11123,7 +11265,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11136,7 +11278,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 type TrustReply struct {
@@ -11148,7 +11290,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11160,7 +11302,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11173,7 +11315,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -11197,7 +11339,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11209,7 +11351,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11222,7 +11364,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Security) GetMode() string {
@@ -11274,7 +11416,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11286,7 +11428,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11299,7 +11441,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Token) GetId() string {
@@ -11398,7 +11540,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11410,7 +11552,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11423,7 +11565,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -11457,7 +11599,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11469,7 +11611,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11482,7 +11624,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -11501,7 +11643,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11513,7 +11655,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11526,7 +11668,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -11545,7 +11687,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11557,7 +11699,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11570,7 +11712,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -11590,7 +11732,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11602,7 +11744,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11615,7 +11757,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -11634,7 +11776,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11646,7 +11788,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11659,7 +11801,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -11683,7 +11825,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11695,7 +11837,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11708,7 +11850,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -11763,7 +11905,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11775,7 +11917,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11788,7 +11930,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -11807,7 +11949,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11819,7 +11961,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11832,7 +11974,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -11845,7 +11987,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11857,7 +11999,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11870,7 +12012,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -11892,7 +12034,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11904,7 +12046,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11917,7 +12059,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Enroll) GetNode() string {
@@ -11950,7 +12092,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11962,7 +12104,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11975,7 +12117,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -11988,7 +12130,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12000,7 +12142,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12013,7 +12155,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -12131,7 +12273,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06result\"D\n" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xd6\x03\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xf0\x03\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -12145,7 +12287,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05input\x18\x1f \x01(\fR\x05input\x12\x1e\n" +
 	"\n" +
 	"is_message\x18\x84\x02 \x01(\bR\tisMessage\x12\x19\n" +
-	"\aencoded\x18\x85\x02 \x03(\fR\aencoded\x1a7\n" +
+	"\aencoded\x18\x85\x02 \x03(\fR\aencoded\x12\x18\n" +
+	"\aread_at\x18\x86\x02 \x01(\x04R\x06readAt\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -12791,7 +12934,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xce\x03\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\x81\x04\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -12807,8 +12950,16 @@ const file_farm_proto_rawDesc = "" +
 	"\x04done\x182 \x01(\x04R\x04done\x12\x12\n" +
 	"\x04wait\x18\x1e \x01(\x03R\x04wait\x12)\n" +
 	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x12(\n" +
-	"\x06access\x18\x84\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x125\n" +
-	"\flarge_result\x18\x96\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\"q\n" +
+	"\x06access\x18\x84\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x121\n" +
+	"\tcondition\x18\x85\x02 \x01(\v2\x12.farm.v1.ConditionR\tcondition\x125\n" +
+	"\flarge_result\x18\x96\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\"\x96\x01\n" +
+	"\tCondition\x12\x14\n" +
+	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
+	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
+	"\achannel\x18\x03 \x01(\bR\achannel\x12\x16\n" +
+	"\x06closes\x18\x04 \x01(\bR\x06closes\x12\x12\n" +
+	"\x04room\x18\x05 \x01(\bR\x04room\x12\x12\n" +
+	"\x04sent\x18\x06 \x01(\bR\x04sent\"q\n" +
 	"\x04Item\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
@@ -12904,17 +13055,21 @@ const file_farm_proto_rawDesc = "" +
 	"\x0eNamespaceDelta\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1f\n" +
 	"\x03put\x18\x02 \x03(\v2\r.farm.v1.ItemR\x03put\x12\x16\n" +
-	"\x06delete\x18\x03 \x03(\tR\x06delete\"A\n" +
+	"\x06delete\x18\x03 \x03(\tR\x06delete\"[\n" +
 	"\x06Commit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12'\n" +
-	"\x06access\x18\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\"b\n" +
+	"\x06access\x18\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x12\x18\n" +
+	"\areserve\x18\x03 \x03(\tR\areserve\"\x84\x01\n" +
 	"\rReadVariables\x12#\n" +
 	"\x04keys\x18\x01 \x03(\v2\x0f.farm.v1.GetKeyR\x04keys\x12,\n" +
-	"\tunchanged\x18\x02 \x03(\v2\x0e.farm.v1.StampR\tunchanged\"~\n" +
+	"\tunchanged\x18\x02 \x03(\v2\x0e.farm.v1.StampR\tunchanged\x12\x10\n" +
+	"\x03pin\x18\x03 \x01(\bR\x03pin\x12\x0e\n" +
+	"\x02at\x18\x04 \x01(\x04R\x02at\"\x96\x01\n" +
 	"\fVariableList\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12&\n" +
 	"\x06stamps\x18\x02 \x03(\v2\x0e.farm.v1.StampR\x06stamps\x120\n" +
-	"\x06values\x18\x03 \x03(\v2\x18.farm.v1.VariableOrErrorR\x06values\"f\n" +
+	"\x06values\x18\x03 \x03(\v2\x18.farm.v1.VariableOrErrorR\x06values\x12\x16\n" +
+	"\x06pinned\x18\x04 \x01(\bR\x06pinned\"f\n" +
 	"\x0fVariableOrError\x12-\n" +
 	"\bvariable\x18\x01 \x01(\v2\x11.farm.v1.VariableR\bvariable\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"7\n" +
@@ -13064,7 +13219,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 149)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 150)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                // 0: farm.v1.Code
 	(Ending)(0),              // 1: farm.v1.Ending
@@ -13166,57 +13321,58 @@ var file_farm_proto_goTypes = []any{
 	(*Hello)(nil),            // 97: farm.v1.Hello
 	(*AttemptRef)(nil),       // 98: farm.v1.AttemptRef
 	(*Complete)(nil),         // 99: farm.v1.Complete
-	(*Item)(nil),             // 100: farm.v1.Item
-	(*Manifest)(nil),         // 101: farm.v1.Manifest
-	(*OfferParts)(nil),       // 102: farm.v1.OfferParts
-	(*PartsNeeded)(nil),      // 103: farm.v1.PartsNeeded
-	(*PutParts)(nil),         // 104: farm.v1.PutParts
-	(*PartsKept)(nil),        // 105: farm.v1.PartsKept
-	(*GetParts)(nil),         // 106: farm.v1.GetParts
-	(*PartsFound)(nil),       // 107: farm.v1.PartsFound
-	(*ToWorker)(nil),         // 108: farm.v1.ToWorker
-	(*Instruction)(nil),      // 109: farm.v1.Instruction
-	(*Welcome)(nil),          // 110: farm.v1.Welcome
-	(*Assign)(nil),           // 111: farm.v1.Assign
-	(*Dependency)(nil),       // 112: farm.v1.Dependency
-	(*Load)(nil),             // 113: farm.v1.Load
-	(*Shared)(nil),           // 114: farm.v1.Shared
-	(*SharedNamespace)(nil),  // 115: farm.v1.SharedNamespace
-	(*Stamp)(nil),            // 116: farm.v1.Stamp
-	(*Access)(nil),           // 117: farm.v1.Access
-	(*NamespaceDelta)(nil),   // 118: farm.v1.NamespaceDelta
-	(*Commit)(nil),           // 119: farm.v1.Commit
-	(*ReadVariables)(nil),    // 120: farm.v1.ReadVariables
-	(*VariableList)(nil),     // 121: farm.v1.VariableList
-	(*VariableOrError)(nil),  // 122: farm.v1.VariableOrError
-	(*NodeStart)(nil),        // 123: farm.v1.NodeStart
-	(*InfoRequest)(nil),      // 124: farm.v1.InfoRequest
-	(*JoinRequest)(nil),      // 125: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),  // 126: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),    // 127: farm.v1.RemoveRequest
-	(*JoinReply)(nil),        // 128: farm.v1.JoinReply
-	(*TrustRequest)(nil),     // 129: farm.v1.TrustRequest
-	(*TrustReply)(nil),       // 130: farm.v1.TrustReply
-	(*Security)(nil),         // 131: farm.v1.Security
-	(*Token)(nil),            // 132: farm.v1.Token
-	(*CreateToken)(nil),      // 133: farm.v1.CreateToken
-	(*ListTokens)(nil),       // 134: farm.v1.ListTokens
-	(*TokenList)(nil),        // 135: farm.v1.TokenList
-	(*RemoveToken)(nil),      // 136: farm.v1.RemoveToken
-	(*ReadAudit)(nil),        // 137: farm.v1.ReadAudit
-	(*AuditList)(nil),        // 138: farm.v1.AuditList
-	(*AuditEvent)(nil),       // 139: farm.v1.AuditEvent
-	(*SecureFarm)(nil),       // 140: farm.v1.SecureFarm
-	(*RequireTokens)(nil),    // 141: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),  // 142: farm.v1.RotateAuthority
-	(*Enroll)(nil),           // 143: farm.v1.Enroll
-	(*BackupRequest)(nil),    // 144: farm.v1.BackupRequest
-	(*BackupData)(nil),       // 145: farm.v1.BackupData
-	nil,                      // 146: farm.v1.Work.ArgsEntry
-	nil,                      // 147: farm.v1.Work.FilesEntry
-	nil,                      // 148: farm.v1.JobSpec.FilesEntry
-	nil,                      // 149: farm.v1.Overview.TasksEntry
-	nil,                      // 150: farm.v1.TaskWork.FilesEntry
+	(*Condition)(nil),        // 100: farm.v1.Condition
+	(*Item)(nil),             // 101: farm.v1.Item
+	(*Manifest)(nil),         // 102: farm.v1.Manifest
+	(*OfferParts)(nil),       // 103: farm.v1.OfferParts
+	(*PartsNeeded)(nil),      // 104: farm.v1.PartsNeeded
+	(*PutParts)(nil),         // 105: farm.v1.PutParts
+	(*PartsKept)(nil),        // 106: farm.v1.PartsKept
+	(*GetParts)(nil),         // 107: farm.v1.GetParts
+	(*PartsFound)(nil),       // 108: farm.v1.PartsFound
+	(*ToWorker)(nil),         // 109: farm.v1.ToWorker
+	(*Instruction)(nil),      // 110: farm.v1.Instruction
+	(*Welcome)(nil),          // 111: farm.v1.Welcome
+	(*Assign)(nil),           // 112: farm.v1.Assign
+	(*Dependency)(nil),       // 113: farm.v1.Dependency
+	(*Load)(nil),             // 114: farm.v1.Load
+	(*Shared)(nil),           // 115: farm.v1.Shared
+	(*SharedNamespace)(nil),  // 116: farm.v1.SharedNamespace
+	(*Stamp)(nil),            // 117: farm.v1.Stamp
+	(*Access)(nil),           // 118: farm.v1.Access
+	(*NamespaceDelta)(nil),   // 119: farm.v1.NamespaceDelta
+	(*Commit)(nil),           // 120: farm.v1.Commit
+	(*ReadVariables)(nil),    // 121: farm.v1.ReadVariables
+	(*VariableList)(nil),     // 122: farm.v1.VariableList
+	(*VariableOrError)(nil),  // 123: farm.v1.VariableOrError
+	(*NodeStart)(nil),        // 124: farm.v1.NodeStart
+	(*InfoRequest)(nil),      // 125: farm.v1.InfoRequest
+	(*JoinRequest)(nil),      // 126: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),  // 127: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),    // 128: farm.v1.RemoveRequest
+	(*JoinReply)(nil),        // 129: farm.v1.JoinReply
+	(*TrustRequest)(nil),     // 130: farm.v1.TrustRequest
+	(*TrustReply)(nil),       // 131: farm.v1.TrustReply
+	(*Security)(nil),         // 132: farm.v1.Security
+	(*Token)(nil),            // 133: farm.v1.Token
+	(*CreateToken)(nil),      // 134: farm.v1.CreateToken
+	(*ListTokens)(nil),       // 135: farm.v1.ListTokens
+	(*TokenList)(nil),        // 136: farm.v1.TokenList
+	(*RemoveToken)(nil),      // 137: farm.v1.RemoveToken
+	(*ReadAudit)(nil),        // 138: farm.v1.ReadAudit
+	(*AuditList)(nil),        // 139: farm.v1.AuditList
+	(*AuditEvent)(nil),       // 140: farm.v1.AuditEvent
+	(*SecureFarm)(nil),       // 141: farm.v1.SecureFarm
+	(*RequireTokens)(nil),    // 142: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),  // 143: farm.v1.RotateAuthority
+	(*Enroll)(nil),           // 144: farm.v1.Enroll
+	(*BackupRequest)(nil),    // 145: farm.v1.BackupRequest
+	(*BackupData)(nil),       // 146: farm.v1.BackupData
+	nil,                      // 147: farm.v1.Work.ArgsEntry
+	nil,                      // 148: farm.v1.Work.FilesEntry
+	nil,                      // 149: farm.v1.JobSpec.FilesEntry
+	nil,                      // 150: farm.v1.Overview.TasksEntry
+	nil,                      // 151: farm.v1.TaskWork.FilesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -13242,8 +13398,8 @@ var file_farm_proto_depIdxs = []int32{
 	38,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	39,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	40,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	120, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	119, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	121, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	120, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	41,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	43,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	44,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -13262,14 +13418,14 @@ var file_farm_proto_depIdxs = []int32{
 	19,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
 	50,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	11,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	133, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	134, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	136, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	137, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	140, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	141, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	142, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	143, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	134, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	135, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	137, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	138, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	141, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	142, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	143, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	144, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	87,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	6,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
 	51,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -13279,7 +13435,7 @@ var file_farm_proto_depIdxs = []int32{
 	69,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
 	71,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
 	75,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	121, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	122, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	76,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	77,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	78,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -13292,13 +13448,13 @@ var file_farm_proto_depIdxs = []int32{
 	15,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	90,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	12,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	131, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
-	135, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	138, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	132, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
+	136, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	139, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 76: farm.v1.Error.code:type_name -> farm.v1.Code
-	146, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	147, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	32,  // 78: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	147, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	148, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	7,   // 80: farm.v1.Submit.work:type_name -> farm.v1.Work
 	20,  // 81: farm.v1.Submit.unique:type_name -> farm.v1.Unique
 	13,  // 82: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
@@ -13312,51 +13468,51 @@ var file_farm_proto_depIdxs = []int32{
 	23,  // 90: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	23,  // 91: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	26,  // 92: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	101, // 93: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	100, // 94: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	102, // 93: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	101, // 94: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	42,  // 95: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	148, // 96: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	149, // 96: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	53,  // 97: farm.v1.Task.error:type_name -> farm.v1.TaskError
 	55,  // 98: farm.v1.Task.failed:type_name -> farm.v1.InputError
 	55,  // 99: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	101, // 100: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	101, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	102, // 100: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	102, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
 	94,  // 102: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	52,  // 103: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	53,  // 104: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
 	53,  // 105: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
 	55,  // 106: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
 	55,  // 107: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	101, // 108: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	102, // 108: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
 	53,  // 109: farm.v1.InputError.error:type_name -> farm.v1.TaskError
 	57,  // 110: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
 	53,  // 111: farm.v1.Failure.error:type_name -> farm.v1.TaskError
 	51,  // 112: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
 	30,  // 113: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	149, // 114: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	150, // 114: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	62,  // 115: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	63,  // 116: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	64,  // 117: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
 	63,  // 118: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
 	67,  // 119: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	7,   // 120: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	150, // 121: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	151, // 121: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
 	72,  // 122: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	73,  // 123: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	101, // 124: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	102, // 124: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
 	77,  // 125: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
 	80,  // 126: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
 	81,  // 127: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	100, // 128: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	101, // 128: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	79,  // 129: farm.v1.History.versions:type_name -> farm.v1.Version
 	82,  // 130: farm.v1.JobList.jobs:type_name -> farm.v1.Job
 	88,  // 131: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	90,  // 132: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	25,  // 133: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	131, // 134: farm.v1.Status.security:type_name -> farm.v1.Security
+	132, // 134: farm.v1.Status.security:type_name -> farm.v1.Security
 	85,  // 135: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	89,  // 136: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	123, // 137: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	124, // 137: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	86,  // 138: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	93,  // 139: farm.v1.Event.output:type_name -> farm.v1.Output
 	94,  // 140: farm.v1.Event.progress:type_name -> farm.v1.Progress
@@ -13371,81 +13527,82 @@ var file_farm_proto_depIdxs = []int32{
 	98,  // 149: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
 	98,  // 150: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
 	1,   // 151: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	100, // 152: farm.v1.Complete.put:type_name -> farm.v1.Item
+	101, // 152: farm.v1.Complete.put:type_name -> farm.v1.Item
 	54,  // 153: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
 	8,   // 154: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	117, // 155: farm.v1.Complete.access:type_name -> farm.v1.Access
-	101, // 156: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	101, // 157: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 158: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 159: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 160: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	109, // 161: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	110, // 162: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	111, // 163: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	98,  // 164: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	98,  // 165: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	98,  // 166: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	98,  // 167: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	42,  // 168: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	113, // 169: farm.v1.Assign.load:type_name -> farm.v1.Load
-	114, // 170: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	101, // 171: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	112, // 172: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	101, // 173: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	100, // 174: farm.v1.Load.items:type_name -> farm.v1.Item
-	115, // 175: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	116, // 176: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	100, // 177: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	116, // 178: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	118, // 179: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 180: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	100, // 181: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	117, // 182: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 183: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	116, // 184: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	116, // 185: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	122, // 186: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 187: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 188: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	123, // 189: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	123, // 190: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 191: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	132, // 192: farm.v1.Security.token:type_name -> farm.v1.Token
-	132, // 193: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	132, // 194: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	139, // 195: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 196: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 197: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 198: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	144, // 199: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 200: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	102, // 201: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	104, // 202: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	106, // 203: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	124, // 204: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	125, // 205: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	127, // 206: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	126, // 207: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	129, // 208: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 209: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 210: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 211: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	145, // 212: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	108, // 213: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	103, // 214: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	105, // 215: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	107, // 216: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 217: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	128, // 218: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	128, // 219: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	128, // 220: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	130, // 221: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	209, // [209:222] is the sub-list for method output_type
-	196, // [196:209] is the sub-list for method input_type
-	196, // [196:196] is the sub-list for extension type_name
-	196, // [196:196] is the sub-list for extension extendee
-	0,   // [0:196] is the sub-list for field type_name
+	118, // 155: farm.v1.Complete.access:type_name -> farm.v1.Access
+	100, // 156: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	102, // 157: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	102, // 158: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 159: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 160: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 161: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	110, // 162: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	111, // 163: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	112, // 164: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	98,  // 165: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	98,  // 166: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	98,  // 167: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	98,  // 168: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	42,  // 169: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	114, // 170: farm.v1.Assign.load:type_name -> farm.v1.Load
+	115, // 171: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	102, // 172: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	113, // 173: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	102, // 174: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	101, // 175: farm.v1.Load.items:type_name -> farm.v1.Item
+	116, // 176: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	117, // 177: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	101, // 178: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	117, // 179: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	119, // 180: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 181: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	101, // 182: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	118, // 183: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 184: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	117, // 185: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	117, // 186: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	123, // 187: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 188: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 189: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	124, // 190: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	124, // 191: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 192: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	133, // 193: farm.v1.Security.token:type_name -> farm.v1.Token
+	133, // 194: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	133, // 195: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	140, // 196: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 197: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 198: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 199: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	145, // 200: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 201: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	103, // 202: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	105, // 203: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	107, // 204: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	125, // 205: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	126, // 206: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	128, // 207: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	127, // 208: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	130, // 209: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 210: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 211: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 212: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	146, // 213: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	109, // 214: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	104, // 215: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	106, // 216: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	108, // 217: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 218: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	129, // 219: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	129, // 220: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	129, // 221: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	131, // 222: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	210, // [210:223] is the sub-list for method output_type
+	197, // [197:210] is the sub-list for method input_type
+	197, // [197:197] is the sub-list for extension type_name
+	197, // [197:197] is the sub-list for extension extendee
+	0,   // [0:197] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -13538,7 +13695,7 @@ func file_farm_proto_init() {
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[107].OneofWrappers = []any{
+	file_farm_proto_msgTypes[108].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -13547,14 +13704,14 @@ func file_farm_proto_init() {
 		(*Instruction_Forget)(nil),
 		(*Instruction_Missing)(nil),
 	}
-	file_farm_proto_msgTypes[122].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[123].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   149,
+			NumMessages:   150,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -4,7 +4,10 @@ package coord
 type Mailbox[T any] struct{ Messages []T }
 
 // Put adds a message.
-func (m *Mailbox[T]) Put(message T) { m.Messages = append(m.Messages, message) }
+func (m *Mailbox[T]) Put(message T) {
+	m.Messages = append(m.Messages, message)
+	notePut()
+}
 
 // Take waits for a message, and removes and returns the oldest one.
 func (m *Mailbox[T]) Take() T {
@@ -28,12 +31,14 @@ type Channel[T any] struct {
 	Closed   bool
 }
 
+func (c *Channel[T]) full() bool { return len(c.Values) >= max(c.Capacity, 1) }
+
 // Send waits for room and adds a value. It panics if the channel is closed.
 func (c *Channel[T]) Send(value T) {
 	if c.Closed {
 		panic("coord: send on a closed channel")
 	}
-	wait(len(c.Values) < max(c.Capacity, 1))
+	waitForRoom(!c.full())
 	c.Values = append(c.Values, value)
 }
 
@@ -47,8 +52,12 @@ func (c *Channel[T]) Receive() (value T, ok bool) {
 	return takeFirst(&c.Values), true
 }
 
-// Close marks the end of the values.
-func (c *Channel[T]) Close() { c.Closed = true }
+// Close marks the end of the values. In a message, it takes effect after the earlier messages of the
+// same sender that wait for room.
+func (c *Channel[T]) Close() {
+	c.Closed = true
+	noteClose(c.full())
+}
 
 // Barrier lets a number of parties work in rounds. Each party calls Arrive at the end of a task, and
 // Wait at the beginning of its next one.

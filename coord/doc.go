@@ -26,3 +26,9 @@ func wait(cond bool) {
 		panic("coord: only cells can wait")
 	}
 }
+
+// In cells, these functions also tell the scheduler how a task uses a mailbox or a channel.
+
+func waitForRoom(room bool) { wait(room) }
+func notePut()              {}
+func noteClose(bool)        {}

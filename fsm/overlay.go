@@ -12,6 +12,7 @@ type overlay struct {
 	store   *store
 	current *generation // changed since the last freeze
 	frozen  *generation // being written to the store; nil if nothing is
+	past    *past       // earlier values for pinned log indexes; nil without any
 }
 
 // generation is a set of changed records.
@@ -154,11 +155,15 @@ func (o *overlay) Put(key string, value []byte) {
 	if value == nil {
 		value = []byte{}
 	}
+	o.remember(key)
 	o.current.put(key, value)
 }
 
 // Delete implements scheduler.Records.
-func (o *overlay) Delete(key string) { o.current.put(key, nil) }
+func (o *overlay) Delete(key string) {
+	o.remember(key)
+	o.current.put(key, nil)
+}
 
 // Scan implements scheduler.Records. fn must not change records.
 func (o *overlay) Scan(prefix, from string, fn func(key string, value []byte) bool) {

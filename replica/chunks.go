@@ -76,9 +76,9 @@ func (n *service) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, er
 	size, missing := 0, false
 	for len(hashes) > 0 && size < transfer.MessageBytes {
 		k := min(len(hashes), chunksPerRead)
-		n.fsm.View(func(s *scheduler.State) {
+		n.fsm.View(func(*scheduler.State) {
 			for _, h := range hashes[:k] {
-				b := s.Part(h)
+				b := n.fsm.Part(h)
 				missing = missing || b == nil
 				size += len(b)
 				r.Parts = append(r.Parts, b)
@@ -205,9 +205,9 @@ func (p workerChunks) Get(ctx context.Context, hashes []chunk.Hash, have func(ch
 func (n *service) readChunks(hashes []chunk.Hash, have func(chunk.Hash, []byte)) {
 	for len(hashes) > 0 {
 		k := min(len(hashes), chunksPerRead)
-		n.fsm.View(func(s *scheduler.State) {
+		n.fsm.View(func(*scheduler.State) {
 			for _, h := range hashes[:k] {
-				have(h, s.Part(h))
+				have(h, n.fsm.Part(h))
 			}
 		})
 		hashes = hashes[k:]

@@ -25,6 +25,10 @@ const MaxCommitSets = 4_096
 
 // commitSets answers the call that ends a client's transaction.
 func (n *service) commitSets(c *call, q *api.Commit) {
+	if len(q.GetReserve()) > 0 {
+		n.reserve(c, q)
+		return
+	}
 	task, err := n.planCommit(c.By, q)
 	if err != nil { // a refusal is final only if an earlier try of this call has not reached the log
 		ctx, cancel := context.WithTimeout(n.ctx, HoldTime)
@@ -36,7 +40,7 @@ func (n *service) commitSets(c *call, q *api.Commit) {
 	repeated := false
 	n.fsm.View(func(s *scheduler.State) {
 		t := s.Task(q.GetId())
-		repeated = t != nil && t.Kind == scheduler.Commit && t.By == c.By
+		repeated = t != nil && t.Kind == scheduler.Commit && t.By == c.By && !t.Reserves()
 	})
 	switch {
 	case repeated:
@@ -46,7 +50,13 @@ func (n *service) commitSets(c *call, q *api.Commit) {
 	case err != nil:
 		n.retry(c, err)
 	default:
-		n.submitAndWait(c, task, func(t *scheduler.TaskRecord) { c.task(apiconv.Task(t)) })
+		n.submitAndWait(c, task, func(t *scheduler.TaskRecord) {
+			if t.Reserves() {
+				c.fail(api.Code_CONFLICT, "the reservation ended before the commit arrived")
+				return
+			}
+			c.task(apiconv.Task(t))
+		})
 	}
 }
 
@@ -95,13 +105,21 @@ func (n *service) planAccess(a *api.Access, tokens ...string) (*api.Access, erro
 
 // checkStamps returns errChanged if a stamp is outdated, and a refusal if a token does not apply to it.
 func checkStamps(s *scheduler.State, stamps []*api.Stamp, tokens ...string) error {
+	if err := checkRights(s, stamps, tokens...); err != nil {
+		return err
+	}
+	if s.Outdated(apiconv.Stamps(stamps)) != "" {
+		return errChanged
+	}
+	return nil
+}
+
+// checkRights returns a refusal if a token does not apply to the namespace of a stamp.
+func checkRights(s *scheduler.State, stamps []*api.Stamp, tokens ...string) error {
 	for _, x := range stamps {
 		if e := checkNamespace(s, x.Namespace, tokens...); e != nil {
 			return &transfer.RefusedError{Err: e}
 		}
-	}
-	if s.Outdated(apiconv.Stamps(stamps)) != "" {
-		return errChanged
 	}
 	return nil
 }
@@ -163,10 +181,13 @@ func (n *service) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int
 // prepareReport returns a report in the form for the log: it plans the sets of a handler, and turns
 // a report that the farm cannot take into a failure.
 func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
+	n := x.d.n
+	if c.Condition != nil && (x.HasHandlers() || n.level() < scheduler.Conditions) {
+		c.Condition = nil
+	}
 	if !apiconv.ReportCommunicates(c) {
 		return c, nil
 	}
-	n := x.d.n
 	var refusal error
 	var owner string
 	n.fsm.View(func(s *scheduler.State) {
@@ -175,6 +196,10 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 			refusal = apiconv.ErrNoTransactions
 		case len(c.Access.GetWrites()) > 0 && apiconv.OnlyAccessesVariable(t):
 			refusal = errors.New("a method that converts JSON cannot change namespaces")
+		case c.Access != nil && apiconv.ReadAt(t) != 0:
+			if c.Access.Writes, c.Submits = nil, nil; c.Ending != api.Ending_SUCCESS {
+				refusal = errors.New("a task that reads an earlier version cannot wait or run again")
+			}
 		case t != nil:
 			owner = t.By
 		}

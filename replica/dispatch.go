@@ -32,6 +32,7 @@ func newDispatcher(n *service) *dispatcher {
 	d := &dispatcher{n: n, roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)
 	d.roster.TraceOf = func(s *scheduler.State, t *scheduler.TaskRecord) string { return n.observer.Tracer.RunSpan(s, t) }
+	d.roster.Pinned = func(index uint64, names []string) *scheduler.State { return n.fsm.Pinned(index, names) }
 	return d
 }
 

@@ -16,35 +16,36 @@ const maxReadBytes = 4 << 20
 // largeValueCost is added for each large value, because the log waits while its first chunk is read.
 const largeValueCost = 16 << 10
 
+// pinnedReads is the level from which nodes pin log indexes. An older leader would ignore Work.ReadAt.
+const pinnedReads = 3
+
 // readVariables answers with variables of one log index.
 func (n *service) readVariables(c *call, q *api.ReadVariables) {
 	if len(q.GetKeys()) > api.MaxReadVariables || len(q.GetUnchanged()) > scheduler.MaxNamespaces {
 		c.fail(api.Code_LIMIT, "one request can read %d variables and check %d namespaces", api.MaxReadVariables, scheduler.MaxNamespaces)
 		return
 	}
+	var pinned uint64
+	if q.GetPin() && n.level() >= pinnedReads {
+		pinned = n.fsm.Pin()
+	}
 	out, err := &api.VariableList{}, n.ctx.Err()
-	n.fsm.ViewAt(func(s *scheduler.State, index uint64) {
-		if err = checkStamps(s, q.GetUnchanged(), c.By); err != nil {
+	n.fsm.ViewAt(func(now *scheduler.State, index uint64) {
+		s := now
+		if out.Index = index; pinned != 0 {
+			s, out.Index, out.Pinned = n.fsm.Pinned(pinned, namesOf(q)), pinned, true
+		}
+		if err = checkRights(now, q.GetUnchanged(), c.By); err != nil {
 			return
 		}
-		out.Index = index
-		size := 0
-		for _, k := range q.GetKeys() {
-			stamp, r := &api.Stamp{}, &api.VariableOrError{Error: checkNamespace(s, k.Namespace, c.By)}
-			if r.Error == nil {
-				stamp = apiconv.Stamp(s, k.Namespace)
-			}
-			if out.Stamps = append(out.Stamps, stamp); size > maxReadBytes {
-				continue
-			}
-			if r.Error == nil {
-				r.Variable, r.Error = encodedVariable(s, k)
-			}
-			out.Values, size = append(out.Values, r), size+proto.Size(r)
-			if r.Variable.GetParts() != nil {
-				size += largeValueCost
-			}
+		if (s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "") && q.GetAt() != 0 {
+			s, out.Index, out.Pinned = n.fsm.Pinned(q.At, namesOf(q)), q.At, true
 		}
+		if s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "" {
+			err = errChanged
+			return
+		}
+		addVariables(out, s, q.GetKeys(), func(name string) *api.Error { return checkNamespace(now, name, c.By) })
 	})
 	switch {
 	case errors.Is(err, errChanged):
@@ -53,5 +54,38 @@ func (n *service) readVariables(c *call, q *api.ReadVariables) {
 		n.retry(c, err)
 	default:
 		c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Variables{Variables: out}})
+	}
+}
+
+// namesOf returns the namespaces that a request reads or checks.
+func namesOf(q *api.ReadVariables) (names []string) {
+	for _, k := range q.GetKeys() {
+		names = append(names, k.Namespace)
+	}
+	for _, stamp := range q.GetUnchanged() {
+		names = append(names, stamp.Namespace)
+	}
+	return names
+}
+
+// addVariables adds the stamps of all keys to an answer, and as many values as fit. check returns the
+// reason why the caller cannot read a namespace.
+func addVariables(out *api.VariableList, s *scheduler.State, keys []*api.GetKey, check func(name string) *api.Error) {
+	size := 0
+	for _, k := range keys {
+		stamp, r := &api.Stamp{}, &api.VariableOrError{Error: check(k.Namespace)}
+		if r.Error == nil {
+			stamp = apiconv.Stamp(s, k.Namespace)
+		}
+		if out.Stamps = append(out.Stamps, stamp); size > maxReadBytes {
+			continue
+		}
+		if r.Error == nil {
+			r.Variable, r.Error = encodedVariable(s, k)
+		}
+		out.Values, size = append(out.Values, r), size+proto.Size(r)
+		if r.Variable.GetParts() != nil {
+			size += largeValueCost
+		}
 	}
 }

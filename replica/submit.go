@@ -21,6 +21,7 @@ func (n *service) submit(c *call, s *api.Submit) {
 	if s.Job != "" {
 		n.fsm.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })
 	}
+	n.addWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
 	if s.Wait {
 		n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { c.task(apiconv.Task(t)) })

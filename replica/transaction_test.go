@@ -223,7 +223,7 @@ func testUpdateMistakes(x teller) {
 	}
 	x.fails(set("m1", 1, context.Canceled), context.Canceled, "")
 	x.fails(set("m1", "text", nil), tasks.ErrInvalid, "m1")
-	x.fails(set("a/b", 1, nil), tasks.ErrInvalid, "not a valid name")
+	x.fails(set("a/b", 1, nil), tasks.ErrInvalid, `"a/b"`)
 	x.fails(set("m2", strings.Repeat("x", tasks.MaxTxBytes), nil), tasks.ErrLimit, "use a cell")
 	x.fails(ended.Namespace("m0").Set("n", 1), tasks.ErrClosed, "over")
 	x.fails(x.Read(x.ctx, func(tx *tasks.Tx) error { return move(tx, "m0", "m1") }), tasks.ErrInvalid, "only read")

@@ -48,6 +48,8 @@ func (s *State) followUp() bool {
 	switch {
 	case len(s.blocked.changed) > 0:
 		s.wake(takeFirst(&s.blocked.changed))
+	case len(s.blocked.handOvers) > 0:
+		s.wakeNext(takeFirst(&s.blocked.handOvers))
 	case len(s.dependencies.ended) > 0:
 		s.updateDependents()
 	case len(s.workerless) > 0:

@@ -19,6 +19,9 @@ func (s *State) complete(c *Complete) Result {
 	var rerunBy string
 	if r.Code == OK {
 		if rerun, rerunBy, r = s.checkSharing(t, c); r.Code == OK && c.Status == Success && !rerun {
+			rerun, rerunBy, r = s.keepChannelOrder(t, c.Condition)
+		}
+		if r.Code == OK && c.Status == Success && !rerun {
 			children, r = s.submitsAllowed(t, c.Submits)
 		}
 		if r.Code != OK {
@@ -34,7 +37,7 @@ func (s *State) complete(c *Complete) Result {
 	s.placement.measure(s.placement.worker(t.Worker), c.Duration)
 	e := Effect{Kind: ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
 	if n != nil {
-		if c.Status == Success {
+		if c.Status == Success && !rerun {
 			s.change(n, t.ID, &c.Delta)
 		}
 		e.Version = n.Version
@@ -51,6 +54,7 @@ func (s *State) complete(c *Complete) Result {
 // endAttempt finishes a task after its report was accepted, or lets it try again.
 func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	s.observe().Reported(t, c)
+	s.dropCondition(t)
 	t.inputsDone = c.InputsDone
 	switch c.Status {
 	case Success:
@@ -256,6 +260,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	if t.State == Running {
 		s.unassign(t)
 	}
+	s.dropCondition(t)
 	s.dequeue(t)
 	s.removeDeadline(t)
 	s.placement.leaveBucket(t)

@@ -21,6 +21,7 @@ func (t *TaskRecord) Blocked() bool {
 type blockedTasks struct {
 	byNamespace map[string][]*TaskRecord // each list by TaskRecord.Order
 	changed     []string                 // changed namespaces whose tasks are still blocked
+	handOvers   []handOver               // likewise, see condition.go
 }
 
 // allows checks that a task can be blocked.
@@ -69,14 +70,22 @@ func (b *blockedTasks) noteChange(name string) {
 	}
 }
 
-// take removes and returns the tasks that wait for a namespace.
-func (b *blockedTasks) take(name string) []*TaskRecord {
-	list := b.byNamespace[name]
-	delete(b.byNamespace, name)
-	for _, t := range list {
+// take removes and returns the tasks of a namespace that it selects.
+func (b *blockedTasks) take(name string, selects func(*TaskRecord) bool) (taken []*TaskRecord) {
+	b.byNamespace[name] = slices.DeleteFunc(b.byNamespace[name], func(t *TaskRecord) bool {
+		selected := selects(t)
+		if selected {
+			taken = append(taken, t)
+		}
+		return selected
+	})
+	if len(b.byNamespace[name]) == 0 {
+		delete(b.byNamespace, name)
+	}
+	for _, t := range taken {
 		b.remove(t)
 	}
-	return list
+	return taken
 }
 
 // Numbers of tasks and namespaces that the search for a cycle examines.
@@ -131,6 +140,12 @@ func (t *TaskRecord) supplies(im Import) bool {
 // describeBlocked describes for people why a blocked task waits.
 func (s *State) describeBlocked(t *TaskRecord) string {
 	text := "a change of namespace " + someOf(t.Namespaces(), " or ")
+	switch c := t.condition(); {
+	case c.Closes:
+		return "earlier messages of its sender, which wait for room in a channel"
+	case c.Sent:
+		text += "; the task sends a message before it waits, but nobody gets that message until the task has ended, so no answer can come: wait for it in a second task"
+	}
 	if ids := s.Cycle(t); ids != nil {
 		slices.Sort(ids)
 		text += "; tasks " + someOf(ids, " and ") + " wait for each other"

@@ -28,6 +28,7 @@ type needsSet struct {
 	needs     []string
 	subqueues []*subqueue // one for each queue with such tasks
 	group     *workerGroup
+	served    bool // a worker of the group takes work, see stranded.go
 }
 
 // workerGroup is a set of workers that satisfy the same sets of needs.
@@ -300,6 +301,7 @@ func (p *placement) openNeedsSet(needs []string) *needsSet {
 		p.needsSets[key] = set
 		p.needsList = append(p.needsList, set)
 		p.joinGroup(set)
+		set.served = set.group.takesWork()
 	}
 	return set
 }

@@ -57,7 +57,8 @@ const (
 	cmdChangeMember    = 54
 	cmdAccessed        = 55 // Access, then the Complete to which it belongs
 	cmdConfirmBackup   = 66
-	cmdNewest          = cmdConfirmBackup
+	cmdConditioned     = 75 // Condition, then the Complete to which it belongs
+	cmdNewest          = cmdConditioned
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -130,6 +131,8 @@ type Complete struct {
 	LargeResult *chunk.Manifest
 	// Access has the reads and writes of a transaction, also those in its own namespace.
 	Access *Access
+	// Condition needs the level Conditions, unless it is zero.
+	Condition Condition
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -263,6 +266,9 @@ func (c *Cancel) AppendTo(b []byte) []byte { return wire.AppendString(append(b, 
 
 // AppendTo implements Command.
 func (c *Complete) AppendTo(b []byte) []byte {
+	if c.Condition != (Condition{}) {
+		b = c.Condition.append(append(b, cmdConditioned))
+	}
 	b = appendLargeResult(appendCount(b, c.InputsDone), c.LargeResult)
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
@@ -454,6 +460,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeLargeResult(r)
 	case cmdAccessed:
 		return decodeAccessed(r)
+	case cmdConditioned:
+		return decodeConditioned(r)
 	case cmdAs:
 		return readAs(r)
 	case cmdRaiseLevel:

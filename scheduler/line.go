@@ -20,12 +20,15 @@ func (s *State) openNamespace(name string) *NamespaceRecord {
 	return n
 }
 
+// holdsPlaces reports whether no task can pass t in its lines.
+func (t *TaskRecord) holdsPlaces() bool { return t.State == Running || t.Granted() }
+
 // compareInLine orders the tasks of a line.
 func compareInLine(a, b *TaskRecord) int {
 	switch {
-	case a.State == b.State:
+	case a.holdsPlaces() == b.holdsPlaces():
 		return compare(a.Order, b.Order)
-	case a.State == Running:
+	case a.holdsPlaces():
 		return -1
 	}
 	return 1
@@ -86,12 +89,16 @@ func (t *TaskRecord) placeNames() (names []string) {
 	return names
 }
 
-// takePlaces adds a queued transaction to its lines.
+// takePlaces adds a queued transaction to its lines, unless it is stranded.
 func (s *State) takePlaces(t *TaskRecord) {
 	for i, im := range t.Options.imports() {
 		t.Options.Sharing.Imports[i].absent = s.namespaces[im.Name] == nil
 	}
 	s.touch(t)
+	if t.stranded = s.strands(t); t.stranded {
+		s.dropCondition(t)
+		return
+	}
 	for _, name := range t.placeNames() {
 		n := s.openNamespace(name)
 		s.joinLine(n, t)
@@ -103,7 +110,10 @@ func (s *State) takePlaces(t *TaskRecord) {
 // leavePlaces removes a transaction from its lines. It must not be a candidate.
 func (s *State) leavePlaces(t *TaskRecord) {
 	places := t.places
-	t.places = nil
+	t.places, t.stranded = nil, false
+	if t.Granted() {
+		t.Options.Sharing.granted = false
+	}
 	for _, n := range places {
 		n.remove(t)
 	}
@@ -127,6 +137,8 @@ func (t *TaskRecord) behindIn() *NamespaceRecord {
 func (s *State) enqueueIfFirst(t *TaskRecord) {
 	switch {
 	case t.State != Queued || t.heapIndex >= 0 || t.behindIn() != nil:
+	case t.Reserves() && s.Level >= Reservations:
+		s.grant(t)
 	case t.Kind == Commit:
 		s.commits = append(s.commits, t)
 	default:

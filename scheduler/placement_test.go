@@ -154,7 +154,7 @@ func checkGroups(s *State) error {
 func checkReady(s *State) error {
 	want := 0
 	for _, t := range s.tasks {
-		if t.Home() == "" && t.State == Queued && !t.awaiting && !t.Blocked() && t.behindIn() == nil && !slices.Contains(s.delayed.items, t) {
+		if t.Home() == "" && t.State == Queued && !t.awaiting && !t.Blocked() && !t.stranded && !t.Granted() && t.behindIn() == nil && !slices.Contains(s.delayed.items, t) {
 			want++
 		}
 	}

@@ -165,7 +165,7 @@ func checkTasks(s *State) error {
 		if n != nil {
 			places += count(n.tasks, func(x *TaskRecord) bool { return x == t })
 		}
-		if t.awaiting || t.Blocked() || t.behindIn() != nil {
+		if t.awaiting || t.Blocked() || t.stranded || t.Granted() || t.behindIn() != nil {
 			places++
 		}
 		if n == nil || !s.inBackoff(t) {
@@ -219,7 +219,7 @@ func (h *history) checkNamespaces(s *State) error {
 	for name, n := range s.namespaces {
 		for i, t := range n.tasks {
 			onHolder := t.State == Running && !t.IsTransaction()
-			if onHolder != (i < n.running) || i > 0 && n.tasks[i-1].State == t.State && n.tasks[i-1].Order >= t.Order {
+			if onHolder != (i < n.running) || i > 0 && n.tasks[i-1].holdsPlaces() == t.holdsPlaces() && n.tasks[i-1].Order >= t.Order {
 				return fmt.Errorf("namespace %s: its queue is wrong at %d", name, i)
 			}
 			if onHolder && (t.Worker != n.Worker || t.Incarnation != n.Incarnation || t.Epoch != n.Epoch) {

@@ -87,6 +87,8 @@ func (s *State) forgetNodes() {
 	for _, w := range workers {
 		s.workerLost(&WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
 	}
+	s.placement.updateServed()
+	s.reviewPlaces()
 	var starts []string
 	s.rec.Scan(startKey(""), "", func(key string, _ []byte) bool {
 		starts = append(starts, key)

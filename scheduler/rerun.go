@@ -45,8 +45,12 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 // rerun ends an attempt without effect. The task is queued again, or blocked if no namespace is the
 // reason.
 func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
+	condition := c.Condition
 	if c.Status == Success { // for the observer
 		c = &Complete{Status: Incomplete, Duration: c.Duration, Access: c.Access}
+		condition = Condition{Closes: true} // the only reason to block it
+	} else {
+		condition.Closes = false
 	}
 	s.observe().Reported(t, c)
 	if t.Cancelling {
@@ -73,6 +77,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 		t.addImports(c.Access)
 	}
 	if by == "" {
+		s.setCondition(t, condition)
 		s.blocked.add(t)
 		s.assignCandidates() // before a queued change wakes t, which would overtake them each time
 		return
@@ -81,9 +86,23 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 	s.enqueue(t)
 }
 
-// wake queues the blocked tasks of a namespace that has changed.
+// wake queues the blocked tasks of a namespace that has changed. Of those with the same guard it
+// queues only the oldest.
 func (s *State) wake(name string) {
-	for _, t := range s.blocked.take(name) {
+	woken, previous := map[uint64]bool{}, uint64(0)
+	s.wakeIf(name, func(t *TaskRecord) bool {
+		guard := t.guardIn(name)
+		if guard != 0 && (guard == previous || woken[guard]) {
+			return false
+		}
+		woken[guard], previous = true, guard
+		return true
+	})
+}
+
+// wakeIf queues the blocked tasks of a namespace that it selects, the oldest first.
+func (s *State) wakeIf(name string, selects func(*TaskRecord) bool) {
+	for _, t := range s.blocked.take(name, selects) {
 		t.sharing().RerunBy = name
 		s.touch(t)
 		s.enqueue(t)

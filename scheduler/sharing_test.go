@@ -56,6 +56,10 @@ func (g *traffic) sharingCommand() Command {
 	case g.one(25):
 		g.ids++
 		return g.access(g.s.stamps(g.others(""))).CommitTask(fmt.Sprint("t", g.ids))
+	case g.s.Level == Transactions && g.one(100):
+		return &RaiseLevel{NewestLevel}
+	case g.s.Level >= Reservations && g.one(15):
+		return g.reservation()
 	case g.s.running > 0 && g.one(2):
 		c = g.complete()
 	default:
@@ -70,6 +74,20 @@ func (g *traffic) sharingCommand() Command {
 		g.addAccess(c)
 	}
 	return c
+}
+
+// reservation returns a command that creates, renews or completes a reservation.
+func (g *traffic) reservation() Command {
+	open := g.s.liveWhere((*TaskRecord).Reserves)
+	if len(open) == 0 || g.one(4) {
+		g.ids++
+		return Reserve(fmt.Sprint("t", g.ids), g.others(""))
+	}
+	t := open[g.rnd.IntN(len(open))]
+	if g.one(3) {
+		return Reserve(t.ID, t.Namespaces())
+	}
+	return g.access(g.s.stamps(t.Namespaces())).CommitTask(t.ID)
 }
 
 func (g *traffic) addImports(c *Submit) {
@@ -120,6 +138,12 @@ func (g *traffic) addAccess(c *Complete) {
 		c.Access = g.access(reads)
 	}
 	if g.one(2) {
+		c.Condition = Condition{Channel: g.one(2), Closes: g.one(2), Room: g.one(2), Sent: g.one(2)}
+		if in := g.rnd.IntN(4); in > 0 { // a guard names its namespace
+			c.Condition.Guard, c.Condition.GuardIn = uint64(2*in+g.rnd.IntN(2)), fmt.Sprint("n", in-1)
+		}
+	}
+	if g.one(2) {
 		c.Submits = nil
 	}
 	for _, child := range c.Submits {
@@ -164,6 +188,15 @@ func checkLines(s *State) error {
 		if t.IsTransaction() && !t.Blocked() && !t.awaiting && t.NotBefore <= s.Clock {
 			want = t.placeNames()
 		}
+		if s.Level >= strandedTransactions && t.State == Queued && t.Kind == Run && !hasLivingWorker(s, t) {
+			want = nil
+		}
+		if t.Granted() && t.behindIn() != nil {
+			return fmt.Errorf("a task has passed reservation %s", id)
+		}
+		if s.Level < Conditions && t.condition() != (Condition{}) {
+			return fmt.Errorf("task %s has a condition at level %d", id, s.Level)
+		}
 		for _, n := range t.places {
 			if is = append(is, n.Name); s.namespaces[n.Name] != n || !slices.Contains(n.tasks, t) {
 				return fmt.Errorf("task %s is missing in the line of %s", id, n.Name)
@@ -180,6 +213,10 @@ func checkLines(s *State) error {
 		}
 	}
 	return checkLineMembers(s)
+}
+
+func hasLivingWorker(s *State, t *TaskRecord) bool {
+	return slices.ContainsFunc(s.placement.workers, func(w *Worker) bool { return !w.Drain && w.Slots > 0 && w.fits(t.bucket.subqueue.needs.needs) })
 }
 
 func checkLineMembers(s *State) error {
@@ -206,7 +243,7 @@ func checkBlocked(s *State) error {
 			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), name, len(s.blocked.byNamespace[name]))
 		}
 	}
-	if len(want) != len(s.blocked.byNamespace) || len(s.blocked.changed)+len(s.commits) > 0 {
+	if len(want) != len(s.blocked.byNamespace) || len(s.blocked.changed)+len(s.blocked.handOvers)+len(s.commits) > 0 {
 		return fmt.Errorf("blocked tasks, changes or commits are left over")
 	}
 	return nil
@@ -223,14 +260,22 @@ func (s *State) blockedStamps() awaitedStamps {
 	return all
 }
 
-// check checks that the step has lost no wake-up.
+// check checks that the step has lost no wake-up. A task with a guard can stay blocked if another task
+// with that guard is on its way.
 func (all awaitedStamps) check(s *State) error {
 	for t, was := range all {
-		if t.Blocked() && !slices.Equal(was, s.stamps(t.Namespaces())) {
-			return fmt.Errorf("task %s is still blocked after a change", t.ID)
+		for _, stamp := range was {
+			if t.Blocked() && stamp != s.Stamp(stamp.Namespace) && !hasScout(s, t, stamp.Namespace) {
+				return fmt.Errorf("task %s is still blocked after a change", t.ID)
+			}
 		}
 	}
 	return nil
+}
+
+func hasScout(s *State, t *TaskRecord, name string) bool {
+	guard := t.guardIn(name)
+	return guard != 0 && len(s.liveWhere(func(o *TaskRecord) bool { return !o.Blocked() && o.condition().Guard == guard })) > 0
 }
 
 // ---- transcripts ----
@@ -271,6 +316,7 @@ func (p *player) addAccess(c *Complete) {
 	case p.f.has("incomplete") || p.f.list("lacks") != nil:
 		c.Status = Incomplete
 	}
+	c.Condition = Condition{uint64(p.f.number("guard", 0)), p.f.text("in", ""), p.f.has("channel"), p.f.has("closes"), p.f.has("room"), p.f.has("sent")}
 	if a := p.access(c.Task); len(a.Reads)+len(a.Writes) > 0 && !p.f.has("noaccess") {
 		c.Access = a
 	}

@@ -167,6 +167,7 @@ func Load(rec Records) (*State, error) {
 	each("K/", s.placement.loadKey)
 	each("w/", s.placement.loadWorker)
 	s.placement.rebuildGroups()
+	s.placement.updateServed()
 	each("n/", s.loadNamespace)
 	each(droppedKey, s.loadDropped)
 	each("j/", s.loadJob)
@@ -254,6 +255,9 @@ func (s *State) loadIntoNamespace(n *NamespaceRecord, t *TaskRecord) {
 
 // loadPlaces adds a transaction to its lines while the state is loaded.
 func (s *State) loadPlaces(t *TaskRecord) error {
+	if t.stranded = s.strands(t); t.stranded {
+		return nil
+	}
 	for _, name := range t.placeNames() {
 		n := s.namespaces[name]
 		if n == nil {

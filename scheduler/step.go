@@ -209,6 +209,7 @@ func (s *State) Step(c Command) Result {
 	}
 	if r.Code == OK {
 		s.auditCommand(c)
+		s.reviewPlacesAfter(c)
 	}
 	s.assignReady()
 	s.chunks.removeOrphans()

@@ -7,6 +7,9 @@ import (
 
 // submit creates a task for the token by.
 func (s *State) submit(c *Submit, by string) Result {
+	if c.Kind == Commit && s.continues(c, by) {
+		return s.continueReservation(s.tasks[c.ID], c.Body)
+	}
 	if t := s.Task(c.ID); t != nil {
 		return Result{Code: Duplicate, Order: t.Order}
 	}

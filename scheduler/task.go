@@ -96,7 +96,8 @@ type TaskRecord struct {
 	heapIndex     int     // position in the heap of delayed tasks or of its bucket; -1 if it is in none
 	bucket        *bucket // bucket for its turn; nil if it needs no worker
 
-	places []*NamespaceRecord // namespaces in whose lines a transaction stands
+	places   []*NamespaceRecord // namespaces in whose lines a transaction stands
+	stranded bool               // the transaction has left its lines for lack of a worker, see stranded.go
 }
 
 // Limits of a task. Step refuses more.

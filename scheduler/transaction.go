@@ -37,6 +37,9 @@ type Sharing struct {
 	Conflicts uint32   // attempts since the last wait whose reads were outdated
 	Blocked   bool     // the task waits until one of its namespaces changes, see blocked.go
 	RerunBy   string   // namespace that caused the newest rerun
+
+	condition Condition // of the last wait, see condition.go
+	granted   bool      // see reservation.go
 }
 
 func (x *Sharing) append(b []byte) []byte {
@@ -44,7 +47,11 @@ func (x *Sharing) append(b []byte) []byte {
 	for _, im := range x.Imports {
 		b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, im.Name), im.Written), im.absent)
 	}
-	return wire.AppendString(wire.AppendBool(wire.AppendUint(b, uint64(x.Conflicts)), x.Blocked), x.RerunBy)
+	b = wire.AppendString(wire.AppendBool(wire.AppendUint(b, uint64(x.Conflicts)), x.Blocked), x.RerunBy)
+	if x.granted || x.condition != (Condition{}) { // only from level 3
+		b = x.condition.append(wire.AppendBool(b, x.granted))
+	}
+	return b
 }
 
 func readSharing(r *wire.Reader) *Sharing {
@@ -53,6 +60,9 @@ func readSharing(r *wire.Reader) *Sharing {
 		x.Imports = append(x.Imports, Import{r.String(), r.Bool(), r.Bool()})
 	}
 	x.Conflicts, x.Blocked, x.RerunBy = uint32(r.Uint()), r.Bool(), r.String()
+	if len(r.Rest()) > 0 {
+		x.granted, x.condition = r.Bool(), readCondition(r)
+	}
 	return x
 }
 

@@ -34,6 +34,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	       [reads=NS,NS] [writes=NS,NS] [backoff=SECONDS] [within=SECONDS] [input=POSITION]
 //	read ID NS ...                      a client or handler reads namespaces; transactions read when they are assigned
 //	commit ID [writes=NS,NS]            submit the reads of ID with these writes
+//	reserve ID NS ...                   reserve namespaces for a commit, or renew the reservation
 //	line NS ...                         show the lines of namespaces
 //	complete ID [attempt=N] [worker=W] [inc=N] [epoch=N] [base=N] [took=MILLISECONDS]
 //	       [put=K:V] [parts=K:PART+PART] [del=K] [fail=CAUSE] [wrong=CAUSE] [stopped] [snooze=SECONDS] [out=BYTES]
@@ -41,6 +42,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	       [submits=ID@JOB:NS,ID] [kind=N]  submitted tasks; an ID that begins with '/' is
 //	       appended to the ID of the task
 //	       [writes=NS,NS] [lacks=NS,NS] [incomplete] [blocked] [noaccess]   a write sets item "by" to ID
+//	       [guard=N] [in=NS] [channel] [closes] [room] [sent]   the fields of Condition
 //	       By default, the report is of the current attempt.
 //	return WORKER ID[/ATTEMPT] ...
 //	cancel ID, retry ID, discard ID
@@ -242,6 +244,8 @@ func (p *player) command() Command {
 		return p.complete(name)
 	case "commit":
 		return p.access(name).CommitTask(name)
+	case "reserve":
+		return Reserve(name, f.words[2:])
 	case "return":
 		return &Return{Worker: name, Incarnation: inc, Attempts: p.attempts(f.words[2:])}
 	case "cancel":

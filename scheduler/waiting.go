@@ -15,6 +15,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return ""
 	case t.Blocked():
 		return s.describeBlocked(t)
+	case t.Granted():
+		return "the commit of its client, for which it holds its namespaces"
 	case t.awaiting:
 		return describeAwaited(t.Awaits())
 	case s.inBackoff(t):

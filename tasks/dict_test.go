@@ -55,6 +55,14 @@ func (d *dictFarm) answer(n *fakeNode, st *fakeStream, c *api.Call) *api.Reply {
 			return failure(api.Code_NOT_FOUND, "no variable")
 		}
 		return &api.Reply{Result: &api.Reply_Variable{Variable: &api.Variable{Json: []byte(v), Type: "T"}}}
+	case *api.Call_GetNamespace:
+		version := uint64(0)
+		for _, set := range d.sets {
+			if strings.HasPrefix(set, op.GetNamespace.Name+".") {
+				version++
+			}
+		}
+		return &api.Reply{Result: &api.Reply_Namespace{Namespace: &api.Namespace{Name: op.GetNamespace.Name, Version: version}}}
 	case *api.Call_Delete:
 		delete(d.vars[op.Delete.Namespace], op.Delete.Key)
 		return done(op.Delete.Id)

@@ -65,7 +65,7 @@ func (r *runner) execute(e *executor, a *assignment) {
 	defer func() {
 		if a != nil { // the handler has ended the goroutine
 			go func() {
-				r.lastFailure(a, out.err)
+				r.lastFailure(a, out)
 				r.execute(e, r.handlerEnded(e, a, out))
 			}()
 		}
@@ -79,16 +79,16 @@ func (r *runner) execute(e *executor, a *assignment) {
 		}
 		out = outcome{}
 		callHandler(a, &out)
-		r.lastFailure(a, out.err)
+		r.lastFailure(a, out)
 		a = r.handlerEnded(e, a, out)
 	}
 }
 
-// lastFailure calls the function from OnLastFailure if the attempt failed with err and farm will
+// lastFailure calls the function from OnLastFailure if the attempt has failed and farm will
 // not retry the task.
-func (r *runner) lastFailure(a *assignment, err error) {
+func (r *runner) lastFailure(a *assignment, out outcome) {
 	fn := a.handler.lastFailure
-	if fn == nil || err == nil || !r.finalFailure(a, err) {
+	if fn == nil || out.err == nil || !r.finalFailure(a, out) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(a.ctx), r.options.Grace)
@@ -98,19 +98,30 @@ func (r *runner) lastFailure(a *assignment, err error) {
 			r.log.Error("a function of OnLastFailure panicked", "task", a.Task, "handler", a.visible.Handler, "panic", p)
 		}
 	}()
-	fn(ctx, a.input, err)
+	fn(ctx, a.input, out.err)
 }
 
-// finalFailure reports whether the task fails for good if the attempt ends with err.
-func (r *runner) finalFailure(a *assignment, err error) bool {
+// settledFailure is a failure that the function from OnLastFailure has got.
+type settledFailure struct {
+	outcome
+	cause error // assignment.cause at that time
+}
+
+// finalFailure reports whether the task fails for good with this outcome. If so, the outcome is
+// settled: no later conflict, drain or cancellation changes it.
+func (r *runner) finalFailure(a *assignment, out outcome) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := outcome{err: err}
 	switch {
 	case a.State == attempts.Removed, errors.Is(a.cause, ErrCancelled), errors.Is(a.cause, ErrDraining), errors.Is(a.cause, ErrLost), out.snoozed() != nil:
 		return false
+	case a.detached: // the worker has already reported a failure, after which a retry is possible
+		return a.visible.Last
+	case !a.visible.Last && out.ending(a) != api.Ending_PERMANENT, !a.visible.live.settleFailure():
+		return false
 	}
-	return a.visible.Last || out.ending(a) == api.Ending_PERMANENT
+	a.final = &settledFailure{out, a.cause}
+	return true
 }
 
 // release makes a goroutine idle. The caller must hold mu.

@@ -71,9 +71,10 @@ type assignment struct {
 	cause      error // reason why the worker ended the context; nil if it has not
 	handler    *handler
 	input      json.RawMessage
-	visible    *Attempt    // the attempt as the handler sees it
-	graceTimer *time.Timer // calls detach; nil until the context has ended
-	detached   bool        // the worker has stopped waiting, but the handler still runs
+	visible    *Attempt        // the attempt as the handler sees it
+	graceTimer *time.Timer     // calls detach; nil until the context has ended
+	detached   bool            // the worker has stopped waiting, but the handler still runs
+	final      *settledFailure // nil unless the task fails for good
 }
 
 // Cancel implements attempts.Execution.
@@ -273,6 +274,10 @@ func (r *runner) handlerEnded(e *executor, a *assignment, out outcome) (next *as
 func (r *runner) finish(a *assignment, out outcome) {
 	switch {
 	case a.State != attempts.Running: // the farm expects no report
+	case a.final != nil:
+		settled := *a
+		settled.cause = a.final.cause
+		r.tracker.Finish(a.Attempt, attempts.Report{Complete: a.final.report(&settled)}, time.Now())
 	case out.err != nil && (errors.Is(a.cause, ErrDraining) || errors.Is(a.cause, ErrLost)):
 		r.tracker.Return(a.Attempt)
 	default:

@@ -10,17 +10,21 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/nsimport"
 )
 
 // variableName identifies a variable.
 type variableName struct{ namespace, key string }
 
-// snapshot reads variables that all belong to one log index. The farm keeps nothing for it: each
-// further request checks that the namespaces of the earlier ones are unchanged.
+// snapshot reads variables that all belong to one log index. Each further request checks that the
+// namespaces of the earlier ones are unchanged. If they have changed, the node answers from the index
+// that it has pinned for the snapshot; without one, the snapshot is outdated.
 type snapshot struct {
 	c        *Client
 	stale    bool
-	mayHold  bool // the reader is a handler, whose task can hold the namespaces
+	mayHold  bool // the reader can hold the namespaces
+	pin      bool // ask the node to keep the index; that costs more, so first tries do not
+	pinned   bool // the node keeps it
 	index    uint64
 	stamps   map[string]*api.Stamp
 	values   map[variableName]*api.Reply
@@ -44,7 +48,7 @@ func (s *snapshot) load(ctx context.Context, key string, namespaces []string) er
 	for len(keys) > 0 {
 		batch := keys[:min(len(keys), api.MaxReadVariables)]
 		unchanged, advances := s.conditions(batch)
-		r, err := s.request(ctx, &api.ReadVariables{Keys: batch, Unchanged: unchanged})
+		r, err := s.request(ctx, &api.ReadVariables{Keys: batch, Unchanged: unchanged, Pin: s.pin && advances})
 		if err != nil {
 			return err
 		}
@@ -53,7 +57,7 @@ func (s *snapshot) load(ctx context.Context, key string, namespaces []string) er
 			return fmt.Errorf("%w: the node has answered with %d of %d variables", ErrInvalid, n, len(batch))
 		}
 		if advances {
-			s.index = list.Index
+			s.index, s.pinned = list.Index, list.Pinned
 		}
 		for _, stamp := range list.Stamps {
 			if stamp.Namespace != "" {
@@ -83,6 +87,9 @@ func (s *snapshot) conditions(keys []*api.GetKey) (unchanged []*api.Stamp, advan
 func (s *snapshot) reads() []*api.Stamp { return slices.Collect(maps.Values(s.stamps)) }
 
 func (s *snapshot) request(ctx context.Context, q *api.ReadVariables) (*api.Reply, error) {
+	if s.pinned {
+		q.At = s.index
+	}
 	r, err := s.c.conn.do(ctx, &api.Call{Stale: s.stale, Op: &api.Call_ReadVariables{ReadVariables: q}}, false)
 	if errors.Is(err, ErrConflict) {
 		s.outdated.Store(true)
@@ -104,32 +111,96 @@ func (s *snapshot) use(name variableName, fn func(*api.Reply) error) error {
 	return errOutdated
 }
 
-// checkCurrent returns errOutdated if a namespace has changed since the snapshot has read it.
-func (s *snapshot) checkCurrent(ctx context.Context, name string) error {
-	_, err := s.request(ctx, &api.ReadVariables{Unchanged: []*api.Stamp{s.stamps[name]}})
-	return err
+// evaluate runs a task that computes the JSON of a variable, whose name is its source. The result
+// belongs to the index of the snapshot.
+func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
+	check := &api.ReadVariables{Unchanged: []*api.Stamp{s.stamps[t.Namespace]}}
+	if s.mayHold || s.pinned { // a task in the namespace would wait for the reader, and sees only the present
+		t.Namespace, t.Source = "", fmt.Sprintf("import n %q; n.%s", nsimport.Prefix+t.Namespace, t.Source)
+	}
+	q, err := t.request(true)
+	if err != nil {
+		return nil, err
+	}
+	if s.pinned {
+		q.Work.ReadAt = s.index
+	}
+	r, err := s.c.conn.do(ctx, submitCall(ctx, q), true)
+	if err != nil {
+		return nil, err
+	}
+	info, err := s.c.awaitFinal(ctx, r.GetTask())
+	if s.pinned && err == nil || info == nil {
+		return info, err
+	}
+	if _, err := s.request(ctx, check); err != nil { // a change can also be the reason for a failure
+		return nil, err
+	}
+	return info, err
 }
 
-// snapshotTries is the number of tries to read a view at one log index.
+// snapshotTries is the number of tries to read a view at one moment.
 const snapshotTries = 5
 
-// eachValue is View.each for a function that reads the variable key. See View.Pull.
+var errKeptChanging = fmt.Errorf("%w: the namespaces kept changing, and the farm could not keep one version of them: read fewer or smaller values, or upgrade all nodes", ErrConflict)
+
+// eachValue is View.each for a function that reads the variable key. All values belong to one moment.
+// If that is impossible, the error is errKeptChanging.
 func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Namespace) error) error {
-	for range snapshotTries {
-		s := newSnapshot(v.c, v.stale)
+	for try := range snapshotTries {
+		s := newSnapshot(v.c, v.stale && try == 0) // only the leader runs tasks at a pinned index
+		s.pin = try > 0
 		err := s.load(ctx, key, v.names)
-		if errors.Is(err, ErrInvalid) { // the node does not know the call
-			break
+		outdated := s.outdated.Load
+		switch {
+		case errors.Is(err, ErrInvalid): // the node does not know the call
+			var changed bool
+			changed, err = v.eachUnchanged(ctx, fn)
+			outdated = func() bool { return changed }
+		case !outdated():
+			err = v.each(func(i int, n *Namespace) error {
+				if n.snapshot = s; err != nil {
+					return fmt.Errorf("get %s in %s: %w", key, n.name, err)
+				}
+				return fn(i, n)
+			})
 		}
-		err = v.each(func(i int, n *Namespace) error {
-			if n.snapshot = s; err != nil {
-				return fmt.Errorf("get %s in %s: %w", key, n.name, err)
-			}
-			return fn(i, n)
-		})
-		if !s.outdated.Load() {
+		if !outdated() {
 			return err
 		}
 	}
-	return v.each(fn)
+	if len(v.names) == 1 { // one read is one moment
+		return v.each(fn)
+	}
+	return v.each(func(_ int, n *Namespace) error { return fmt.Errorf("get %s in %s: %w", key, n.name, errKeptChanging) })
+}
+
+// eachUnchanged is View.each for nodes that read only one namespace at a time. The values belong to one
+// moment unless a namespace has changed between the start of the first read and the end of the last.
+func (v *View) eachUnchanged(ctx context.Context, fn func(i int, n *Namespace) error) (changed bool, err error) {
+	if len(v.names) == 1 {
+		return false, v.each(fn)
+	}
+	current := &View{c: v.c, names: v.names} // stale reads could go back in time
+	before, known := make([]*NamespaceInfo, len(v.names)), make([]error, len(v.names))
+	_ = current.each(func(i int, n *Namespace) error { // the next step reports the errors
+		before[i], known[i] = n.Show(ctx)
+		return nil
+	})
+	err = current.each(func(i int, n *Namespace) error {
+		if known[i] != nil {
+			return known[i]
+		}
+		return fn(i, n)
+	})
+	var differs atomic.Bool
+	_ = current.each(func(i int, n *Namespace) error {
+		if was := before[i]; was != nil {
+			if is, err := n.Show(ctx); err != nil || is.Version != was.Version || !is.Changed.Equal(was.Changed) {
+				differs.Store(true)
+			}
+		}
+		return nil
+	})
+	return differs.Load(), err
 }

@@ -36,6 +36,7 @@ type Tx struct {
 	sets     map[variableName]*api.SetKey
 	setBytes int
 	closed   bool
+	failed   bool // the attempt has failed for good, whatever its later reads find
 }
 
 func newTx(ctx context.Context, c *Client) *Tx {
@@ -46,31 +47,24 @@ func newTx(ctx context.Context, c *Client) *Tx {
 // Otherwise it calls fn again, until ctx ends. If fn returns an error, Update writes nothing and
 // returns that error.
 //
-// Update holds no namespace while fn runs, so a namespace that changes all the time can keep it
-// from committing. A cell or a handler (Attempt.Tx) always gets its turn.
+// After three conflicts, Update waits for its turn in these namespaces and holds them while fn runs,
+// so that it finishes however often they change. fn should therefore not wait for other tasks in them.
+// Below feature level 3, Update holds nothing and can keep meeting conflicts.
 func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error) error {
 	return c.transact(ctx, false, fn)
 }
 
-// Read is Update for a function that only reads. If one call of Tx.Load covers its reads, it
-// usually runs only once, however often the namespaces change.
+// Read is Update for a function that only reads. It delays no writer. If a namespace changes between
+// two reads, it calls fn again, and farm then keeps the version that fn reads (from feature level 3).
 func (c *Client) Read(ctx context.Context, fn func(tx *Tx) error) error {
 	return c.transact(ctx, true, fn)
 }
 
 func (c *Client) transact(ctx context.Context, readOnly bool, fn func(*Tx) error) error {
+	x := &transaction{c: c, readOnly: readOnly, fn: fn, used: map[string]bool{}}
 	for pause := time.Millisecond; ; pause = min(2*pause, maxRerunPause) {
-		tx := newTx(ctx, c)
-		tx.readOnly = readOnly
-		err := fn(tx)
-		switch access, outdated := tx.close(); {
-		case outdated:
-		case err != nil || len(access.Sets) == 0:
+		if done, err := x.try(ctx); done {
 			return err
-		default:
-			if err := c.commit(ctx, access); !errors.Is(err, ErrConflict) {
-				return err
-			}
 		}
 		select {
 		case <-time.After(rand.N(pause)):
@@ -80,8 +74,59 @@ func (c *Client) transact(ctx context.Context, readOnly bool, fn func(*Tx) error
 	}
 }
 
-func (c *Client) commit(ctx context.Context, a *api.Access) error {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: NewID(), Access: a}}}, true)
+// transaction is a call of Update or Read.
+type transaction struct {
+	c        *Client
+	readOnly bool
+	fn       func(*Tx) error
+
+	tries   int
+	used    map[string]bool // namespaces of the earlier tries
+	longest time.Duration   // longest call of fn without a reservation
+}
+
+// try calls the function once, and reports whether the transaction has ended.
+func (x *transaction) try(ctx context.Context) (done bool, err error) {
+	var held *reservation
+	if !x.readOnly && x.tries >= maxConflicts && len(x.used) > 0 {
+		if held, err = x.c.reserve(ctx, slices.Collect(maps.Keys(x.used)), minHold+2*x.longest); err != nil {
+			return true, err
+		}
+		defer held.release()
+	}
+	tx, began := newTx(ctx, x.c), time.Now()
+	tx.readOnly, tx.snapshot.pin, tx.snapshot.mayHold = x.readOnly, x.tries > 0, held != nil
+	x.tries++
+	err = x.fn(tx)
+	if held == nil {
+		x.longest = max(x.longest, time.Since(began))
+	}
+	access, outdated := tx.close()
+	x.noteUsed(access)
+	if outdated || err != nil || len(access.Sets) == 0 {
+		return !outdated, err
+	}
+	if err = x.c.commit(ctx, held.commitID(), access); err == nil && held != nil {
+		held.committed.Store(true)
+	}
+	return !errors.Is(err, ErrConflict), err
+}
+
+// noteUsed adds the namespaces of a try to used. It forgets earlier ones if they are too many to reserve.
+func (x *transaction) noteUsed(a *api.Access) {
+	if len(x.used)+len(a.Reads)+len(a.Sets) > maxReserved {
+		clear(x.used)
+	}
+	for _, r := range a.Reads {
+		x.used[r.Namespace] = true
+	}
+	for _, q := range a.Sets {
+		x.used[q.Namespace] = true
+	}
+}
+
+func (c *Client) commit(ctx context.Context, id string, a *api.Access) error {
+	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: id, Access: a}}}, true)
 	if err == nil {
 		_, err = c.awaitFinal(ctx, r.GetTask())
 	}
@@ -96,7 +141,7 @@ func (tx *Tx) close() (a *api.Access, outdated bool) {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
 	tx.closed = true
-	return &api.Access{Reads: tx.snapshot.reads(), Sets: slices.Collect(maps.Values(tx.sets))}, tx.snapshot.outdated.Load()
+	return &api.Access{Reads: tx.snapshot.reads(), Sets: slices.Collect(maps.Values(tx.sets))}, tx.snapshot.outdated.Load() && !tx.failed
 }
 
 // do calls fn with mu held, if the transaction can be used.
@@ -198,9 +243,19 @@ func (a *Attempt) Tx(ctx context.Context) *Tx {
 	defer l.mu.Unlock()
 	if l.tx == nil {
 		l.tx = newTx(ctx, l.client)
-		l.tx.closed, l.tx.snapshot.mayHold = l.over, true
+		l.tx.closed, l.tx.snapshot.mayHold, l.tx.snapshot.pin = l.over, true, a.Number > 1
 	}
 	return l.tx
+}
+
+// settleFailure reports whether the error of a handler counts as a failure. It does not if a read was
+// outdated, because the handler then runs again.
+func (l *liveAttempt) settleFailure() bool {
+	tx := l.attempt.Tx(context.Background())
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	tx.failed = !tx.snapshot.outdated.Load()
+	return tx.failed
 }
 
 // addAccess adds the transaction of a handler that has returned to its report.

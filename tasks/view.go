@@ -156,15 +156,17 @@ func (v *View) Delete(ctx context.Context, key string) error {
 // Pull reads a variable from each namespace. The values are in the order of the view; an element is
 // nil if its read failed. The function Pull returns Go values.
 //
-// All values belong to one log index, here and in Gather. There are two exceptions, in which
-// Variable.Index is 0: the node runs release bd744d1, or the values need several requests and change
-// during each of five tries. Client.Read has no exceptions.
+// All values belong to one moment, here and in Gather. If the namespaces keep changing and the farm
+// cannot keep one version of them, as below feature level 3, the error is ErrConflict and there are no values.
 func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 	out := make([]*Variable, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) (err error) {
 		out[i], err = n.Variable(ctx, key)
 		return err
 	})
+	if errors.Is(err, errKeptChanging) {
+		clear(out)
+	}
 	return out, err
 }
 
@@ -305,6 +307,7 @@ func exampleOf(values []json.RawMessage) string {
 func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, error) {
 	runs := make([][]json.RawMessage, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
+		runs[i] = nil // an earlier try may have filled it
 		x, err := n.Variable(ctx, key)
 		if err != nil {
 			return err

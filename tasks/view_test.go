@@ -292,7 +292,7 @@ func TestViewLimitsParallelCalls(t *testing.T) {
 
 func TestViewEndsWithItsContext(t *testing.T) {
 	n := startFake(t, func(n *fakeNode, st *fakeStream, c *api.Call) *api.Reply {
-		if c.GetGet() != nil {
+		if c.GetGetNamespace() != nil {
 			return nil
 		}
 		return defaultAnswer(n, st, c)
@@ -303,7 +303,7 @@ func TestViewEndsWithItsContext(t *testing.T) {
 	if _, err := c.View("a", "b").Stale().Pull(ctx, "x"); !errors.Is(err, ErrTimeout) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%v", err)
 	}
-	if calls := n.calls(); len(calls) != 3 || !calls[0].Stale || !calls[2].Stale { // this node has no snapshots
+	if calls := n.calls(); len(calls) != 3 || !calls[0].Stale || calls[2].Stale { // this node has no snapshots, so only current reads show one moment
 		t.Errorf("%v", calls)
 	}
 }

@@ -95,12 +95,14 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	if err != nil {
 		resp := failureResponse(ctx, req, err)
 		resp.retireChild = resp.retireChild || e.namespace.Spent()
+		resp.condition = e.namespace.Condition()
 		return resp
 	}
 	if req.fold {
 		e.loadedFold = req.source
 	}
 	resp := successResponse(req, res)
+	resp.condition = e.namespace.Condition()
 	resp.retireChild = e.namespace.Spent() // after a failed call, a run that keeps nothing can succeed and still spoil the engine
 	if n := resp.resultBytes(); n > maxLargeResults {
 		return &response{retireChild: true, failure: &failure{kind: kindLimit, message: fmt.Sprintf("results: %d bytes is over the limit of %d; give each task fewer inputs (--chunk)", n, maxLargeResults)}}

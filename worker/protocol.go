@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"farm/internal/attempts"
+	"farm/internal/nsimport"
 	"farm/internal/wire"
 	"farm/namespace"
 )
@@ -296,6 +297,7 @@ type response struct {
 	failure     *failure
 	failed      []inputError // errors of single inputs; results has the results of the others
 	retireChild bool         // the child must not be used again
+	condition   nsimport.Condition
 	// The code has not started because it lacks these namespaces or large values.
 	neededImports []string
 	neededValues  []namespace.ItemName
@@ -316,7 +318,7 @@ type response struct {
 }
 
 func (resp *response) append(b []byte) []byte {
-	b = wire.AppendBool(b, resp.retireChild)
+	b = appendCondition(wire.AppendBool(b, resp.retireChild), resp.condition)
 	b = wire.AppendBool(b, resp.failure != nil)
 	if f := resp.failure; f != nil {
 		b = wire.AppendString(b, f.kind)
@@ -342,7 +344,7 @@ func (resp *response) append(b []byte) []byte {
 
 func readResponse(body []byte) (*response, error) {
 	r := wire.NewReader(body)
-	resp := &response{retireChild: r.Bool()}
+	resp := &response{retireChild: r.Bool(), condition: readCondition(r)}
 	if r.Bool() {
 		resp.failure = &failure{kind: r.String(), message: r.String(), stack: readStrings(r), permanent: r.Bool()}
 		resp.neededImports, resp.neededValues = readStrings(r), readItemNames(r)
@@ -354,6 +356,15 @@ func readResponse(body []byte) (*response, error) {
 		resp.imported = readMap(r, func() namespace.Delta { return namespace.Delta(readDelta(r)) })
 	}
 	return resp, r.Done()
+}
+
+func appendCondition(b []byte, c nsimport.Condition) []byte {
+	b = wire.AppendString(wire.AppendUint(b, c.Guard), c.GuardIn)
+	return wire.AppendBool(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.Channel), c.Closes), c.Room), c.Sent)
+}
+
+func readCondition(r *wire.Reader) nsimport.Condition {
+	return nsimport.Condition{Guard: r.Uint(), GuardIn: r.String(), Channel: r.Bool(), Closes: r.Bool(), Room: r.Bool(), Sent: r.Bool()}
 }
 
 func appendInputErrors(b []byte, list []inputError) []byte {

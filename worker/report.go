@@ -103,6 +103,7 @@ func (w *Worker) buildReport(a *attempts.Attempt, res result, out attemptOutput)
 		setEnding(r, &failure{kind: kindInternal, message: "the result cannot be stored: " + err.Error(), permanent: true})
 	}
 	chunks = append(chunks, w.addAccess(r, a.Assign.Shared, res.response)...)
+	addCondition(r, res.response)
 	report := attempts.Report{Complete: r, Chunks: chunks}
 	if res.response != nil && res.response.reservedBytes > 0 {
 		n := res.response.reservedBytes
@@ -199,7 +200,7 @@ func (w *Worker) failureOf(a *attempts.Attempt, res result) *failure {
 	case a.Work.Handler != "": // the leader sends handlers only to workers that offer them
 		return &failure{kind: kindInternal, message: "this worker runs only cells, but the task calls the handler " + a.Work.Handler, permanent: true}
 	case succeededInChild(res):
-		return nil
+		return w.checkLevel(a)
 	case res.interruption == stopped:
 		return &failure{kind: kindCancelled, message: "cancelled"}
 	case res.interruption == timedOut:

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/attempts"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/nsimport"
 	"farm/namespace"
 )
 
@@ -167,4 +169,25 @@ func (w *Worker) addAccess(r *api.Complete, shared *api.Shared, resp *response) 
 		return nil
 	}
 	return chunkLargeItems(changed, smallBytes)
+}
+
+// addCondition adds to a report for what the attempt waits, and how it has used channels.
+func addCondition(r *api.Complete, resp *response) {
+	if r.Ending != api.Ending_SUCCESS && r.Ending != api.Ending_BLOCKED || resp.condition == (nsimport.Condition{}) {
+		return
+	}
+	c := resp.condition
+	r.Condition = &api.Condition{Guard: c.Guard, GuardIn: c.GuardIn[:min(len(c.GuardIn), maxCause)], Channel: c.Channel, Closes: c.Closes, Room: c.Room, Sent: c.Sent}
+}
+
+// checkLevel returns a failure for code that communicates in a farm without transactions. Old nodes could
+// not load a namespace that keeps such code, and a leader of their release does not refuse it.
+func (w *Worker) checkLevel(a *attempts.Attempt) *failure {
+	if w.cfg.Messages == nil || w.cfg.Messages() || a.Assign.Shared != nil {
+		return nil
+	}
+	if nsimport.Communicates(a.Work.GetSource()) || nsimport.Communicates(a.JobSpec.GetSource()) {
+		return &failure{kind: kindInvalid, message: api.NoTransactions, permanent: true}
+	}
+	return nil
 }

@@ -689,7 +689,7 @@ func (c *checker) applySuccess(k *expectedTask) {
 		return
 	}
 	d := c.namespace(k.namespace)
-	if k.position < d.lastPosition && !k.waited && !k.backedOff {
+	if c.noteStranded(); k.position < d.lastPosition && !k.waited && !k.backedOff && !k.stranded {
 		c.w.fail("order", "task %s took effect in namespace %s after a task that was submitted later", k.id, k.namespace)
 	}
 	d.lastPosition = max(d.lastPosition, k.position)

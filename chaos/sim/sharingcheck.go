@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"farm/scheduler"
 )
@@ -35,6 +36,7 @@ type expectedSharing struct {
 	blocked   bool
 	waited    bool     // it has left its lines for a condition
 	backedOff bool     // it has left its lines for a backoff
+	stranded  bool     // it has left its lines for lack of a worker
 	saw       string   // fingerprint of the reads of its last report
 	couldSee  []string // fingerprints of its namespaces after the entries of its attempt
 }
@@ -101,9 +103,10 @@ func (c *checker) checkTurn(k *expectedTask) {
 	if len(c.bank.sharers) == 0 {
 		return
 	}
+	c.noteStranded()
 	for _, t := range c.state.Live("", "", len(c.tasks)) {
 		o := c.tasks[t.ID]
-		if o == nil || o == k || t.Blocked() || len(k.imports)+len(o.imports) == 0 || !o.isAheadOf(k) {
+		if o == nil || o == k || t.Blocked() || len(k.imports)+len(o.imports) == 0 || !o.isAheadOf(k) || c.isStranded(t) {
 			continue
 		}
 		for _, name := range k.uses() {
@@ -112,6 +115,28 @@ func (c *checker) checkTurn(k *expectedTask) {
 			}
 		}
 	}
+}
+
+// strandingLevel is the feature level from which a transaction without a worker leaves its lines.
+const strandingLevel = 3
+
+// noteStranded records which transactions later tasks can pass now.
+func (c *checker) noteStranded() {
+	for _, k := range c.bank.sharers {
+		k.stranded = k.stranded || k.final == 0 && c.isStranded(c.state.Task(k.id))
+	}
+}
+
+// isStranded reports whether a task is a transaction that has left its lines for lack of a worker.
+func (c *checker) isStranded(t *scheduler.TaskRecord) bool {
+	if c.state.Level < strandingLevel || !t.IsTransaction() || t.State != scheduler.Queued || t.Kind != scheduler.Run {
+		return false
+	}
+	isHandler := func(name string) bool { return strings.HasPrefix(name, scheduler.NeedHandler) }
+	return !slices.ContainsFunc(c.state.Workers(), func(w *scheduler.Worker) bool {
+		lacks := slices.ContainsFunc(t.Options.Needs, func(need string) bool { return !slices.Contains(w.Has, need) })
+		return !w.Drain && w.Slots > 0 && !lacks && slices.ContainsFunc(w.Has, isHandler) == slices.ContainsFunc(t.Options.Needs, isHandler)
+	})
 }
 
 // isAheadOf reports whether k is certainly ahead of another task in the lines that they share.

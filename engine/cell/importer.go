@@ -46,9 +46,12 @@ func needsVM(path string) bool {
 	return slices.Contains(packages.VMOnly, path) || isGuestPath(path) || path == nsimport.Library
 }
 
+// libraryHooks declares the functions of package coord that the engine's host provides.
+const libraryHooks = `package coord; func wait(cond bool); func waitForRoom(room bool); func notePut(); func noteClose(full bool)`
+
 // LibraryFiles returns the source of package coord as cells use it, by file name.
 func LibraryFiles() map[string]string {
-	return map[string]string{"coord.go": coord.Source, "wait.go": `package coord; import "farm"; func wait(cond bool) { farm.Wait(cond) }`}
+	return map[string]string{"coord.go": coord.Source, "wait.go": libraryHooks}
 }
 
 func (im *cellImporter) importLibrary() (_ *types.Package, err error) {

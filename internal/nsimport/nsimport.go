@@ -1,5 +1,6 @@
-// Package nsimport finds the namespaces that a cell imports. It reads tokens and builds no syntax
-// tree, so its time is linear, and nodes can use it for source that they do not trust.
+// Package nsimport finds the namespaces that a cell imports, those that it writes, and the condition
+// for which it waits first. It reads tokens and builds no syntax tree, so its time is linear, and nodes
+// can use it for source that they do not trust.
 package nsimport
 
 import (
@@ -87,67 +88,44 @@ func List(src string) (list []Spec) {
 	return list
 }
 
-// ListWithWrites is List that also sets Written.
-func ListWithWrites(src string) []Spec {
-	list := List(src)
-	if len(list) == 0 {
-		return nil
-	}
-	written := writtenNames(src)
-	for i := range list {
-		list[i].Written = written[list[i].Alias]
+// scan returns all tokens of a source.
+func scan(src string) (list []lexeme) {
+	for t := newTokens(src); t.next(); {
+		list = append(list, t.now)
 	}
 	return list
 }
 
-// writtenNames returns each x that occurs as "x.a = …", "x.a++", "&x.a", as the first argument of
-// delete, clear or copy, or in a call "x.a(…)" that is a whole statement.
-func writtenNames(src string) map[string]bool {
-	written := map[string]bool{}
-	var targets []string // names that begin operands at the start of the current statement
-	depth, left, builtin := 0, true, false
-	mark := func() {
-		for _, name := range targets {
-			written[name] = true
-		}
-		targets, left = targets[:0], false
+// kindAt returns the kind of a token, or EOF outside of the list.
+func kindAt(list []lexeme, i int) token.Token {
+	if i < 0 || i >= len(list) {
+		return token.EOF
 	}
-	for t := newTokens(src); t.next(); {
-		switch k := t.now.kind; {
-		case k == token.PERIOD && t.last.kind == token.IDENT && t.older.kind != token.PERIOD:
-			if t.older.kind == token.AND || t.older.kind == token.LPAREN && builtin {
-				written[t.last.text] = true
-			} else if left && depth == 0 {
-				targets = append(targets, t.last.text)
-			}
-		case k == token.LPAREN, k == token.LBRACK, k == token.LBRACE && depth > 0 && len(targets) > 0:
-			depth, builtin = depth+1, changingBuiltins[t.last.text]
-		case depth > 0 && (k == token.RPAREN || k == token.RBRACK || k == token.RBRACE):
-			depth--
-		case k == token.SEMICOLON, k == token.LBRACE, k == token.RBRACE, k == token.COLON && depth == 0:
-			if t.last.kind == token.RPAREN {
-				mark()
-			}
-			targets, depth, left = targets[:0], 0, true
-		case depth > 0:
-		case assigns(k):
-			mark()
-		case endsTargets(k, len(targets)):
-			targets, left = targets[:0], false
-		}
-	}
-	return written
+	return list[i].kind
 }
 
-var changingBuiltins = map[string]bool{"delete": true, "clear": true, "copy": true}
-
-func assigns(k token.Token) bool {
-	return k == token.ASSIGN || k == token.INC || k == token.DEC || k >= token.ADD_ASSIGN && k <= token.AND_NOT_ASSIGN
+func identifiers(list []lexeme) map[string]bool {
+	names := map[string]bool{}
+	for _, l := range list {
+		if l.kind == token.IDENT {
+			names[l.text] = true
+		}
+	}
+	return names
 }
 
-// endsTargets reports whether a token cannot be part of the left side of an assignment.
-func endsTargets(k token.Token, targets int) bool {
-	return k != token.IDENT && k != token.PERIOD && k != token.COMMA && (k != token.MUL || targets > 0)
+// closingBrackets returns the position of each ']' by the position of its '['.
+func closingBrackets(list []lexeme) map[int]int {
+	closing := map[int]int{}
+	var open []int
+	for i, l := range list {
+		if l.kind == token.LBRACK {
+			open = append(open, i)
+		} else if last := len(open) - 1; l.kind == token.RBRACK && last >= 0 {
+			closing[open[last]], open = i, open[:last]
+		}
+	}
+	return closing
 }
 
 // Communicates reports whether a cell imports a namespace or the library, or uses farm.Wait or

@@ -29,6 +29,7 @@ import (
 
 	"farm/engine/cell"
 	"farm/engine/vm"
+	"farm/internal/nsimport"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )
@@ -72,9 +73,10 @@ type Loaded struct {
 	items       ns.Items
 	fingerprint fingerprint // identifies the declarations in items
 	env         *cell.Env
-	spent       bool          // see Spent
-	sources     sourceChecker // checks the source of submitted tasks
-	guests      guestList     // namespaces that the current run imports
+	spent       bool               // see Spent
+	sources     sourceChecker      // checks the source of submitted tasks
+	guests      guestList          // namespaces that the current run imports
+	condition   nsimport.Condition // of the last run
 
 	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
 
@@ -245,6 +247,7 @@ func (l *Loaded) selectEngine(r ns.Run) error {
 // applied. If Run fails, the namespace is unchanged. The error is one of package namespace,
 // or the error of ctx.
 func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
+	l.condition = nsimport.Condition{}
 	if err := l.checkRun(r); err != nil {
 		return ns.RunResult{}, err
 	}
@@ -269,6 +272,7 @@ func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	t := &tx{live: l, inst: inst, run: r, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim}}
 	res, err := t.do(ctx, main, call)
 	res.Submissions = t.submissions.close()
+	l.condition = t.condition(main, len(res.Submissions) > 0)
 	l.guests.clearVars()
 	if err != nil || r.Discard || len(l.guests.used) > 0 {
 		t.invalidateVars()

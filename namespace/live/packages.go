@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/nsimport"
 	"farm/internal/taskopts"
 	ns "farm/namespace"
 	"farm/namespace/internal/farm"
@@ -73,14 +74,16 @@ func (s *hostPackages) packages() map[string]map[string]any {
 		"runtime": s.runtimeMembers(),
 		"reflect": {"DeepEqual": reflect.DeepEqual},
 		"farm":    s.farmMembers(),
+
+		nsimport.Library: s.libraryMembers(),
 	}
 }
 
 // farmMembers returns the members of package farm.
 func (s *hostPackages) farmMembers() map[string]any {
 	return map[string]any{
-		"TaskID":    func() string { return s.task.Load().ID },
-		"Attempt":   func() int { return s.task.Load().Attempt },
+		"TaskID":    func() string { return s.ownTask().ID },
+		"Attempt":   func() int { return s.ownTask().Attempt },
 		"Namespace": func() string { return s.task.Load().Namespace },
 		"Job":       func() string { return s.task.Load().Job },
 		"Source":    func() string { return s.submissions.Load().source },
@@ -92,11 +95,11 @@ func (s *hostPackages) farmMembers() map[string]any {
 		"Input":     encodeInput,
 		"Result":    s.result,
 		"ScheduledFor": func() time.Time {
-			return taskopts.ScheduledFor(s.task.Load().ID)
+			return taskopts.ScheduledFor(s.ownTask().ID)
 		},
-		"Arg": func(name string) string { return s.task.Load().Args[name] },
+		"Arg": func(name string) string { return s.arguments()[name] },
 		"Args": func() map[string]string {
-			m := maps.Clone(s.task.Load().Args)
+			m := maps.Clone(s.arguments())
 			if m == nil {
 				m = map[string]string{}
 			}
@@ -119,17 +122,9 @@ func (s *hostPackages) farmMembers() map[string]any {
 	}
 }
 
-// wait is farm.Wait. Like os.Exit, it runs no deferred calls, so the code cannot recover from it.
-func (s *hostPackages) wait(cond bool) {
-	if !cond {
-		s.submissions.Load().waits.Store(true)
-		s.exit(0)
-	}
-}
-
 // result is farm.Result.
 func (s *hostPackages) result(id string, v any) error {
-	r, known := s.task.Load().Results[id]
+	r, known := s.ownTask().Results[id]
 	switch {
 	case !known:
 		return fmt.Errorf("this task does not run after task %s", id)

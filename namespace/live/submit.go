@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"farm/engine/cell"
 	"farm/internal/taskopts"
@@ -22,7 +21,7 @@ type submissions struct {
 	source  string // source of the running cell
 	sources *sourceChecker
 	lim     ns.Limits
-	waits   atomic.Bool // the code has called farm.Wait with a false condition
+	notes   // how the code waits
 
 	mu     sync.Mutex // guards the following fields and sources
 	closed bool

@@ -1,6 +1,7 @@
 package apiconv
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -167,6 +168,9 @@ func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*sched
 	c := &scheduler.PutSchedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: catchUp, Task: task,
 		Next: p.after(now), Replace: q.Replace}
 	keepBody(old, c)
+	if old != nil && old.Task.Options != nil && task.Options != nil && bytes.Equal(old.Task.Body, task.Body) {
+		task.Options.Sharing = old.Task.Options.Sharing // another release can have guessed other writes
+	}
 	return c, nil
 }
 

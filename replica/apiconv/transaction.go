@@ -27,7 +27,7 @@ func ReportCommunicates(c *api.Complete) bool {
 		slices.ContainsFunc(c.Submits, func(s *api.Submit) bool { return nsimport.Communicates(s.GetWork().GetSource()) })
 }
 
-// sharingOf returns the namespaces that a cell imports, or nil.
+// sharingOf returns the namespaces that a cell imports, or nil. Only assignments count as writes.
 func sharingOf(source string) *scheduler.Sharing {
 	specs := nsimport.ListWithWrites(source)
 	if len(specs) == 0 {
@@ -91,4 +91,21 @@ func Delta(put []*api.Item, removed []string) (scheduler.Delta, error) {
 		d.Put = append(d.Put, scheduler.Item{Key: it.Key, Value: it.Value, Manifest: m})
 	}
 	return d, nil
+}
+
+// Condition converts the condition of a report, which can be nil.
+func Condition(c *api.Condition) scheduler.Condition {
+	return scheduler.Condition{Guard: c.GetGuard(), GuardIn: c.GetGuardIn(), Channel: c.GetChannel(), Closes: c.GetCloses(), Room: c.GetRoom(), Sent: c.GetSent()}
+}
+
+// ReadAt returns the pinned log index at which a task reads its imports, or 0. The task can be nil.
+func ReadAt(t *scheduler.TaskRecord) uint64 {
+	if t == nil || t.Kind != scheduler.Run || !t.IsTransaction() {
+		return 0
+	}
+	w, err := Work(t)
+	if err != nil {
+		return 0
+	}
+	return w.ReadAt
 }

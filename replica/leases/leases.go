@@ -57,7 +57,8 @@ type TraceFunc func(*scheduler.State, *scheduler.TaskRecord) string
 
 // Roster holds the workers as the leader knows them. Use New.
 type Roster struct {
-	TraceOf TraceFunc // set it before the first session; can be nil
+	TraceOf TraceFunc  // set it before the first session; can be nil
+	Pinned  PinnedFunc // likewise
 
 	times        Times
 	leading      bool
@@ -205,7 +206,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	if old := r.sessions[h.Worker]; old != nil {
 		old.link.End(ErrReplaced)
 	}
-	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf,
+	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf, pinned: r.Pinned,
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{}}
 	link.Push(&api.Instruction{Do: &api.Instruction_Welcome{Welcome: &api.Welcome{Lease: int64(r.times.Lease), Beat: int64(r.times.Beat)}}})
 	x.hasHandlers = slices.ContainsFunc(h.Has, func(thing string) bool { return strings.HasPrefix(thing, scheduler.NeedHandler) })
@@ -236,6 +237,7 @@ type Session struct {
 	worker         string
 	incarnation    uint64
 	traceOf        TraceFunc         // can be nil
+	pinned         PinnedFunc        // can be nil
 	versions       map[string]uint64 // version of each namespace that the worker has
 	knownJobs      map[string]bool   // jobs whose description the worker has
 	assigned       map[string]uint32 // newest attempt of each task that was assigned to the worker
@@ -340,7 +342,7 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 			return nil, err
 		}
 	}
-	cmd.Submits = submits
+	cmd.Submits, cmd.Condition = submits, apiconv.Condition(c.Condition)
 	return cmd, nil
 }
 
@@ -461,7 +463,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	if !x.hasHandlers { // handlers read results and variables through the API
 		a.After = dependencies(s, t)
 		if t.IsTransaction() {
-			a.Shared = sharedNamespaces(s, t)
+			a.Shared = x.sharedNamespaces(s, t)
 		}
 	} else if x.traceOf != nil {
 		a.Trace = x.traceOf(s, t)

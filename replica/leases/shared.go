@@ -17,9 +17,20 @@ const MaxSharedBytes = 32 << 20
 // itemBytes is the size of an item in a message without its key and value.
 const itemBytes = 16
 
-// sharedNamespaces returns the current content of the namespaces of a transaction.
-func sharedNamespaces(s *scheduler.State, t *scheduler.TaskRecord) *api.Shared {
+// PinnedFunc returns namespaces as they were at a pinned log index, or nil if the node does not have it.
+type PinnedFunc func(index uint64, names []string) *scheduler.State
+
+// sharedNamespaces returns the content of the namespaces of a transaction.
+func (x *Session) sharedNamespaces(s *scheduler.State, t *scheduler.TaskRecord) *api.Shared {
 	names, size := t.Namespaces(), uint64(0)
+	if index := apiconv.ReadAt(t); index != 0 {
+		if s = nil; x.pinned != nil {
+			s = x.pinned(index, names)
+		}
+		if s == nil {
+			return &api.Shared{Own: t.Namespace, Refusal: fmt.Sprintf("the task reads log index %d, which the leader has not kept: read again", index)}
+		}
+	}
 	for _, name := range names {
 		if n := s.Namespace(name); n != nil {
 			size += n.Bytes - n.ChunkedBytes + n.Items*itemBytes + n.ChunkedBytes/chunk.MinBytes*chunk.HashBytes

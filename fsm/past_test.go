@@ -1,0 +1,94 @@
+package fsm
+
+import (
+	"fmt"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"farm/internal/chunk"
+	"farm/scheduler"
+)
+
+// describeNamespaces returns the stamps and items of namespaces as text. part reads the chunks.
+func describeNamespaces(s *scheduler.State, names []string, part func(chunk.Hash) []byte) (text string) {
+	for _, name := range names {
+		text += fmt.Sprintln(s.Stamp(name))
+		s.StoredItems(name, 0, func(it scheduler.Item, version uint64) {
+			single, _, _ := s.Stored(name, it.Key)
+			text += fmt.Sprintf("%s %d %q %q\n", it.Key, version, it.Value, single.Value)
+			if it.Manifest != nil {
+				text += fmt.Sprintf("%q\n", part(it.Manifest.Chunks[0]))
+			}
+		})
+	}
+	return text
+}
+
+// TestPinsKeepTheirVersion changes and drops namespaces, and compares each pin with the state that it had.
+func TestPinsKeepTheirVersion(t *testing.T) {
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
+	defer mustClose(t, m)
+	names, index := []string{"a", "b"}, uint64(0)
+	apply := func(commands ...scheduler.Command) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		index++
+		m.state.Advance(int64(index))
+		for _, c := range commands {
+			m.state.Step(c)
+		}
+		m.state.Effects()
+		m.pos.Applied, m.dirty = index, true
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		want := map[uint64]string{}
+		for range 40 {
+			c := &scheduler.Submit{ID: fmt.Sprint("t", index), Namespace: rapid.SampledFrom(names).Draw(t, "namespace"), Kind: scheduler.Patch}
+			key, value := rapid.SampledFrom([]string{"x", "y", "z"}).Draw(t, "key"), fmt.Append(nil, index)
+			switch rapid.IntRange(0, 5).Draw(t, "event") {
+			case 0:
+				at := m.Pin()
+				m.View(func(s *scheduler.State) { want[at] = describeNamespaces(s, names, s.Part) })
+				continue
+			case 1:
+				c.Kind = scheduler.Drop
+			case 2:
+				c.Body = (&scheduler.Delta{Delete: []string{key}}).Encode()
+			case 3:
+				parts := &chunk.Manifest{Size: uint64(len(value)), Chunks: []chunk.Hash{chunk.HashOf(value)}}
+				apply(&scheduler.Upload{Hash: parts.Chunks[0], Bytes: value})
+				c.Kind, c.Body = scheduler.PatchChunks, (&scheduler.Delta{Put: []scheduler.Item{{Key: key, Manifest: parts}}}).Encode()
+			default:
+				c.Body = (&scheduler.Delta{Put: []scheduler.Item{{Key: key, Value: value}}}).Encode()
+			}
+			apply(c)
+		}
+		m.sweepPins(m.overlay)
+		m.View(func(*scheduler.State) {
+			for at, text := range want {
+				if got := describeNamespaces(m.Pinned(at, names), names, m.Part); got != text {
+					t.Fatalf("index %d has\n%s\nwant\n%s", at, got, text)
+				}
+			}
+		})
+	})
+	m.sweepPins(m.overlay)
+	if m.sweepPins(m.overlay); m.overlay.past != nil {
+		t.Errorf("%d unused pins are left", len(m.overlay.past.pins))
+	}
+}
+
+func TestOldPinsEndAtTheLimit(t *testing.T) {
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
+	defer mustClose(t, m)
+	value := make([]byte, maxPastBytes/4)
+	for index := range uint64(6) {
+		m.pos.Applied = index + 1
+		m.Pin()
+		m.overlay.Put("i/a/x", value)
+	}
+	if m.Pinned(3, nil) != nil || m.Pinned(4, nil) == nil || m.overlay.past.bytes > maxPastBytes {
+		t.Errorf("%d pins keep %d bytes", len(m.overlay.past.pins), m.overlay.past.bytes)
+	}
+}

@@ -1,0 +1,68 @@
+package replica
+
+import (
+	"context"
+	"time"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// maxGrantWait is the time after which a client gets an answer although its reservation still waits, so
+// that it renews it in time.
+const maxGrantWait = time.Duration(scheduler.ReservationLease / 5)
+
+// reserve creates or renews a reservation, and answers when it is granted.
+func (n *service) reserve(c *call, q *api.Commit) {
+	switch {
+	case n.level() < scheduler.Reservations:
+		c.fail(api.Code_INVALID, "reservations need feature level %d: upgrade all nodes", scheduler.Reservations)
+		return
+	case len(q.Reserve) > scheduler.MaxImports:
+		c.fail(api.Code_LIMIT, "the transaction uses %d namespaces; the limit is %d", len(q.Reserve), scheduler.MaxImports)
+		return
+	}
+	for _, name := range q.Reserve {
+		if e := checkNamespace(nil, name); e != nil {
+			c.fail(e.Code, "%s", e.Message)
+			return
+		}
+	}
+	n.propose(c.request(scheduler.Reserve(q.Id, q.Reserve)), func(r scheduler.Result, err error) {
+		switch {
+		case err != nil:
+			n.retry(c, err)
+		case r.Code == scheduler.OK:
+			n.goroutines.Go(func() { n.awaitGrant(c, q.Id) })
+		case r.Code == scheduler.Duplicate:
+			c.fail(api.Code_CONFLICT, "task %s is no reservation that can be renewed: use another ID", q.Id)
+		default:
+			n.refusedSubmit(c, r)
+		}
+	})
+}
+
+// awaitGrant answers with a reservation when it no longer waits, or after maxGrantWait.
+func (n *service) awaitGrant(c *call, id string) {
+	ctx, cancel := context.WithTimeout(n.ctx, maxGrantWait)
+	defer cancel()
+	task := &api.Task{Id: id, State: scheduler.Queued.String()}
+	for waits := true; waits; {
+		var applied uint64
+		waits = false
+		n.fsm.ViewAt(func(s *scheduler.State, index uint64) {
+			switch t := s.Task(id); {
+			case t == nil:
+			case t.Granted():
+				task.State = scheduler.Running.String()
+			case t.State.Final():
+				task = apiconv.Task(t)
+			default:
+				waits, applied = true, index
+			}
+		})
+		waits = waits && n.fsm.WaitApplied(ctx, applied+1) == nil
+	}
+	c.task(task)
+}

@@ -1,0 +1,71 @@
+package replica
+
+import (
+	"slices"
+	"strings"
+
+	"farm/internal/nsimport"
+	"farm/namespace"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// addWritingCalls marks the imports of submissions as written in which they call code that seems to
+// change them. The log carries the result, so other nodes need not come to the same one.
+func (n *service) addWritingCalls(submits ...*scheduler.Submit) {
+	var known map[string]*nsimport.Members
+	members := func(name string) *nsimport.Members {
+		if known == nil {
+			known = map[string]*nsimport.Members{}
+		}
+		if known[name] == nil {
+			known[name] = n.membersOf(name)
+		}
+		return known[name]
+	}
+	for _, c := range submits {
+		if c.Options == nil || c.Options.Sharing == nil {
+			continue
+		}
+		imports := c.Options.Sharing.Imports
+		if len(imports) > scheduler.MaxImports || !slices.ContainsFunc(imports, func(im scheduler.Import) bool { return !im.Written }) {
+			continue
+		}
+		work, err := apiconv.Work(&scheduler.TaskRecord{ID: c.ID, Kind: c.Kind, Body: c.Body})
+		if err != nil {
+			continue
+		}
+		written := nsimport.WrittenByCalls(work.Source, members)
+		for i := range imports {
+			imports[i].Written = imports[i].Written || slices.Contains(written, imports[i].Name)
+		}
+	}
+}
+
+// membersOf describes the current content of a namespace.
+func (n *service) membersOf(name string) *nsimport.Members {
+	m, items := &nsimport.Members{Variables: map[string]bool{}, Sources: map[string][]string{}}, namespace.Items{}
+	n.fsm.View(func(s *scheduler.State) {
+		s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {
+			if variable, ok := strings.CutPrefix(it.Key, "v/"); ok {
+				m.Variables[variable] = true
+			} else if it.Manifest == nil {
+				items[it.Key] = it.Value
+			}
+		})
+	})
+	declarations, _ := namespace.Declarations(items) // without them, each call counts as a write
+	for _, d := range declarations {
+		switch _, method, _ := strings.Cut(d.Key, "."); d.Kind {
+		case "import":
+			m.UsesLibrary = m.UsesLibrary || d.Source == nsimport.Library
+		case "method":
+			m.Sources["."+method] = append(m.Sources["."+method], d.Source)
+		default:
+			for declared := range strings.SplitSeq(d.Key, ",") {
+				m.Sources[declared] = []string{d.Source}
+			}
+		}
+	}
+	return m
+}

@@ -1,0 +1,190 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+// channelModel is a channel in the namespace pipe, and a worker that runs its operations. The body of a
+// task is its operation: "receive", "close", or a value to send.
+type channelModel struct {
+	t        *rapid.T
+	s        *State
+	capacity int
+	values   []string
+	closed   bool
+	received []string
+	attempts int
+}
+
+func newChannelModel(t *rapid.T) *channelModel {
+	m := &channelModel{t: t, s: mustLoad(plainRecords{}), capacity: rapid.IntRange(1, 4).Draw(t, "capacity")}
+	m.s.Step(&RaiseLevel{NewestLevel})
+	m.s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
+	m.s.Step((&Access{Writes: []Write{writeOf("pipe", 1)}}).CommitTask("create"))
+	return m
+}
+
+// send submits a task that sends messages.
+func (m *channelModel) send(sender string, operations []string) {
+	m.s.Step(&Submit{ID: sender, Kind: Run})
+	report := m.s.reportOf(sender, Success, nil)
+	for i, op := range operations {
+		report.Submits = append(report.Submits, &Submit{ID: fmt.Sprint(sender, "/", i), Namespace: "pipe", Kind: Run, Body: []byte(op)})
+	}
+	m.s.Step(report)
+}
+
+// receive submits a receiver, in the namespace or as a transaction.
+func (m *channelModel) receive() {
+	c := &Submit{ID: fmt.Sprint("r", m.s.Order), Namespace: "pipe", Kind: Run, Body: []byte("receive")}
+	if rapid.Bool().Draw(m.t, "imports") {
+		c.Namespace, c.Options = "", &TaskOptions{Sharing: importing(nil, []string{"pipe"})}
+	}
+	m.s.Step(c)
+}
+
+// run completes the first attempt in the line, and reports whether there is one.
+func (m *channelModel) run() bool {
+	x := m.s.Head("pipe")
+	if x == nil {
+		return false
+	}
+	m.attempts++
+	report, full := m.s.reportOf(x.ID, Success, nil), len(m.values) == m.capacity
+	var apply func()
+	switch op := string(x.Body); {
+	case op == "close":
+		report.Condition, apply = Condition{Channel: true, Closes: full}, func() { m.closed = true }
+	case op == "receive" && len(m.values) > 0:
+		apply = func() { m.received, m.values = append(m.received, m.values[0]), m.values[1:] }
+	case op == "receive" && m.closed:
+		apply = func() {}
+	case op == "receive":
+		report.Status, report.Condition = Blocked, Condition{Guard: 1, GuardIn: "pipe"}
+	case m.closed:
+		m.t.Fatalf("%s finds the channel closed after %q", op, m.received)
+	case full:
+		report.Status, report.Condition = Blocked, Condition{Guard: 2, GuardIn: "pipe", Room: true}
+	default:
+		report.Condition, apply = Condition{Channel: true}, func() { m.values = append(m.values, op) }
+	}
+	if x.IsTransaction() {
+		report.Access = &Access{Reads: m.s.stamps([]string{"pipe"}), Writes: []Write{writeOf("pipe", 1)}}
+	} else {
+		report.Delta = writeOf("pipe", 1).Delta
+	}
+	if r := m.s.Step(report); r.Code != OK {
+		m.t.Fatalf("%s: %+v", x.ID, r)
+	}
+	if x.State == Succeeded {
+		apply()
+	}
+	return true
+}
+
+// TestChannelKeepsOrder lets one task send values and then close the channel. Receivers come at any time,
+// also as later messages of the same sender, and workers and nodes start again.
+func TestChannelKeepsOrder(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m := newChannelModel(t)
+		values := numberedNames(rapid.IntRange(1, 20).Draw(t, "values"))
+		operations, own := append(slices.Clone(values), "close"), rapid.IntRange(0, len(values)).Draw(t, "own receivers")
+		for range own {
+			operations = slices.Insert(operations, rapid.IntRange(0, len(operations)).Draw(t, "position"), "receive")
+		}
+		m.send("sender", operations)
+		for left := len(values) - own; left > 0; {
+			switch rapid.IntRange(0, 9).Draw(t, "event") {
+			case 0:
+				m.s = mustLoad(m.s.settled())
+			case 1:
+				m.s.Step(&WorkerLost{Worker: "w", Incarnation: 1})
+				m.s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
+			case 2, 3, 4:
+				m.receive()
+				left--
+			default:
+				m.run()
+			}
+		}
+		for m.run() {
+		}
+		if !slices.Equal(m.received, values) || !m.closed || len(m.s.tasks) > 0 {
+			t.Fatalf("received %q of %q; closed: %v; %d tasks are left", m.received, values, m.closed, len(m.s.tasks))
+		}
+	})
+}
+
+// TestAttemptsAreProportional counts the attempts for N receivers of N messages, of which some are cancelled
+// after they were woken.
+func TestAttemptsAreProportional(t *testing.T) {
+	const attemptsPerPair = 10
+	rapid.Check(t, func(t *rapid.T) {
+		m, n := newChannelModel(t), rapid.IntRange(30, 80).Draw(t, "n")
+		for range n {
+			m.receive()
+		}
+		for values := numberedNames(n); len(values) > 0; {
+			for m.run() {
+			}
+			k := rapid.IntRange(1, min(len(values), 8)).Draw(t, "burst")
+			m.send(values[0], values[:k])
+			values = values[k:]
+			if m.run(); rapid.IntRange(0, 3).Draw(t, "cancel") == 0 {
+				if x := m.s.Head("pipe"); x != nil && string(x.Body) == "receive" {
+					m.s.Step(&Cancel{ID: x.ID})
+					m.s.Step(m.s.reportOf(x.ID, Stopped, nil))
+					m.receive()
+				}
+			}
+		}
+		for m.run() {
+		}
+		if len(m.received) != n || m.attempts > attemptsPerPair*n {
+			t.Fatalf("%d of %d messages were received with %d attempts", len(m.received), n, m.attempts)
+		}
+	})
+}
+
+// TestGrantedCommitSucceeds checks after any traffic that a client commits if it has read while it held a reservation.
+func TestGrantedCommitSucceeds(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := mustLoad(plainRecords{})
+		g, names := newTraffic(rapid.Uint64().Draw(t, "seed"), s), []string{"n0", "n1"}
+		g.share()
+		s.Step(&RaiseLevel{Reservations})
+		s.Step((&Access{Writes: []Write{writeOf("n0", 1), writeOf("n1", 1)}}).CommitTask("create"))
+		for range 60 {
+			s.Step(g.command())
+		}
+		s.Step(Reserve("update", names))
+		x := s.Task("update")
+		for !x.Granted() { // the tasks before it end
+			first := x.behindIn().tasks[0]
+			if s.Step(&Cancel{ID: first.ID}); first.State == Running {
+				s.Step(s.reportOf(first.ID, Stopped, nil))
+			}
+		}
+		a := &Access{Reads: s.stamps(x.placeNames())}
+		for _, name := range x.placeNames() {
+			a.Writes = append(a.Writes, writeOf(name, 2))
+		}
+		for i := 0; i < 100 && x.Reserves(); i++ {
+			if c := g.command(); !isSubmitOf(c, x.ID) {
+				s.Step(c)
+			}
+		}
+		if s.Step(a.CommitTask(x.ID)); len(a.Writes) > 0 && x.State != Succeeded {
+			t.Fatalf("the commit is %s: %q", x.State, x.Causes)
+		}
+	})
+}
+
+func isSubmitOf(c Command, id string) bool {
+	x, ok := c.(*Submit)
+	return ok && x.ID == id
+}

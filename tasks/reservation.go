@@ -1,0 +1,103 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"farm/api"
+)
+
+const (
+	// reservationLevel is the feature level from which a client can reserve namespaces.
+	reservationLevel = 3
+	// maxConflicts is the number of tries of Update before it reserves its namespaces.
+	maxConflicts = 3
+	// maxReserved is the number of namespaces that one transaction can use.
+	maxReserved = 1024
+	// renewEvery is the time between two renewals of a reservation. The farm ends one after five times that.
+	renewEvery = 2 * time.Second
+	// minHold is the time for which Update holds namespaces, in addition to twice the time that its function
+	// has needed. The limit frees a function that waits for a task in its own namespaces.
+	minHold = 10 * time.Second
+)
+
+// reservation holds namespaces for one try of Update. A nil reservation holds nothing.
+type reservation struct {
+	c         *Client
+	request   *api.Commit
+	holding   context.Context // ends when the client gives the namespaces up
+	stop      context.CancelFunc
+	ended     chan struct{} // closed after that
+	committed atomic.Bool   // the commit has ended the reservation
+}
+
+// reserve waits until the client holds the namespaces, and keeps them for at most limit. It returns nil
+// if the farm has no reservations, or if the reservation has ended while it waited.
+func (c *Client) reserve(ctx context.Context, namespaces []string, limit time.Duration) (*reservation, error) {
+	if ok, err := c.conn.atLevel(ctx, reservationLevel); !ok {
+		return nil, err
+	}
+	r := &reservation{c: c, request: &api.Commit{Id: NewID(), Reserve: namespaces}, ended: make(chan struct{})}
+	state, err := r.renew(ctx)
+	for err == nil && state == Queued {
+		state, err = r.renew(ctx)
+	}
+	if err != nil || state != Running {
+		r.cancel(ctx)
+		if err != nil && !errors.Is(err, ErrConflict) {
+			return nil, fmt.Errorf("reserve the namespaces: %w", err)
+		}
+		return nil, nil //nolint:nilnil // a nil reservation is valid
+	}
+	r.holding, r.stop = context.WithTimeout(ctx, limit)
+	go r.keep()
+	return r, nil
+}
+
+func (r *reservation) renew(ctx context.Context) (State, error) {
+	reply, err := r.c.conn.do(ctx, &api.Call{Op: &api.Call_Commit{Commit: r.request}}, true)
+	return State(reply.GetTask().GetState()), err
+}
+
+// keep renews the reservation until the client gives it up.
+func (r *reservation) keep() {
+	defer close(r.ended)
+	tick := time.NewTicker(renewEvery)
+	defer tick.Stop()
+	for r.holding.Err() == nil {
+		select {
+		case <-tick.C:
+			_, _ = r.renew(r.holding) // without the reservation, the commit is a conflict
+		case <-r.holding.Done():
+		}
+	}
+	if !r.committed.Load() {
+		r.cancel(r.holding)
+	}
+}
+
+// cancel frees the namespaces, even if ctx has ended. If it fails, the reservation expires.
+func (r *reservation) cancel(ctx context.Context) {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), renewEvery)
+	defer stop()
+	_, _ = r.c.conn.do(ctx, &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: r.request.Id}}}, false)
+}
+
+// commitID returns the ID for the commit.
+func (r *reservation) commitID() string {
+	if r == nil || r.holding.Err() != nil {
+		return NewID()
+	}
+	return r.request.Id
+}
+
+// release gives the namespaces up.
+func (r *reservation) release() {
+	if r != nil {
+		r.stop()
+		<-r.ended
+	}
+}
