@@ -58,7 +58,8 @@ const (
 	cmdAccessed        = 55 // Access, then the Complete to which it belongs
 	cmdConfirmBackup   = 66
 	cmdParts           = 67 // parts, then the Complete to which they belong
-	cmdNewest          = cmdParts
+	cmdConditioned     = 68 // Condition, then the Complete to which it belongs
+	cmdNewest          = cmdConditioned
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -133,6 +134,8 @@ type Complete struct {
 	Access *Access
 	// Parts divide the task if the attempt does not succeed, see divide.go.
 	Parts []Part
+	// Condition needs the level Conditions, unless it is zero.
+	Condition Condition
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -268,6 +271,9 @@ func (c *Cancel) AppendTo(b []byte) []byte { return wire.AppendString(append(b, 
 
 // AppendTo implements Command.
 func (c *Complete) AppendTo(b []byte) []byte {
+	if c.Condition != (Condition{}) {
+		b = c.Condition.append(append(b, cmdConditioned))
+	}
 	b = appendLargeResult(appendCount(appendParts(b, c.Parts), c.InputsDone), c.LargeResult)
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
@@ -461,6 +467,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeLargeResult(r)
 	case cmdAccessed:
 		return decodeAccessed(r)
+	case cmdConditioned:
+		return decodeConditioned(r)
 	case cmdAs:
 		return readAs(r)
 	case cmdRaiseLevel:

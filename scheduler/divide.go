@@ -15,9 +15,6 @@ import (
 //
 // The scheduler cannot read bodies, so the leader adds the parts to each report that may need them.
 
-// DividedTasks is the level from which tasks can be divided.
-const DividedTasks = 3
-
 // MaxParts is the number of parts into which one report can divide a task.
 const MaxParts = 256
 
@@ -48,7 +45,7 @@ func decodeParts(r *wire.Reader) (Command, error) {
 		parts = append(parts, Part{r.String(), r.Bytes(), Span{r.Uint(), r.Uint()}})
 	}
 	t := r.Byte()
-	if len(parts) == 0 || t == cmdParts || t == cmdAs {
+	if len(parts) == 0 || t == cmdParts || t == cmdConditioned || t == cmdAs {
 		return nil, wire.ErrCorrupt
 	}
 	c, err := decodeCommand(r, t)
@@ -91,6 +88,7 @@ func (s *State) divides(t *TaskRecord, status Status, parts []Part) bool {
 // divide ends an attempt without effect, and queues the parts of its task.
 func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
 	s.observe().Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
+	s.dropCondition(t)
 	if t.Cancelling {
 		s.finish(t, Cancelled, nil)
 		return

@@ -24,7 +24,7 @@ func appendLargeResult(b []byte, m *chunk.Manifest) []byte {
 // decodeLargeResult decodes a manifest and the Complete to which it belongs.
 func decodeLargeResult(r *wire.Reader) (Command, error) {
 	m, t := chunk.ReadManifest(r), r.Byte()
-	if t == cmdLargeResult || t == cmdCounted {
+	if t == cmdLargeResult || t == cmdCounted || t == cmdParts || t == cmdConditioned {
 		return nil, wire.ErrCorrupt
 	}
 	c, err := decodeCommand(r, t)

@@ -74,6 +74,17 @@ const (
 	scopedUniqueKeys = 3
 	// ConfirmedBackups is the level from which the state has the date of the last backup.
 	ConfirmedBackups = 3
+	// WholeJobs is the level from which a job records whether it has received the end of its input, from
+	// which a cancelled job can be resumed, and from which a job is sealed by its number of inputs.
+	WholeJobs = 3
+	// DividedTasks is the level from which tasks can be divided.
+	DividedTasks = 3
+	// Conditions is the level from which reports have a Condition.
+	Conditions = 3
+	// Reservations is the level from which clients can reserve namespaces.
+	Reservations = 3
+	// strandedTransactions is the level from which a transaction without a worker leaves its lines.
+	strandedTransactions = 3
 )
 
 // RaiseLevel raises the feature level.

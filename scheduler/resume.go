@@ -14,10 +14,6 @@ import (
 // lets a cancelled task run again as it is, so that its results keep their turn in the fold. Until
 // the retry has handled all tasks, the job is Resuming: it neither ends nor folds results in order.
 
-// WholeJobs is the level from which a job records whether it has received the end of its input, from
-// which a cancelled job can be resumed, and from which a job is sealed by its number of inputs.
-const WholeJobs = 3
-
 // InputEnd tells whether a job has received the end of its input.
 type InputEnd uint8
 

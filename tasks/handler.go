@@ -57,7 +57,8 @@ func StuckAfter(d time.Duration) HandlerOption { return func(h *handler) { h.max
 //
 // The worker calls fn before it reports the failure. Like a handler, fn can run more than once for
 // a task. It does not run if the task was cancelled or expired, if its result is too large, or if
-// its worker was lost. For an action that must happen in each case, submit a task with After and
+// its worker was lost. Nor does it run for an attempt that farm repeats because its transaction has
+// met a conflict. For an action that must happen in each case, submit a task with After and
 // AfterWhen: AllFinished.
 func OnLastFailure(fn func(ctx context.Context, input json.RawMessage, err error)) HandlerOption {
 	return func(h *handler) { h.lastFailure = fn }

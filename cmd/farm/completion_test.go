@@ -36,7 +36,7 @@ func TestCommandLineCompletions(t *testing.T) {
 		"submit --ns be":            "beta",
 		"submit --addr host:1 --de": "--delay --deadline --detach",
 		"ns remove alpha al":        "alpha alpine",
-		"task list --state r":       "running",
+		"task list --state ru":      "running",
 		"job list --state o":        "open",
 		"node --log-store ":         "wal boltdb",
 		"cron show ":                "nightly",

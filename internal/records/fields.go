@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"farm/internal/unicode15"
 )
 
 // Field is a field of a struct, or a parameter.
@@ -99,7 +101,9 @@ func validTag(name string) bool {
 	})
 }
 
-func isAlphanumeric(c rune) bool { return unicode.IsLetter(c) || unicode.IsDigit(c) }
+func isAlphanumeric(c rune) bool {
+	return (unicode.IsLetter(c) || unicode.IsDigit(c)) && unicode15.Has(c)
+}
 
 // structOf returns the struct that t is or points to, or nil.
 func structOf(t types.Type) *types.Struct {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"farm/internal/unicode15"
 )
 
 // jsonField is a struct field that encoding/json writes and reads. T identifies a type.
@@ -111,7 +113,7 @@ func canQuote(k kind) bool { return k <= kString && k != kComplex64 && k != kCom
 // validTag reports whether encoding/json accepts a name in a tag.
 func validTag(s string) bool {
 	for _, c := range s {
-		if !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", c) && !unicode.IsLetter(c) && !unicode.IsDigit(c) {
+		if !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", c) && !unicode.IsLetter(c) && !unicode.IsDigit(c) || !unicode15.Has(c) {
 			return false
 		}
 	}
