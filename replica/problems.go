@@ -65,30 +65,31 @@ type problemWatch struct {
 
 type problemKey struct{ kind, subject string }
 
-// jobProgress identifies a job until it receives more input.
+// jobProgress identifies a job until it receives more input, or its retry takes another step.
 type jobProgress struct {
 	id      string
 	created int64
 	tasks   uint64
+	failed  uint64
 }
 
-// idleJobs returns the jobs that only wait for more input. now is the log time.
+// idleJobs returns the jobs that only wait for more input, or for the rest of their retry. now is the log time.
 func (w *problemWatch) idleJobs(s *scheduler.State, limited *scheduler.Token, now int64) (idle []trouble.IdleJob) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.idleSince
 	w.idleSince = map[jobProgress]int64{}
 	for _, j := range s.OpenJobs() {
-		if j.Sealed || j.Succeeded+j.Failed < j.Total {
+		if !j.Resuming && (j.Sealed || j.Succeeded+j.Failed < j.Total) {
 			continue
 		}
-		key := jobProgress{j.ID, j.Created, j.Total}
+		key := jobProgress{j.ID, j.Created, j.Total, j.Failed}
 		since, known := before[key]
 		if !known {
 			since = now
 		}
 		if w.idleSince[key] = since; limited == nil || limited.SeesJob(j.By) {
-			idle = append(idle, trouble.IdleJob{ID: j.ID, Inputs: j.Inputs, For: time.Duration(now - since)})
+			idle = append(idle, trouble.IdleJob{ID: j.ID, Inputs: j.Inputs, Retrying: j.Resuming && j.Sealed, For: time.Duration(now - since)})
 		}
 	}
 	return idle

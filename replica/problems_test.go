@@ -80,7 +80,7 @@ func TestStoppedWorkIsAProblem(t *testing.T) {
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				if j := s.Job("sum"); j != nil {
-					w.idleSince, old = map[jobProgress]int64{{j.ID, j.Created, 0}: s.Clock - int64(trouble.MaxJobIdle)}, true
+					w.idleSince, old = map[jobProgress]int64{{j.ID, j.Created, 0, 0}: s.Clock - int64(trouble.MaxJobIdle)}, true
 				}
 			})
 			return old

@@ -78,7 +78,7 @@ func TestLayouts(t *testing.T) {
 		{text: "a,b\n1.125,\"1,5\"\n", typ: "[]float64{}", want: "[1125,1.5]"},
 		{text: "a,b\n1.000,1\n", typ: ab, says: "can be 1.000 or 1000"},
 		{text: "a,b\n\"1,125\",1\n", typ: "[]float64{}", says: "can be 1.125 or 1125"},
-		{text: "a\tb\n1.125\t1\n", typ: "[]float64{}", want: "[1.125,1]"},
+		{text: "a\tb\n1.125\t1\n", typ: "[]float64{}", want: "[1.125,1]", says: "reads 1.125 as a fraction"},
 		{text: "a\tb\n1.120\t1\n", typ: "[]float64{}", says: "--decimal"},
 		{text: "a\tb\r\n1.125\t1\r\n", typ: "[]float64{}", says: "--decimal"},
 		{text: "a\tb\n1.125\t" + long + "\n1,5\tx\n", typ: "struct{A float64}{}", want: `{"A":1.125}`, says: "does not fit the decimal sign"},

@@ -12,6 +12,8 @@ type notation struct {
 	decimal byte // '.' or ','; 0: unknown
 	usual   usualPoint
 	assumed bool // a number was read with a decimal point only because that is usual
+	// report, if set, is called with the first such number.
+	report func(number string)
 }
 
 // usualPoint says for which floats the layout of a file decides that the point in 1.234 is the
@@ -145,6 +147,9 @@ func (d *notation) json(s string, t *Type) (string, error) {
 	}
 	d.learn(s)
 	if n.ambiguous && d.decimal == 0 && d.assumesPoint(&n, t) {
+		if !d.assumed && d.report != nil {
+			d.report(s)
+		}
 		d.assumed = true
 		return n.text(), nil
 	}

@@ -84,6 +84,9 @@ func (r *Reader) openTable(t *textBuffer, f Format, o *ReaderOptions) (scanner, 
 		b.conv.numbers.usual = allFloats
 	case asWritten && (split.separator == '\t' || len(names) == 1):
 		b.conv.numbers.usual = shortFloats
+		b.conv.numbers.report = func(number string) {
+			r.note("does not show its decimal sign, so farm reads %s as a fraction (--decimal , reads it as thousands)", number)
+		}
 	}
 	b.marks = !quotesNeedlessly(b.data(rows))
 	b.literal = asWritten && b.marks

@@ -24,7 +24,7 @@ const (
 	Waiting  Kind = "waiting"  // old tasks still wait for a condition
 	Schedule Kind = "schedule" // a schedule cannot submit its task
 	Token    Kind = "token"    // the token of a schedule or worker expires soon
-	Job      Kind = "job"      // a job gets no further input
+	Job      Kind = "job"      // a job gets no further input, or its retry was interrupted
 	Retrying Kind = "retrying" // attempts fail, and their tasks have retries left
 	Failed   Kind = "failed"   // tasks have failed for good
 )
@@ -55,11 +55,13 @@ type Facts struct {
 	IdleJobs []IdleJob
 }
 
-// IdleJob is a job that lacks the end of its input, and has no unfinished task.
+// IdleJob is a job that lacks the end of its input, and has no unfinished task. It can also be one
+// whose retry was interrupted.
 type IdleJob struct {
-	ID     string
-	Inputs uint64
-	For    time.Duration
+	ID       string
+	Inputs   uint64
+	Retrying bool // the job has all its inputs
+	For      time.Duration
 }
 
 // Find returns the problems of a farm: first those of its nodes, then stopped work, then failures.

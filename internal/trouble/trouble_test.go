@@ -47,6 +47,7 @@ func TestFind(t *testing.T) {
 		"token: schedule tick stops at 2027-01-29T07:59:59Z":           func(f *Facts) { f.Expiry["ann"]-- },
 		"token: the workers with token work, such as w1":               func(f *Facts) { f.Expiry["work"] = now + 1 },
 		"job: job sum lacks the end of its input":                      func(f *Facts) { f.IdleJobs[0].For++ },
+		"job: the retry of job sum was interrupted":                    func(f *Facts) { f.IdleJobs[0].For, f.IdleJobs[0].Retrying = MaxJobIdle, true },
 		"retrying: 3 tasks try again":                                  func(f *Facts) { f.Overview.RetryingTasks = 3 },
 		"failed: 1 task has failed":                                    func(f *Facts) { f.Overview.Tasks = map[string]uint64{"failed": 1} },
 	} {

@@ -78,7 +78,11 @@ func (f *finder) workers() {
 
 func (f *finder) jobs() {
 	for _, j := range f.IdleJobs {
-		if j.For >= MaxJobIdle {
+		switch {
+		case j.For < MaxJobIdle:
+		case j.Retrying:
+			f.add(Job, j.ID, `repeat "farm job retry `+j.ID+`"`, "the retry of job %s was interrupted %v ago", j.ID, j.For.Round(time.Second))
+		default:
 			f.add(Job, j.ID, fmt.Sprintf(`repeat its command with "--id %s", or end it with "farm job cancel %[1]s"`, j.ID),
 				"job %s lacks the end of its input, and nothing has arrived after input %d for %v", j.ID, j.Inputs, j.For.Round(time.Second))
 		}
