@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -109,17 +110,29 @@ func (w *rewriter) await(ctx context.Context, x *run, writes int) error {
 }
 
 // awaitCaughtUp waits until a node has applied all entries that the leader had applied just before.
+// That may take any time, as long as the node comes closer.
 func (x *run) awaitCaughtUp(ctx context.Context, n *node) error {
-	return x.waitUntil(ctx, n.id+" has caught up", func() bool {
-		l := x.cluster.leader(ctx)
-		if l == nil {
-			return false
+	for closest := uint64(math.MaxUint64); closest > 0; {
+		err := x.waitUntil(ctx, n.id+" comes closer to the leader", func() bool {
+			l := x.cluster.leader(ctx)
+			if l == nil {
+				return false
+			}
+			goal, err1 := x.cluster.info(ctx, l, false)
+			err2 := sleep(ctx, 4*pollEvery)
+			is, err3 := x.cluster.info(ctx, n, false)
+			if errors.Join(err1, err2, err3) != nil {
+				return false
+			}
+			before := closest
+			closest = min(closest, goal.Applied-min(goal.Applied, is.Applied))
+			return closest < before
+		})
+		if err != nil {
+			return err
 		}
-		goal, err1 := x.cluster.info(ctx, l, false)
-		err2 := sleep(ctx, 4*pollEvery)
-		is, err3 := x.cluster.info(ctx, n, false)
-		return errors.Join(err1, err2, err3) == nil && is.Applied >= goal.Applied
-	})
+	}
+	return nil
 }
 
 // highestTerm returns the highest term of the nodes that answer.
