@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,8 +20,10 @@ import (
 )
 
 const (
-	rewrittenBytes = 8 << 20 // size of the variable that outrunNode rewrites
-	folderLimit    = 1 << 30 // bytes that the folder of a node must not reach meanwhile
+	rewrittenBytes = 8 << 20     // size of the variable that outrunNode rewrites
+	rewrittenSpace = "rewritten" // its namespace
+	shrunkState    = 64 << 20    // bytes of a state file after its removal
+	folderLimit    = 1 << 30     // bytes that the folder of a node must not reach meanwhile
 	// A node is down for missedWrites, which are more than a leader ever holds for it. During its
 	// snapshot it stands still for pausedWrites, which are more than the leader keeps anyway.
 	missedWrites = 48
@@ -69,6 +72,10 @@ func outrunNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if largest >= folderLimit {
 		x.violate(promiseBounded, "the folder of a node had %d MiB, although one variable of %d MiB was rewritten", largest>>20, rewrittenBytes>>20)
 	}
+	stop()
+	if err := x.removeRewritten(ctx); err != nil {
+		return "", err
+	}
 	return fmt.Sprintf("%s caught up during %d writes of %d MiB; snapshots: %d; largest folder: %d MiB", n.id, w.writes.Load(), rewrittenBytes>>20, snapshots, largest>>20), nil
 }
 
@@ -80,7 +87,7 @@ func (x *run) startRewriter(ctx context.Context) (w *rewriter, stop func()) {
 	wg.Go(func() {
 		for ctx.Err() == nil {
 			cell := fmt.Sprintf("import \"math/rand\"\nb := make([]byte, %d)\n{ rand.New(rand.NewSource(%d)).Read(b) }", rewrittenBytes, x.lastNumber.Add(1))
-			if _, err := x.load.clients[0].Run(ctx, x.load.withEngine(tasks.Task{Namespace: "rewritten", Source: cell})); err == nil {
+			if _, err := x.load.clients[0].Run(ctx, x.load.withEngine(tasks.Task{Namespace: rewrittenSpace, Source: cell})); err == nil {
 				w.writes.Add(1)
 			}
 		}
@@ -96,6 +103,19 @@ func (x *run) startRewriter(ctx context.Context) (w *rewriter, stop func()) {
 		cancel()
 		wg.Wait()
 	}
+}
+
+// removeRewritten removes the large variable, and waits until all nodes have returned its space.
+func (x *run) removeRewritten(ctx context.Context) error {
+	if err := x.load.clients[0].Namespace(rewrittenSpace).Drop(ctx); err != nil {
+		return err
+	}
+	return x.waitUntil(ctx, "all state files have shrunk", func() bool {
+		return !slices.ContainsFunc(x.cluster.members(), func(n *node) bool {
+			info, err := os.Stat(filepath.Join(n.dir, "state.db"))
+			return err != nil || info.Size() > shrunkState
+		})
+	})
 }
 
 // await waits for a number of further writes.
