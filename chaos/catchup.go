@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,8 +20,10 @@ import (
 )
 
 const (
-	rewrittenBytes = 8 << 20 // size of the variable that outrunNode rewrites
-	folderLimit    = 1 << 30 // bytes that the folder of a node must not reach meanwhile
+	rewrittenBytes = 8 << 20     // size of the variable that outrunNode rewrites
+	rewrittenSpace = "rewritten" // its namespace
+	shrunkState    = 64 << 20    // bytes of a state file after its removal
+	folderLimit    = 1 << 30     // bytes that the folder of a node must not reach meanwhile
 	// A node is down for missedWrites, which are more than a leader ever holds for it. During its
 	// snapshot it stands still for pausedWrites, which are more than the leader keeps anyway.
 	missedWrites = 48
@@ -68,6 +72,10 @@ func outrunNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if largest >= folderLimit {
 		x.violate(promiseBounded, "the folder of a node had %d MiB, although one variable of %d MiB was rewritten", largest>>20, rewrittenBytes>>20)
 	}
+	stop()
+	if err := x.removeRewritten(ctx); err != nil {
+		return "", err
+	}
 	return fmt.Sprintf("%s caught up during %d writes of %d MiB; snapshots: %d; largest folder: %d MiB", n.id, w.writes.Load(), rewrittenBytes>>20, snapshots, largest>>20), nil
 }
 
@@ -79,7 +87,7 @@ func (x *run) startRewriter(ctx context.Context) (w *rewriter, stop func()) {
 	wg.Go(func() {
 		for ctx.Err() == nil {
 			cell := fmt.Sprintf("import \"math/rand\"\nb := make([]byte, %d)\n{ rand.New(rand.NewSource(%d)).Read(b) }", rewrittenBytes, x.lastNumber.Add(1))
-			if _, err := x.load.clients[0].Run(ctx, x.load.withEngine(tasks.Task{Namespace: "rewritten", Source: cell})); err == nil {
+			if _, err := x.load.clients[0].Run(ctx, x.load.withEngine(tasks.Task{Namespace: rewrittenSpace, Source: cell})); err == nil {
 				w.writes.Add(1)
 			}
 		}
@@ -97,6 +105,19 @@ func (x *run) startRewriter(ctx context.Context) (w *rewriter, stop func()) {
 	}
 }
 
+// removeRewritten removes the large variable, and waits until all nodes have returned its space.
+func (x *run) removeRewritten(ctx context.Context) error {
+	if err := x.load.clients[0].Namespace(rewrittenSpace).Drop(ctx); err != nil {
+		return err
+	}
+	return x.waitUntil(ctx, "all state files have shrunk", func() bool {
+		return !slices.ContainsFunc(x.cluster.members(), func(n *node) bool {
+			info, err := os.Stat(filepath.Join(n.dir, "state.db"))
+			return err != nil || info.Size() > shrunkState
+		})
+	})
+}
+
 // await waits for a number of further writes.
 func (w *rewriter) await(ctx context.Context, x *run, writes int) error {
 	for range writes {
@@ -109,17 +130,29 @@ func (w *rewriter) await(ctx context.Context, x *run, writes int) error {
 }
 
 // awaitCaughtUp waits until a node has applied all entries that the leader had applied just before.
+// That may take any time, as long as the node comes closer.
 func (x *run) awaitCaughtUp(ctx context.Context, n *node) error {
-	return x.waitUntil(ctx, n.id+" has caught up", func() bool {
-		l := x.cluster.leader(ctx)
-		if l == nil {
-			return false
+	for closest := uint64(math.MaxUint64); closest > 0; {
+		err := x.waitUntil(ctx, n.id+" comes closer to the leader", func() bool {
+			l := x.cluster.leader(ctx)
+			if l == nil {
+				return false
+			}
+			goal, err1 := x.cluster.info(ctx, l, false)
+			err2 := sleep(ctx, 4*pollEvery)
+			is, err3 := x.cluster.info(ctx, n, false)
+			if errors.Join(err1, err2, err3) != nil {
+				return false
+			}
+			before := closest
+			closest = min(closest, goal.Applied-min(goal.Applied, is.Applied))
+			return closest < before
+		})
+		if err != nil {
+			return err
 		}
-		goal, err1 := x.cluster.info(ctx, l, false)
-		err2 := sleep(ctx, 4*pollEvery)
-		is, err3 := x.cluster.info(ctx, n, false)
-		return errors.Join(err1, err2, err3) == nil && is.Applied >= goal.Applied
-	})
+	}
+	return nil
 }
 
 // highestTerm returns the highest term of the nodes that answer.
