@@ -141,7 +141,8 @@ func (r *MapRun) Progress() (submitted, done int64) { return r.submitted.Load(),
 
 // Fold waits until farm has folded every result, and returns the last task of the fold. Its value
 // is the result of the fold, which skips failed inputs. Call Fold after Results has ended without an
-// error. If the job was cancelled, the error matches ErrCancelled.
+// error. If the job was cancelled, the error matches ErrCancelled. If another map has used the same
+// variables meanwhile, it matches ErrConflict.
 func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 	job, err := r.c.WaitJob(ctx, r.ID)
 	if err != nil {
@@ -156,6 +157,9 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 		return nil, fmt.Errorf("%w: job %s could not fold all of its results", ErrNotFound, r.ID)
 	case job.LastFold == "":
 		return nil, fmt.Errorf("%w: job %s has folded no results", ErrNotFound, r.ID)
+	}
+	if err := r.c.checkFoldAlone(ctx, job, false); err != nil {
+		return nil, err
 	}
 	return r.c.Wait(ctx, job.LastFold)
 }
@@ -256,8 +260,8 @@ func (m *mapper) initFold(ctx context.Context) error {
 		return nil
 	}
 	switch job, err := m.c.Job(ctx, m.ID); {
-	case err == nil && job.Total > 0:
-		return nil // the ID of the task below protects the variables only as long as farm keeps that task
+	case err == nil && job.Total > 0: // the ID of the task below protects the variables only as long as farm keeps that task
+		return m.c.checkFoldAlone(ctx, job, job.Incomplete != "" || job.resumable())
 	case err != nil && !errors.Is(err, ErrNotFound):
 		return err
 	}
@@ -271,7 +275,7 @@ func (m *mapper) initFold(ctx context.Context) error {
 			engine = ""
 		}
 	}
-	begin := m.ID + ".begin"
+	begin := beginID(m.ID)
 	_, err := m.c.Run(ctx, Task{ID: begin, Namespace: m.spec.FoldNamespace, Source: m.spec.Source, Engine: engine, Args: m.spec.Args, Files: m.spec.Files, Timeout: m.spec.Timeout})
 	if failed := (*TaskError)(nil); errors.As(err, &failed) {
 		_ = m.c.Drop(ctx, begin) // so that a map with the same ID can start with corrected code

@@ -219,7 +219,7 @@ func (a *app) runJobWait(ctx context.Context, conn *connection, id string, asJSO
 	if j.LastFold == "" {
 		return nil
 	}
-	fold, err := conn.Get(ctx, j.LastFold)
+	fold, err := conn.Map(tasks.Map{ID: j.ID}, nil).Fold(ctx)
 	if err != nil {
 		return err
 	}

@@ -57,8 +57,8 @@ func (a *app) nodeCommand() *cli.Command {
 			labelFlag("give the node the label `KEY=VALUE`, which tasks can require; may be repeated", &o.Labels),
 			&cli.StringFlag{Name: "id", Usage: "call the node `NAME` (default: the name in its data, or a new one)", Destination: &o.ID},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb; fixed at the first start (default: wal)", Destination: &o.LogStore},
-			&cli.IntFlag{Name: "snapshot-entries", Usage: "cut the log after `N` new entries (default: 8192); the newest 10,240 always stay", Destination: &o.SnapshotEntries},
-			&cli.DurationFlag{Name: "snapshot-every", Usage: "check every `TIME` whether to cut the log (default: 20s)", Destination: &o.SnapshotEvery},
+			&cli.IntFlag{Name: "snapshot-entries", Usage: "cut the log to its newest 10,240 entries after `N` new ones; large entries go earlier (default: 8192)", Destination: &o.SnapshotEntries},
+			&cli.DurationFlag{Name: "snapshot-every", Usage: "check every `TIME` whether the log has too many entries (default: 20s)", Destination: &o.SnapshotEvery},
 		}, o.monitorFlags(), o.pageFlags(), o.levelFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.err = concealingWriter{a.io.err}

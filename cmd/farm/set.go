@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -76,6 +77,9 @@ type setValue struct {
 	isText bool            // the name of the only file ends in .txt
 }
 
+// unusualKey matches the end of a key in JSON that encoding/json may not accept as the tag of a field.
+var unusualKey = regexp.MustCompile(`(?:[^\pL\p{Nd}!#$%&()*+\-./:;<=>?@[\]^_{|}~ "][^"]*|\\"[^"]*)"\s*:`)
+
 // valueFromArgs returns the value that the command line describes: its last argument, standard
 // input, or the files of --in.
 func (a *app) valueFromArgs(c *cli.Context, args []string) (*setValue, error) {
@@ -84,14 +88,17 @@ func (a *app) valueFromArgs(c *cli.Context, args []string) (*setValue, error) {
 		return nil, err
 	}
 	if len(args) == 3 && args[2] != records.Stdin {
-		v.json = json.RawMessage(args[2])
-		if json.Valid(v.json) {
+		if err := checkJSON(args[2]); err != nil {
+			if st, err := os.Stat(args[2]); err == nil && st.Mode().IsRegular() {
+				return nil, usageErrorf("%s is a file, not JSON: use --in %s to read it", quoteStart(args[2]), args[2])
+			}
+			return nil, err
+		}
+		if !unusualKey.MatchString(args[2]) {
+			v.json = json.RawMessage(args[2])
 			return v, nil
 		}
-		if st, err := os.Stat(args[2]); err == nil && st.Mode().IsRegular() {
-			return nil, usageErrorf("%s is a file, not JSON: use --in %s to read it", quoteStart(args[2]), args[2])
-		}
-		return nil, checkJSON(args[2])
+		a.io.in = strings.NewReader(args[2]) // the reader of files knows the field of such a key
 	}
 	if len(args) == 3 {
 		v.paths = []string{records.Stdin}

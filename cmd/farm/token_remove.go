@@ -61,7 +61,7 @@ func (a *app) nameStoppedJobs(ctx context.Context, conn *connection, token strin
 	list, err := conn.Jobs(ctx, tasks.JobFilter{State: "open", Limit: maxListedJobs})
 	for _, j := range list {
 		if j.By == token {
-			a.io.message(`job %s gets no further inputs: repeat its "farm map --id %[1]s" with another token`, j.ID)
+			a.io.message(`job %s gets no further inputs: repeat its "farm map --id %[1]s" with an administrator's token that has no patterns`, j.ID)
 		}
 	}
 	return err

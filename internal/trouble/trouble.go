@@ -98,12 +98,22 @@ func (f *finder) nodes() {
 		f.add(Disk, "farm", makeRoom, "no new work until there is room on the disks: %s", full)
 	}
 	var newest uint64
+	majority := 0 // voters that answer, less those that do not
 	for _, n := range f.Status.GetNodes() {
 		newest = max(newest, n.Applied)
+		if n.Voter && n.Reachable {
+			majority++
+		} else if n.Voter {
+			majority--
+		}
 	}
 	for _, n := range f.Status.GetNodes() {
 		if !n.Reachable {
-			f.add(Node, n.Id, `start it, or remove it with "farm node remove `+n.Id+`"`, "node %s does not answer", n.Id)
+			remedy := `start it, or remove it with "farm node remove ` + n.Id + `"`
+			if majority <= 0 { // a removal needs a leader
+				remedy = `start it; if most nodes are lost for good, run "farm node recover" on another one`
+			}
+			f.add(Node, n.Id, remedy, "node %s does not answer", n.Id)
 			continue
 		}
 		if lag := newest - n.Applied; lag > MaxLag {

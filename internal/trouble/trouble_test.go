@@ -58,3 +58,16 @@ func TestFind(t *testing.T) {
 		}
 	}
 }
+
+func TestRemedyForSilentNodes(t *testing.T) {
+	for silent, want := range map[int]string{1: "farm node remove", 2: "farm node recover"} {
+		var f Facts
+		f.Status = &api.Status{}
+		for i := range 3 {
+			f.Status.Nodes = append(f.Status.Nodes, &api.NodeInfo{Voter: true, Reachable: i >= silent})
+		}
+		if found := Find(f); len(found) != silent || !strings.Contains(found[0].Remedy, want) {
+			t.Errorf("%d silent nodes: %v, want the remedy %s", silent, found, want)
+		}
+	}
+}

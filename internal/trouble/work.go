@@ -45,7 +45,7 @@ func (f *finder) schedules() {
 		if s.Paused {
 			continue
 		}
-		handOver := `give it another token with "farm cron hand-over --to TOKEN ` + s.Name + `"`
+		handOver := `an administrator can give it another token with "farm cron hand-over --to TOKEN ` + s.Name + `"`
 		expires, exists := f.Expiry[s.By]
 		switch {
 		case s.By != "" && !exists:

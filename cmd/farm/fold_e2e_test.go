@@ -1,0 +1,68 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// A fold whose variables another map has used gives an error instead of a wrong total.
+func TestFoldsInOneNamespace(t *testing.T) {
+	dir := t.TempDir()
+	startFarm(t, dir)
+	for name, source := range map[string]string{
+		"sum.go":   "func Id(n int) int { return n }\nvar total int\nfunc Add(n int) int { total += n; return total }",
+		"sum2.go":  "func Id(n int) int { return n + 0 }\nvar total int\nfunc Add(n int) int { total += n; return total }",
+		"count.go": "func Id(n int) int { return n }\nvar count int\nfunc Count(int) int { count++; return count }",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(source), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(stdin, command string, code int, want string) {
+		t.Helper()
+		r := runProcess(t, dir, stdin, strings.Fields(command)...)
+		if r.code != code || code == 0 && strings.TrimSpace(r.out) != want || code != 0 && (r.out != "" || !strings.Contains(r.err, want)) {
+			t.Errorf("farm %s: %+v, want exit code %d and %q", command, r, code, want)
+		}
+	}
+	const stops, whole = "1\n2\nx\n", "1\n2\n3\n"
+	interrupt := func(id string) {
+		expect(stops, "map --call Id --chunk 1 --id "+id+" --fold "+id+":Add sum.go", exitUsage, "--id "+id)
+	}
+
+	interrupt("a")
+	expect(whole, "map --call Id --id a2 --fold a:Add sum.go", 0, "6")
+	expect(whole, "map --call Id --id a --fold a:Add sum.go", exitRefused, "job a2 has used its variables in namespace a")
+	expect("", "job wait a2", 0, "6")
+
+	interrupt("b")
+	expect(whole, "map --call Id --fold b:Count count.go", 0, "3")
+	expect(whole, "map --call Id --id b --fold b:Add sum.go", 0, "6")
+	expect(whole, "map --call Id --fold b:Add sum.go", 0, "6")
+	expect("", "job wait b", 0, "6")
+
+	// The retry folds its result after the reset.
+	expect("", "exec switch Open:=false", 0, "")
+	const gated = "import s \"ns/switch\"\nfunc Id(n int) int { if n == 3 && !s.Open { panic(n) }; return n }\nvar total int\nfunc Add(n int) int { total += n; return total }"
+	if err := os.WriteFile(filepath.Join(dir, "gated.go"), []byte(gated), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expect(whole, "map --call Id --id c --max-failures 1 --fold c:Add gated.go", exitFailed, "1 input failed")
+	expect(whole, "map --call Id --id c2 --fold c:Add sum2.go", 0, "6")
+	expect("", "set switch Open true", 0, "")
+	runProcess(t, dir, "", "job", "retry", "c")
+	expect("", "job wait c", exitRefused, "job c2 has used")
+}
+
+// The argument of "farm set" fills the same fields as a file with the same JSON.
+func TestSetArgumentWithAnyKey(t *testing.T) {
+	dir := t.TempDir()
+	startFarm(t, dir)
+	runProcess(t, dir, "", "exec", "p", "var r struct{ Pay float64 `json:\"Pay (£)\"` }")
+	runProcess(t, dir, "", "set", "p", "r", `{"Pay (£)": 3}`)
+	if r := runProcess(t, dir, "", "exec", "p", "r.Pay"); r.out != "3\n" {
+		t.Errorf("the field is %+v, want 3", r)
+	}
+}

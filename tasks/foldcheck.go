@@ -1,0 +1,83 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// maxComparedJobs is the number of the newest jobs that checkFoldAlone looks at.
+const maxComparedJobs = 1000
+
+// beginID returns the ID of the task that gives the fold of a map its fresh variables.
+func beginID(job string) string { return job + ".begin" }
+
+// foldUse describes how a map has used the namespace of its fold.
+type foldUse struct {
+	begin, last *Info // last is the newest fold task, or begin if there is none
+}
+
+// foldUseOf returns nil if the job has not reset a namespace, or if the token cannot see that task.
+func (c *Client) foldUseOf(ctx context.Context, j *Job) (*foldUse, error) {
+	var u foldUse
+	var err error
+	if u.begin, err = c.Get(ctx, beginID(j.ID)); err == nil && j.LastFold != "" {
+		u.last, err = c.Get(ctx, j.LastFold)
+	} else {
+		u.last = u.begin
+	}
+	if err != nil || u.begin.State != Succeeded {
+		if errors.Is(err, ErrNotFound) || errors.Is(err, ErrDenied) {
+			err = nil
+		}
+		return nil, err
+	}
+	return &u, nil
+}
+
+// checkFoldAlone returns ErrConflict if another map has reset the variables of a job's fold, or has
+// folded its own results into them. For a job that will fold more, it covers the time until now.
+func (c *Client) checkFoldAlone(ctx context.Context, job *Job, more bool) error {
+	own, err := c.foldUseOf(ctx, job)
+	if own == nil {
+		return err
+	}
+	overlaps := func(from, to time.Time) bool {
+		return (more || !from.After(own.last.Finished)) && (to.IsZero() || !to.Before(own.begin.Finished))
+	}
+	jobs, err := c.Jobs(ctx, JobFilter{Limit: maxComparedJobs})
+	for _, j := range jobs {
+		if j.ID == job.ID || !overlaps(time.Time{}, j.Finished) {
+			continue
+		}
+		other, err := c.foldUseOf(ctx, j)
+		if err != nil {
+			return err
+		}
+		if other == nil || other.begin.Namespace != own.begin.Namespace || !overlaps(other.begin.Finished, other.last.Finished) {
+			continue
+		}
+		if same, err := c.sameFold(ctx, own, other); err != nil {
+			return err
+		} else if same {
+			return fmt.Errorf("%w: the fold of job %s is not exact, because job %s has used its variables in namespace %s meanwhile: run the map with a new ID, and give each fold a namespace of its own",
+				ErrConflict, job.ID, j.ID, own.begin.Namespace)
+		}
+	}
+	return err
+}
+
+// sameFold reports whether two maps have the same program or the same name of the fold's function.
+func (c *Client) sameFold(ctx context.Context, a, b *foldUse) (bool, error) {
+	var in [4]*TaskInput
+	for i, task := range []*Info{a.begin, b.begin, a.last, b.last} {
+		var err error
+		if in[i], err = c.TaskInput(ctx, task.ID); errors.Is(err, ErrInvalid) {
+			return true, nil // the node is too old to tell
+		} else if err != nil {
+			return false, err
+		}
+	}
+	return in[0].Source == in[1].Source || in[2].Call != "" && in[2].Call == in[3].Call, nil
+}
