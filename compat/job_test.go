@@ -40,7 +40,7 @@ func TestJobRulesWaitForTheUpgrade(t *testing.T) {
 	m.lead(oldNode)
 	broken := errors.New("broken input")
 	for _, err := range m.Map(spec, func(yield func(json.RawMessage, error) bool) {
-		_ = yield([]byte("1"), nil) && yield([]byte("1"), nil) && yield(nil, broken)
+		_ = yield([]byte("1"), nil) && yield([]byte{'1'}, nil) && yield(nil, broken)
 	}).Results(m.ctx) {
 		if !errors.Is(err, broken) {
 			m.must(err)

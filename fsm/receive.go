@@ -32,7 +32,7 @@ func (m *Machine) beginArrival(c *claim) *arrival {
 
 // end ends the data and waits for the file.
 func (a *arrival) end() (*store, error) {
-	a.data.Close()
+	_ = a.data.Close() // always nil
 	<-a.built
 	return a.store, a.err
 }

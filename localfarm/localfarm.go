@@ -474,10 +474,10 @@ func (c *Cluster) Stop() error {
 		c.withdraw()
 	}
 	c.ports.Release()
-	errs = append(errs, keepOwner(c.opt.Dir))
+	owned := keepOwner(c.opt.Dir)
 	unlock(c.lock)
 	unlock(c.users)
-	return errors.Join(errs...)
+	return errors.Join(errors.Join(errs...), owned)
 }
 
 // openLog opens the log of a node for appending. It renames a large log first.

@@ -129,15 +129,15 @@ func (j *Job) explain(err error) error {
 	if j.Incomplete == "" {
 		return err
 	}
-	return fmt.Errorf("%w: %w", err, notEnded(j.Incomplete))
+	return fmt.Errorf("%w: %w", err, notEndedError(j.Incomplete))
 }
 
-// notEnded is like incompleteError, but it is no conflict.
-type notEnded string
+// notEndedError is like incompleteError, but it is no conflict.
+type notEndedError string
 
-func (e notEnded) Error() string { return string(e) }
+func (e notEndedError) Error() string { return string(e) }
 
-func (notEnded) Is(target error) bool { return target == ErrIncomplete }
+func (notEndedError) Is(target error) bool { return target == ErrIncomplete }
 
 // CancelJob cancels the unfinished tasks of a job, which then accepts no others. RetryJob or ResumeJob
 // continue it.

@@ -64,7 +64,7 @@ farm.Submit(farm.Task{Namespace: "b", Source: "money += 30"})`
 		t.Errorf("%+v", i)
 	}
 	if i := run(tasks.Task{ID: "refused", Namespace: "a", Source: "money = 0\nfarm.Submit(farm.Task{Namespace: \"no/name\", Source: \"1\"})\nmoney"}); i.State != tasks.Failed ||
-		!errors.Is(i.Err(), tasks.ErrInvalid) || !strings.Contains(i.Error.Message, "submission 1: ") || i.Value != nil {
+		!errors.Is(i.Err(), tasks.ErrInvalid) || !strings.Contains(i.Error.Message, "submission 1, task refused/1: ") || i.Value != nil {
 		t.Errorf("%+v %v", i, i.Err())
 	}
 	for _, id := range []string{"broke/1", "refused/1"} {

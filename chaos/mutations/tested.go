@@ -128,7 +128,7 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "old-worker", what: "an unreadable input fails its task for good", test: "TestConformance/wrong_input", pkg: "./tasks/taskstest",
-		edits: []edit{{"tasks/handler.go", "fmt.Errorf(\"%w: the input does not fit type %v: %w\", ErrInvalid, reflect.TypeFor[In](), err)", "DoNotRetry(fmt.Errorf(\"%w: the input does not fit type %v: %w\", ErrInvalid, reflect.TypeFor[In](), err))"}},
+		edits: []edit{{"tasks/handler.go", "fmt.Errorf(\"%w: the input does not fit type %s: %w\", ErrInvalid, typeName[In](), err)", "DoNotRetry(fmt.Errorf(\"%w: the input does not fit type %s: %w\", ErrInvalid, typeName[In](), err))"}},
 	},
 	{
 		name: "unique-gone", what: "a submission fails if the holder of its unique key is gone", test: "TestConformance/unique_key_without", pkg: "./tasks/taskstest",

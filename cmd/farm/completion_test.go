@@ -45,7 +45,7 @@ func TestCommandLineCompletions(t *testing.T) {
 		"completion ":               "bash fish zsh",
 		"help vers":                 "version",
 		"map --call F --in ":        "",
-		"map --format ":             "jsonl json csv tsv text",
+		"map --format ":             "jsonl json csv tsv text xlsx parquet",
 		"nonsense ":                 "",
 	} {
 		args := strings.Split(line, " ")

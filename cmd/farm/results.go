@@ -193,12 +193,12 @@ func (r *resultFile) discard() {
 // refusedIfLimit gives the limit of a file format the exit code of other limits.
 func refusedIfLimit(err error) error {
 	if errors.Is(err, records.ErrLimit) {
-		return formatLimit{err}
+		return formatLimitError{err}
 	}
 	return err
 }
 
-// formatLimit is a records.ErrLimit that also counts as tasks.ErrLimit.
-type formatLimit struct{ error }
+// formatLimitError is a records.ErrLimit that also counts as tasks.ErrLimit.
+type formatLimitError struct{ error }
 
-func (e formatLimit) Unwrap() []error { return []error{e.error, tasks.ErrLimit} }
+func (e formatLimitError) Unwrap() []error { return []error{e.error, tasks.ErrLimit} }

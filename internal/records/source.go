@@ -121,7 +121,7 @@ func temporaryCopy(in io.Reader, limit int64) (*os.File, int64, error) {
 		err = fmt.Errorf("has more than %d bytes, the most that farm copies from a pipe or a compressed file; name the unpacked file instead: %w", limit, ErrLimit)
 	}
 	if err != nil {
-		f.Close()
+		_ = f.Close() // the copy is of no use
 		return nil, 0, err
 	}
 	return f, size, nil

@@ -76,7 +76,7 @@ type (
 	sampleSlice     []int
 	sampleStruct    struct {
 		N             int
-		*sampleStruct `k:"v"`
+		*sampleStruct `k:"v"` //nolint:unused // the check reads its description
 	}
 )
 
