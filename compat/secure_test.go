@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"slices"
 	"strings"
 
 	"farm/scheduler"
@@ -22,6 +23,11 @@ func (m *mixed) checkStaysOpen() {
 // client of the release does so too, or learns what to do.
 func (m *mixed) secure() {
 	m.t.Helper()
+	m.until("the leader does not reach all nodes", func() bool { // one may have restarted a moment ago
+		s, err := m.Status(m.ctx)
+		m.must(err)
+		return !slices.ContainsFunc(s.Nodes, func(n tasks.NodeStatus) bool { return !n.Reachable })
+	})
 	if out, err := m.command(current, "secure"); err != nil {
 		m.t.Fatalf("farm secure: %v\n%s", err, out)
 	}
