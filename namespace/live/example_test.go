@@ -31,7 +31,7 @@ func ExampleLoaded_Run() {
 			return
 		}
 		r.Delta.Apply(items)
-		fmt.Printf("%s changed %d\n", r.JSON, len(r.Delta.Put)) // the first delta also contains the name of the engine
+		fmt.Printf("%s changed %d\n", string(r.JSON), len(r.Delta.Put)) // the first delta also contains the name of the engine
 	}
 	// Output:
 	//  changed 3
