@@ -4,7 +4,7 @@
 
 GO     ?= go
 # Packages for "make test-race". The race detector is slow, so it checks only concurrent code.
-RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... ./internal/...
+RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... $(filter-out %/records %/tablefile %/glob %/unicode15,$(shell $(GO) list ./internal/...))
 # Flags for "make bench", such as --json.
 BENCH  ?=
 # Number of measurements in "make bench-engines".

@@ -115,9 +115,11 @@ func fileSystem(dir string) (free, size uint64, err error) {
 
 // disks holds the free space of this node and of the other nodes that answer the leader.
 type disks struct {
-	mu      sync.Mutex
-	byNode  map[string]disk
-	updated time.Time // when the state last got a reason; only checkDisks uses it
+	mu     sync.Mutex
+	byNode map[string]disk
+
+	checking sync.Mutex // held during checkDisks; guards updated
+	updated  time.Time  // when the state last got a reason; only checkDisks uses it
 }
 
 func (d *disks) set(node string, space disk) {
@@ -148,6 +150,8 @@ func (n *members) checkDisks(ctx context.Context) {
 	if n.level() < scheduler.FullDisks {
 		return
 	}
+	n.disks.checking.Lock()
+	defer n.disks.checking.Unlock()
 	n.disks.set(n.id, n.readDisk())
 	var before string
 	n.fsm.View(func(s *scheduler.State) { before = s.Full() })
