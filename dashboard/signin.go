@@ -82,7 +82,7 @@ func (s *Server) takesTokens(r *http.Request) bool {
 	if len(s.nodes) == 0 || !s.encrypted(r) && !isLoopback(hostOf(r)) {
 		return false
 	}
-	// The host and the connection can be those of a proxy, so the address in the browser decides.
+	// The host and the connection can belong to a proxy, so the address in the browser decides.
 	if page, err := url.Parse(r.Header.Get("Origin")); err == nil && page.Host != "" {
 		return !isPlain(page)
 	}

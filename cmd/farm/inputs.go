@@ -442,7 +442,7 @@ func elementType(t *records.Type) *records.Type {
 	return t.Elem
 }
 
-// isJSON reports whether a flag or their names say that all files are JSON.
+// isJSON reports whether all files are JSON, by a flag or by their names.
 func (o *dataOptions) isJSON() bool {
 	return !o.DescribesTable() && !slices.ContainsFunc(o.paths, func(path string) bool {
 		format := cmp.Or(o.Format, records.FormatOf(path))

@@ -214,7 +214,7 @@ func (a *app) runMap(ctx context.Context, o *mapOptions) error {
 	return a.completeMap(ctx, conn, src, run, results, in.total, o)
 }
 
-// prepare returns the map, after comparing its inputs with those of an existing job if possible.
+// prepare returns the map, and compares its inputs with an existing job if possible.
 func (o *mapOptions) prepare(ctx context.Context, conn *connection, inputs iter.Seq2[json.RawMessage, error], total int64) (*tasks.MapRun, error) {
 	run := conn.Map(o.Map, inputs)
 	if o.ID == "" || total == 0 { // only inputs with a known number can be read again

@@ -57,7 +57,7 @@ func hiddenStruct(t types.Type, seen map[types.Type]bool) types.Type {
 	return nil
 }
 
-// exportedFields returns the fields that the JSON of a struct has, including those of embedded structs.
+// exportedFields returns the fields in the JSON of a struct, including embedded ones.
 func exportedFields(s *types.Struct, seen map[*types.Struct]bool) (fields []*types.Var) {
 	seen[s] = true
 	for i := range s.NumFields() {

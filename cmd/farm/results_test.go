@@ -78,7 +78,7 @@ func TestOtherNamesThatAreRefused(t *testing.T) {
 	}
 }
 
-// farm says which values a table changes, and keeps the results of a job that do not fit a sheet.
+// farm names the values that a table changes, and keeps a job whose results do not fit a sheet.
 func TestTablesOnARealFarm(t *testing.T) {
 	dir := t.TempDir()
 	startFarm(t, dir)

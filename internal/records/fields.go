@@ -29,7 +29,7 @@ type candidate struct {
 	tagged bool
 }
 
-// fields adds the fields that encoding/json sets in a struct, including those of embedded structs.
+// fields adds the fields that encoding/json sets in a struct, including embedded ones.
 func (t *Type) fields(s *types.Struct, depth int) {
 	all := t.candidates(s, depth, []*types.Struct{s})
 	for i, c := range all {

@@ -43,7 +43,7 @@ type checkedThrift struct {
 	items int
 }
 
-// thriftReader has a name that differs from that of the method Reader.
+// thriftReader has this name to avoid a clash with the method Reader.
 type thriftReader = thrift.Reader
 
 func (c *checkedThrift) left() int64 { return c.size - int64(c.BytesRead()) }

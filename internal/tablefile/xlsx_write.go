@@ -15,7 +15,7 @@ import (
 	"farm/internal/records"
 )
 
-// Limits of a sheet. The first two are those of Excel.
+// Limits of a sheet. Excel sets the first two.
 const (
 	// MaxSheetRows is the largest number of records in a sheet, below its header.
 	MaxSheetRows = 1<<20 - 1
