@@ -1830,9 +1830,12 @@ type Submit struct {
 	AfterWhen string `protobuf:"bytes,27,opt,name=after_when,json=afterWhen,proto3" json:"after_when,omitempty"`
 	// Longest time that the submission may wait while its queue or namespace is full. Then the reply
 	// is the error TIMEOUT. 0: a full queue or namespace refuses the task at once.
-	RoomWait      int64  `protobuf:"varint,170,opt,name=room_wait,json=roomWait,proto3" json:"room_wait,omitempty"`
-	RoomWaited    int64  `protobuf:"varint,171,opt,name=room_waited,json=roomWaited,proto3" json:"room_waited,omitempty"` // time that the submission has already waited, which determines its turn
-	Trace         string `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                              // W3C traceparent of the submitter's span; empty without tracing
+	RoomWait   int64  `protobuf:"varint,170,opt,name=room_wait,json=roomWait,proto3" json:"room_wait,omitempty"`
+	RoomWaited int64  `protobuf:"varint,171,opt,name=room_waited,json=roomWaited,proto3" json:"room_waited,omitempty"` // time that the submission has already waited, which determines its turn
+	Trace      string `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                              // W3C traceparent of the submitter's span; empty without tracing
+	// Kind of the work. Empty: "handler" if the work names one, and "cell" otherwise. Nodes ignore this
+	// field below feature level 3, so state other kinds only from that level on.
+	Kind          string `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2031,6 +2034,13 @@ func (x *Submit) GetRoomWaited() int64 {
 func (x *Submit) GetTrace() string {
 	if x != nil {
 		return x.Trace
+	}
+	return ""
+}
+
+func (x *Submit) GetKind() string {
+	if x != nil {
+		return x.Kind
 	}
 	return ""
 }
@@ -4129,8 +4139,12 @@ type JobSpec struct {
 	FoldAnyOrder  bool                   `protobuf:"varint,6,opt,name=fold_any_order,json=foldAnyOrder,proto3" json:"fold_any_order,omitempty"`                                      // fold the results as they arrive and not in the order of their inputs
 	// Refuse inputs with fields that the parameter's type does not have, or with arrays of another
 	// length.
-	Strict        bool   `protobuf:"varint,150,opt,name=strict,proto3" json:"strict,omitempty"`
-	Engine        string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work; for a fold it matters only if the namespace is empty
+	Strict bool   `protobuf:"varint,150,opt,name=strict,proto3" json:"strict,omitempty"`
+	Engine string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work; for a fold it matters only if the namespace is empty
+	// Kind and handler of the job's tasks, as in Submit and Work; from feature level 3. If that kind has
+	// no code, source and files are only for the fold.
+	Kind          string `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
+	Handler       string `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4217,6 +4231,20 @@ func (x *JobSpec) GetStrict() bool {
 func (x *JobSpec) GetEngine() string {
 	if x != nil {
 		return x.Engine
+	}
+	return ""
+}
+
+func (x *JobSpec) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *JobSpec) GetHandler() string {
+	if x != nil {
+		return x.Handler
 	}
 	return ""
 }
@@ -4699,6 +4727,7 @@ type Task struct {
 	Keep          int64         `protobuf:"varint,25,opt,name=keep,proto3" json:"keep,omitempty"`
 	Earlier       []*AttemptLog `protobuf:"bytes,80,rep,name=earlier,proto3" json:"earlier,omitempty"` // output of earlier attempts; only in the reply to GetTask
 	By            string        `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`          // token whose rights the task has; empty in an open farm
+	Kind          string        `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`      // as in Submit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5058,6 +5087,13 @@ func (x *Task) GetEarlier() []*AttemptLog {
 func (x *Task) GetBy() string {
 	if x != nil {
 		return x.By
+	}
+	return ""
+}
+
+func (x *Task) GetKind() string {
+	if x != nil {
+		return x.Kind
 	}
 	return ""
 }
@@ -10068,6 +10104,7 @@ type Assign struct {
 	Left          int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                  // time from the assignment to the task's deadline; 0: no deadline
 	After         []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                // results of the tasks that a cell depends on
 	Trace         string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                // W3C traceparent of the attempt's span; empty without tracing
+	Kind          string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                  // as in Submit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10238,6 +10275,13 @@ func (x *Assign) GetAfter() []*Dependency {
 func (x *Assign) GetTrace() string {
 	if x != nil {
 		return x.Trace
+	}
+	return ""
+}
+
+func (x *Assign) GetKind() string {
+	if x != nil {
+		return x.Kind
 	}
 	return ""
 }
@@ -12347,7 +12391,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xeb\x04\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\x80\x05\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -12376,7 +12420,8 @@ const file_farm_proto_rawDesc = "" +
 	"\troom_wait\x18\xaa\x01 \x01(\x03R\broomWait\x12 \n" +
 	"\vroom_waited\x18\xab\x01 \x01(\x03R\n" +
 	"roomWaited\x12\x15\n" +
-	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\"5\n" +
+	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\x12\x13\n" +
+	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\"5\n" +
 	"\tRetryTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\arequest\x18\x02 \x01(\tR\arequest\"\x1a\n" +
@@ -12526,7 +12571,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xbd\x02\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xed\x02\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -12535,7 +12580,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\x05 \x03(\v2\x1b.farm.v1.JobSpec.FilesEntryR\x05files\x12$\n" +
 	"\x0efold_any_order\x18\x06 \x01(\bR\ffoldAnyOrder\x12\x17\n" +
 	"\x06strict\x18\x96\x01 \x01(\bR\x06strict\x12\x16\n" +
-	"\x06engine\x18< \x01(\tR\x06engine\x1a8\n" +
+	"\x06engine\x18< \x01(\tR\x06engine\x12\x13\n" +
+	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12\x19\n" +
+	"\ahandler\x18\xd5\x02 \x01(\tR\ahandler\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -12563,7 +12610,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x03own\x18< \x01(\bR\x03own\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xcd\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xe2\n" +
 	"\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
@@ -12618,7 +12665,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bdeadline\x18\x18 \x01(\x03R\bdeadline\x12\x12\n" +
 	"\x04keep\x18\x19 \x01(\x03R\x04keep\x12-\n" +
 	"\aearlier\x18P \x03(\v2\x13.farm.v1.AttemptLogR\aearlier\x12\x0f\n" +
-	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"\x80\x01\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02by\x12\x13\n" +
+	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\"\x80\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -13061,7 +13109,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xc0\x04\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xd5\x04\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -13084,7 +13132,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04last\x18P \x01(\bR\x04last\x12\x12\n" +
 	"\x04left\x18Q \x01(\x03R\x04left\x12*\n" +
 	"\x05after\x18\xaa\x01 \x03(\v2\x13.farm.v1.DependencyR\x05after\x12\x15\n" +
-	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\"\x86\x01\n" +
+	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\x12\x13\n" +
+	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\"\x86\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +

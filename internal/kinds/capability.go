@@ -1,0 +1,49 @@
+package kinds
+
+import "strings"
+
+// A capability is a string that a worker has and a task needs. Those of labels are in package label.
+
+// HandlerPrefix begins the capability that names a handler.
+const HandlerPrefix = "handler:"
+
+// kindPrefix begins the capability of a kind that only some workers run.
+const kindPrefix = "kind:"
+
+// Capability returns the capability that a worker needs for a task of the kind, with the given handler
+// if the kind has one. It is empty for cells, which every worker runs that is not Hosted.
+func (k *Kind) Capability(handler string) string {
+	switch {
+	case k.Has(HandlerName):
+		return HandlerPrefix + handler
+	case k.Name == Cell:
+		return ""
+	}
+	return kindPrefix + string(k.Name)
+}
+
+// HandlerOf returns the name of the handler if a capability names one.
+func HandlerOf(capability string) (name string, ok bool) {
+	return strings.CutPrefix(capability, HandlerPrefix)
+}
+
+// HandlerIn returns the first handler that a list of capabilities names, or "".
+func HandlerIn(capabilities []string) string {
+	for _, c := range capabilities {
+		if name, ok := HandlerOf(c); ok {
+			return name
+		}
+	}
+	return ""
+}
+
+// Hosted reports whether capabilities are those of a worker in a program of the user, or the needs of
+// a task for such a worker.
+func Hosted(capabilities []string) bool {
+	for _, c := range capabilities {
+		if _, ok := HandlerOf(c); ok {
+			return true
+		}
+	}
+	return false
+}

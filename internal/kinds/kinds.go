@@ -1,0 +1,102 @@
+// Package kinds defines the kinds of work, such as cells and handlers. Each kind states the parts
+// that its tasks can have, the capability that a worker needs, the right that a token needs, and how
+// people see it. Tasks, jobs and schedules share these definitions.
+//
+// The scheduler uses this package, so it is pure, and the rules of a released kind never change. It
+// never runs anything: that is the job of a worker's executors.
+package kinds
+
+import (
+	"fmt"
+	"math"
+	"strings"
+)
+
+// Name is the name of a kind in requests, records and output.
+type Name string
+
+// The names of the kinds.
+const (
+	Cell    Name = "cell"
+	Handler Name = "handler"
+)
+
+// Right says which tokens may submit work of a kind. They also need a role that may run tasks.
+type Right uint8
+
+// The rights. The zero value is the narrowest, so no token gains a kind by accident.
+const (
+	// Administrators are the tokens with the role admin and without patterns.
+	Administrators Right = iota
+	// ByNamespace are the tokens that apply to the task's namespace, or to any if it has none.
+	ByNamespace
+	// ByHandler are the tokens that apply to the task's handler.
+	ByHandler
+)
+
+// Kind describes one kind of work.
+type Kind struct {
+	Name  Name
+	Level uint64 // feature level from which a farm accepts it
+	Parts Parts  // parts that its tasks can have
+	Needs Parts  // parts that they must have
+	Right Right
+	// Hosted reports that the work runs in a program of the user, which runs no other kinds. Such a
+	// program reads results and variables through the API, and work can end it at any moment.
+	Hosted bool
+}
+
+// All lists the kinds.
+var All = []*Kind{
+	{Name: Cell, Level: 1, Parts: Code | Namespace | Files | Batch, Right: ByNamespace},
+	{Name: Handler, Level: 1, Parts: HandlerName | Input, Needs: HandlerName, Right: ByHandler, Hosted: true},
+}
+
+// Of returns the kind of a request, a record or an assignment. name is the kind that it states, and
+// handler the handler that it names. Cells and handlers need not state their kind, and never do in
+// the log. No feature level accepts a kind that is not in All.
+func Of(name, handler string) *Kind {
+	switch {
+	case name == "" && handler == "":
+		name = string(Cell)
+	case name == "":
+		name = string(Handler)
+	}
+	for _, k := range All {
+		if k.Name == Name(name) {
+			return k
+		}
+	}
+	return &Kind{Name: Name(name), Level: math.MaxUint64}
+}
+
+// OfNeeds is like Of, for a record that has its handler only among its needs.
+func OfNeeds(name string, needs []string) *Kind { return Of(name, HandlerIn(needs)) }
+
+// Stated returns the name with which records and assignments state the kind. It is empty for the
+// kinds that Of derives, so that every release reads these.
+func (k *Kind) Stated() string {
+	if k.Name == Cell || k.Name == Handler {
+		return ""
+	}
+	return string(k.Name)
+}
+
+// Known reports whether this build has the kind.
+func (k *Kind) Known() bool { return k.Level != math.MaxUint64 }
+
+// CheckLevel returns an error unless a farm of the given feature level accepts the kind.
+func (k *Kind) CheckLevel(level uint64) error {
+	switch {
+	case !k.Known():
+		return fmt.Errorf("the kind of work %.64q is unknown", k.Name)
+	case level < k.Level:
+		return fmt.Errorf("work of the kind %s needs feature level %d, but the farm has level %d: upgrade all nodes", k.Name, k.Level, level)
+	}
+	return nil
+}
+
+// Title returns the words with which output names a piece of work, such as "handler resize".
+func (k *Kind) Title(handler string) string {
+	return strings.TrimSpace(string(k.Name) + " " + handler)
+}

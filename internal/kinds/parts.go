@@ -1,0 +1,52 @@
+package kinds
+
+import "fmt"
+
+// Parts is a set of the parts of a task. Parts can be combined with '|'.
+type Parts uint16
+
+// The parts.
+const (
+	Code        Parts = 1 << iota // Go source, or a function of the job's program
+	Namespace                     // a namespace that keeps variables
+	Files                         // files that the code can read
+	Batch                         // inputs of a function, each with a result of its own
+	HandlerName                   // the name of a handler
+	Input                         // one input, whose result is the value of the task
+)
+
+// partNames has the nouns of the parts, in the order of their bits.
+var partNames = [...]string{"code", "a namespace", "files", "a list of inputs", "a handler", "an input"}
+
+// If returns p if present is true, and no parts otherwise.
+func (p Parts) If(present bool) Parts {
+	if present {
+		return p
+	}
+	return 0
+}
+
+// first returns the noun of the first part in a set that is not empty.
+func (p Parts) first() string {
+	i := 0
+	for p&(1<<i) == 0 {
+		i++
+	}
+	return partNames[i]
+}
+
+// Has reports whether the tasks of a kind can have all of the parts.
+func (k *Kind) Has(p Parts) bool { return k.Parts&p == p }
+
+// Check returns an error unless a task of the kind can have exactly these parts.
+func (k *Kind) Check(p Parts) error {
+	switch {
+	case !k.Known():
+		return k.CheckLevel(0)
+	case p&^k.Parts != 0:
+		return fmt.Errorf("a task of the kind %s cannot have %s", k.Name, (p &^ k.Parts).first())
+	case k.Needs&^p != 0:
+		return fmt.Errorf("a task of the kind %s needs %s", k.Name, (k.Needs &^ p).first())
+	}
+	return nil
+}
