@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/leaderstream"
+	"farm/internal/agent"
 	"farm/internal/names"
 	"farm/internal/taskopts"
 	"farm/internal/text"
@@ -78,7 +78,7 @@ const (
 type liveAttempt struct {
 	attempt  Attempt // the Attempt itself
 	client   *Client
-	out      *leaderstream.Outbox
+	agent    *agent.Agent
 	lastBeat atomic.Int64 // time of the last sign of life, in Unix nanoseconds
 
 	mu           sync.Mutex
@@ -93,8 +93,8 @@ type liveAttempt struct {
 }
 
 // newAttempt returns the Attempt for the handler of a new attempt.
-func newAttempt(a *assignment, c *Client, out *leaderstream.Outbox) *Attempt {
-	l := &liveAttempt{client: c, out: out}
+func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
+	l := &liveAttempt{client: c, agent: g}
 	l.lastBeat.Store(a.Started.UnixNano())
 	l.attempt = Attempt{Task: a.Task, Number: int(a.Number), Job: a.Assign.Job, Handler: a.Work.GetHandler(), Args: a.Work.GetArgs(),
 		Last: a.Assign.Last, Scheduled: taskopts.ScheduledFor(a.Task), live: l}
@@ -226,7 +226,7 @@ func (a *Attempt) Write(p []byte) (int, error) {
 	l.mu.Unlock()
 	for rest := p; len(rest) > 0; {
 		n := min(len(rest), maxPiece)
-		l.out.Output(&api.Output{Task: a.Task, Attempt: uint32(a.Number), At: at + 1, Data: bytes.Clone(rest[:n])})
+		l.agent.Output(&api.Output{Task: a.Task, Attempt: uint32(a.Number), At: at + 1, Data: bytes.Clone(rest[:n])})
 		rest, at = rest[n:], at+uint64(n)
 	}
 	return len(p), nil

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
-	"sync"
 	"time"
 
-	"farm/api"
+	"farm/internal/agent"
 	"farm/internal/attempts"
+	"farm/internal/kinds"
 	"farm/internal/label"
-	"farm/internal/leaderstream"
 	"farm/internal/traceparent"
 )
 
@@ -21,12 +19,6 @@ import (
 const (
 	// maxSlotWait is how long an attempt waits for a slot before the worker returns it.
 	maxSlotWait = 100 * time.Millisecond
-	// tickInterval is the interval at which the worker sends progress and checks its timeouts.
-	tickInterval = 50 * time.Millisecond
-	// settleTimeout is how long Serve waits at its end for the leader's answers to reports, and
-	// lastWordsTimeout how long it waits until the last messages are sent.
-	settleTimeout    = time.Second
-	lastWordsTimeout = time.Second
 	// expiryGrace is how long a worker waits after a task's deadline for the farm to stop the task.
 	// The farm's clock decides, and only the farm can name the deadline as the reason.
 	expiryGrace = time.Second
@@ -35,37 +27,27 @@ const (
 	awayLeases = 2
 )
 
-// runner is a worker with handlers: its attempts and their reports.
+// runner is the agent's executor for handlers.
 type runner struct {
-	handlers     map[string]*handler
-	options      WorkerOptions
-	log          *slog.Logger
-	capabilities []string
-	incarnation  uint64          // incarnation of the worker
-	baseContext  context.Context // parent of all handler contexts
-	client       *Client         // client on which Serve was called
-	out          *leaderstream.Outbox
-	connection   *leaderstream.Connection
-	changed      chan struct{} // holds a token if something has changed while the worker drains
+	agent       *agent.Agent
+	handlers    map[string]*handler
+	options     WorkerOptions
+	log         *slog.Logger
+	baseContext context.Context // parent of all handler contexts
+	client      *Client         // client on which Serve was called
 
-	mu            sync.Mutex // guards the fields below and everything to which they refer
-	tracker       *attempts.Tracker
-	executors     []*executor // all goroutines for handlers, at most Slots
-	idleExecutors []*executor // idle ones among them; the last one works first
-	closed        bool        // goroutines end as soon as they are idle
-	running       int         // number of running handlers whose attempts have not ended
-	detached      int         // number of running handlers whose attempts have ended
-	resized       bool
-	attached      bool
-	awaySince     time.Time // when the worker lost the leader; zero while it has one
-	lease         time.Duration
+	// The agent's lock guards the fields below and everything to which they refer.
+	routines     []*routine // all goroutines for handlers, at most Slots
+	idleRoutines []*routine // idle ones among them; the last one works first
+	returned     *routine   // the one that is in handlerEnded, if any; it works before the idle ones
+	closed       bool       // goroutines end as soon as they are idle
 }
 
 // assignment is an attempt for which a handler was called.
 type assignment struct {
 	*attempts.Attempt
 	runner     *runner
-	executor   *executor // goroutine that runs the handler; nil after that
+	routine    *routine // goroutine that runs the handler; nil after that
 	ctx        context.Context
 	cancel     context.CancelCauseFunc
 	cause      error // reason why the worker ended the context; nil if it has not
@@ -77,117 +59,44 @@ type assignment struct {
 	final      *settledFailure // nil unless the task fails for good
 }
 
-// Cancel implements attempts.Execution.
+// Cancel implements agent.Execution.
 func (a *assignment) Cancel() { a.runner.interrupt(a, ErrCancelled) }
 
-// Discard implements attempts.Execution.
+// Discard implements agent.Execution.
 func (a *assignment) Discard() { a.runner.interrupt(a, ErrLost) }
 
-func newRunner(base context.Context, m *Mux, o WorkerOptions) *runner {
-	r := &runner{handlers: m.wrapped(), options: o, log: o.Logger.With("worker", o.Name), incarnation: uint64(time.Now().UnixNano()), baseContext: base,
-		out: leaderstream.NewOutbox(), changed: make(chan struct{}, 1), awaySince: time.Now()}
-	r.tracker = attempts.New(r.out, o.Slots)
-	for name := range r.handlers {
-		r.capabilities = append(r.capabilities, label.HandlerPrefix+name)
-	}
-	r.capabilities = append(r.capabilities, label.Capabilities(o.Labels)...)
-	slices.Sort(r.capabilities)
+// newRunner returns a runner with its agent, which is ready to run. link has the settings of the
+// connection.
+func newRunner(base context.Context, m *Mux, o WorkerOptions, link agent.Config) *runner {
+	r := &runner{handlers: m.wrapped(), options: o, log: o.Logger.With("worker", o.Name), baseContext: base}
+	link.ID, link.Incarnation, link.Slots, link.Has, link.Log = o.Name, uint64(time.Now().UnixNano()), o.Slots, label.Capabilities(o.Labels), r.log
+	link.AwayLeases, link.ReturnAfter, link.DrainTimeout = awayLeases, maxSlotWait, o.DrainTimeout
+	link.Grace = o.Grace + time.Second // detach ends each attempt after o.Grace
+	r.agent = agent.New(link)
+	r.agent.Add(r)
 	return r
 }
 
-// ---- the stream to the leader ----
+// Kind implements agent.Executor.
+func (r *runner) Kind() kinds.Name { return kinds.Handler }
 
-// Connected implements leaderstream.Endpoint.
-func (r *runner) Connected(context.CancelFunc) *api.Hello {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.attached = true
-	r.out.BeginHello()
-	h := &api.Hello{Worker: r.options.Name, Incarnation: r.incarnation, Slots: uint32(r.options.Slots), Has: r.capabilities, Echo: true}
-	r.tracker.FillHello(h)
-	return h
-}
-
-// Disconnected implements leaderstream.Endpoint.
-func (r *runner) Disconnected() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.attached = false
-	if r.awaySince.IsZero() {
-		r.awaySince = time.Now()
+// Capabilities implements agent.Executor.
+func (r *runner) Capabilities() (list []string) {
+	for name := range r.handlers {
+		list = append(list, kinds.HandlerPrefix+name)
 	}
-	r.out.Close()
-	r.wakeWaiter()
+	return list
 }
 
-// Handle implements leaderstream.Endpoint.
-func (r *runner) Handle(m *api.ToWorker) (ok bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	ok = true
-	now := time.Now()
-	for _, i := range m.Instructions {
-		if w := i.GetWelcome(); w != nil {
-			r.lease = time.Duration(w.Lease)
-			r.resendMessages()
-		} else if !r.tracker.Handle(i, now) {
-			ok = false
-		}
-	}
-	r.dispatch()
-	r.wakeWaiter()
-	return ok
+// Prepare implements agent.Executor.
+func (r *runner) Prepare(a *attempts.Attempt) agent.Execution {
+	return &assignment{Attempt: a, runner: r, routine: r.freeRoutine()}
 }
 
-// resendMessages repeats all messages that the previous stream may have lost. The caller must hold
-// mu.
-func (r *runner) resendMessages() {
-	r.awaySince = time.Time{}
-	r.out.Open()
-	r.tracker.Resume()
-	if r.resized {
-		r.sendSlots()
-	}
-	if r.tracker.Draining {
-		r.sendDraining()
-	}
-}
-
-func (r *runner) sendSlots() {
-	n := uint32(max(r.options.Slots-r.detached, 0))
-	r.resized = true
-	r.out.Add(func(m *api.FromWorker) { m.Resize = &api.Slots{Slots: n} })
-}
-
-func (r *runner) sendDraining() {
-	r.out.Add(func(m *api.FromWorker) { m.Draining = true })
-}
-
-// ---- running attempts ----
-
-// dispatch starts attempts while there are slots. The caller must hold mu.
-func (r *runner) dispatch() {
-	for a := r.next(); a != nil; a = r.next() {
-		e := r.freeExecutor()
-		e.next <- r.start(e, a)
-	}
-}
-
-// next returns the next attempt to start. It returns nil if there is none, or no slot for it. The
-// caller must hold mu.
-func (r *runner) next() *attempts.Attempt {
-	if r.running+r.detached >= r.options.Slots {
-		return nil
-	}
-	return r.tracker.Next()
-}
-
-// start prepares an attempt for the call of its handler. The caller must hold mu.
-func (r *runner) start(e *executor, next *attempts.Attempt) *assignment {
-	a := &assignment{Attempt: next, runner: r, executor: e}
-	r.tracker.Start(next, a, time.Now())
-	r.running++
-	a.visible = newAttempt(a, r.client, r.out)
+// Start implements agent.Execution. It passes the attempt to the goroutine that calls its handler.
+func (a *assignment) Start(*attempts.Attempt) {
+	r := a.runner
+	a.visible = newAttempt(a, r.client, r.agent)
 	if a.handler = r.handlers[a.visible.Handler]; a.handler == nil {
 		a.handler = unknownHandler
 	}
@@ -204,8 +113,10 @@ func (r *runner) start(e *executor, next *attempts.Attempt) *assignment {
 		timeout = deadline.Add(expiryGrace).Sub(a.Started)
 	}
 	a.ctx = &handlerContext{ctx, a.visible, deadline}
-	e.begin(a, timeout)
-	return a
+	a.routine.begin(a, timeout)
+	if a.routine != r.returned {
+		a.routine.next <- a
+	}
 }
 
 // unknownHandler replaces a handler that the worker does not have. The farm assigns no such task,
@@ -215,9 +126,9 @@ var unknownHandler = &handler{call: func(ctx context.Context, _ json.RawMessage)
 }}
 
 // interrupt ends the context of an attempt. If its handler does not return within Grace, the worker
-// stops waiting for it. Only the first call has an effect. The caller must hold mu.
+// stops waiting for it. Only the first call has an effect. The caller must hold the lock.
 func (r *runner) interrupt(a *assignment, why error) {
-	if a.executor == nil || a.cause != nil {
+	if a.routine == nil || a.cause != nil {
 		return
 	}
 	a.cause = why
@@ -228,175 +139,87 @@ func (r *runner) interrupt(a *assignment, why error) {
 // detach ends an attempt whose handler has not returned in time. The handler still occupies its
 // slot.
 func (r *runner) detach(a *assignment) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if a.executor == nil || a.detached {
+	r.agent.Lock()
+	defer r.agent.Unlock()
+	if a.routine == nil || a.detached {
 		return
 	}
 	a.detached = true
-	r.running--
-	r.detached++
 	r.log.Warn("a handler has not returned in time; it occupies its slot until it returns", "task", a.Task, "attempt", a.Number, "handler", a.visible.Handler, "cause", a.cause)
 	r.finish(a, outcome{err: a.cause, waited: r.options.Grace})
-	r.sendSlots()
-	r.dispatch()
-	r.wakeWaiter()
+	r.agent.Withhold(1)
+	r.agent.Dispatch()
 }
 
 // handlerEnded processes the outcome of a handler. It returns the next attempt for the goroutine,
 // or nil if the goroutine is idle.
-func (r *runner) handlerEnded(e *executor, a *assignment, out outcome) (next *assignment) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	e.attempt, a.executor, a.ctx, a.input = nil, nil, nil, nil
+func (r *runner) handlerEnded(e *routine, a *assignment, out outcome) (next *assignment) {
+	r.agent.Lock()
+	defer r.agent.Unlock()
+	e.attempt, a.routine, a.ctx, a.input = nil, nil, nil, nil
 	if a.graceTimer != nil {
 		a.graceTimer.Stop()
 	}
 	a.cancel(nil)
 	if a.detached {
-		r.detached--
 		r.log.Info("a late handler has returned; its slot is free", "task", a.Task, "attempt", a.Number)
-		r.sendSlots()
+		r.agent.Withhold(-1)
 	} else {
-		r.running--
 		r.finish(a, out)
 	}
-	if waiting := r.next(); waiting != nil {
-		next = r.start(e, waiting)
-	} else {
+	r.returned = e
+	r.agent.Dispatch()
+	r.returned = nil
+	if e.attempt == nil {
 		r.release(e)
 	}
-	r.wakeWaiter()
-	return next
+	return e.attempt
 }
 
-// finish reports the end of an attempt, or returns it to the farm. The caller must hold mu.
+// finish reports the end of an attempt, or returns it to the farm. The caller must hold the lock.
 func (r *runner) finish(a *assignment, out outcome) {
 	switch {
 	case a.State != attempts.Running: // the farm expects no report
+		r.agent.Finish(a.Attempt, attempts.Report{})
 	case a.final != nil:
 		settled := *a
 		settled.cause = a.final.cause
-		r.tracker.Finish(a.Attempt, attempts.Report{Complete: a.final.report(&settled)}, time.Now())
+		r.agent.Finish(a.Attempt, attempts.Report{Complete: a.final.report(&settled)})
 	case out.err != nil && (errors.Is(a.cause, ErrDraining) || errors.Is(a.cause, ErrLost)):
-		r.tracker.Return(a.Attempt)
+		r.agent.Return(a.Attempt)
 	default:
-		r.tracker.Finish(a.Attempt, attempts.Report{Complete: out.report(a)}, time.Now())
+		r.agent.Finish(a.Attempt, attempts.Report{Complete: out.report(a)})
 	}
 }
 
-// ---- timeouts ----
-
-// tick calls checkTimeouts at regular intervals.
-func (r *runner) tick(ctx context.Context) {
-	t := time.NewTicker(tickInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
-		r.checkTimeouts(time.Now())
-	}
-}
-
-func (r *runner) checkTimeouts(now time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.awaySince.IsZero() && r.lease > 0 && now.Sub(r.awaySince) > awayLeases*r.lease {
-		r.endAllLocked(ErrLost)
-	}
-	for _, e := range r.executors {
+// Tick implements agent.Service. It sends progress, and looks for stuck handlers and idle goroutines.
+func (r *runner) Tick(now time.Time) {
+	r.agent.Lock()
+	defer r.agent.Unlock()
+	for _, e := range r.routines {
 		a := e.attempt
 		if a == nil || a.State != attempts.Running {
 			continue
 		}
 		if p := a.visible.live.takeProgress(); p != nil {
-			r.out.Progress(p)
+			r.agent.Progress(p)
 		}
 		if d := a.handler.maxSilence; d > 0 && now.UnixNano()-a.visible.live.lastBeat.Load() > int64(d) {
 			r.interrupt(a, ErrStuck)
 		}
 	}
-	r.endIdleExecutors(now)
-	if r.running+r.detached >= r.options.Slots {
-		r.tracker.ReturnWaiting(now.Add(-maxSlotWait))
+	r.endIdleRoutines(now)
+}
+
+// Interrupt implements agent.Interrupter. It ends the contexts of all handlers.
+func (r *runner) Interrupt(why agent.Reason) {
+	cause := ErrLost
+	if why == agent.DrainOver {
+		cause = ErrDraining
 	}
-}
-
-// abort ends all attempts at once, because the worker has no connection to the farm any more.
-func (r *runner) abort() {
-	r.mu.Lock()
-	r.tracker.Draining = true
-	r.endAllLocked(ErrLost)
-	r.mu.Unlock()
-	r.waitUntil(r.options.Grace+time.Second, func() bool { return r.running == 0 })
-}
-
-// endAll ends all attempts: waiting ones are returned to the farm, and the contexts of running ones
-// end with the cause why.
-func (r *runner) endAll(why error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.endAllLocked(why)
-}
-
-func (r *runner) endAllLocked(why error) {
-	r.tracker.ReturnWaiting(time.Time{})
-	for _, e := range r.executors {
+	for _, e := range r.routines {
 		if a := e.attempt; a != nil && a.State == attempts.Running {
-			r.interrupt(a, why)
+			r.interrupt(a, cause)
 		}
-	}
-}
-
-// drain waits until the attempts have ended, and returns the number of handlers that have not
-// returned.
-func (r *runner) drain() int {
-	r.mu.Lock()
-	r.tracker.Draining = true
-	r.sendDraining()
-	r.tracker.ReturnWaiting(time.Time{})
-	r.mu.Unlock()
-	idle := func() bool { return r.running == 0 }
-	if !r.waitUntil(r.options.DrainTimeout, idle) {
-		r.endAll(ErrDraining)
-		r.waitUntil(r.options.Grace+time.Second, idle)
-	}
-	r.waitUntil(settleTimeout, func() bool { return r.tracker.Count(attempts.Reported) == 0 || !r.attached })
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.running + r.detached
-}
-
-// waitUntil waits until done returns true, and reports whether that happened within timeout. It
-// holds mu while it calls done.
-func (r *runner) waitUntil(timeout time.Duration, done func() bool) bool {
-	limit := time.NewTimer(timeout)
-	defer limit.Stop()
-	for {
-		r.mu.Lock()
-		ok := done()
-		r.mu.Unlock()
-		if ok {
-			return true
-		}
-		select {
-		case <-r.changed:
-		case <-limit.C:
-			return false
-		}
-	}
-}
-
-// wakeWaiter wakes waitUntil. The caller must hold mu.
-func (r *runner) wakeWaiter() {
-	if !r.tracker.Draining {
-		return
-	}
-	select {
-	case r.changed <- struct{}{}:
-	default:
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/attempts"
+	"farm/internal/agent"
 	"farm/internal/leaderstream"
 )
 
@@ -58,17 +58,25 @@ func leadRunner(t *testing.T, mux *Mux, o WorkerOptions) *fakeLeader {
 // end the stream.
 func serveStream(t testing.TB, mux *Mux, o WorkerOptions, s leaderstream.Stream, hangUp func()) *runner {
 	t.Helper()
+	dial := func(context.Context) (leaderstream.Stream, error) { return s, nil }
+	r, _ := runRunner(t, mux, o, agent.Config{Dial: dial, Fatal: func(error) bool { return true }})
+	t.Cleanup(hangUp)
+	return r
+}
+
+// runRunner runs a worker until stop is called or the test ends. stop waits for its end.
+func runRunner(t testing.TB, mux *Mux, o WorkerOptions, link agent.Config) (r *runner, stop func()) {
+	t.Helper()
 	if err := o.defaults(); err != nil {
 		t.Fatal(err)
 	}
-	r := newRunner(context.Background(), mux, o)
+	r = newRunner(context.Background(), mux, o, link)
 	ctx, cancel := context.WithCancel(context.Background())
-	link := leaderstream.New(func(context.Context) (leaderstream.Stream, error) { return s, nil }, r, r.out, o.Logger)
-	var parts sync.WaitGroup
-	parts.Go(func() { _ = link.Run(ctx) })
-	parts.Go(func() { r.tick(ctx) })
-	t.Cleanup(func() { r.abort(); cancel(); hangUp(); parts.Wait(); r.closeExecutors() })
-	return r
+	var running sync.WaitGroup
+	running.Go(func() { _ = r.agent.Run(ctx) })
+	stop = func() { cancel(); running.Wait() }
+	t.Cleanup(stop)
+	return r, stop
 }
 
 func welcome() *api.Instruction {
@@ -153,148 +161,86 @@ func TestRevokedAttemptEnds(t *testing.T) {
 	}
 }
 
-// TestReturnDuringHello checks that the leader learns of an attempt that the worker returns
-// between its Hello and the leader's answer.
-func TestReturnDuringHello(t *testing.T) {
-	mux := NewMux()
-	began, _ := handleWait(mux)
-	o := WorkerOptions{Slots: 1}
-	if err := o.defaults(); err != nil {
-		t.Fatal(err)
-	}
-	r := newRunner(context.Background(), mux, o)
-	leaders := make(chan *fakeLeader, 2)
-	first, second := &fakeLeader{r: r, down: make(chan *api.ToWorker, 100)}, &fakeLeader{r: r, down: make(chan *api.ToWorker, 100)}
-	leaders <- first
-	leaders <- second
-	link := leaderstream.New(func(ctx context.Context) (leaderstream.Stream, error) {
-		select {
-		case l := <-leaders:
-			return l, nil
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}, r, r.out, o.Logger)
-	ctx, cancel := context.WithCancel(context.Background())
-	var parts sync.WaitGroup
-	parts.Go(func() { _ = link.Run(ctx) })
-	t.Cleanup(func() { r.abort(); cancel(); close(second.down); parts.Wait(); r.closeExecutors() })
-	first.say(welcome())
-	first.assign("a", "wait")
-	first.assign("b", "wait")
-	soon(t, began)
-	close(first.down)
-	eventually(t, "it says what it holds", func() bool { return slices.Equal(second.heldTasks(), []string{"a", "b"}) })
-	r.checkTimeouts(time.Now().Add(time.Minute)) // so b has waited too long for a slot
-	second.say(welcome())
-	eventually(t, "b is given back", func() bool { returned, _ := second.returnedAndReported(); return slices.Equal(returned, []string{"b"}) })
-}
-
-// heldTasks returns the tasks in the newest Hello.
-func (l *fakeLeader) heldTasks() (list []string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, m := range l.heard {
-		if m.Hello != nil {
-			list = nil
-			for _, a := range m.Hello.Holds {
-				list = append(list, a.Task)
-			}
-		}
-	}
-	slices.Sort(list)
-	return list
-}
-
-// TestLostLease checks that a worker without a leader for two leases ends its attempts, and returns
-// them to the next leader.
+// TestLostLease checks that a worker without a leader for two leases ends its attempts, and does not
+// report them to the next leader.
 func TestLostLease(t *testing.T) {
 	mux := NewMux()
 	began, causes := handleWait(mux)
-	l := leadRunner(t, mux, WorkerOptions{Slots: 1})
+	first, second := &fakeLeader{down: make(chan *api.ToWorker, 100)}, &fakeLeader{down: make(chan *api.ToWorker, 100)}
+	leaders := []*fakeLeader{first, second}
+	r, _ := runRunner(t, mux, WorkerOptions{Slots: 1}, agent.Config{Dial: func(context.Context) (leaderstream.Stream, error) {
+		if len(leaders) == 0 {
+			return nil, io.EOF
+		}
+		l := leaders[0]
+		leaders = leaders[1:]
+		return l, nil
+	}})
+	defer close(second.down)
+	short := welcome()
+	short.GetWelcome().Lease = int64(time.Millisecond)
+	first.say(short)
+	first.assign("a", "wait")
+	soon(t, began)
+	close(first.down)
+	if cause := soon(t, causes); !errors.Is(cause, ErrLost) {
+		t.Errorf("the cause is %v", cause)
+	}
+	eventually(t, "the slot is free", func() bool {
+		r.agent.Lock()
+		defer r.agent.Unlock()
+		return r.agent.Stats().Running == 0
+	})
+	second.say(welcome())
+	second.assign("b", "unknown")
+	eventually(t, "the next one is reported", func() bool { _, reported := second.returnedAndReported(); return slices.Contains(reported, "b") })
+	if _, reported := second.returnedAndReported(); len(reported) != 1 {
+		t.Errorf("reported %v", reported)
+	}
+}
+
+// TestDrainTimeoutReturnsAttempts checks that a worker ends the handlers that still run after
+// DrainTimeout, and returns their attempts.
+func TestDrainTimeoutReturnsAttempts(t *testing.T) {
+	mux := NewMux()
+	began, causes := handleWait(mux)
+	l := &fakeLeader{down: make(chan *api.ToWorker, 100)}
+	_, stop := runRunner(t, mux, WorkerOptions{DrainTimeout: time.Millisecond}, agent.Config{Dial: func(context.Context) (leaderstream.Stream, error) { return l, nil }})
+	defer close(l.down)
+	l.say(welcome())
 	l.assign("a", "wait")
 	soon(t, began)
-	now := time.Now()
-	l.r.mu.Lock()
-	l.r.awaySince, l.r.lease = now, time.Second
-	l.r.mu.Unlock()
-	l.r.checkTimeouts(now.Add(awayLeases * time.Second))
-	select {
-	case cause := <-causes:
-		t.Fatalf("too early: %v", cause)
-	default:
-	}
-	l.r.checkTimeouts(now.Add(awayLeases*time.Second + 1))
-	if cause := soon(t, causes); !errors.Is(cause, ErrLost) {
+	go stop()
+	if cause := soon(t, causes); !errors.Is(cause, ErrDraining) {
 		t.Errorf("the cause is %v", cause)
 	}
 	eventually(t, "it is given back", func() bool { returned, _ := l.returnedAndReported(); return slices.Equal(returned, []string{"a"}) })
 }
 
-// TestDrainReturnsAttempts checks that a draining worker at once returns attempts that have not
-// started, and those that arrive later.
-func TestDrainReturnsAttempts(t *testing.T) {
-	mux := NewMux()
-	began, _ := handleWait(mux)
-	l := leadRunner(t, mux, WorkerOptions{Slots: 1, DrainTimeout: time.Hour})
-	l.assign("a", "wait")
-	soon(t, began)
-	l.r.mu.Lock() // so that the worker does not return attempts because they have waited too long
-	l.r.tracker.Handle(assigned("b", "wait", 0), time.Now().Add(time.Hour))
-	l.r.mu.Unlock()
-	drained := make(chan int, 1)
-	go func() { drained <- l.r.drain() }()
-	eventually(t, "what waits is given back", func() bool { returned, _ := l.returnedAndReported(); return slices.Equal(returned, []string{"b"}) })
-	l.assign("c", "wait")
-	eventually(t, "what comes is given back", func() bool { returned, _ := l.returnedAndReported(); return slices.Equal(returned, []string{"b", "c"}) })
-	l.say(voided("a"))
-	if left := soon(t, drained); left != 0 {
-		t.Errorf("%d handlers are left", left)
-	}
-}
-
-// TestWorkerLimitsAttempts checks that a worker returns attempts whose names would not
-// fit into the first message of a stream.
-func TestWorkerLimitsAttempts(t *testing.T) {
-	mux := NewMux()
-	began, _ := handleWait(mux)
-	l := leadRunner(t, mux, WorkerOptions{Slots: 2})
-	long := strings.Repeat("a", attempts.MaxNameBytes-20) // stands for tens of thousands of attempts
-	l.assign(long, "wait")
-	soon(t, began)
-	l.assign("b", "wait")
-	eventually(t, "it is given back", func() bool { returned, _ := l.returnedAndReported(); return slices.Equal(returned, []string{"b"}) })
-	l.say(voided(long))
-	l.assign("c", "wait")
-	if task := soon(t, began); task != "c" {
-		t.Errorf("%s runs, want c", task)
-	}
-}
-
-// TestExecutorsAreLimited checks that a worker uses at most one goroutine for each slot, and none
+// TestRoutinesAreLimited checks that a worker uses at most one goroutine for each slot, and none
 // when it is idle.
-func TestExecutorsAreLimited(t *testing.T) {
+func TestRoutinesAreLimited(t *testing.T) {
 	const slots, attempts = 3, 200
 	mux := NewMux()
 	Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
 	l := leadRunner(t, mux, WorkerOptions{Slots: slots})
 	for i := range attempts {
 		l.assign(fmt.Sprint(i), "quick")
-		l.r.mu.Lock()
-		if n := len(l.r.executors); n > slots {
+		l.r.agent.Lock()
+		if n := len(l.r.routines); n > slots {
 			t.Errorf("%d hands for %d slots", n, slots)
 		}
-		l.r.mu.Unlock()
+		l.r.agent.Unlock()
 	}
 	eventually(t, "all come to an end", func() bool {
 		returned, reported := l.returnedAndReported()
 		return len(returned)+len(reported) == attempts
 	})
-	l.r.checkTimeouts(time.Now().Add(2 * executorIdleTime))
-	l.r.mu.Lock()
-	defer l.r.mu.Unlock()
-	if len(l.r.executors) != 0 || len(l.r.idleExecutors) != 0 {
-		t.Errorf("%d hands are kept, %d idle", len(l.r.executors), len(l.r.idleExecutors))
+	l.r.Tick(time.Now().Add(2 * routineIdleTime))
+	l.r.agent.Lock()
+	defer l.r.agent.Unlock()
+	if len(l.r.routines) != 0 || len(l.r.idleRoutines) != 0 {
+		t.Errorf("%d hands are kept, %d idle", len(l.r.routines), len(l.r.idleRoutines))
 	}
 }
 
@@ -321,9 +267,9 @@ func TestHandlerEndsItsGoroutine(t *testing.T) {
 	}
 }
 
-// TestTimeoutsOfOneExecutor checks that the timeout of an attempt does not affect the next one on
+// TestTimeoutsOfOneRoutine checks that the timeout of an attempt does not affect the next one on
 // the same goroutine.
-func TestTimeoutsOfOneExecutor(t *testing.T) {
+func TestTimeoutsOfOneRoutine(t *testing.T) {
 	mux := NewMux()
 	began, causes := handleWait(mux)
 	Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })

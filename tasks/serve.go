@@ -8,7 +8,6 @@ import (
 	"os"
 	"runtime"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/agent"
 	"farm/internal/label"
 	"farm/internal/leaderstream"
 	"farm/internal/names"
@@ -142,39 +142,19 @@ func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 	if err := o.defaults(); err != nil {
 		return fmt.Errorf("serve: %w", err)
 	}
-	r := newRunner(context.WithoutCancel(ctx), m, o)
+	r := newRunner(context.WithoutCancel(ctx), m, o, agent.Config{Dial: (&leaderDialer{conn: c.conn}).dial, Echo: true,
+		Fatal: func(err error) bool { return fatalError(err) != nil }, Quit: c.conn.ctx.Done()})
 	r.client = c
 	if n := len(r.handlers); n == 0 || n > MaxHandlers {
 		return fmt.Errorf("serve: %w: there are %d handlers; a worker has 1 to %d", ErrInvalid, n, MaxHandlers)
 	}
-	defer r.closeExecutors()
-	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	r.connection = leaderstream.New((&leaderDialer{conn: c.conn}).dial, r, r.out, o.Logger)
-	r.connection.Echo, r.connection.Fatal = true, func(err error) bool { return fatalError(err) != nil }
-	var parts sync.WaitGroup
-	defer parts.Wait()
-	parts.Go(func() { r.tick(inner) })
-	var ended error
-	linked := make(chan struct{})
-	parts.Go(func() { ended = r.connection.Run(inner); close(linked) })
-	select {
-	case <-linked:
-		r.abort()
-		cancel()
-		return fmt.Errorf("serve: %w", fatalError(ended))
-	case <-ctx.Done():
-	case <-c.conn.ctx.Done(): // the client is closed, so wait for nothing
-		r.options.DrainTimeout = 0
+	if err := r.agent.Run(ctx); err != nil {
+		return fmt.Errorf("serve: %w", fatalError(err))
 	}
-	stuck := r.drain()
-	r.connection.Close()
-	select {
-	case <-linked: // an error of the stream no longer matters
-	case <-time.After(lastWordsTimeout):
-	}
-	cancel()
-	if stuck > 0 {
+	r.agent.Lock()
+	left := r.agent.Stats()
+	r.agent.Unlock()
+	if stuck := left.Running + left.Withheld; stuck > 0 {
 		return fmt.Errorf("serve: %w: %d handlers have not returned", ErrStuck, stuck)
 	}
 	if ctx.Err() == nil {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/confine"
 	"farm/namespace"
 	"farm/namespace/live"
 
@@ -33,14 +34,14 @@ func benchChild(b *testing.B, confined bool, command []string, use func(p *proce
 		last, confining := responseFD, time.Duration(0)
 		if confined {
 			began := time.Now()
-			s, err := confineThread(command[0])
+			s, err := confine.EnterThread(command[0])
 			if err != nil {
 				done <- err
 				return
 			}
 			confining = time.Since(began)
-			defer s.close()
-			last = s.lastInherited()
+			defer s.Close()
+			last = s.LastInherited(responseFD)
 		}
 		for b.Loop() {
 			p, err := startProcess(command, l, last)

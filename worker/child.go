@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"farm/internal/confine"
 	"farm/internal/gcpace"
 	"farm/internal/wire"
 	"farm/internal/zones"
@@ -97,7 +98,10 @@ func runChild(start func(host) engine) int {
 		return exitProtocol
 	}
 	signal.Ignore(syscall.SIGHUP) // "systemctl kill" sends it to all processes of a service
-	return answerRequests(start, l, confine(l.memory, l.stack))
+	limitRuntime(l.memory, l.stack)
+	syscall.CloseOnExec(requestFD)
+	syscall.CloseOnExec(responseFD)
+	return answerRequests(start, l, confine.Self(l.memory))
 }
 
 // answerRequests reports the denied confinement measures to the worker, and then answers

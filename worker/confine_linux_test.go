@@ -13,6 +13,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/confine"
 )
 
 // TestConfinement checks the environment, limits, descriptors and process group of a child.
@@ -58,7 +60,7 @@ func TestConfinement(t *testing.T) {
 			t.Errorf("thread %s may gain privileges or make any system call:\n%s", th.Name(), s)
 		}
 	}
-	want := fullIsolation
+	want := confine.Full
 	if !hasLandlock() {
 		want = "no landlock"
 	}
@@ -239,19 +241,6 @@ func TestKernelRefuses(t *testing.T) {
 		l.send(l.inPrivate(what, "probe "+what))
 		if got := string(l.report(what, 1).Outcome.Value); got != strconv.Quote(want) {
 			t.Errorf("without the filter, %s: %s, not %s", what, got, want)
-		}
-	}
-}
-
-// TestIsolationLevel checks that the level names the missing measures.
-func TestIsolationLevel(t *testing.T) {
-	for want, denied := range map[string][]string{
-		"full":                    nil,
-		"no landlock, no seccomp": {"landlock: files can be opened", "seccomp: function not implemented"},
-		"no rlimit data":          {"rlimit data: x: y"},
-	} {
-		if got := isolationLevel(denied); got != want {
-			t.Errorf("%q: %q, not %q", denied, got, want)
 		}
 	}
 }

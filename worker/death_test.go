@@ -141,10 +141,10 @@ func TestChildMemory(t *testing.T) {
 	l := start(t, func(c *Setup) { c.Slots, c.Limits.RecycleBytes = 1, 1 })
 	l.onReport = settleReport
 	weigh := func() int64 {
-		l.w.mu.Lock()
-		defer l.w.mu.Unlock()
+		l.w.agent.Lock()
+		defer l.w.agent.Unlock()
 		most := int64(0)
-		for _, c := range l.w.children {
+		for _, c := range l.w.cells.children {
 			most = max(most, c.process.residentBytes())
 		}
 		return most

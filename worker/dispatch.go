@@ -5,25 +5,17 @@ import (
 	"maps"
 	"time"
 
-	"farm/api"
+	"farm/internal/agent"
 	"farm/internal/attempts"
 )
 
-// dispatch starts attempts while there are free slots and children.
-func (w *Worker) dispatch() {
-	for w.running < w.cfg.Slots {
-		a := w.tracker.Next()
-		if a == nil {
-			return
-		}
-		c := w.chooseChild(a)
-		if c == nil {
-			w.tracker.Requeue(a)
-			w.startSpares()
-			return
-		}
-		w.startAttempt(a, c)
+// Prepare implements agent.Executor. It returns an idle child.
+func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
+	if c := e.chooseChild(a); c != nil {
+		return c
 	}
+	e.startSpares()
+	return nil
 }
 
 // smallNamespace is the size in bytes up to which a namespace loads so fast that a child of
@@ -48,11 +40,11 @@ const (
 
 // chooseChild returns the idle child with the best rank, and among equals the one that was
 // unused for the longest time. It returns nil if all children are busy.
-func (w *Worker) chooseChild(a *attempts.Attempt) *child {
+func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	var best *child
 	bestRank := noChild
 	hash := declarationsHash(a)
-	for _, c := range w.children {
+	for _, c := range e.children {
 		if c.busy {
 			continue
 		}
@@ -108,38 +100,43 @@ func declarationsHash(a *attempts.Attempt) uint64 {
 	return 0
 }
 
-// startAttempt sends an attempt to an idle child.
-func (w *Worker) startAttempt(a *attempts.Attempt, c *child) {
+// Start implements agent.Execution. It sends an attempt to an idle child.
+func (c *child) Start(a *attempts.Attempt) {
+	e := c.executor
 	req := newRequest(a)
 	if a.Namespace == nil {
 		c.namespace = nil
 		req.mode = loadAll
 		c.declarationsHash = declarationsHash(a)
 	} else {
-		w.loadInto(req, a.Namespace, c)
+		e.loadInto(req, a.Namespace, c)
 	}
-	w.lastUse++
-	c.busy, c.lastUse = true, w.lastUse
-	w.running++
-	w.tracker.Start(a, c.process, time.Now())
-	c.requests <- &childRequest{attempt: a, request: req, timeout: w.timeout(a)}
+	e.lastUse++
+	c.busy, c.lastUse = true, e.lastUse
+	c.requests <- &childRequest{attempt: a, request: req, timeout: e.timeout(a)}
 }
+
+// Cancel implements agent.Execution.
+func (c *child) Cancel() { c.process.interrupt(stopped) }
+
+// Discard implements agent.Execution.
+func (c *child) Discard() { c.process.interrupt(discarded) }
 
 // loadInto chooses the cheapest way to load a namespace into a child, adds it to the
 // request, and assigns the child to the namespace.
-func (w *Worker) loadInto(req *request, ns *attempts.CachedNamespace, c *child) {
+func (e *cellExecutor) loadInto(req *request, ns *attempts.CachedNamespace, c *child) {
 	switch {
 	case c.namespace == ns && c.contentID == ns.Content:
 		req.mode = loadNothing
-		w.stats.Kept++
+		e.stats.Kept++
 	case c.namespace == ns && ns.LastUpdate != nil && ns.LastUpdate.From == c.contentID:
 		req.mode, req.delta = loadDelta, delta(ns.LastUpdate.Delta)
-		w.stats.Updated++
+		e.stats.Updated++
 	default:
 		req.mode, req.items = loadAll, maps.Clone(ns.Items)
-		w.stats.Restored++
+		e.stats.Restored++
 	}
-	for _, other := range w.children {
+	for _, other := range e.children {
 		if other.namespace == ns {
 			other.namespace = nil
 		}
@@ -148,11 +145,11 @@ func (w *Worker) loadInto(req *request, ns *attempts.CachedNamespace, c *child) 
 	c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
 }
 
-func (w *Worker) timeout(a *attempts.Attempt) time.Duration {
+func (e *cellExecutor) timeout(a *attempts.Attempt) time.Duration {
 	if t := time.Duration(a.Assign.Timeout); t > 0 {
 		return t
 	}
-	return w.cfg.Limits.Timeout
+	return e.cfg.Limits.Timeout
 }
 
 // putItem adds an item to a map, which can be nil, and returns the map.
@@ -174,9 +171,6 @@ func newRequest(a *attempts.Attempt) *request {
 		req.addShared(a.Assign.Shared)
 	}
 	wk := a.Work
-	if wk == nil {
-		wk = &api.Work{}
-	}
 	req.args, req.files = wk.Args, wk.Files
 	req.attempt -= min(wk.DividedAfter, a.Number-1) // attempts with other inputs do not count for the code
 	for _, d := range a.Assign.After {

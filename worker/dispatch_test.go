@@ -26,7 +26,7 @@ func TestChooseChild(t *testing.T) {
 		"used later":         {lastUse: 4, declarationsHash: other, namespace: different},
 	}
 	order := func(a *attempts.Attempt) (names []string) {
-		w := &Worker{}
+		w := &cellExecutor{}
 		for _, c := range children {
 			w.children = append(w.children, c)
 		}

@@ -336,9 +336,9 @@ func bench(b *testing.B, outstanding int, next func(l *leader, i int) *api.Instr
 
 // childCPU returns the processor time of all current children.
 func (l *leader) childCPU() (d time.Duration) {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	for _, c := range l.w.children {
+	l.w.agent.Lock()
+	defer l.w.agent.Unlock()
+	for _, c := range l.w.cells.children {
 		d += processCPU(c.process.cmd.Process.Pid)
 	}
 	return d
@@ -417,9 +417,9 @@ func TestIdleChildKilled(t *testing.T) {
 
 // killIdle kills all children and waits for their end. All of them must be idle.
 func (l *leader) killIdle() {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	for _, c := range l.w.children {
+	l.w.agent.Lock()
+	defer l.w.agent.Unlock()
+	for _, c := range l.w.cells.children {
 		pid := c.process.cmd.Process.Pid
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 		if !endsWithin(pid, 10*time.Second) {

@@ -30,8 +30,8 @@ const (
 // fitOutcome returns the chunks that the cluster must have before the report. They can also
 // contain the complete output for clients that wait for the task. The cluster keeps those
 // chunks only for some minutes, because no stored data refers to them.
-func (w *Worker) fitOutcome(r *api.Complete) (chunks []chunk.Chunk, err error) {
-	o, limit := r.Outcome, w.cfg.Limits.OutputBytes
+func (e *cellExecutor) fitOutcome(r *api.Complete) (chunks []chunk.Chunk, err error) {
+	o, limit := r.Outcome, e.cfg.Limits.OutputBytes
 	if o.ValueMissing == "" && len(o.ValueShown) > 0 {
 		fitShown(o, limit)
 	}
@@ -42,7 +42,7 @@ func (w *Worker) fitOutcome(r *api.Complete) (chunks []chunk.Chunk, err error) {
 	shortened := shorten(&o.Stdout, &o.StdoutCut, limit)
 	shortened = shorten(&o.Stderr, &o.StderrCut, limit) || shortened
 	switch large := storedSize(o) > maxOutcomeBytes; {
-	case large && len(o.Value)+len(o.Results) > 0 && w.storesLargeResults():
+	case large && len(o.Value)+len(o.Results) > 0 && e.storesLargeResults():
 		result := &api.Outcome{Value: o.Value, Results: o.Results, Encoded: o.Encoded, ResultType: o.ResultType, Missing: o.Missing}
 		if r.LargeResult, chunks, err = transfer.CutOutcome(result); err != nil {
 			return nil, err
@@ -53,7 +53,7 @@ func (w *Worker) fitOutcome(r *api.Complete) (chunks []chunk.Chunk, err error) {
 		complete.Value, shortened = o.Value, true
 		o.Value, o.ValueShown = nil, clip(o.Value, maxShownBytes)
 	}
-	if shortened && w.cfg.Parts != nil {
+	if shortened && e.cfg.Parts != nil {
 		var rest []chunk.Chunk
 		o.Whole, rest, err = transfer.CutOutcome(complete)
 		chunks = append(chunks, rest...)
@@ -82,8 +82,8 @@ func storedSize(o *api.Outcome) int {
 }
 
 // storesLargeResults reports whether the cluster stores large results.
-func (w *Worker) storesLargeResults() bool {
-	return w.cfg.Parts != nil && w.cfg.LargeResults != nil && w.cfg.LargeResults()
+func (e *cellExecutor) storesLargeResults() bool {
+	return e.cfg.Parts != nil && e.cfg.LargeResults != nil && e.cfg.LargeResults()
 }
 
 // shorten cuts output after the last line that fits. It reports whether it removed

@@ -39,7 +39,7 @@ func TestStoredOutcome(t *testing.T) {
 			if !stores && x.o.Results != nil {
 				continue // such results are refused earlier
 			}
-			w := &Worker{cfg: Setup{Parts: unusedParts{}, LargeResults: func() bool { return stores }, Limits: Limits{OutputBytes: 999}}}
+			w := &cellExecutor{cfg: Setup{Parts: unusedParts{}, LargeResults: func() bool { return stores }, Limits: Limits{OutputBytes: 999}}}
 			r := &api.Complete{Outcome: proto.CloneOf(x.o)}
 			chunks, err := w.fitOutcome(r)
 			if err != nil {

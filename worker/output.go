@@ -9,15 +9,17 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/agent"
 )
 
 const (
-	sendSize        = 4 << 10               // bytes of output that are sent without delay
-	streamInterval  = 50 * time.Millisecond // time that less output waits for more
-	streamBudget    = 64 << 10              // bytes that each stream of an attempt can send per streamInterval
-	maxCrashMessage = 4 << 10               // maximum size of a crash message in bytes
-	crashDelay      = time.Second           // time that a possible crash message waits for its end
-	pipeReadSize    = 32 << 10              // bytes that one call reads from a pipe
+	sendSize        = 4 << 10            // bytes of output that are sent without delay
+	streamInterval  = agent.TickInterval // time that less output waits for more
+	streamBudget    = 64 << 10           // bytes that each stream of an attempt can send per streamInterval
+	maxCrashMessage = 4 << 10            // maximum size of a crash message in bytes
+	crashDelay      = time.Second        // time that a possible crash message waits for its end
+	pipeReadSize    = 32 << 10           // bytes that one call reads from a pipe
 )
 
 // outputFunc sends output of an attempt to the leader. offset is the position of data in

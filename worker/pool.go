@@ -5,16 +5,17 @@ import (
 	"context"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"farm/api"
 	"farm/internal/attempts"
+	"farm/internal/confine"
 )
 
-// child is a child process in the pool. The worker's mu guards all fields except process
-// and requests.
+// child is a child process in the pool. The agent's lock guards all fields except executor,
+// process and requests.
 type child struct {
+	executor *cellExecutor
 	process  *process
 	requests chan *childRequest // contains at most one; closed when the child must end
 
@@ -38,182 +39,158 @@ const (
 	restartDelay = time.Second
 )
 
-// startSpares starts children until spareChildren are unused. The caller must hold mu.
-func (w *Worker) startSpares() {
-	if w.closing || time.Now().Before(w.retryAt) {
+// startSpares starts children until spareChildren are unused. The caller must hold the lock.
+func (e *cellExecutor) startSpares() {
+	if e.closing || time.Now().Before(e.retryAt) {
 		return
 	}
-	unused := w.starting
-	for _, c := range w.children {
+	unused := e.starting
+	for _, c := range e.children {
 		if c.lastUse == 0 {
 			unused++
 		}
 	}
-	for unused < min(spareChildren, w.cfg.MaxChildren) && len(w.children)+w.starting < w.cfg.MaxChildren {
+	for unused < min(spareChildren, e.cfg.MaxChildren) && len(e.children)+e.starting < e.cfg.MaxChildren {
 		unused++
-		w.starting++
-		w.startTokens <- struct{}{}
+		e.starting++
+		e.startTokens <- struct{}{}
 	}
 }
 
 // startChildren starts a child for each token in startTokens. The kernel kills children
 // when the thread that started them ends, so this goroutine keeps its thread. It never
 // unlocks the thread, because the thread is confined: the thread ends with the goroutine.
-func (w *Worker) startChildren(ctx context.Context) {
+func (e *cellExecutor) startChildren(ctx context.Context) {
 	runtime.LockOSThread()
-	thread, err := confineThread(w.cfg.Command[0])
+	thread, err := confine.EnterThread(e.cfg.Command[0])
 	if err != nil {
-		w.log.Warn("the system lacks a measure that confines the processes of cells", "error", err)
+		e.log.Warn("the system lacks a measure that confines the processes of cells", "error", err)
 	}
-	defer thread.close()
+	defer thread.Close()
 	for {
 		select {
 		case <-ctx.Done():
-			w.childLoops.Wait()
+			e.childLoops.Wait()
 			return
-		case <-w.startTokens:
+		case <-e.startTokens:
 		}
-		p, err := startProcess(w.cfg.Command, w.cfg.Limits, thread.lastInherited())
+		p, err := startProcess(e.cfg.Command, e.cfg.Limits, thread.LastInherited(responseFD))
 		if err != nil {
-			w.startFailed(err)
+			e.startFailed(err)
 			continue
 		}
-		p.responseMemory = w.responseMemory
-		w.childLoops.Go(func() { w.serveChild(p) })
+		p.responseMemory = e.responseMemory
+		e.childLoops.Go(func() { e.serveChild(p) })
 	}
 }
 
 // serveChild adds a child to the pool as soon as it is ready, and returns when the child
 // has ended.
-func (w *Worker) serveChild(p *process) {
-	if err := p.awaitReady(w.cfg.Limits); err != nil {
-		w.startFailed(err)
+func (e *cellExecutor) serveChild(p *process) {
+	if err := p.awaitReady(e.cfg.Limits); err != nil {
+		e.startFailed(err)
 		return
 	}
-	c := &child{process: p, requests: make(chan *childRequest, 1)}
-	w.mu.Lock()
-	w.starting--
-	w.retryAt = time.Time{}
-	w.stats.Started++
-	if w.isolation == "" {
-		w.setIsolation(p.denied)
+	c := &child{executor: e, process: p, requests: make(chan *childRequest, 1)}
+	e.agent.Lock()
+	e.starting--
+	e.retryAt = time.Time{}
+	e.stats.Started++
+	if e.isolation == "" {
+		e.setIsolation(p.denied)
 	}
-	w.children = append(w.children, c)
-	if w.closing {
-		w.retire(c)
+	e.children = append(e.children, c)
+	if e.closing {
+		e.retire(c)
 	} else {
-		w.dispatch()
-		w.startSpares()
+		e.agent.Dispatch()
+		e.startSpares()
 	}
-	w.mu.Unlock()
-	w.runAttempts(c)
+	e.agent.Unlock()
+	e.runAttempts(c)
 }
 
 // setIsolation stores, logs and reports the level of confinement when the first child
 // starts. The level depends only on the system, so it is the same for all children. The
-// caller must hold mu.
-func (w *Worker) setIsolation(denied []string) {
-	w.isolation = isolationLevel(denied)
+// caller must hold the lock.
+func (e *cellExecutor) setIsolation(denied []string) {
+	e.isolation = confine.Level(denied)
 	if len(denied) == 0 {
-		w.log.Info("the processes of cells are confined", "isolation", w.isolation)
+		e.log.Info("the processes of cells are confined", "isolation", e.isolation)
 	} else {
-		w.log.Warn("the processes of cells are not fully confined", "isolation", w.isolation, "denied", denied)
+		e.log.Warn("the processes of cells are not fully confined", "isolation", e.isolation, "denied", denied)
 	}
-	w.sendIsolation()
-}
-
-func (w *Worker) sendIsolation() {
-	if level := w.isolation; level != "" {
-		w.outbox.Add(func(m *api.FromWorker) { m.Isolation = level })
-	}
-}
-
-// fullIsolation is the level of isolation if all measures are in force.
-const fullIsolation = "full"
-
-// isolationLevel returns the level of isolation. It lists the denied measures, for example
-// "no landlock, no seccomp".
-func isolationLevel(denied []string) string {
-	if len(denied) == 0 {
-		return fullIsolation
-	}
-	var missing []string
-	for _, d := range denied {
-		name, _, _ := strings.Cut(d, ":")
-		missing = append(missing, "no "+name)
-	}
-	return strings.Join(missing, ", ")
+	e.agent.SetIsolation(e.isolation)
 }
 
 // startFailed delays the next start of a child. If no children are left, it returns the
 // waiting attempts.
-func (w *Worker) startFailed(err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.starting--
-	w.retryAt = time.Now().Add(restartDelay)
-	if w.closing {
+func (e *cellExecutor) startFailed(err error) {
+	e.agent.Lock()
+	defer e.agent.Unlock()
+	e.starting--
+	e.retryAt = time.Now().Add(restartDelay)
+	if e.closing {
 		return
 	}
-	if len(w.children) > 0 || w.starting > 0 {
-		w.log.Warn("cannot start another process for cells; retrying", "error", err, "retry_in", restartDelay)
+	if len(e.children) > 0 || e.starting > 0 {
+		e.log.Warn("cannot start another process for cells; retrying", "error", err, "retry_in", restartDelay)
 		return
 	}
-	w.log.Error("cannot start any process for cells, so this worker runs nothing; retrying", "error", err, "retry_in", restartDelay)
-	w.tracker.ReturnWaiting(time.Time{})
+	e.log.Error("cannot start any process for cells, so this worker runs nothing; retrying", "error", err, "retry_in", restartDelay)
+	e.agent.ReturnWaiting()
 }
 
 // runAttempts runs the requested attempts in a child until the child is retired.
-func (w *Worker) runAttempts(c *child) {
+func (e *cellExecutor) runAttempts(c *child) {
 	for cr := range c.requests {
 		a := cr.attempt
 		c.process.output.begin(func(stderr bool, at int64, data []byte) {
-			w.outbox.Output(&api.Output{Task: a.Task, Attempt: a.Number, Stderr: stderr, At: uint64(at) + 1, Data: bytes.Clone(data)})
+			e.agent.Output(&api.Output{Task: a.Task, Attempt: a.Number, Stderr: stderr, At: uint64(at) + 1, Data: bytes.Clone(data)})
 		})
 		exchange := func() result {
 			return c.process.exchange(cr.request, cr.timeout, func(done, total int64) {
-				w.outbox.Progress(&api.Progress{Task: a.Task, Attempt: a.Number, Done: done, Total: total})
+				e.agent.Progress(&api.Progress{Task: a.Task, Attempt: a.Number, Done: done, Total: total})
 			})
 		}
-		res, ready := w.fetchInputs(c.process, cr)
+		res, ready := e.fetchInputs(c.process, cr)
 		if ready && a.Assign.Shared != nil {
-			res = w.runShared(c.process, cr, exchange)
+			res = e.runShared(c.process, cr, exchange)
 		} else if ready {
 			res = exchange()
 		}
 		var out attemptOutput
 		out.stdout, out.stderr = c.process.output.end(res.death != nil)
-		if c.attempts++; res.death == nil && res.response != nil && c.attempts%memoryCheckInterval == 0 && c.process.residentBytes() > w.cfg.Limits.RecycleBytes {
+		if c.attempts++; res.death == nil && res.response != nil && c.attempts%memoryCheckInterval == 0 && c.process.residentBytes() > e.cfg.Limits.RecycleBytes {
 			res.response.retireChild = true
 		}
-		w.finish(c, a, res, out)
+		e.finish(c, a, res, out)
 	}
 	c.process.kill()
 	c.process.close()
 }
 
 // retire removes a child from the pool. The goroutine of serveChild then ends the process.
-// The caller must hold mu.
-func (w *Worker) retire(c *child) {
+// The caller must hold the lock.
+func (e *cellExecutor) retire(c *child) {
 	if c.retired {
 		return
 	}
 	c.retired = true
-	w.stats.Died++
+	e.stats.Died++
 	c.namespace = nil
-	if i := slices.Index(w.children, c); i >= 0 {
-		w.children = slices.Delete(w.children, i, i+1)
+	if i := slices.Index(e.children, c); i >= 0 {
+		e.children = slices.Delete(e.children, i, i+1)
 	}
 	close(c.requests)
 }
 
-// killChildren kills all children and their attempts.
-func (w *Worker) killChildren() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.closing = true
-	w.tracker.DiscardRunning()
-	for _, c := range slices.Clone(w.children) {
-		w.retire(c)
+// killChildren ends all children. The agent has discarded their attempts.
+func (e *cellExecutor) killChildren() {
+	e.agent.Lock()
+	defer e.agent.Unlock()
+	e.closing = true
+	for _, c := range slices.Clone(e.children) {
+		e.retire(c)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"farm/internal/confine"
 	"farm/internal/threadstack"
 	"farm/internal/wire"
 	"farm/internal/zones"
@@ -53,6 +54,9 @@ type process struct {
 	deadline     time.Time // deadline of the exchange
 }
 
+// memoryKills is a variable, so that tests can count a kill.
+var memoryKills = confine.MemoryKills
+
 // startProcess starts a child. The calling thread must live as long as the child. The child
 // would inherit the descriptors up to last, so they are closed in it.
 func startProcess(command []string, l Limits, last int) (*process, error) {
@@ -60,7 +64,7 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 	p.cmd = exec.Command(command[0], command[1:]...)
 	p.cmd.Env = childEnvironment(l)
 	p.cmd.ExtraFiles = make([]*os.File, last-requestFD+1) // nil entries are closed in the child
-	p.cmd.SysProcAttr = childAttr()
+	p.cmd.SysProcAttr = confine.ChildAttr()
 	p.cmd.Dir = "/"
 	release, err := zones.Share(p.cmd)
 	if err != nil {
@@ -141,7 +145,7 @@ func (p *process) setDeadline(t time.Time) {
 // awaitReady waits until the child accepts requests. After an error, the process has ended.
 func (p *process) awaitReady(l Limits) error {
 	p.killsBefore = memoryKills()
-	lowerPriority(p.cmd.Process)
+	confine.LowerPriority(p.cmd.Process)
 	p.memoryFile, _ = os.Open("/proc/" + strconv.Itoa(p.cmd.Process.Pid) + "/statm")
 	err := p.readReady(l.StartTimeout)
 	if err == nil {
@@ -248,12 +252,6 @@ func (p *process) interruptionOrTimeout() interruption {
 	}
 	return p.interruption
 }
-
-// Cancel implements attempts.Execution.
-func (p *process) Cancel() { p.interrupt(stopped) }
-
-// Discard implements attempts.Execution.
-func (p *process) Discard() { p.interrupt(discarded) }
 
 // interrupt ends the current exchange. Without one, it prevents the next exchange, unless
 // reset is called first.

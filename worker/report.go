@@ -37,43 +37,39 @@ type attemptOutput struct{ stdout, stderr streamCapture }
 
 // finish handles the result of an attempt: it reports the attempt and makes the child
 // available again.
-func (w *Worker) finish(c *child, a *attempts.Attempt, res result, out attemptOutput) {
-	report := w.buildReport(a, res, out)
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (e *cellExecutor) finish(c *child, a *attempts.Attempt, res result, out attemptOutput) {
+	report := e.buildReport(a, res, out)
+	e.agent.Lock()
+	defer e.agent.Unlock()
 	c.process.reset()
 	c.busy = false
-	w.running--
 	if res.death != nil || res.response != nil && res.response.retireChild {
-		w.retire(c)
+		e.retire(c)
 	}
 	if res.unsent && res.interruption == notInterrupted && a.State == attempts.Running {
-		w.tracker.Unstart(a, time.Now()) // the child had died while it was idle, and the attempt must not fail for that
+		e.agent.Unstart(a) // the child had died while it was idle, and the attempt must not fail for that
 	} else {
-		w.report(c, a, report, res)
+		e.report(c, a, report, res)
 	}
-	w.tracker.Evict(w.cfg.Limits.CacheBytes)
-	w.dispatch()
-	w.startSpares()
-	w.signalUploads()
-	w.signalDrain()
+	e.agent.Dispatch()
+	e.startSpares()
 }
 
 // report passes the report of an attempt on, and records the namespace that the child then
 // holds.
-func (w *Worker) report(c *child, a *attempts.Attempt, r attempts.Report, res result) {
+func (e *cellExecutor) report(c *child, a *attempts.Attempt, r attempts.Report, res result) {
 	succeeded := r.Ending == api.Ending_SUCCESS
 	switch {
 	case a.State == attempts.Removed, r.Ending == api.Ending_BLOCKED, r.Ending == api.Ending_INCOMPLETE:
 	case succeeded:
-		w.stats.Succeeded++
+		e.stats.Succeeded++
 	default:
-		w.stats.Failed++
+		e.stats.Failed++
 	}
 	if a.State == attempts.Removed || succeededInChild(res) && !succeeded {
 		c.namespace = nil // the child holds changes that the namespace does not get
 	}
-	w.tracker.Finish(a, r, time.Now())
+	e.agent.Finish(a, r)
 	if ns := a.Namespace; succeeded && ns != nil && c.namespace == ns {
 		c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
 	}
@@ -81,43 +77,43 @@ func (w *Worker) report(c *child, a *attempts.Attempt, r attempts.Report, res re
 
 func succeededInChild(res result) bool { return res.response != nil && res.response.failure == nil }
 
-// buildReport returns the report of an attempt. It must be called without mu.
-func (w *Worker) buildReport(a *attempts.Attempt, res result, out attemptOutput) attempts.Report {
+// buildReport returns the report of an attempt. It must be called without the lock.
+func (e *cellExecutor) buildReport(a *attempts.Attempt, res result, out attemptOutput) attempts.Report {
 	r := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started))}
 	r.Outcome = &api.Outcome{
 		Stdout: out.stdout.kept, StdoutCut: out.stdout.total > int64(len(out.stdout.kept)), StdoutBytes: uint64(out.stdout.total),
 		Stderr: out.stderr.kept, StderrCut: out.stderr.total > int64(len(out.stderr.kept)), StderrBytes: uint64(out.stderr.total),
 	}
-	f := w.failureOf(a, res)
+	f := e.failureOf(a, res)
 	switch {
 	case f == nil:
-		f = w.fillSuccess(r, res.response)
+		f = e.fillSuccess(r, res.response)
 	case res.response != nil && f == res.response.failure:
-		w.fillPartial(r.Outcome, res.response)
+		e.fillPartial(r.Outcome, res.response)
 	}
 	r.Done = doneInputs(a.Assign, r.Outcome, f)
 	setEnding(r, f)
-	chunks, err := w.fitOutcome(r)
+	chunks, err := e.fitOutcome(r)
 	if err != nil {
 		r.Put, r.Delete, r.Submits, r.Done, r.Outcome = nil, nil, nil, 0, &api.Outcome{}
 		setEnding(r, &failure{kind: kindInternal, message: "the result cannot be stored: " + err.Error(), permanent: true})
 	}
-	chunks = append(chunks, w.addAccess(r, a.Assign.Shared, res.response)...)
+	chunks = append(chunks, e.addAccess(r, a.Assign.Shared, res.response)...)
 	addCondition(r, res.response)
 	report := attempts.Report{Complete: r, Chunks: chunks}
 	if res.response != nil && res.response.reservedBytes > 0 {
 		n := res.response.reservedBytes
-		report.Release = func() { w.responseMemory.release(n) }
+		report.Release = func() { e.responseMemory.release(n) }
 	}
 	switch {
 	case a.Namespace == nil:
 		r.Put, r.Delete = nil, nil
 	case r.Ending == api.Ending_SUCCESS:
 		report.Changes = attempts.ItemDelta(res.response.delta)
-		if w.cfg.Parts != nil {
-			w.mu.Lock()
+		if e.cfg.Parts != nil {
+			e.agent.Lock()
 			smallBytes := a.Namespace.SmallBytes
-			w.mu.Unlock()
+			e.agent.Unlock()
 			report.Chunks = append(chunks, chunkLargeItems(r.Put, smallBytes)...)
 		}
 	}
@@ -162,7 +158,7 @@ func doneInputs(in *api.Assign, o *api.Outcome, f *failure) uint64 {
 
 // fillPartial adds the results of the successful inputs and the errors of the others to the
 // outcome. If they are too large, it adds none, and all inputs count as failed.
-func (w *Worker) fillPartial(o *api.Outcome, resp *response) {
+func (e *cellExecutor) fillPartial(o *api.Outcome, resp *response) {
 	if len(resp.failed) == 0 {
 		return
 	}
@@ -171,7 +167,7 @@ func (w *Worker) fillPartial(o *api.Outcome, resp *response) {
 	for _, x := range o.Failed {
 		n += proto.Size(x.Error)
 	}
-	if n+leaderstream.OutcomeSize(o) > maxOutcomeBytes && (n > maxFailed || !w.storesLargeResults()) {
+	if n+leaderstream.OutcomeSize(o) > maxOutcomeBytes && (n > maxFailed || !e.storesLargeResults()) {
 		o.Results, o.Failed, o.Missing, o.Encoded, o.ResultType = nil, nil, nil, nil, ""
 	}
 }
@@ -191,20 +187,16 @@ func endingOf(f *failure) api.Ending {
 }
 
 // failureOf returns the reason why the attempt failed, or nil if it succeeded.
-func (w *Worker) failureOf(a *attempts.Attempt, res result) *failure {
+func (e *cellExecutor) failureOf(a *attempts.Attempt, res result) *failure {
 	switch {
-	case a.Work == nil:
-		return &failure{kind: kindInternal, message: "the worker cannot decode the task", permanent: true}
-	case a.Work.Handler != "": // the leader sends handlers only to workers that offer them
-		return &failure{kind: kindInternal, message: "this worker runs only cells, but the task calls the handler " + a.Work.Handler, permanent: true}
 	case succeededInChild(res):
-		return w.checkLevel(a)
+		return e.checkLevel(a)
 	case res.interruption == stopped:
 		return &failure{kind: kindCancelled, message: "cancelled"}
 	case res.interruption == timedOut:
-		return &failure{kind: kindTimeout, message: fmt.Sprintf("timed out after %v", w.timeout(a))}
+		return &failure{kind: kindTimeout, message: fmt.Sprintf("timed out after %v", e.timeout(a))}
 	case res.death != nil:
-		return res.death.describe(w.cfg.Limits)
+		return res.death.describe(e.cfg.Limits)
 	case res.response == nil:
 		return &failure{kind: kindInternal, message: "the worker stopped the attempt"}
 	case res.response.failure.kind == kindCancelled:
@@ -215,19 +207,19 @@ func (w *Worker) failureOf(a *attempts.Attempt, res result) *failure {
 
 // fillSuccess adds the results of a successful attempt to its report. It returns a failure
 // if they exceed a limit.
-func (w *Worker) fillSuccess(r *api.Complete, resp *response) *failure {
+func (e *cellExecutor) fillSuccess(r *api.Complete, resp *response) *failure {
 	o := r.Outcome
 	o.Value, o.Type = resp.value, resp.valueType
 	o.ValueMissing, o.ValueShown = resp.valueMissing, resp.valueShown
 	resp.addResults(o)
-	if n := leaderstream.OutcomeSize(&api.Outcome{Results: o.Results, Encoded: o.Encoded, Missing: o.Missing}); n > maxResults && !w.storesLargeResults() {
+	if n := leaderstream.OutcomeSize(&api.Outcome{Results: o.Results, Encoded: o.Encoded, Missing: o.Missing}); n > maxResults && !e.storesLargeResults() {
 		o.Value, o.Type, o.Results, o.Encoded, o.Missing = nil, "", nil, nil, nil
 		return &failure{kind: kindLimit, message: fmt.Sprintf("results: %d bytes is over the limit of %d; give each task fewer inputs (--chunk)", n, maxResults)}
 	}
 	if f := fillSubmits(r, resp.submitted); f != nil {
 		return f
 	}
-	if slices.ContainsFunc(r.Submits, func(s *api.Submit) bool { return s.Work.IsMessage }) && (w.cfg.Messages == nil || !w.cfg.Messages()) {
+	if slices.ContainsFunc(r.Submits, func(s *api.Submit) bool { return s.Work.IsMessage }) && (e.cfg.Messages == nil || !e.cfg.Messages()) {
 		r.Submits = nil
 		return &failure{kind: kindInvalid, message: api.NoTransactions, permanent: true}
 	}
@@ -241,7 +233,7 @@ func (w *Worker) fillSuccess(r *api.Complete, resp *response) *failure {
 	for _, d := range resp.imported {
 		n += d.Size()
 	}
-	if limit := w.cfg.Limits.DeltaBytes; int64(n) > limit {
+	if limit := e.cfg.Limits.DeltaBytes; int64(n) > limit {
 		r.Put, r.Delete, r.Submits = nil, nil, nil
 		return &failure{kind: kindLimit, message: fmt.Sprintf("changes to the namespace: %d bytes is over the limit of %d", n, limit)}
 	}

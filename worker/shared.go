@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/agent"
 	"farm/internal/attempts"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
@@ -46,28 +47,28 @@ func (req *request) addShared(shared *api.Shared) {
 }
 
 // runShared runs a transaction. exchange sends its request to the child.
-func (w *Worker) runShared(p *process, cr *childRequest, exchange func() result) result {
+func (e *cellExecutor) runShared(p *process, cr *childRequest, exchange func() result) result {
 	if why := cr.attempt.Assign.Shared.Refusal; why != "" {
 		return result{response: &response{failure: &failure{kind: kindLimit, message: why, permanent: true}}}
 	}
 	var needed []namespace.ItemName
 	deadline := time.Now().Add(cr.timeout)
-	fetch := func(m *api.Manifest, whole bool) ([]byte, error) { return w.fetchSharedItem(p, deadline, m, whole) }
+	fetch := func(m *api.Manifest, whole bool) ([]byte, error) { return e.fetchSharedItem(p, deadline, m, whole) }
 	for {
-		if f := w.fetchShared(cr, needed, fetch); f != nil {
+		if f := e.fetchShared(cr, needed, fetch); f != nil {
 			return result{response: &response{failure: f}, interruption: p.endExchange()}
 		}
 		res := exchange()
 		if needed != nil || res.interruption != notInterrupted || res.response == nil || len(res.response.neededValues) == 0 {
 			return res
 		}
-		w.responseMemory.release(res.response.reservedBytes)
+		e.responseMemory.release(res.response.reservedBytes)
 		needed = res.response.neededValues
 	}
 }
 
 // fetchShared adds the large items to a request: those in needed, and the beginning of the others.
-func (w *Worker) fetchShared(cr *childRequest, needed []namespace.ItemName, fetch func(m *api.Manifest, whole bool) ([]byte, error)) *failure {
+func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName, fetch func(m *api.Manifest, whole bool) ([]byte, error)) *failure {
 	req, size := cr.request, uint64(0)
 	req.omitted = nil
 	for _, n := range cr.attempt.Assign.Shared.Namespaces {
@@ -86,7 +87,7 @@ func (w *Worker) fetchShared(cr *childRequest, needed []namespace.ItemName, fetc
 			} else if req.omitted = append(req.omitted, name); items[it.Key] != nil {
 				continue
 			}
-			if limit := uint64(w.cfg.Limits.DeltaBytes); size > limit {
+			if limit := uint64(e.cfg.Limits.DeltaBytes); size > limit {
 				return &failure{kind: kindLimit, message: fmt.Sprintf("the transaction uses more than %d bytes of large values", limit), permanent: true}
 			}
 			var err error
@@ -105,17 +106,17 @@ func (w *Worker) fetchShared(cr *childRequest, needed []namespace.ItemName, fetc
 // fetchSharedItem returns a large item, or only its beginning. It repeats failed transfers until the
 // attempt ends. The error is chunk.ErrMismatch if the farm no longer has the value, which can happen
 // in a namespace that the transaction only reads.
-func (w *Worker) fetchSharedItem(p *process, deadline time.Time, parts *api.Manifest, whole bool) (b []byte, err error) {
+func (e *cellExecutor) fetchSharedItem(p *process, deadline time.Time, parts *api.Manifest, whole bool) (b []byte, err error) {
 	m, err := transfer.DecodeManifest(parts)
-	if err != nil || w.cfg.Parts == nil || len(m.Chunks) == 0 {
+	if err != nil || e.cfg.Parts == nil || len(m.Chunks) == 0 {
 		return nil, chunk.ErrMismatch
 	}
-	ctx, cancel := context.WithDeadline(w.runContext, deadline)
+	ctx, cancel := context.WithDeadline(e.runContext, deadline)
 	defer cancel()
 	get := func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-		return w.cfg.Parts.Get(ctx, hashes, have)
+		return e.cfg.Parts.Get(ctx, hashes, have)
 	}
-	for delay, misses := transferDelayMin, 0; ; {
+	for delay, misses := agent.TransferDelayMin, 0; ; {
 		if whole {
 			b, err = transfer.Assemble(*m, m.Size, get)
 		} else if err = get(m.Chunks[:1], func(_ chunk.Hash, first []byte) {
@@ -126,7 +127,7 @@ func (w *Worker) fetchSharedItem(p *process, deadline time.Time, parts *api.Mani
 		if errors.Is(err, chunk.ErrMismatch) {
 			misses++
 		}
-		if err == nil || misses == maxMisses || p.endExchange() != notInterrupted || !waitAndDouble(ctx, &delay) {
+		if err == nil || misses == maxMisses || p.endExchange() != notInterrupted || !agent.WaitAndDouble(ctx, &delay) {
 			return b, err
 		}
 	}
@@ -134,7 +135,7 @@ func (w *Worker) fetchSharedItem(p *process, deadline time.Time, parts *api.Mani
 
 // addAccess adds the reads and writes of an attempt to its report, and returns the chunks of the
 // writes. shared is nil unless the task is a transaction.
-func (w *Worker) addAccess(r *api.Complete, shared *api.Shared, resp *response) []chunk.Chunk {
+func (e *cellExecutor) addAccess(r *api.Complete, shared *api.Shared, resp *response) []chunk.Chunk {
 	if r.Ending != api.Ending_INCOMPLETE && (shared == nil || r.Ending != api.Ending_SUCCESS && r.Ending != api.Ending_BLOCKED) {
 		return nil
 	}
@@ -165,7 +166,7 @@ func (w *Worker) addAccess(r *api.Complete, shared *api.Shared, resp *response) 
 		}
 	}
 	slices.SortFunc(r.Access.Writes, func(a, b *api.NamespaceDelta) int { return strings.Compare(a.Namespace, b.Namespace) })
-	if w.cfg.Parts == nil {
+	if e.cfg.Parts == nil {
 		return nil
 	}
 	return chunkLargeItems(changed, smallBytes)
@@ -182,8 +183,8 @@ func addCondition(r *api.Complete, resp *response) {
 
 // checkLevel returns a failure for code that communicates in a farm without transactions. Old nodes could
 // not load a namespace that keeps such code, and a leader of their release does not refuse it.
-func (w *Worker) checkLevel(a *attempts.Attempt) *failure {
-	if w.cfg.Messages == nil || w.cfg.Messages() || a.Assign.Shared != nil {
+func (e *cellExecutor) checkLevel(a *attempts.Attempt) *failure {
+	if e.cfg.Messages == nil || e.cfg.Messages() || a.Assign.Shared != nil {
 		return nil
 	}
 	if nsimport.Communicates(a.Work.GetSource()) || nsimport.Communicates(a.JobSpec.GetSource()) {

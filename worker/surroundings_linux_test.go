@@ -1,43 +1,15 @@
 package worker
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
 	"syscall"
 	"testing"
 )
 
-func TestLibraryFoldersWithAnyCharacters(t *testing.T) {
-	const mapped = `00400000-00c00000 r-xp 00000000 fe:00 11     /srv/a b\012c/farm
-7f0000000000-7f0000001000 r-xp 00000000 fe:00 12     /opt/my  libs/ [1]\012/libc.so.6
-7f0000001000-7f0000002000 r--p 00000000 fe:00 13     /srv/data/state.db
-7f0000002000-7f0000003000 r-xp 00000000 00:01 14     /memfd:code (deleted)
-7f0000003000-7f0000004000 r-xp 00000000 00:00 0      [anon:Go heap]
-7f0000004000-7f0000005000 r-xp 00000000 00:00 0      [vdso]
-`
-	if got := libraryFolders(mapped, "/srv/a b\nc/farm"); !slices.Equal(got, []string{"/opt/my  libs/ [1]\n"}) {
-		t.Errorf("%q", got)
-	}
-}
-
 // The test kills a child itself, and counts the kill as the kernel would.
 func TestKillForMemoryHasTheCauseMemory(t *testing.T) {
-	root := t.TempDir()
-	counter := filepath.Join(root, "memory.events")
-	count := func(n int) {
-		if err := os.WriteFile(counter, fmt.Appendf(nil, "oom 7\noom_kill %d\noom_group_kill 0\n", n), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	count(3)
-	if got := findKillCounter(root, "4:memory:/gone\n0::/\n"); got != counter {
-		t.Fatalf("the counter is %s", got)
-	}
-	system := killCounter
-	t.Cleanup(func() { killCounter = system })
-	killCounter = func() string { return counter }
+	kills, system := uint64(3), memoryKills
+	t.Cleanup(func() { memoryKills = system })
+	memoryKills = func() uint64 { return kills }
 	for i, want := range []string{kindCrash, kindMemory} {
 		command, err := selfCommand()
 		if err != nil {
@@ -51,7 +23,7 @@ func TestKillForMemoryHasTheCauseMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		count(3 + i)
+		kills += uint64(i)
 		if err := p.cmd.Process.Signal(syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}

@@ -10,29 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// childAttr returns attributes that give a child its own session and process group.
-func childAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
-
-// confine sets the limits that the Go runtime enforces. It reports the measures of the
-// Linux version as denied.
-func confine(memory int64, stack int) (denied []string) {
-	limitRuntime(memory, stack)
-	const why = ": not on this system"
-	return []string{"rlimits" + why, "no_new_privs" + why, "landlock" + why, "seccomp" + why}
-}
-
-// launchThread has no resources on this system.
-type launchThread struct{}
-
-func confineThread(string) (*launchThread, error) { return &launchThread{}, nil }
-
-func (s *launchThread) close() {}
-
-// lastInherited returns the highest descriptor that a child needs.
-func (s *launchThread) lastInherited() int { return responseFD }
-
-func lowerPriority(*os.Process) {}
-
 // readNow reads from a non-blocking descriptor.
 func readNow(fd int, b []byte) (int, syscall.Errno) { return rawCall(syscall.Read(fd, b)) }
 

@@ -34,8 +34,8 @@ type Dialer func(ctx context.Context) (Stream, error)
 // runs at a time.
 type Endpoint interface {
 	// Connected starts a stream. It must call Outbox.BeginHello and return the first
-	// message. cut ends the stream.
-	Connected(cut context.CancelFunc) *api.Hello
+	// message.
+	Connected() *api.Hello
 	// Handle carries out a message from the leader completely. If the message contains a
 	// Welcome, it must call Outbox.Open. It returns false if a new stream is necessary.
 	Handle(*api.ToWorker) bool
@@ -137,7 +137,7 @@ func (l *Connection) runStream(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	hello := l.Worker.Connected(func() { cancel(nil) })
+	hello := l.Worker.Connected()
 	var sending sync.WaitGroup
 	defer func() {
 		l.Worker.Disconnected()

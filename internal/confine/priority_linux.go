@@ -1,4 +1,4 @@
-package worker
+package confine
 
 import (
 	"errors"
@@ -22,10 +22,10 @@ const (
 // autogroupTurn lets one child at a time wait for the kernel's permission.
 var autogroupTurn sync.Mutex
 
-// lowerPriority gives a child less processor time, and makes it the first process to be
+// LowerPriority gives a child less processor time, and makes it the first process to be
 // killed if memory is short. This protects other processes. Errors are ignored, because
 // some systems lack these settings and confinement does not depend on them.
-func lowerPriority(p *os.Process) {
+func LowerPriority(p *os.Process) {
 	own := 0
 	if inverted, err := unix.Getpriority(unix.PRIO_PROCESS, 0); err == nil {
 		own = 20 - inverted

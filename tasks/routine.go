@@ -10,36 +10,39 @@ import (
 	"farm/internal/attempts"
 )
 
-// executorIdleTime is how long an idle goroutine is kept.
-const executorIdleTime = time.Second
+// routineIdleTime is how long an idle goroutine is kept.
+const routineIdleTime = time.Second
 
-// executor is a goroutine that calls one handler after the other, so that its stack need not grow
+// routine is a goroutine that calls one handler after the other, so that its stack need not grow
 // again for each attempt. A worker has at most as many as it has slots.
-type executor struct {
+type routine struct {
 	next  chan *assignment // receives the next attempt; closed when the goroutine must end
 	timer *time.Timer      // calls timeOut when the attempt's time is over
 
-	// The runner's mu guards the fields below.
+	// The agent's lock guards the fields below.
 	attempt   *assignment // current attempt; nil if idle
 	deadline  time.Time   // time at which the attempt's time is over
 	idleSince time.Time   // start of the idle time
 }
 
-// freeExecutor returns an idle goroutine, or a new one. The caller must hold mu.
-func (r *runner) freeExecutor() *executor {
-	if n := len(r.idleExecutors); n > 0 {
-		e := r.idleExecutors[n-1]
-		r.idleExecutors = r.idleExecutors[:n-1]
+// freeRoutine returns an idle goroutine, or a new one. The caller must hold the lock.
+func (r *runner) freeRoutine() *routine {
+	if e := r.returned; e != nil && e.attempt == nil {
 		return e
 	}
-	e := &executor{next: make(chan *assignment, 1)}
-	r.executors = append(r.executors, e)
+	if n := len(r.idleRoutines); n > 0 {
+		e := r.idleRoutines[n-1]
+		r.idleRoutines = r.idleRoutines[:n-1]
+		return e
+	}
+	e := &routine{next: make(chan *assignment, 1)}
+	r.routines = append(r.routines, e)
 	go r.execute(e, nil)
 	return e
 }
 
-// begin assigns a starting attempt to the goroutine. The caller must hold the runner's mu.
-func (e *executor) begin(a *assignment, timeout time.Duration) {
+// begin assigns a starting attempt to the goroutine. The caller must hold the lock.
+func (e *routine) begin(a *assignment, timeout time.Duration) {
 	e.attempt, e.deadline = a, a.Started.Add(timeout)
 	if e.timer == nil {
 		e.timer = time.AfterFunc(timeout, func() { a.runner.timeOut(e) })
@@ -50,9 +53,9 @@ func (e *executor) begin(a *assignment, timeout time.Duration) {
 
 // timeOut ends the current attempt if its time is over. The timer may have fired for the attempt
 // before it.
-func (r *runner) timeOut(e *executor) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (r *runner) timeOut(e *routine) {
+	r.agent.Lock()
+	defer r.agent.Unlock()
 	if e.attempt != nil && !time.Now().Before(e.deadline) {
 		r.interrupt(e.attempt, ErrTimeout)
 	}
@@ -60,7 +63,7 @@ func (r *runner) timeOut(e *executor) {
 
 // execute calls the handler of a, and then of each further attempt. If a handler ends the goroutine
 // with runtime.Goexit, a new goroutine continues.
-func (r *runner) execute(e *executor, a *assignment) {
+func (r *runner) execute(e *routine, a *assignment) {
 	var out outcome
 	defer func() {
 		if a != nil { // the handler has ended the goroutine
@@ -110,8 +113,8 @@ type settledFailure struct {
 // finalFailure reports whether the task fails for good with this outcome. If so, the outcome is
 // settled: no later conflict, drain or cancellation changes it.
 func (r *runner) finalFailure(a *assignment, out outcome) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r.agent.Lock()
+	defer r.agent.Unlock()
 	switch {
 	case a.State == attempts.Removed, errors.Is(a.cause, ErrCancelled), errors.Is(a.cause, ErrDraining), errors.Is(a.cause, ErrLost), out.snoozed() != nil:
 		return false
@@ -124,41 +127,43 @@ func (r *runner) finalFailure(a *assignment, out outcome) bool {
 	return true
 }
 
-// release makes a goroutine idle. The caller must hold mu.
-func (r *runner) release(e *executor) {
+// release makes a goroutine idle. The caller must hold the lock.
+func (r *runner) release(e *routine) {
 	if r.closed {
-		r.endExecutor(e)
+		r.endRoutine(e)
 		return
 	}
 	e.idleSince = time.Now()
-	r.idleExecutors = append(r.idleExecutors, e)
+	r.idleRoutines = append(r.idleRoutines, e)
 }
 
-// endIdleExecutors ends goroutines that have been idle for executorIdleTime. The one that became
-// idle last works first, so the longest idle ones are at the front. The caller must hold mu.
-func (r *runner) endIdleExecutors(now time.Time) {
-	for len(r.idleExecutors) > 0 && now.Sub(r.idleExecutors[0].idleSince) > executorIdleTime {
-		r.endExecutor(r.idleExecutors[0])
-		r.idleExecutors = slices.Delete(r.idleExecutors, 0, 1)
+// endIdleRoutines ends goroutines that have been idle for routineIdleTime. The one that became
+// idle last works first, so the longest idle ones are at the front. The caller must hold the lock.
+func (r *runner) endIdleRoutines(now time.Time) {
+	for len(r.idleRoutines) > 0 && now.Sub(r.idleRoutines[0].idleSince) > routineIdleTime {
+		r.endRoutine(r.idleRoutines[0])
+		r.idleRoutines = slices.Delete(r.idleRoutines, 0, 1)
 	}
 }
 
-// closeExecutors ends the idle goroutines. Each other one ends after its current attempt.
-func (r *runner) closeExecutors() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// Run implements agent.Service. When ctx ends, it ends the idle goroutines. Each other one ends after
+// its current attempt.
+func (r *runner) Run(ctx context.Context) {
+	<-ctx.Done()
+	r.agent.Lock()
+	defer r.agent.Unlock()
 	r.closed = true
-	for _, e := range r.idleExecutors {
-		r.endExecutor(e)
+	for _, e := range r.idleRoutines {
+		r.endRoutine(e)
 	}
-	r.idleExecutors = nil
+	r.idleRoutines = nil
 }
 
-// endExecutor ends an idle goroutine. The caller must hold mu.
-func (r *runner) endExecutor(e *executor) {
+// endRoutine ends an idle goroutine. The caller must hold the lock.
+func (r *runner) endRoutine(e *routine) {
 	if e.timer != nil {
 		e.timer.Stop()
 	}
 	close(e.next)
-	r.executors = slices.DeleteFunc(r.executors, func(x *executor) bool { return x == e })
+	r.routines = slices.DeleteFunc(r.routines, func(x *routine) bool { return x == e })
 }

@@ -1,4 +1,4 @@
-package worker
+package confine
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package worker
+package confine
 
 import (
 	"os"
@@ -8,9 +8,9 @@ import (
 	"sync"
 )
 
-// memoryKills returns how many processes the kernel has killed for lack of memory, or 0 if the
+// MemoryKills returns how many processes the kernel has killed for lack of memory, or 0 if the
 // system does not show it. It counts those of this control group if possible, and otherwise all.
-func memoryKills() uint64 {
+func MemoryKills() uint64 {
 	n, _ := readKills(killCounter())
 	return n
 }

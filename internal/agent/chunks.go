@@ -1,0 +1,119 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"farm/internal/attempts"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+)
+
+// ChunkStore transfers the chunks of large values between a worker and the cluster. The methods must be
+// safe for concurrent use.
+type ChunkStore interface {
+	// Put uploads the chunks that the cluster does not have. It can be repeated.
+	Put(ctx context.Context, worker string, chunks []chunk.Chunk) error
+	// Get calls have for each of the chunks that the cluster has, in any order.
+	Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error
+}
+
+// Limits of the delay before a failed transfer of chunks is repeated.
+const (
+	TransferDelayMin = 20 * time.Millisecond
+	transferDelayMax = time.Second
+)
+
+// WaitAndDouble waits for the delay before a failed transfer is repeated, and then doubles it up to a
+// limit. It returns false if ctx ended.
+func WaitAndDouble(ctx context.Context, delay *time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(*delay):
+	}
+	*delay = min(2**delay, transferDelayMax)
+	return true
+}
+
+// signalUploads wakes runUploads if chunks must be uploaded. The caller must hold the lock.
+func (g *Agent) signalUploads() {
+	if g.tracker.HasUploads() {
+		signal(g.uploadSignal)
+	}
+}
+
+// runUploads uploads the chunks of one report after the other. The cluster limits the
+// unused chunks of a worker, so parallel uploads could fill this limit and then wait for
+// each other.
+func (g *Agent) runUploads(ctx context.Context) {
+	for {
+		g.mu.Lock()
+		a := g.tracker.NextUpload()
+		g.mu.Unlock()
+		if a != nil {
+			g.upload(ctx, a)
+			continue
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-g.uploadSignal:
+		}
+	}
+}
+
+func (g *Agent) upload(ctx context.Context, a *attempts.Attempt) {
+	delay := TransferDelayMin
+	for {
+		g.mu.Lock()
+		chunks := a.Chunks()
+		g.mu.Unlock()
+		if chunks == nil {
+			return // the leader does not expect the report any more
+		}
+		err := g.cfg.Chunks.Put(ctx, g.cfg.ID, chunks)
+		if err == nil {
+			break
+		}
+		g.cfg.Log.Warn("cannot upload the large values of a task; retrying", "task", a.Task, "error", err, "retry_in", delay)
+		if !WaitAndDouble(ctx, &delay) {
+			return
+		}
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.tracker.Uploaded(a)
+	g.signalDrain()
+}
+
+// fetchLargeItems fetches the large values of a namespace. No attempt in the namespace
+// starts before it has all of them.
+func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespace) {
+	delay := TransferDelayMin
+	for {
+		g.mu.Lock()
+		key, m := g.tracker.NextMissing(ns, time.Now())
+		if m == nil {
+			g.Dispatch()
+		}
+		g.mu.Unlock()
+		if m == nil {
+			return
+		}
+		b, err := transfer.Assemble(*m, g.cfg.ItemBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+			return g.cfg.Chunks.Get(ctx, hashes, have)
+		})
+		if err != nil {
+			g.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", ns.Name, "item", key, "error", err, "retry_in", delay)
+			if !WaitAndDouble(ctx, &delay) {
+				return
+			}
+			continue
+		}
+		delay = TransferDelayMin
+		g.mu.Lock()
+		g.tracker.SetFetched(ns, key, m, b)
+		g.mu.Unlock()
+	}
+}

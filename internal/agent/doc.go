@@ -1,0 +1,27 @@
+// Package agent is the part of a worker that is the same for all kinds of work. An [Agent] keeps the
+// session with the leader, gives its slots to the attempts that the leader assigns, reports their
+// ends, and drains. Each attempt runs in the [Executor] of its kind.
+//
+// The agent never runs an attempt itself, and never interprets code, inputs, results or the items of a
+// namespace. Package attempts is its memory, and package leaderstream its connection.
+//
+// # Reports
+//
+// The agent carries out the leader's instructions in order. Only the leader decides whether a report
+// counts: it answers each one with Settled if it accepts the report, and with Voided if it refuses it.
+// So a worker can lose a namespace, an attempt or its own process at any time, and farm keeps its
+// promises.
+//
+// Attempts never wait for the leader. The agent keeps reports until the leader answers, and drops output
+// and progress that it cannot send.
+//
+// # One lock
+//
+// An agent and its executors share one lock, so that one critical section ends an attempt and starts
+// the next one. An executor ends an attempt like this:
+//
+//	g.Lock()
+//	defer g.Unlock()
+//	g.Finish(a, report)
+//	g.Dispatch()
+package agent

@@ -1,0 +1,93 @@
+package agent
+
+import (
+	"time"
+
+	"farm/api"
+	"farm/internal/attempts"
+)
+
+// drain returns the waiting attempts, lets the running ones finish within the timeout, and waits until
+// the leader has their reports.
+func (g *Agent) drain(timeout time.Duration) {
+	g.beginDrain()
+	if !g.waitUntil(timeout, g.idle) {
+		g.interrupt(DrainOver)
+	}
+	g.waitUntil(timeout, func() bool { return g.tracker.CountUploads() == 0 || !g.connected })
+	g.waitUntil(settleTimeout, func() bool { return g.tracker.Count(attempts.Reported) == 0 || !g.connected })
+}
+
+// beginDrain returns the waiting attempts, and makes the agent return those that arrive later.
+func (g *Agent) beginDrain() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.tracker.Draining = true
+	g.sendDraining()
+	g.ReturnWaiting()
+}
+
+// sendDraining tells the leader to assign no more attempts. The caller must hold the lock.
+func (g *Agent) sendDraining() { g.outbox.Add(func(m *api.FromWorker) { m.Draining = true }) }
+
+// interrupt gives up all attempts and waits up to Config.Grace for their end.
+func (g *Agent) interrupt(why Reason) {
+	g.mu.Lock()
+	g.giveUp(why)
+	g.mu.Unlock()
+	g.waitUntil(g.cfg.Grace, g.idle)
+}
+
+// giveUp returns the waiting attempts and interrupts the running ones. The caller must hold the lock.
+func (g *Agent) giveUp(why Reason) {
+	g.ReturnWaiting()
+	for _, e := range g.interrupters {
+		e.Interrupt(why)
+	}
+}
+
+// discardRunning stops the running attempts without a report. The leader treats them as lost.
+func (g *Agent) discardRunning() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.ReturnWaiting() // an attempt can wait again after Unstart, and must not start later
+	g.tracker.DiscardRunning()
+}
+
+// idle reports whether no attempt runs. The caller must hold the lock.
+func (g *Agent) idle() bool { return g.running == 0 }
+
+// waitUntil waits until done returns true, and reports whether that happened within the timeout. It
+// holds the lock while it calls done.
+func (g *Agent) waitUntil(timeout time.Duration, done func() bool) bool {
+	limit := time.NewTimer(timeout)
+	defer limit.Stop()
+	for {
+		g.mu.Lock()
+		ok := done()
+		g.mu.Unlock()
+		if ok {
+			return true
+		}
+		select {
+		case <-g.drainSignal:
+		case <-limit.C:
+			return false
+		}
+	}
+}
+
+// signalDrain makes waitUntil check its condition again. The caller must hold the lock.
+func (g *Agent) signalDrain() {
+	if g.tracker.Draining {
+		signal(g.drainSignal)
+	}
+}
+
+// signal puts a token into a channel, unless it already has one.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

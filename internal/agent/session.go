@@ -1,0 +1,91 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"farm/api"
+)
+
+// session implements leaderstream.Endpoint.
+type session struct {
+	*Agent
+	ctx context.Context // ends the downloads that instructions cause
+}
+
+// Connected implements leaderstream.Endpoint.
+func (g session) Connected() *api.Hello {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.connected = true
+	g.outbox.BeginHello()
+	h := &api.Hello{Worker: g.cfg.ID, Incarnation: g.cfg.Incarnation, Node: g.cfg.Node, Slots: uint32(g.cfg.Slots), Has: g.cfg.Has, Echo: g.cfg.Echo}
+	g.tracker.FillHello(h)
+	return h
+}
+
+// Disconnected implements leaderstream.Endpoint.
+func (g session) Disconnected() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.connected = false
+	if g.awaySince.IsZero() {
+		g.awaySince = time.Now()
+	}
+	g.outbox.Close()
+	g.signalDrain()
+}
+
+// Handle implements leaderstream.Endpoint. It carries out all instructions of a message before
+// any further attempt starts. It returns false if the worker lacks data that the leader
+// expects it to have. Then a new stream is necessary.
+func (g session) Handle(m *api.ToWorker) (ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	ok = true
+	now := time.Now()
+	for _, i := range m.Instructions {
+		if w := i.GetWelcome(); w != nil {
+			g.resume(w)
+		} else if !g.tracker.Handle(i, now) {
+			ok = false
+		}
+	}
+	for _, ns := range g.tracker.TakeFetches() {
+		g.loops.Go(func() { g.fetchLargeItems(g.ctx, ns) })
+	}
+	g.Dispatch()
+	return ok
+}
+
+// resume opens the outbox when the leader has confirmed the Hello of a new stream, and
+// repeats everything that the previous leader may not have received. The caller must hold
+// the lock.
+func (g *Agent) resume(w *api.Welcome) {
+	g.lease, g.awaySince = time.Duration(w.Lease), time.Time{}
+	g.outbox.Open()
+	if g.isolation != "" {
+		g.SetIsolation(g.isolation)
+	}
+	if g.resized {
+		g.sendSlots()
+	}
+	if g.tracker.Draining {
+		g.sendDraining()
+	}
+	g.tracker.Resume()
+}
+
+// SetIsolation tells this leader and all later ones how well the processes of attempts are confined.
+// The caller must hold the lock.
+func (g *Agent) SetIsolation(level string) {
+	g.isolation = level
+	g.outbox.Add(func(m *api.FromWorker) { m.Isolation = level })
+}
+
+// Output sends output of a running attempt to those who watch its task, or drops it if too much is
+// waiting. It does not need the lock.
+func (g *Agent) Output(o *api.Output) { g.outbox.Output(o) }
+
+// Progress is like Output, for the progress of an attempt.
+func (g *Agent) Progress(p *api.Progress) { g.outbox.Progress(p) }
