@@ -13,13 +13,15 @@ import (
 	ns "farm/namespace"
 )
 
-// failing contains endings that make a cell fail, each with a part of the expected error.
-var failing = []struct {
+// failure is an ending that makes a cell fail.
+type failure struct {
 	name, end string
 	is        func(error) bool
 	rare      bool   // slow, so it is used less often
 	on        string // the only engine that refuses it; empty: both
-}{
+}
+
+var failing = []failure{
 	{"a compile error", "steps = nope", as[*ns.CompileError], false, ""},
 	{"a type error", "steps = \"s\"", as[*ns.CompileError], false, ""},
 	{"a redefinition that others do not fit", "func (s Square) Area() string { return \"\" }", as[*ns.CompileError], false, ""},
@@ -62,7 +64,25 @@ func failuresChangeNothing(t *testing.T, engine string) {
 		mustRun(t, alone, src)
 	}
 	began := alone.Items().Clone()
-	seen, failed, succeeded := map[string]int{}, 0, 0
+	fail := func(r fataler, f failure, change string) {
+		before := maps.Clone(l.Items())
+		ctx, stop := context.WithCancel(t.Context())
+		cancel = stop
+		res, err := l.Run(ctx, ns.Run{Source: change + f.end})
+		stop()
+		if !f.is(err) || !res.Delta.Empty() {
+			r.Fatalf("%s: %v, %v\n%s", f.name, err, res.Delta, change+f.end)
+		}
+		equalItems(r, l.Items(), before)
+	}
+	if err := l.Restore(began); err != nil {
+		t.Fatal(err)
+	}
+	for i, f := range failing { // the random runs can miss one
+		if f.on == "" || f.on == engine {
+			fail(t, f, changes[i%len(changes)])
+		}
+	}
 	rapid.Check(t, func(r *rapid.T) {
 		for _, x := range []*Loaded{l, alone} {
 			if err := x.Restore(began); err != nil {
@@ -82,7 +102,6 @@ func failuresChangeNothing(t *testing.T, engine string) {
 				if err != nil || err2 != nil || string(got.JSON) != string(want.JSON) {
 					r.Fatalf("%s\n%s, %v; alone: %s, %v", src, got.JSON, err, want.JSON, err2)
 				}
-				succeeded++
 				equalItems(r, l.Items(), alone.Items())
 				continue
 			}
@@ -93,29 +112,14 @@ func failuresChangeNothing(t *testing.T, engine string) {
 			if f.rare && rapid.IntRange(0, 1).Draw(r, "rarely") != 0 {
 				continue
 			}
-			src := rapid.SampledFrom(changes).Draw(r, "changes") + f.end
-			before := maps.Clone(l.Items())
-			ctx, stop := context.WithCancel(t.Context())
-			cancel = stop
-			res, err := l.Run(ctx, ns.Run{Source: src})
-			stop()
-			if !f.is(err) || !res.Delta.Empty() {
-				r.Fatalf("%s: %v, %v\n%s", f.name, err, res.Delta, src)
-			}
-			failed++
-			seen[f.name]++
-			equalItems(r, l.Items(), before)
+			fail(r, f, rapid.SampledFrom(changes).Draw(r, "changes"))
 		}
 	})
-	t.Logf("%d cells succeeded, %d failed: %v", succeeded, failed, seen)
-	for _, f := range failing {
-		if seen[f.name] == 0 && !t.Failed() && (f.on == "" || f.on == engine) {
-			t.Errorf("%s never came", f.name)
-		}
-	}
 }
 
-func equalItems(r *rapid.T, a, b ns.Items) {
+type fataler interface{ Fatalf(string, ...any) }
+
+func equalItems(r fataler, a, b ns.Items) {
 	if d := ns.Diff(b, a); !d.Empty() {
 		r.Fatalf("items differ: %v, %v", d.Put, d.Delete)
 	}
