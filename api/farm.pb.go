@@ -1656,7 +1656,7 @@ type Work struct {
 	Input     []byte   `protobuf:"bytes,31,opt,name=input,proto3" json:"input,omitempty"`                            // input of the handler, as JSON
 	IsMessage bool     `protobuf:"varint,260,opt,name=is_message,json=isMessage,proto3" json:"is_message,omitempty"` // call the function once, with inputs as its arguments
 	Encoded   [][]byte `protobuf:"bytes,261,rep,name=encoded,proto3" json:"encoded,omitempty"`                       // for a message: the inputs in farm's own encoding
-	// For a task of a map: if its inputs cannot succeed together, the farm may divide it. The task then
+	// Set for the tasks of a map: if the inputs cannot succeed together, the farm may divide it. The task then
 	// keeps the first inputs, and new tasks with the IDs JOB.POSITION get the others.
 	Divisible    bool   `protobuf:"varint,320,opt,name=divisible,proto3" json:"divisible,omitempty"`
 	DividedAfter uint32 `protobuf:"varint,321,opt,name=divided_after,json=dividedAfter,proto3" json:"divided_after,omitempty"` // number of the attempt after which the farm divided the task; 0 if it did not

@@ -1,9 +1,13 @@
 package compat
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 
 	"farm/internal/released"
@@ -75,3 +79,44 @@ func TestJobRulesWaitForTheUpgrade(t *testing.T) {
 	m.compare()
 	m.replay()
 }
+
+// A map of handlers waits for the upgrade, because a leader of the release would fold none of its results.
+func TestHandlerMapWaitsForTheUpgrade(t *testing.T) {
+	m, mux := startMixed(t, released.Level2), tasks.NewMux()
+	tasks.Handle(mux, "twice", func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	ctx, stop := context.WithCancel(m.ctx)
+	var served sync.WaitGroup
+	served.Go(func() { _ = m.Serve(ctx, mux, tasks.WorkerOptions{}) })
+	defer served.Wait()
+	defer stop()
+	spec, inputs := tasks.Map{Handler: "twice", Source: hungryProgram, FoldNamespace: "sum", FoldCall: "Add"}, tasks.Values([]int{1, 2, 3})
+	for i, leader := range []int{oldNode, newNode} {
+		m.lead(leader)
+		if _, err := m.Map(spec, inputs).Submit(m.ctx); !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(err.Error(), "feature level 3") {
+			t.Errorf("before the upgrade: %v", err)
+		}
+		// The last fold task has no result to fold, and all nodes must record the same about it.
+		run := m.Map(tasks.Map{Source: parentProgram, Call: "F", FoldNamespace: fmt.Sprint("parent", i), FoldCall: "Last"}, inputs)
+		_, err := run.Submit(m.ctx)
+		m.must(err)
+		_, err = run.Handle().Wait(m.ctx)
+		m.must(err)
+	}
+	m.compare()
+	m.upgradeAll()
+	run := m.Map(spec, inputs)
+	_, err := run.Submit(m.ctx)
+	m.must(err)
+	if fold, err := run.Fold(m.ctx); err != nil || string(fold.Value) != "12" {
+		t.Errorf("after the upgrade: %+v, %v", fold, err)
+	}
+	m.compare()
+	m.replay()
+}
+
+const parentProgram = `
+import "farm"
+
+func F(n int) string { return farm.Submit(farm.Task{Source: "1", InJob: true}) }
+
+func Last(id string) string { return id }`

@@ -66,3 +66,16 @@ func TestCancelLargeJob(t *testing.T) {
 		t.Errorf("%+v, %v", last, err)
 	}
 }
+
+// A task of the job that has no result does not take the value of the fold away.
+func TestFoldAfterTaskWithoutResult(t *testing.T) {
+	c := open(t, t.TempDir(), embedded.Options{Replicas: 1, Slots: 1}).Client()
+	run := c.Map(tasks.Map{Call: "F", FoldNamespace: "all", FoldCall: "Add", Source: `import "farm"` + collect + `
+func F(n int) int {
+	farm.Submit(farm.Task{Source: "1", InJob: true})
+	return n
+}`}, tasks.Values([]int{1, 2}))
+	if got := fmt.Sprint(describe(t, run.Results(t.Context())), folded(t, run)); got != "[1 2] [1 2]" {
+		t.Errorf("results and fold: %s", got)
+	}
+}

@@ -126,6 +126,7 @@ type Complete struct {
 	Submits     []*Submit // tasks that the attempt submits, see children.go; only with Success
 	// Done is the number of the job's inputs that have a result. A failed attempt can have some
 	// too. They count, and are folded, if the task does not run again.
+	// For a fold task it is 1 if the task had results to fold.
 	InputsDone uint64
 	// LargeResult is the manifest of the result if the result is too large for Outcome. It
 	// needs the level LargeResults.

@@ -225,7 +225,9 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 	switch {
 	case t.FoldOf != "" && t.State == Succeeded:
 		j.Folded++
-		j.LastFold = t.ID
+		if t.inputsDone > 0 || j.LastFold == "" || s.Level < valuedFolds {
+			j.LastFold = t.ID
+		}
 	case t.FoldOf != "":
 		j.FoldFailed++
 	case t.State == Succeeded:

@@ -85,6 +85,11 @@ const (
 	Reservations = 3
 	// strandedTransactions is the level from which a transaction without a worker leaves its lines.
 	strandedTransactions = 3
+	// valuedFolds is the level from which a fold task that had no results to fold does not replace Job.LastFold.
+	valuedFolds = 3
+	// StatedKinds is the level from which tasks and jobs can state their kind of work, and from which the
+	// tasks of a map can call a handler.
+	StatedKinds = 3
 )
 
 // RaiseLevel raises the feature level.

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"slices"
 
+	"farm/internal/kinds"
 	"farm/internal/wire"
 )
 
@@ -30,6 +31,9 @@ type TaskOptions struct {
 	Sharing *Sharing
 	// Trace is the W3C traceparent of the span that submitted the task, see SetTrace.
 	Trace string
+	// Work is the kind of work that a worker runs. It is empty for a cell, and for a handler, which
+	// Needs names.
+	Work string
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -41,13 +45,14 @@ const (
 	optSpan    = 40
 	optSharing = 50
 	optTrace   = 60
-	optNewest  = optTrace
+	optWork    = 70
+	optNewest  = optWork
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
 const (
 	NeedLabel   = "label:"
-	NeedHandler = "handler:"
+	NeedHandler = kinds.HandlerPrefix
 )
 
 // Limits of labels and handlers: of a task, of a worker, and the bytes of one.
@@ -93,6 +98,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Trace != "" {
 		w.put(optTrace, wire.AppendString(w.room[:0], o.Trace))
 	}
+	if o.Work != "" {
+		w.put(optWork, wire.AppendString(w.room[:0], o.Work))
+	}
 }
 
 // set decodes the option with a tag.
@@ -112,6 +120,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Span = Span{r.Uint(), r.Uint()}
 	case optTrace:
 		o.Trace = r.String()
+	case optWork:
+		o.Work = r.String()
 	default:
 		if !o.Timing.set(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
@@ -128,7 +138,7 @@ func (o *TaskOptions) None() bool {
 	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
 		return false
 	}
-	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Timing.none()
+	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Timing.none()
 }
 
 func (o *TaskOptions) append(b []byte) []byte {
@@ -185,10 +195,10 @@ func (o *TaskOptions) allowed() Result {
 // optionsAllowed checks the options of a submission, also against the state.
 func (s *State) optionsAllowed(c *Submit) Result {
 	o := c.Options
-	if r := o.allowed(); r.Code != OK || o == nil {
+	if r := firstRefusal(o.allowed(), s.kindAllowed(o)); r.Code != OK || o == nil {
 		return r
 	}
-	if c.Kind != Run && (o.Queue != "" || o.Key != "" || len(o.Needs) > 0) {
+	if c.Kind != Run && (o.Queue != "" || o.Key != "" || len(o.Needs) > 0 || o.Work != "") {
 		return refuse(Invalid, "no worker carries this kind of task out: it has no queue, key or needs")
 	}
 	if c.Job != "" && o.Unique != nil {
@@ -212,7 +222,7 @@ func propertiesAllowed(what string, things []string, most int) Result {
 
 // clone copies the options of a command. The bytes of a command belong to the log.
 func (o *TaskOptions) clone() *TaskOptions {
-	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace}
+	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work}
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u

@@ -16,7 +16,7 @@ import (
 )
 
 // allowedImports are the packages with which all replicas compute the same.
-var allowedImports = []string{"bytes", "cmp", "encoding/binary", "errors", "fmt", "math", "slices", "sort", "strconv", "strings", "farm/internal/chunk", "farm/internal/names", "farm/internal/unicode15", "farm/internal/wire"}
+var allowedImports = []string{"bytes", "cmp", "encoding/binary", "errors", "fmt", "math", "slices", "sort", "strconv", "strings", "farm/internal/chunk", "farm/internal/kinds", "farm/internal/names", "farm/internal/unicode15", "farm/internal/wire"}
 
 // sortedMark is the comment that allows to range over a map, because the code sorts the result.
 const sortedMark = "// sorted below"

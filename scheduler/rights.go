@@ -3,6 +3,7 @@ package scheduler
 import (
 	"slices"
 
+	"farm/internal/kinds"
 	"farm/internal/wire"
 )
 
@@ -77,7 +78,7 @@ func (s *State) permits(token string, find func(string) (*Token, Result), c Comm
 	if right == 0 {
 		return refuse(Denied, "only nodes can request this command")
 	}
-	if r := t.May(right); r.Code != OK {
+	if r := firstRefusal(t.May(right), s.mayStartKind(t, c)); r.Code != OK {
 		return r
 	}
 	if up, ok := c.(*WorkerUp); ok {
@@ -218,7 +219,7 @@ func (s *State) coversUniqueKey(t *Token, key string) Result {
 // coversWorker checks that a worker serves only handlers of the token, and that it does not take
 // the name of another kind of worker.
 func (s *State) coversWorker(t *Token, c *WorkerUp) Result {
-	if c.Node != "" || !namesHandler(c.Has) {
+	if c.Node != "" || !kinds.Hosted(c.Has) {
 		return refuse(Denied, "only nodes can run cells: a worker with a token needs handlers")
 	}
 	if !matchesAll(t.Queues) {
@@ -245,7 +246,7 @@ func (s *State) FeedsHandlerOf(t *Token, id string) bool {
 		return false
 	}
 	for _, w := range s.placement.workers {
-		if namesHandler(w.Has) && t.coversHandlers(w.Has).Code == OK &&
+		if kinds.Hosted(w.Has) && t.coversHandlers(w.Has).Code == OK &&
 			slices.ContainsFunc(w.tasks, func(x *TaskRecord) bool {
 				return x != nil && slices.Contains(x.timing().After, id) && s.InputOf(x, id) != nil
 			}) {

@@ -3,6 +3,8 @@ package scheduler
 import (
 	"slices"
 	"strings"
+
+	"farm/internal/kinds"
 )
 
 // Role is a set of rights.
@@ -130,23 +132,19 @@ func (t *Token) SeesWorker(has []string) (visible []string, sees bool) {
 			visible = append(visible, has[i])
 		}
 	}
-	return visible, namesHandler(visible)
+	return visible, kinds.Hosted(visible)
 }
 
 // coversHandlers checks the handlers in a list of labels and handlers.
 func (t *Token) coversHandlers(properties []string) Result {
 	for _, p := range properties {
-		if name, ok := strings.CutPrefix(p, NeedHandler); ok {
+		if name, ok := kinds.HandlerOf(p); ok {
 			if r := t.covers("handler", t.Handlers, name); r.Code != OK {
 				return r
 			}
 		}
 	}
 	return Result{Code: OK}
-}
-
-func namesHandler(properties []string) bool {
-	return slices.ContainsFunc(properties, func(p string) bool { return strings.HasPrefix(p, NeedHandler) })
 }
 
 // Scope contains the properties of a task or schedule that decide which tokens apply to it.
@@ -170,7 +168,9 @@ func scopeOf(by string, kind Kind, namespace string, o *TaskOptions) Scope {
 }
 
 // PrivateCell reports whether the task has neither a namespace nor a handler.
-func (x Scope) PrivateCell() bool { return x.Namespace == "" && !namesHandler(x.Needs) }
+func (x Scope) PrivateCell() bool {
+	return x.Namespace == "" && kinds.OfNeeds("", x.Needs).Right != kinds.ByHandler
+}
 
 // coversNames checks the namespaces, queue and handler of a task.
 func (t *Token) coversNames(x Scope) Result {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/internal/label"
 	"farm/internal/taskopts"
 )
@@ -44,7 +45,7 @@ func (f *Filter) wire() (*api.ListTasks, error) {
 	}
 	q := &api.ListTasks{Namespace: f.Namespace, Job: f.Job, Parent: f.Parent, By: f.By, State: string(f.State), Queue: f.Queue, Key: f.Key, Needs: label.Capabilities(f.Labels)}
 	if f.Handler != "" {
-		q.Needs = append(q.Needs, label.HandlerPrefix+f.Handler)
+		q.Needs = append(q.Needs, kinds.HandlerPrefix+f.Handler)
 	}
 	return q, nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/internal/label"
 	"farm/internal/plainjson"
 	"farm/internal/taskopts"
@@ -123,17 +124,13 @@ const MaxFiles = 768 << 10
 // with its own size.
 const MaxInput = 768 << 10
 
-// checkHandler returns an error if the handler's fields contradict each other or the other fields.
-func (t *Task) checkHandler() error {
+// checkWork returns an error if the parts of the task do not suit its kind of work.
+func (t *Task) checkWork() error {
+	err := kinds.Of("", t.Handler).Check(kinds.Code.If(t.Source != "" || t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
+		kinds.Files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil))
 	switch {
-	case t.Handler == "" && t.Input != nil:
-		return fmt.Errorf("%w: Input is only for a Handler; a cell reads Args", ErrInvalid)
-	case t.Handler == "":
-		return nil
-	case t.Source != "" || t.Call != "" || len(t.Inputs) > 0 || len(t.Files) > 0:
-		return fmt.Errorf("%w: a task with a Handler cannot have Source, Call, Inputs or Files", ErrInvalid)
-	case t.Namespace != "":
-		return fmt.Errorf("%w: a task with a Handler cannot have a Namespace", ErrInvalid)
+	case err != nil:
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	case len(t.Input) > MaxInput && plainjson.Size(t.Input) > MaxInput:
 		return fmt.Errorf("%w: the input has %d bytes, the limit is %d", ErrLimit, plainjson.Size(t.Input), MaxInput)
 	case t.Input != nil && !json.Valid(t.Input):
@@ -160,7 +157,7 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 	if err := checkFiles(t.Files); err != nil {
 		return nil, err
 	}
-	if err := t.checkHandler(); err != nil {
+	if err := t.checkWork(); err != nil {
 		return nil, err
 	}
 	inputs := make([][]byte, len(t.Inputs))
@@ -203,6 +200,7 @@ type Info struct {
 	ID        string
 	Namespace string
 	Job       string
+	Kind      string // kind of work: cell or handler; empty for changes of a namespace, such as Set
 	Handler   string // name of the handler that it calls; empty for a cell
 	Parent    string // ID of the task that submitted it; empty if a client did
 	State     State
@@ -300,9 +298,9 @@ func newInfo(t *api.Task) *Info {
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.readTimes(t)
-	labels, handlers := label.SplitCapabilities(t.GetNeeds())
-	if i.Labels = labels; len(handlers) > 0 {
-		i.Handler = handlers[0]
+	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
+	if i.Handler = kinds.HandlerIn(t.GetNeeds()); i.Queue != "" {
+		i.Kind = string(kinds.Of(t.GetKind(), i.Handler).Name)
 	}
 	if len(i.Value) == 0 {
 		i.Value = nil

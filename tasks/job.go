@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/kinds"
+	"farm/internal/plainjson"
 	"farm/internal/text"
 )
 
@@ -37,14 +39,15 @@ type JobSpec struct {
 
 // OpenJob creates a job and returns its ID. Then submit its tasks, with Task.Job, and call SealJob.
 func (c *Client) OpenJob(ctx context.Context, s JobSpec) (string, error) {
-	job, err := c.openJob(ctx, s)
+	job, err := c.openJob(ctx, s, "")
 	if err != nil {
 		return "", err
 	}
 	return job.ID, nil
 }
 
-func (c *Client) openJob(ctx context.Context, s JobSpec) (*Job, error) {
+// openJob opens a job. handler is the handler of a map, or empty.
+func (c *Client) openJob(ctx context.Context, s JobSpec, handler string) (*Job, error) {
 	if s.ID == "" {
 		s.ID = NewID()
 	}
@@ -52,7 +55,7 @@ func (c *Client) openJob(ctx context.Context, s JobSpec) (*Job, error) {
 		return nil, err
 	}
 	return c.job(ctx, "open", s.ID, false, &api.Call{Op: &api.Call_OpenJob{OpenJob: &api.OpenJob{Id: s.ID,
-		Spec: &api.JobSpec{Source: s.Source, Call: s.Call, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict, Files: s.Files, Engine: wireEngine(s.Engine)}}}})
+		Spec: &api.JobSpec{Source: s.Source, Call: s.Call, Handler: handler, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict, Files: s.Files, Engine: wireEngine(s.Engine)}}}})
 }
 
 // SealJob completes a job: it has the given number of tasks, and its client submits no more.
@@ -407,7 +410,7 @@ func (j *Job) hasMore(inputs, tasks uint64) bool {
 // results of retries of its inputs instead. It returns the number of inputs, and whether the
 // consumer wants more.
 func (c *Client) taskResults(ctx context.Context, i *Info, yield func(json.RawMessage, error) bool) (n int, more bool, err error) {
-	if i.State == Succeeded {
+	if i.valueAsResult(); i.State == Succeeded {
 		for k, j := range i.Results {
 			var err error
 			if why := i.whyNotJSON(k); why != nil {
@@ -467,7 +470,7 @@ func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, r
 	}
 	for round := rounds; round > 0; round-- {
 		again, err := c.Wait(ctx, retriedID(i.ID, k, len(t.GetInputs()), round))
-		switch {
+		switch again.valueAsResult(); {
 		case again == nil && errors.Is(err, ErrNotFound):
 			continue
 		case again == nil:
@@ -484,6 +487,13 @@ func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, r
 		break
 	}
 	return nil, failed, nil
+}
+
+// valueAsResult fills Results for a task of a map whose kind has one input in each task. i can be nil.
+func (i *Info) valueAsResult() {
+	if i != nil && i.State == Succeeded && !kinds.Of(i.Kind, i.Handler).Has(kinds.Batch) {
+		i.Results = []json.RawMessage{plainjson.OrNull(i.Value)}
+	}
 }
 
 // whyNotJSON returns the reason why the result of input k has no JSON, or nil. The task must come from

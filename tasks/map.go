@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/internal/plainjson"
 	"farm/internal/text"
 )
@@ -48,7 +49,7 @@ const (
 	cancelTimeout = 5 * time.Second
 )
 
-// Map describes a function and how to call it with each of many inputs. See Client.Map.
+// Map describes a function or a handler, and how to call it with each of many inputs. See Client.Map.
 type Map struct {
 	// ID of the job; empty: NewID. A map with the ID and inputs of an earlier one continues it:
 	// results that exist are not computed again, and a cancelled job is resumed. Other inputs are
@@ -58,6 +59,9 @@ type Map struct {
 	// function has several parameters, each input is a JSON array of arguments.
 	Source string
 	Call   string
+	// Handler, instead of Call, is the name of a handler to call for each input, each time in a task of
+	// its own. Source and Files are then only for the fold. It needs feature level 3.
+	Handler string
 	// FoldNamespace and FoldCall, if set, name a namespace and a function of Source. farm calls the
 	// function in the namespace with each result, exactly once.
 	FoldNamespace string
@@ -190,6 +194,7 @@ type mapper struct {
 	job        *Job // the job when it was opened, nil before; it has tasks if this map continues an earlier one
 	resumed    bool // the job was cancelled, and this map has resumed it
 	slots      int
+	chunk      int // fixed number of inputs in a batch, or 0
 	maxAwaited int // number of tasks whose results may be awaited at once
 
 	batchSize atomic.Int64 // intended number of inputs in a batch
@@ -222,7 +227,10 @@ type mapper struct {
 
 func newMapper(r *MapRun) *mapper {
 	m := &mapper{MapRun: r, sent: make(chan *mapTask, maxAhead), allTaken: make(chan struct{})}
-	m.batchSize.Store(int64(max(r.spec.Chunk, 1)))
+	if m.chunk = r.spec.Chunk; !r.spec.kind().Has(kinds.Batch) {
+		m.chunk = 1
+	}
+	m.batchSize.Store(int64(max(m.chunk, 1)))
 	m.maxBytes = maxTaskBytes
 	for name, value := range r.spec.Args {
 		m.maxBytes -= len(name) + len(value)
@@ -286,7 +294,7 @@ func (m *mapper) initFold(ctx context.Context) error {
 // run executes the map. One goroutine submits tasks while this one yields their results. run
 // reports whether the job has ended on its own; otherwise the caller cancels it.
 func (m *mapper) run(ctx context.Context, yield func(json.RawMessage, error) bool) (finished bool, err error) {
-	if err := m.initFold(ctx); err != nil {
+	if err := m.prepare(ctx); err != nil {
 		return true, err // the job does not exist yet
 	}
 	if err := m.openOrResume(ctx); err != nil {
@@ -430,10 +438,7 @@ func (m *mapper) onResult(task *mapTask) func(*api.Reply, error) {
 
 // openJob creates the job, or finds the existing one to continue.
 func (m *mapper) openJob(ctx context.Context) error {
-	if m.spec.Chunk < 0 || m.spec.Chunk > MaxChunk {
-		return fmt.Errorf("%w: Chunk is %d; it must be 0 to %d", ErrInvalid, m.spec.Chunk, MaxChunk)
-	}
-	job, err := m.c.openJob(ctx, JobSpec{ID: m.ID, Source: m.spec.Source, Call: m.spec.Call, FoldNamespace: m.spec.FoldNamespace, FoldCall: m.spec.FoldCall, FoldAnyOrder: m.spec.FoldAnyOrder, Strict: m.spec.Strict, Files: m.spec.Files, Engine: m.spec.Engine})
+	job, err := m.c.openJob(ctx, JobSpec{ID: m.ID, Source: m.spec.Source, Call: m.spec.Call, FoldNamespace: m.spec.FoldNamespace, FoldCall: m.spec.FoldCall, FoldAnyOrder: m.spec.FoldAnyOrder, Strict: m.spec.Strict, Files: m.spec.Files, Engine: m.spec.Engine}, m.spec.Handler)
 	if err != nil {
 		return err
 	}
@@ -520,7 +525,7 @@ func (m *mapper) submitAll(ctx context.Context) error {
 func (m *mapper) fillBatch(ctx context.Context, inputs <-chan mapInput) error {
 	for !m.inputsEnded && !m.full() {
 		var late <-chan time.Time
-		if len(m.batch) > 0 && m.spec.Chunk == 0 {
+		if len(m.batch) > 0 && m.chunk == 0 {
 			late = m.timer.C
 		}
 		select {
@@ -612,7 +617,13 @@ func (m *mapper) request(wait bool) (*api.Submit, error) {
 		Timeout: m.spec.Timeout, Retries: m.spec.Retries, Priority: m.spec.Priority, Labels: m.spec.Labels, Queue: m.spec.Queue, Key: m.spec.Key,
 		Backoff: m.spec.Backoff, BackoffMax: m.spec.BackoffMax, Keep: m.spec.Keep, WaitForRoom: true,
 	}
+	if !m.spec.kind().Has(kinds.Batch) {
+		t.Handler, t.Input, t.Inputs = m.spec.Handler, m.batch[0], nil
+	}
 	msg, err := t.request(wait)
+	if errors.Is(err, ErrLimit) {
+		err = fmt.Errorf("input %d: %w", m.first, err)
+	}
 	if err == nil {
 		msg.Work.Divisible = true
 	}
@@ -655,6 +666,9 @@ func (r *MapRun) Check(ctx context.Context) error {
 }
 
 func (m *mapper) compareWithJob(ctx context.Context) error {
+	if err := m.check(ctx); err != nil {
+		return err
+	}
 	if err := m.openJob(ctx); err != nil {
 		return err
 	}
@@ -705,8 +719,8 @@ func (m *mapper) takeMissingInputs(ctx context.Context, inputs <-chan mapInput) 
 	if err != nil {
 		return err
 	}
-	if m.spec.Chunk > 0 {
-		n = min(n, m.spec.Chunk)
+	if m.chunk > 0 {
+		n = min(n, m.chunk)
 	}
 	if err := m.takeInputs(ctx, inputs, n); err != nil || len(m.batch) == n {
 		return err
@@ -827,7 +841,7 @@ func (m *mapper) resubmitBatch(ctx context.Context) error {
 	if err := m.flow.wait(ctx); err != nil {
 		return err
 	}
-	if m.spec.Chunk == 0 {
+	if m.chunk == 0 {
 		m.batchSize.Store(max(m.batchSize.Load(), int64(len(m.batch))))
 	}
 	return m.submitBatch(ctx)
@@ -877,7 +891,7 @@ func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(jso
 // doubles the size at a time, because small batches make the farm look slower than it is. When the
 // size is right, it lets the map submit further ahead.
 func (m *mapper) adaptBatchSize() {
-	if m.spec.Chunk > 0 {
+	if m.chunk > 0 {
 		m.flow.setLimit(m.maxTasksAhead())
 		return
 	}
@@ -939,7 +953,7 @@ func (r *MapRun) Submit(ctx context.Context) (*Job, error) {
 }
 
 func (m *mapper) handOver(ctx context.Context) (*Job, error) {
-	if err := m.initFold(ctx); err != nil {
+	if err := m.prepare(ctx); err != nil {
 		return nil, err
 	}
 	if err := m.openOrResume(ctx); err != nil {
@@ -1027,7 +1041,7 @@ func (m *mapper) handOverBatch(ctx context.Context, tokens chan error) error {
 		return err
 	}
 	m.nextBatch()
-	if m.spec.Chunk == 0 && m.tasks%(growEvery*m.slots) == 0 {
+	if m.chunk == 0 && m.tasks%(growEvery*m.slots) == 0 {
 		m.batchSize.Store(min(2*m.batchSize.Load(), MaxChunk))
 	}
 	return nil

@@ -92,6 +92,7 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 
 // setOutcome copies the outcome of input k of a task. The errors in i name that input by position.
 func (x *InputResult) setOutcome(i *Info, k int, position uint64) {
+	i.valueAsResult()
 	x.Task, x.State, x.Error = i.ID, i.State, i.Error
 	if k < len(i.Results) && i.Results[k] != nil {
 		x.State, x.Value, x.Error = Succeeded, i.Results[k], nil

@@ -12,6 +12,7 @@ import (
 
 	"farm/api"
 	"farm/internal/attempts"
+	"farm/internal/kinds"
 	"farm/internal/label"
 	"farm/internal/leaderstream"
 	"farm/internal/traceparent"
@@ -88,7 +89,7 @@ func newRunner(base context.Context, m *Mux, o WorkerOptions) *runner {
 		out: leaderstream.NewOutbox(), changed: make(chan struct{}, 1), awaySince: time.Now()}
 	r.tracker = attempts.New(r.out, o.Slots)
 	for name := range r.handlers {
-		r.capabilities = append(r.capabilities, label.HandlerPrefix+name)
+		r.capabilities = append(r.capabilities, kinds.HandlerPrefix+name)
 	}
 	r.capabilities = append(r.capabilities, label.Capabilities(o.Labels)...)
 	slices.Sort(r.capabilities)

@@ -152,6 +152,8 @@ func stackLines(stack []string) []string {
 // stopped attempt has none.
 func doneInputs(in *api.Assign, o *api.Outcome, f *failure) uint64 {
 	switch {
+	case in.Fold && f == nil && (len(in.Results) > 0 || in.LargeResult != nil):
+		return 1 // the function of the fold was called, so the task has the fold's value
 	case in.Job == "" || in.Fold:
 		return 0
 	case f == nil:

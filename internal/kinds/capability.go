@@ -11,7 +11,7 @@ const HandlerPrefix = "handler:"
 const kindPrefix = "kind:"
 
 // Capability returns the capability that a worker needs for a task of the kind, with the given handler
-// if the kind has one. It is empty for cells, which every worker runs that is not Hosted.
+// if the kind has one. It is empty for cells, which all workers run except the hosted ones.
 func (k *Kind) Capability(handler string) string {
 	switch {
 	case k.Has(HandlerName):
@@ -38,7 +38,7 @@ func HandlerIn(capabilities []string) string {
 }
 
 // Hosted reports whether capabilities are those of a worker in a program of the user, or the needs of
-// a task for such a worker.
+// a task for such a worker. A hosted worker runs only handlers.
 func Hosted(capabilities []string) bool {
 	for _, c := range capabilities {
 		if _, ok := HandlerOf(c); ok {

@@ -41,15 +41,12 @@ type Kind struct {
 	Parts Parts  // parts that its tasks can have
 	Needs Parts  // parts that they must have
 	Right Right
-	// Hosted reports that the work runs in a program of the user, which runs no other kinds. Such a
-	// program reads results and variables through the API, and work can end it at any moment.
-	Hosted bool
 }
 
 // All lists the kinds.
 var All = []*Kind{
 	{Name: Cell, Level: 1, Parts: Code | Namespace | Files | Batch, Right: ByNamespace},
-	{Name: Handler, Level: 1, Parts: HandlerName | Input, Needs: HandlerName, Right: ByHandler, Hosted: true},
+	{Name: Handler, Level: 1, Parts: HandlerName | Input, Needs: HandlerName, Right: ByHandler},
 }
 
 // Of returns the kind of a request, a record or an assignment. name is the kind that it states, and

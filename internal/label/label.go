@@ -8,10 +8,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-)
 
-// HandlerPrefix is the prefix of a capability that names a handler.
-const HandlerPrefix = "handler:"
+	"farm/internal/kinds"
+)
 
 // prefix is the prefix of a capability that names a label.
 const prefix = "label:"
@@ -73,7 +72,7 @@ func SplitCapabilities(things []string) (labels map[string]string, handlers []st
 		if text, ok := strings.CutPrefix(t, prefix); ok {
 			k, v, _ := strings.Cut(text, "=")
 			labels[k] = v
-		} else if name, ok := strings.CutPrefix(t, HandlerPrefix); ok {
+		} else if name, ok := kinds.HandlerOf(t); ok {
 			handlers = append(handlers, name)
 		}
 	}

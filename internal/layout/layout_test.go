@@ -33,7 +33,7 @@ type place struct {
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
 	{pkg: "api/..."},
-	{pkg: "scheduler", uses: []string{"internal/wire", "internal/chunk", "internal/names", "internal/unicode15"}},
+	{pkg: "scheduler", uses: []string{"internal/wire", "internal/chunk", "internal/kinds", "internal/names", "internal/unicode15"}},
 	{pkg: "fsm", uses: []string{"scheduler", "leaf"}},
 	{pkg: "replica/consensus", uses: []string{"leaf"}, tests: []string{"fsm", "scheduler"}},
 	{pkg: "replica/...", uses: []string{"replica/...", "fsm", "scheduler", "worker", "namespace", "api", "leaf"}, tests: []string{"tasks"}},
@@ -186,7 +186,7 @@ func refusal(pkg, imp string, uses []string, test bool) string {
 		return ""
 	}
 	if !strings.Contains(strings.SplitN(imp, "/", 2)[0], ".") {
-		if !test && (pkg == "scheduler" || pkg == "internal/wire" || pkg == "internal/chunk") && !slices.Contains(pure, imp) {
+		if !test && (pkg == "scheduler" || pkg == "internal/wire" || pkg == "internal/chunk" || pkg == "internal/kinds") && !slices.Contains(pure, imp) {
 			return "it must stay a pure function of its input"
 		}
 		return ""

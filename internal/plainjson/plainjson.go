@@ -41,3 +41,11 @@ func Size(text []byte) int {
 		n, text = n-written+meant, text[written:]
 	}
 }
+
+// OrNull returns j, or null if j is empty.
+func OrNull(j []byte) []byte {
+	if len(j) == 0 {
+		return []byte("null")
+	}
+	return j
+}

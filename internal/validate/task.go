@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"farm/internal/kinds"
 	"farm/internal/names"
 	"farm/scheduler"
 )
@@ -53,12 +54,24 @@ func options(c *scheduler.Submit, farm Farm) *Refusal {
 		return invalid("the task has the unique key %s, but a task of a job cannot have one: give the job an ID instead", names.Quote(o.Unique.Key))
 	}
 	return cmp.Or(
+		kind(o, farm),
 		optionalName("queue name", o.Queue),
 		uniqueKey(o.Unique),
 		times(&o.Timing, farm),
 		dependencies(c.ID, &o.Timing),
 		capabilities("the task requires", o.Needs, scheduler.MaxNeeds),
 		imports(c.Namespace, o.Sharing))
+}
+
+func kind(o *scheduler.TaskOptions, farm Farm) *Refusal {
+	if o.Work == "" {
+		return nil
+	}
+	level, _ := farm()
+	if err := kinds.OfNeeds(o.Work, o.Needs).CheckLevel(level); err != nil {
+		return invalid("%v", err)
+	}
+	return nil
 }
 
 func uniqueKey(u *scheduler.UniqueKey) *Refusal {
@@ -122,7 +135,7 @@ func dependencies(id string, t *scheduler.Timing) *Refusal {
 func capabilities(subject string, list []string, most int) *Refusal {
 	if len(list) > most {
 		noun := "labels"
-		if strings.HasPrefix(list[0], scheduler.NeedHandler) {
+		if kinds.Hosted(list) {
 			noun = "labels and handlers"
 		}
 		return overLimit("%s %d %s; the limit is %d", subject, len(list), noun, most)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/scheduler"
 )
 
@@ -27,6 +28,8 @@ func OtherTask(t *scheduler.TaskRecord, c *scheduler.Submit) string {
 		return fmt.Sprintf("task %s exists and does different work: use another ID", t.ID)
 	case t.Namespace != c.Namespace:
 		return contentError("task", t.ID, []string{"namespace"})
+	case kindOf(t.Options).Stated() != kindOf(c.Options).Stated():
+		return contentError("task", t.ID, []string{"kind"})
 	case t.Kind != scheduler.Run || bytes.Equal(t.Body, c.Body):
 		return ""
 	}
@@ -41,6 +44,8 @@ func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
 		return ""
 	}
 	return contentError("job", j.ID, differing(
+		difference{"kind", kinds.Of(old.Kind, old.Handler).Stated() != kinds.Of(asked.Kind, asked.Handler).Stated()},
+		difference{"handler", old.Handler != asked.Handler},
 		difference{"code", old.Source != asked.Source},
 		difference{"function", old.Call != asked.Call},
 		difference{"fold", old.FoldNamespace != asked.FoldNamespace || old.FoldCall != asked.FoldCall},
@@ -53,6 +58,7 @@ func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
 	what := differing(
 		difference{"times", old.Spec != c.Spec},
 		difference{"time zone", old.Zone != c.Zone},
+		difference{"kind", kindOf(old.Task.Options).Stated() != kindOf(c.Task.Options).Stated()},
 		difference{"namespace", old.Task.Namespace != c.Task.Namespace})
 	what = append(what, otherWork(old.Task.Body, c.Task.Body)...)
 	a, b := schedule(old).Task, schedule(&scheduler.Schedule{Task: c.Task}).Task

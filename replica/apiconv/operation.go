@@ -120,7 +120,7 @@ func getTask(q *api.GetTask) View {
 		v.Waiting, v.Earlier = s.WaitsFor(t), earlier(t)
 		if q.Inputs && t.Kind == scheduler.Run {
 			if work, err := Work(t); err == nil {
-				v.Inputs, v.First = work.Inputs, work.First
+				v.Inputs, v.First = mapInputs(work), work.First
 			}
 		}
 		return taskReply(v)
@@ -170,7 +170,10 @@ func openJob(q *api.OpenJob) *Operation {
 		if q.Spec == nil {
 			return nil, errors.New("the job has no work")
 		}
-		var err error
+		err := checkJobKind(q.Spec, s.Level)
+		if err != nil {
+			return nil, err
+		}
 		if c.Body, err = proto.Marshal(q.Spec); err != nil {
 			return nil, fmt.Errorf("cannot encode the job: %w", err)
 		}

@@ -204,7 +204,7 @@ func schedule(x *scheduler.Schedule) *api.Schedule {
 	}
 	if o := t.Options; o != nil {
 		v.Needs, v.Backoff, v.BackoffMax, v.Within, v.Keep = o.Needs, o.Backoff, o.BackoffMax, o.Within, o.Keep
-		v.Queue, v.Key, v.Unique = o.Queue, o.Key, uniqueKey(o.Unique)
+		v.Kind, v.Queue, v.Key, v.Unique = o.Work, o.Queue, o.Key, uniqueKey(o.Unique)
 	}
 	return &api.Schedule{Name: x.Name, Spec: x.Spec, Zone: x.Zone, CatchUp: catchUpNames[x.CatchUp], Task: v, Paused: x.Paused, Created: x.Created,
 		Next: x.Next, Last: x.Last, LastTask: x.LastTask, Fired: x.Fired, Problem: x.Problem, By: x.By}

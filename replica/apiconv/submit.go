@@ -21,7 +21,7 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	if s.GetWork() == nil {
 		return nil, errNoWork
 	}
-	if err := checkHandler(s); err != nil {
+	if err := checkKind(s); err != nil {
 		return nil, err
 	}
 	if s.AfterWhen != "" && !slices.Contains(conditionNames, s.AfterWhen) {
@@ -42,39 +42,20 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 // AddSpan adds the positions of the task's inputs to the command. Only a job that folds its results
 // in the order of the inputs needs them. j is the job of the task, or nil.
 func AddSpan(c *scheduler.Submit, work *api.Work, j *scheduler.Job) {
-	if j == nil || !j.Ordered || len(work.Inputs) == 0 {
+	n := len(mapInputs(work))
+	if j == nil || !j.Ordered || n == 0 {
 		return
 	}
 	if c.Options == nil {
 		c.Options = &scheduler.TaskOptions{}
 	}
-	c.Options.Span = scheduler.Span{First: work.First, Count: uint64(len(work.Inputs))}
-}
-
-// checkHandler returns an error if the name of the handler is invalid, or if a submission with a
-// handler also has a namespace or a cell.
-func checkHandler(s *api.Submit) error {
-	w := s.Work
-	switch {
-	case w.Handler == "":
-	case !scheduler.ValidName(w.Handler):
-		return names.Name.Check("handler name", w.Handler)
-	case s.Namespace != "":
-		return errors.New("a task with a handler cannot have a namespace: handlers run in the worker's own process")
-	case w.Source != "" || w.Call != "" || w.Set != nil || len(w.Inputs) > 0 || len(w.Files) > 0:
-		return errors.New("a task can have a handler with one input, or a cell, but not both")
-	}
-	return nil
+	c.Options.Span = scheduler.Span{First: work.First, Count: uint64(n)}
 }
 
 // optionsOf returns the options of a submission, or nil if it uses none.
 func optionsOf(s *api.Submit) *scheduler.TaskOptions {
 	o := &scheduler.TaskOptions{Needs: s.Needs, Key: s.Key, Timing: timingOf(s)}
-	if h := s.Work.Handler; h != "" { // only workers with this handler get the task
-		o.Needs = append(slices.Clone(o.Needs), scheduler.NeedHandler+h)
-		slices.Sort(o.Needs)
-		o.Needs = slices.Compact(o.Needs)
-	}
+	addKind(o, s)
 	o.Sharing = sharingOf(s.Work.Source)
 	if s.Queue != scheduler.DefaultQueue {
 		o.Queue = s.Queue

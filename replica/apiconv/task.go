@@ -125,7 +125,7 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 	if o == nil {
 		return
 	}
-	v.Needs, v.Key = o.Needs, o.Key
+	v.Kind, v.Needs, v.Key = o.Work, o.Needs, o.Key
 	if o.Sharing != nil {
 		v.Imports, v.RerunBy, v.Blocked = o.ImportNames(), o.Sharing.RerunBy, o.Sharing.Blocked
 	}

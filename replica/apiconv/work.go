@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/scheduler"
 )
 
@@ -58,12 +59,12 @@ func workView(t *scheduler.TaskRecord, job *scheduler.Job) (*api.TaskWork, error
 			return nil, fmt.Errorf("cannot read job %s: %w", job.ID, err)
 		}
 	}
-	v := &api.TaskWork{Kind: "cell", Work: w, Files: map[string]uint64{}}
+	v := &api.TaskWork{Kind: string(kindOf(t.Options).Name), Work: w, Files: map[string]uint64{}}
 	switch {
 	case w.Set != nil:
 		return &api.TaskWork{Kind: "change"}, nil
-	case w.Handler != "":
-		v.Kind = "handler"
+	case !kindOf(t.Options).Has(kinds.Code):
+		spec.Files = nil // they are for the fold
 	case t.FoldOf != "":
 		v.Kind, w.Source, w.Call = "fold", spec.Source, spec.FoldCall
 	case w.Call != "":
@@ -111,8 +112,9 @@ func mapTask(s *scheduler.State, job string, first uint64) (*scheduler.TaskRecor
 		return nil, nil
 	}
 	work, err := Work(t)
-	if err != nil || len(work.Inputs) == 0 {
+	if err != nil || len(mapInputs(work)) == 0 {
 		return nil, nil
 	}
+	work.Inputs = mapInputs(work)
 	return t, work
 }

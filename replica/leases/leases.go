@@ -18,13 +18,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
+	"farm/internal/kinds"
+	"farm/internal/plainjson"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -209,7 +210,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf, pinned: r.Pinned,
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{}}
 	link.Push(&api.Instruction{Do: &api.Instruction_Welcome{Welcome: &api.Welcome{Lease: int64(r.times.Lease), Beat: int64(r.times.Beat)}}})
-	x.hasHandlers = slices.ContainsFunc(h.Has, func(thing string) bool { return strings.HasPrefix(thing, scheduler.NeedHandler) })
+	x.hasHandlers = kinds.Hosted(h.Has)
 	x.resync(s, h)
 	r.sessions[h.Worker] = x
 	return x, nil
@@ -442,10 +443,13 @@ func (x *Session) stop(task string, attempt uint32) {
 func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Home(), Epoch: t.Epoch, Work: t.Body, Timeout: t.Timeout, Job: t.Job, Order: t.Order}
 	a.Last = t.Failures >= t.Retries
+	if t.Options != nil {
+		a.Kind = t.Options.Work
+	}
 	if d := t.Deadline(); d > 0 {
 		a.Left = max(d-s.Clock, 1)
 	}
-	if t.Job != "" && !x.knownJobs[t.Job] {
+	if t.Job != "" && !x.hasHandlers && !x.knownJobs[t.Job] { // handlers need no program
 		x.knownJobs[t.Job] = true
 		a.Spec = jobDescription(s, t.Job)
 	}
@@ -457,6 +461,9 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		case from.LargeResult != nil:
 			a.LargeResult = transfer.EncodeManifest(from.LargeResult)
 		case proto.Unmarshal(from.Outcome, &o) == nil:
+			if valueIsResult(s, from) {
+				o.Results = [][]byte{plainjson.OrNull(o.Value)}
+			}
 			transfer.FoldInputs(a, &o)
 		}
 	}
@@ -531,6 +538,21 @@ func jobDescription(s *scheduler.State, id string) *api.JobSpec {
 		}
 	}
 	return spec
+}
+
+// valueIsResult reports whether the value of a task is a result of its job. That is so if the tasks of the
+// job have one input each, and t is like them.
+func valueIsResult(s *scheduler.State, t *scheduler.TaskRecord) bool {
+	if t.Options == nil || t.State != scheduler.Succeeded {
+		return false
+	}
+	handler := kinds.HandlerIn(t.Options.Needs)
+	k := kinds.Of(t.Options.Work, handler)
+	if k.Has(kinds.Batch) {
+		return false
+	}
+	spec := jobDescription(s, t.Job)
+	return spec.Handler == handler && kinds.Of(spec.Kind, spec.Handler) == k
 }
 
 // namespaceUpdate returns the items that update the worker's copy of a namespace, or nil if the

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"farm/fsm"
+	"farm/internal/kinds"
 	"farm/scheduler"
 )
 
@@ -191,12 +192,8 @@ func queueOf(t *scheduler.TaskRecord) string {
 
 // handlerOf returns the handler of a task, or "" for a cell.
 func handlerOf(t *scheduler.TaskRecord) string {
-	if t.Options != nil {
-		for _, need := range t.Options.Needs {
-			if name, ok := strings.CutPrefix(need, scheduler.NeedHandler); ok {
-				return name
-			}
-		}
+	if t.Options == nil {
+		return ""
 	}
-	return ""
+	return kinds.HandlerIn(t.Options.Needs)
 }

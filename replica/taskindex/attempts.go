@@ -3,9 +3,9 @@ package taskindex
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -152,14 +152,9 @@ func storedSpans(t *scheduler.TaskRecord) map[uint32]span {
 
 func (a *span) view() *api.AttemptSpan {
 	v := &api.AttemptSpan{Task: a.task, Number: a.number, Worker: a.worker, Job: a.job, Queue: a.scope.Queue, Namespace: a.scope.Namespace,
-		Assigned: a.assigned, Started: a.started, Ended: a.ended, Outcome: a.outcome, Cause: a.cause}
+		Assigned: a.assigned, Started: a.started, Ended: a.ended, Outcome: a.outcome, Cause: a.cause, Handler: kinds.HandlerIn(a.scope.Needs)}
 	if a.rerunBy != "" && a.cause == "" {
 		v.Cause = "namespace " + a.rerunBy + " had changed, or the attempt lacked it"
-	}
-	for _, need := range a.scope.Needs {
-		if handler, ok := strings.CutPrefix(need, scheduler.NeedHandler); ok {
-			v.Handler = handler
-		}
 	}
 	return v
 }

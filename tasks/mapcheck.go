@@ -1,0 +1,59 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+
+	"farm/internal/kinds"
+	"farm/internal/names"
+)
+
+// statedKindsLevel is the feature level from which the tasks of a map can be other than cells.
+const statedKindsLevel = 3
+
+// kind returns the kind of work of the map's tasks.
+func (s *Map) kind() *kinds.Kind { return kinds.Of("", s.Handler) }
+
+// check returns an error if the fields contradict each other.
+func (s *Map) check() error {
+	k := s.kind()
+	switch {
+	case s.Chunk < 0 || s.Chunk > MaxChunk:
+		return fmt.Errorf("it has the Chunk %d: use 0 to %d", s.Chunk, MaxChunk)
+	case k.Has(kinds.Code):
+		return nil
+	case s.Call != "" || s.Strict || s.Chunk > 1:
+		return fmt.Errorf("a map of the kind %s has no Call, Strict or Chunk", k.Name)
+	case s.FoldCall == "" && (s.Source != "" || len(s.Files) > 0):
+		return fmt.Errorf("a map of the kind %s has Source and Files only for a fold", k.Name)
+	case s.Handler != "":
+		return names.Name.Check("handler name", s.Handler)
+	}
+	return nil
+}
+
+// check returns an error if the map is invalid, or if the farm cannot run it. An older leader would accept
+// a map of handlers, but fold none of its results.
+func (m *mapper) check(ctx context.Context) error {
+	if err := m.spec.check(); err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	k := m.spec.kind()
+	if k.Name == kinds.Cell {
+		return nil
+	}
+	level := max(k.Level, statedKindsLevel)
+	ok, err := m.c.conn.atLevel(ctx, level)
+	if err == nil && !ok {
+		err = fmt.Errorf("%w: a job of the kind %s needs feature level %d: upgrade all nodes", ErrInvalid, k.Name, level)
+	}
+	return err
+}
+
+// prepare checks the map, and only then resets the variables of its fold.
+func (m *mapper) prepare(ctx context.Context) error {
+	if err := m.check(ctx); err != nil {
+		return err
+	}
+	return m.initFold(ctx)
+}
