@@ -58,3 +58,13 @@ func allAddresses(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()
 }
+
+// webHosts returns the hosts under which clients may call the HTTP listener.
+func (c *Config) webHosts() (list []string) {
+	for _, addr := range []string{c.HTTP.Address, c.Listen, c.Advertise} {
+		if host, _, _ := net.SplitHostPort(addr); !allAddresses(host) {
+			list = append(list, host)
+		}
+	}
+	return list
+}

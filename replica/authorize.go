@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
@@ -18,9 +17,9 @@ import (
 // A request passes up to four checks. Methods and calls without a rule are refused.
 //
 //   - checkMethod checks the role for the gRPC method.
-//   - authorize checks the role and the names of a call, before the node reads or plans anything.
+//   - checkCall checks the role and the names of a call, before the node reads or plans anything.
 //   - The scheduler checks each command when it applies it, see scheduler.As.
-//   - call.answerLimited removes objects from the answer to which the token does not apply.
+//   - The service removes objects from the answer to which the token does not apply.
 
 // rule describes who may make a request.
 type rule struct {
@@ -107,22 +106,8 @@ func ruleOf(c *api.Call) rule {
 	return rule{}
 }
 
-func (n *replica) checkUnary(ctx context.Context, q any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	if err := cmp.Or(n.checkMethod(ctx, info.FullMethod), n.checkCluster(ctx)); err != nil {
-		return nil, err
-	}
-	return handle(ctx, q)
-}
-
-func (n *replica) checkStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	if err := cmp.Or(n.checkMethod(s.Context(), info.FullMethod), n.checkCluster(s.Context())); err != nil {
-		return err
-	}
-	return handle(srv, s)
-}
-
 // checkMethod returns an error unless the caller may use a gRPC method.
-func (n *replica) checkMethod(ctx context.Context, method string) error {
+func (n *guard) checkMethod(ctx context.Context, method string) error {
 	who, err := n.callerOf(ctx)
 	r, known := methodRules[method]
 	switch {
@@ -136,7 +121,7 @@ func (n *replica) checkMethod(ctx context.Context, method string) error {
 		return nil
 	}
 	err = errUndecided // stays if the node is stopping
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		_, result := r.check(s, who.by)
 		err = deniedError(result)
 	})
@@ -179,58 +164,30 @@ func (r rule) check(s *scheduler.State, by string) (limited *scheduler.Token, re
 	return t, result
 }
 
-// authorize answers the calls that their tokens do not permit, and returns the others. It skips
-// calls that another node answers, because that node checks them.
-func (n *service) authorize(calls []*call, leads bool) []*call {
-	refusals := make([]*api.Error, len(calls))
-	checked := false
-	n.fsm.View(func(s *scheduler.State) {
-		for i, c := range calls {
-			if leads || c.Stale {
-				refusals[i] = c.checkRule(s)
-			}
-		}
-		checked = true
-	})
-	permitted := calls[:0]
-	for i, c := range calls {
-		switch {
-		case !checked:
-			c.fail(api.Code_UNAVAILABLE, "the node is stopping")
-		case refusals[i] != nil:
-			c.reply(&api.Reply{Seq: c.Seq, Error: refusals[i]})
-		default:
-			permitted = append(permitted, c)
-		}
-	}
-	return permitted
-}
-
-func (c *call) checkRule(s *scheduler.State) *api.Error {
-	r, stage := ruleOf(c.Call), s.Trust().Stage
+// checkCall applies the rule of a call. It returns the token of the call if that has patterns.
+func checkCall(s *scheduler.State, c *api.Call) (limited *scheduler.Token, refusal *api.Error) {
+	r, stage := ruleOf(c), s.Trust().Stage
 	switch {
 	case r.right == 0:
-		return apiError(api.Code_INVALID, "unknown operation: the client may be newer than this farm")
+		return nil, apiError(api.Code_INVALID, "unknown operation: the client may be newer than this farm")
 	case r.needsKey && stage < scheduler.StageTokens:
-		return apiError(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
+		return nil, apiError(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
 	case c.By == "" && r.needsKey:
-		return apiError(api.Code_DENIED, "%s", reason(errNoToken))
+		return nil, apiError(api.Code_DENIED, "%s", reason(errNoToken))
 	case c.By == "" && stage == scheduler.StageSecured: // the call arrived earlier; its client may have a token by now
-		return apiError(api.Code_UNAVAILABLE, "%s", reason(errNoToken))
+		return nil, apiError(api.Code_UNAVAILABLE, "%s", reason(errNoToken))
 	case c.By == "":
-		return nil
+		return nil, nil
 	}
-	var result scheduler.Result
-	if c.limited, result = r.check(s, c.By); result.Code != scheduler.OK {
-		return apiError(api.Code_DENIED, "%s", result.Detail)
+	limited, result := r.check(s, c.By)
+	if result.Code != scheduler.OK {
+		return nil, apiError(api.Code_DENIED, "%s", result.Detail)
 	}
-	return nil
+	return limited, nil
 }
 
-// request returns a command as the request of the call's token.
-func (c *call) request(cmd scheduler.Command) scheduler.Command {
-	return scheduler.WithToken(c.By, cmd)
-}
+// namesQueue reports whether a call is about one queue.
+func namesQueue(c *api.Call) bool { return ruleOf(c).queue != "" }
 
 // checkWatch returns an error unless the token by may watch a task.
 func checkWatch(s *scheduler.State, by, id string) error {

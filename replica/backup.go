@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -33,19 +34,29 @@ const (
 	backupCheckEvery = 100 * time.Millisecond
 )
 
-// Backup implements api.FarmServer. Any node that reaches the leader can send a backup.
-func (n *service) Backup(_ *api.BackupRequest, s api.Farm_BackupServer) error {
+// backups sends the backups of a node.
+type backups struct {
+	store   *store
+	folder  *dataFolder
+	peers   *peers
+	version string
+	log     *slog.Logger
+}
+
+// newBackups returns the sender of a node's backups. version is the version of the build.
+func newBackups(st *store, data *dataFolder, others *peers, version string, log *slog.Logger) *backups {
+	return &backups{st, data, others, version, log}
+}
+
+// Backup sends a caller a backup that contains all acknowledged changes.
+func (n *backups) Backup(who caller, s api.Farm_BackupServer) error {
 	ctx := s.Context()
-	who, err := n.callerOf(ctx)
-	if err != nil {
-		return err
-	}
 	if err := n.catchUp(ctx); err != nil {
 		return err
 	}
-	h, snapshot, err := n.fsm.OpenBackup(ctx)
+	h, snapshot, err := n.store.fsm.OpenBackup(ctx)
 	if errors.Is(err, fsm.ErrManyBackups) {
-		return status.Errorf(codes.ResourceExhausted, "node %s is sending %d backups, which is the limit", n.id, MaxBackups)
+		return status.Errorf(codes.ResourceExhausted, "node %s is sending %d backups, which is the limit", n.store.id, MaxBackups)
 	} else if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
@@ -53,7 +64,7 @@ func (n *service) Backup(_ *api.BackupRequest, s api.Farm_BackupServer) error {
 	if h.Secured && who == (caller{}) { // the key of the authority must not travel in plain text
 		return errNoToken
 	}
-	h.Version, h.Taken = n.cfg.Version, n.backupDate()
+	h.Version, h.Taken = n.version, n.store.clock.peekCalendarTime()
 	log := n.log.With("by", who.by, "to", peerOf(ctx).String(), "index", h.Index)
 	log.Info("a backup begins", "bytes", h.Bytes)
 	data := io.MultiReader(bytes.NewReader(h.Encode()), snapshot)
@@ -65,37 +76,28 @@ func (n *service) Backup(_ *api.BackupRequest, s api.Farm_BackupServer) error {
 	return nil
 }
 
-// backupDate returns the calendar time. It reads a copy of the clock, because a reading makes the
-// clock trust itself, which only the clock of a leader may do.
-func (n *replica) backupDate() int64 {
-	n.farmClock.mu.Lock()
-	c := farmClock{clock: n.farmClock.clock}
-	n.farmClock.mu.Unlock()
-	return c.logTime() + c.clock.Shift()
-}
-
 // catchUp waits until the state of this node contains all changes that were acknowledged before.
-func (n *replica) catchUp(ctx context.Context) error {
+func (n *backups) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, HoldTime)
 	defer cancel()
-	confirmed := n.leaderApplied
-	if n.level() == scheduler.FirstLevel && !n.leads() {
+	confirmed := func(ctx context.Context) uint64 { return n.peers.leaderApplied(ctx, n.store) }
+	if n.store.level() == scheduler.FirstLevel && !n.store.leads() {
 		confirmed = n.oldLeaderApplied
 	}
-	if goal := confirmed(ctx); goal == 0 || n.fsm.WaitApplied(ctx, goal) != nil || n.cluster() == "" {
-		return status.Errorf(codes.Unavailable, "node %s has no contact with a leader, or has not caught up", n.id)
+	if goal := confirmed(ctx); goal == 0 || n.store.fsm.WaitApplied(ctx, goal) != nil || n.store.cluster() == "" {
+		return status.Errorf(codes.Unavailable, "node %s has no contact with a leader, or has not caught up", n.store.id)
 	}
 	return nil
 }
 
 // oldLeaderApplied is leaderApplied for a leader that may run release bd744d1, which confirms its
 // index only as part of a status.
-func (n *replica) oldLeaderApplied(ctx context.Context) uint64 {
-	c, err := n.peers.conn(n.leaderAPI())
+func (n *backups) oldLeaderApplied(ctx context.Context) uint64 {
+	c, err := n.peers.conn(n.store.leaderAPI())
 	if err != nil {
 		return 0
 	}
-	_, _, term := n.raft.Leader()
+	_, _, term := n.store.raft.Leader()
 	r, _ := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}})
 	v := r.GetStatus()
 	for _, node := range v.GetNodes() {
@@ -107,9 +109,9 @@ func (n *replica) oldLeaderApplied(ctx context.Context) uint64 {
 }
 
 // backupRoom returns the space that a backup may occupy in the state file, in bytes.
-func (n *replica) backupRoom(h *fsm.BackupHeader) uint64 {
+func (n *backups) backupRoom(h *fsm.BackupHeader) uint64 {
 	room := uint64(max(BackupGrowth, h.Bytes))
-	if free, _, err := n.cfg.fileSystem(n.cfg.Data); err == nil {
+	if free, _, err := n.folder.space(); err == nil {
 		room = min(room, free/2)
 	}
 	return room
@@ -117,8 +119,8 @@ func (n *replica) backupRoom(h *fsm.BackupHeader) uint64 {
 
 // sendBackup sends data in pieces. It gives up if one piece takes longer than stall, or if the backup
 // occupies more than room bytes of the state file. send must return when the stream ends.
-func (n *replica) sendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, room uint64) error {
-	limit := n.fsm.PinnedBytes() + room
+func (n *backups) sendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, room uint64) error {
+	limit := n.store.fsm.PinnedBytes() + room
 	var idleChecks atomic.Int64
 	done := make(chan error, 1)
 	go func() {
@@ -136,10 +138,10 @@ func (n *replica) sendBackup(ctx context.Context, data io.Reader, send func(*api
 		case <-tick.C:
 		}
 		if time.Duration(idleChecks.Add(1))*backupCheckEvery > stall {
-			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the reader took no data for %v", n.id, stall)
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the reader took no data for %v", n.store.id, stall)
 		}
-		if n.fsm.PinnedBytes() > limit {
-			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the changes during the backup need more than %d MiB of its disk: write the backup to a faster place", n.id, room>>20)
+		if n.store.fsm.PinnedBytes() > limit {
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the changes during the backup need more than %d MiB of its disk: write the backup to a faster place", n.store.id, room>>20)
 		}
 	}
 }

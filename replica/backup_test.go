@@ -55,10 +55,10 @@ func TestRestoreInPlace(t *testing.T) {
 	var snapshot []byte
 	for i, n := range c.nodes {
 		noError(t, old.Namespace("a").Set(ctx, "x", i))
-		acknowledged := c.nodes[c.leader()].fsm.Applied()
+		acknowledged := c.nodes[c.leader()].store.fsm.Applied()
 		eventually(t, "a backup", func() bool { h, snapshot, err = fetchBackup(t, n); return err == nil })
 		if h.Index < acknowledged || h.Level != scheduler.FirstLevel {
-			t.Errorf("%s sent %+v after entry %d", n.id, h, acknowledged)
+			t.Errorf("%s sent %+v after entry %d", n.store.id, h, acknowledged)
 		}
 	}
 	noError(t, old.Namespace("a").Set(ctx, "x", 99))
@@ -100,7 +100,7 @@ func TestRestoreInPlace(t *testing.T) {
 	c.stop(2)
 	c.cfg[2] = survivor
 	c.start(2)
-	if _, err := c.nodes[2].members.checkContact(ctx); err == nil || c.nodes[2].cluster() != h.Cluster {
+	if _, err := c.nodes[2].members.checkContact(ctx); err == nil || c.nodes[2].store.cluster() != h.Cluster {
 		t.Error("a node of the original has contact with the new farm")
 	}
 	eventually(t, "the value of the backup", func() bool { return fresh.get("a", "x") == "2" })
@@ -126,12 +126,13 @@ func TestBackupsOfOneNode(t *testing.T) {
 			t.Error(err)
 		}
 		noError(t, restore(dir, snapshot))
-		noError(t, os.WriteFile(filepath.Join(dir, restoringFile), nil, 0o600)) // as after a crash
+		noError(t, os.WriteFile(filepath.Join(dir, "RESTORING"), nil, 0o600)) // as after a crash
 		if _, err := Start(t.Context(), Config{Data: dir}); err == nil || !strings.Contains(err.Error(), "has not finished") {
 			t.Fatal(err)
 		}
 		noError(t, restore(dir, snapshot))
-		noError(t, checkRestored(dir))
+		_, err := Verify(t.Context(), dir)
+		noError(t, err)
 	})
 	t.Run("owner", func(t *testing.T) {
 		const user = 12345
@@ -140,7 +141,7 @@ func TestBackupsOfOneNode(t *testing.T) {
 			t.Skip("needs root")
 		}
 		noError(t, restore(dir, snapshot))
-		for _, name := range []string{"state.db", "node.json", keyFile, lockFile} {
+		for _, name := range []string{"state.db", "node.json", keyFile, "LOCK"} {
 			var st syscall.Stat_t
 			if err := syscall.Stat(filepath.Join(dir, name), &st); err != nil || st.Uid != user || st.Mode&0o777 != 0o600 {
 				t.Errorf("%s: user %d, mode %o, %v", name, st.Uid, st.Mode, err)
@@ -165,23 +166,23 @@ func testStalledReaders(t *testing.T, n *Node) {
 	stalled := func(*api.BackupData) error { <-ctx.Done(); return ctx.Err() }
 	var open []io.ReadCloser
 	for range MaxBackups {
-		_, r, err := n.fsm.OpenBackup(ctx)
+		_, r, err := n.store.fsm.OpenBackup(ctx)
 		noError(t, err)
 		open = append(open, r)
 	}
 	if _, _, err := fetchBackup(t, n); !strings.Contains(reason(err), "which is the limit") {
 		t.Errorf("one backup too many: %v", err)
 	}
-	if err := n.sendBackup(ctx, open[0], stalled, backupCheckEvery, BackupGrowth); !strings.Contains(reason(err), "took no data") {
+	if err := n.backups.sendBackup(ctx, open[0], stalled, 100*time.Millisecond, BackupGrowth); !strings.Contains(reason(err), "took no data") {
 		t.Errorf("an idle farm: %v", err)
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- n.sendBackup(ctx, open[1], stalled, time.Hour, 64<<10) }()
+	go func() { ended <- n.backups.sendBackup(ctx, open[1], stalled, time.Hour, 64<<10) }()
 	for i := 0; len(ended) == 0; i++ {
 		if r := c.set(fmt.Sprint("s", i), "a", "x", fmt.Sprint(i)); r.Error != nil {
 			t.Fatal(r.Error)
 		}
-		_, _, err := n.fsm.Hash(ctx) // flushes
+		_, _, err := n.store.fsm.Hash(ctx) // flushes
 		noError(t, err)
 	}
 	if err := <-ended; !strings.Contains(reason(err), "of its disk") {

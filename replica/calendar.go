@@ -58,7 +58,7 @@ func (c *clockErrors) set(ahead map[string]int64) {
 // returns when ctx ends.
 func (n *members) checkClocksAndDisks(ctx context.Context) {
 	for sleep(ctx, checkClocksEvery) {
-		if n.leads() {
+		if n.store.leads() {
 			n.checkCalendar(ctx)
 			n.checkDisks(ctx)
 		}
@@ -74,9 +74,9 @@ func (n *members) checkCalendar(ctx context.Context) {
 		list = append(list, d)
 	}
 	correction := logtime.Correction(list)
-	if correction != 0 && n.level() >= scheduler.Calendar {
-		c := &scheduler.SetShift{Shift: n.farmClock.shift.Load() + correction}
-		if _, err := n.raft.Propose(ctx, encode(c)); err != nil {
+	if correction != 0 && n.store.level() >= scheduler.Calendar {
+		c := &scheduler.SetShift{Shift: n.store.clock.Shift() + correction}
+		if _, err := n.store.raft.Propose(ctx, encode(c)); err != nil {
 			n.log.Debug("the calendar was not corrected", "error", err) // the next check tries again
 			return
 		}
@@ -86,26 +86,26 @@ func (n *members) checkCalendar(ctx context.Context) {
 		}
 	}
 	n.clockErrors.set(ahead)
-	n.reportClock(ahead[n.id])
+	n.reportClock(ahead[n.store.id])
 }
 
 // readClocks returns how many nanoseconds the wall clock of each node is ahead of the calendar,
 // for all nodes that answer. It also records the free disk space of the other nodes.
 func (n *members) readClocks(ctx context.Context) map[string]int64 {
-	now := n.farmClock.calendarTime()
-	ahead := map[string]int64{n.id: logtime.Difference(clock.Now(), now, n.farmClock.calendarTime())}
+	now := n.store.clock.calendarTime()
+	ahead := map[string]int64{n.store.id: logtime.Difference(clock.Now(), now, n.store.clock.calendarTime())}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, s := range n.raft.Servers() {
-		if s.ID == n.id {
+	for _, s := range n.store.raft.Servers() {
+		if s.ID == n.store.id {
 			continue
 		}
 		wg.Go(func() {
 			_, addr, _ := consensus.SplitAddress(s.Address)
-			before := n.farmClock.calendarTime()
-			i, err := n.peers.ask(ctx, addr, &api.InfoRequest{LogTime: n.farmClock.logTime(), ClockAhead: n.clockErrors.get(s.ID)})
+			before := n.store.clock.calendarTime()
+			i, err := n.peers.ask(ctx, addr, &api.InfoRequest{LogTime: n.store.clock.logTime(), ClockAhead: n.clockErrors.get(s.ID)})
 			if err == nil && i.Id == s.ID {
-				n.disks.set(s.ID, disk{i.Data, i.Room, i.LeastRoom})
+				n.disks.set(s.ID, disk{folder: i.Data, free: i.Room, needed: i.LeastRoom})
 			} else {
 				n.disks.forget(s.ID)
 			}
@@ -114,7 +114,7 @@ func (n *members) readClocks(ctx context.Context) map[string]int64 {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			ahead[s.ID] = logtime.Difference(i.Clock, before, n.farmClock.calendarTime())
+			ahead[s.ID] = logtime.Difference(i.Clock, before, n.store.clock.calendarTime())
 		})
 	}
 	wg.Wait()

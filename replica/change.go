@@ -25,6 +25,7 @@ const maxChangeTries = 100
 //   - The task waits for its turn. No goroutine waits with it.
 //   - finish answers the call. If another change came first, it starts again.
 type change struct {
+	n      *service
 	c      *call
 	q      *api.SetKey // a removal uses only ID, namespace and key
 	remove bool
@@ -33,7 +34,7 @@ type change struct {
 }
 
 func (n *service) changeItem(c *call, q *api.SetKey, remove bool) {
-	x := &change{c: c, q: q, remove: remove}
+	x := &change{n: n, c: c, q: q, remove: remove}
 	x.again = x.start
 	x.start()
 }
@@ -41,14 +42,14 @@ func (n *service) changeItem(c *call, q *api.SetKey, remove bool) {
 // start plans and submits the change, or lets a queue do that. The caller may have other calls to
 // handle, so start uses another goroutine if large values can cause a wait.
 func (x *change) start() {
-	n := x.c.node
-	if !n.leads() {
-		n.forward(x.c)
+	n := x.n
+	if !n.store.leads() {
+		n.router.forward(x.c)
 		return
 	}
 	largeRequest := x.q.Parts != nil || len(x.q.Json) >= chunk.LargeBytes
 	var exists, manyItems, largeNamespace bool
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		_, _, exists = s.Stored(x.q.Namespace, "v/"+x.q.Key)
 		ns := s.Namespace(x.q.Namespace)
 		manyItems = ns != nil && ns.Items > maxItemsForLoneSet
@@ -57,7 +58,7 @@ func (x *change) start() {
 	switch {
 	case !x.remove && !largeRequest && n.setQueues.join(x, !exists || manyItems):
 	case largeRequest || largeNamespace:
-		n.goroutines.Go(func() { x.submit(x.plan()) })
+		n.life.Go(func() { x.submit(x.plan()) })
 	default:
 		x.submit(x.plan())
 	}
@@ -74,7 +75,7 @@ func (x *change) plan() (*scheduler.Submit, error) {
 
 // submit submits the planned task. err is the error of plan.
 func (x *change) submit(task *scheduler.Submit, err error) {
-	n := x.c.node
+	n := x.n
 	// Each try has its own task ID, which follows from the ID of the request. So a repeated call
 	// finds the tasks of the first one.
 	id := x.q.Id
@@ -90,7 +91,7 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 		x.finish(t)
 		return
 	}
-	n.retry(x.c, err)
+	n.router.retry(x.c, err)
 }
 
 // finish answers the call with the finished task, or starts the next try if another change came
@@ -100,12 +101,12 @@ func (x *change) finish(t *scheduler.TaskRecord) {
 	case !t.Outdated():
 		v := apiconv.Task(t)
 		v.Id = x.q.Id
-		x.c.task(v)
+		x.n.answerTask(x.c, v)
 	case x.try+1 == maxChangeTries:
 		x.c.fail(api.Code_CONFLICT, "namespace %s changed %d times before the change could be applied: try again", t.Namespace, maxChangeTries)
 	default:
 		x.try++
-		x.c.node.goroutines.Go(x.again)
+		x.n.life.Go(x.again)
 	}
 }
 
@@ -119,10 +120,10 @@ func (x *change) refuse(err error) error {
 func (n *service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, error) {
 	for _, it := range d.Put {
 		if size := len(it.Value); size > scheduler.MaxValueBytes {
-			return nil, &transfer.RefusedError{Err: apiError(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, scheduler.MaxValueBytes)}
+			return nil, finalError(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, scheduler.MaxValueBytes)
 		}
 	}
-	if err := n.moveToChunks(n.ctx, ns, d); err != nil {
+	if err := n.values.moveToChunks(n.life.ctx, ns, d); err != nil {
 		return nil, err
 	}
 	if !d.HasChunks() {
@@ -134,23 +135,23 @@ func (n *service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, e
 
 // planRemoval plans the removal of a variable or declaration, unless something else uses it.
 func (x *change) planRemoval() (*scheduler.Submit, error) {
-	n := x.c.node
+	n := x.n
 	var list itemList
 	var version uint64
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		s.StoredItems(x.q.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
 		version = versionOf(s, x.q.Namespace)
 	})
 	items := namespace.Items{}
 	for _, it := range list {
 		var err error
-		if items[it.Key], err = n.loadHead(it); err != nil {
+		if items[it.Key], err = n.values.loadHead(it); err != nil {
 			return nil, err
 		}
 	}
-	d, err := namespace.DeleteFrom(items, x.q.Key, n.loaderOf(list))
+	d, err := namespace.DeleteFrom(items, x.q.Key, n.values.loaderOf(list))
 	switch {
-	case err != nil && (errors.Is(err, errChanged) || n.ctx.Err() != nil):
+	case err != nil && (errors.Is(err, errChanged) || n.life.ctx.Err() != nil):
 		return nil, err
 	case err != nil:
 		return nil, x.refuse(err)

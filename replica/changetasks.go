@@ -18,11 +18,11 @@ func (n *service) changeTasks(c *call, q *api.ChangeTasks) {
 	for i, cmd := range cmds {
 		cmds[i] = c.request(cmd)
 	}
-	n.proposeAll(cmds, func(results []scheduler.Result, err error) {
+	n.store.proposeAll(n.life.ctx, cmds, func(results []scheduler.Result, err error) {
 		if err != nil {
-			n.retry(c, err)
+			n.router.retry(c, err)
 			return
 		}
-		c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Refusals{Refusals: apiconv.Refusals(q, results)}})
+		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Refusals{Refusals: apiconv.Refusals(q, results)}})
 	})
 }

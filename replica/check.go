@@ -4,18 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"syscall"
-
-	"golang.org/x/sys/unix"
-
-	"farm/replica/consensus"
-	"farm/scheduler"
 )
 
 // Check returns the mistakes that would keep a node from starting or from finding its farm, as
@@ -25,50 +17,8 @@ func Check(cfg Config) (open bool, err error) {
 	if err := cfg.Validate(); err != nil {
 		return false, err
 	}
-	secured, dataErr := cfg.checkData()
+	secured, dataErr := checkData(cfg.Data, cfg.ID, cfg.LogStore)
 	return cfg.Token == nil && !secured, errors.Join(checkLimits(cfg.Data), dataErr, cfg.checkListeners(), cfg.checkPeers())
-}
-
-// checkData checks that the data folder fits the settings, and reports whether its farm is secured.
-func (c *Config) checkData() (secured bool, err error) {
-	if err := checkWritable(c.Data); err != nil {
-		return false, fmt.Errorf("--data: %w", err)
-	}
-	me, idErr := readIdentity(c.Data)
-	if errors.Is(idErr, fs.ErrNotExist) {
-		idErr = nil
-	} else if idErr == nil && c.ID != "" && c.ID != me.ID {
-		idErr = fmt.Errorf("%w: %s is the folder of node %s, not %s", ErrNodeID, c.Data, me.ID, c.ID)
-	}
-	_, trust, keyErr := readKeys(c.Data)
-	secured = keyErr == nil && trust.Stage != scheduler.StageOpen
-	return secured, errors.Join(idErr, keyErr, consensus.CheckLogStore(filepath.Join(c.Data, "raft"), c.LogStore))
-}
-
-// checkWritable returns an error unless this user can write into the folder, or can create it.
-func checkWritable(dir string) error {
-	switch info, err := os.Stat(dir); {
-	case errors.Is(err, fs.ErrNotExist) && filepath.Dir(dir) != dir:
-		return checkWritable(filepath.Dir(dir))
-	case err != nil:
-		return err
-	case !info.IsDir():
-		return fmt.Errorf("%s is not a folder", dir)
-	}
-	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
-		return fmt.Errorf("cannot write into %s: %w", dir, err)
-	}
-	return nil
-}
-
-// folderLocked reports whether a process holds the lock of a data folder.
-func folderLocked(dir string) bool {
-	f, err := os.Open(filepath.Join(dir, "LOCK"))
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) != nil
 }
 
 // checkListeners listens at all addresses at the same time. While the node runs, it is no mistake

@@ -18,9 +18,9 @@ import (
 // and a client could change namespaces of another farm.
 
 // checkCluster returns an error if a call is for another cluster than this node's.
-func (n *replica) checkCluster(ctx context.Context) error {
+func (n *guard) checkCluster(ctx context.Context) error {
 	md, _ := metadata.FromIncomingContext(ctx)
-	mine := n.cluster()
+	mine := n.store.cluster()
 	for _, c := range md.Get(api.ClusterKey) {
 		if mine == "" && carriesWork(ctx) { // a stream would still be open when the node has joined another cluster
 			return status.Error(codes.Unavailable, "this node does not know its cluster yet")
@@ -37,24 +37,4 @@ func carriesWork(ctx context.Context) bool {
 	method, _ := grpc.Method(ctx)
 	service := path.Base(path.Dir(method))
 	return service == api.Farm_ServiceDesc.ServiceName || service == api.Workers_ServiceDesc.ServiceName
-}
-
-// nameCluster returns connection options that add the cluster's ID to each call, as soon as the
-// ID is known. They omit it in requests to join. These contain the ID as a field, and their
-// replies explain a refusal.
-func nameCluster(cluster func() string) []grpc.DialOption {
-	name := func(ctx context.Context, method string) context.Context {
-		if c := cluster(); c != "" && method != api.Peers_Join_FullMethodName {
-			return metadata.AppendToOutgoingContext(ctx, api.ClusterKey, c)
-		}
-		return ctx
-	}
-	return []grpc.DialOption{
-		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, q, r any, cc *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption) error {
-			return call(name(ctx, method), method, q, r, cc, o...)
-		}),
-		grpc.WithChainStreamInterceptor(func(ctx context.Context, d *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
-			return open(name(ctx, method), d, cc, method, o...)
-		}),
-	}
 }

@@ -13,8 +13,8 @@ import (
 // filtered while they are read. The functions here filter the other answers.
 
 // concealed reports whether an answer describes an object to which the token does not apply. The object
-// can have changed since authorize checked it.
-func (c *call) concealed(r *api.Reply) bool {
+// can have changed since the router checked it.
+func concealed(c *call, r *api.Reply) bool {
 	t := c.limited
 	switch x := r.Result.(type) {
 	case *api.Reply_Task: // acknowledgements have no time, and contain nothing that the caller has not sent
@@ -31,30 +31,30 @@ func (c *call) concealed(r *api.Reply) bool {
 }
 
 // answerLimited is answer for a token with patterns.
-func (c *call) answerLimited(r *api.Reply) {
+func (n *service) answerLimited(c *call, r *api.Reply) {
 	switch {
-	case c.concealed(r):
+	case concealed(c, r):
 		c.fail(api.Code_DENIED, "token %s does not apply to the requested object", c.By)
 	case r.GetTasks() != nil: // an administrator can add tasks to the job of the token
-		r.GetTasks().Tasks = slices.DeleteFunc(r.GetTasks().Tasks, func(t *api.Task) bool { return c.concealed(&api.Reply{Result: &api.Reply_Task{Task: t}}) })
-		c.send(r)
+		r.GetTasks().Tasks = slices.DeleteFunc(r.GetTasks().Tasks, func(t *api.Task) bool { return concealed(c, &api.Reply{Result: &api.Reply_Task{Task: t}}) })
+		n.send(c, r)
 	case r.GetQueues() == nil:
-		c.send(r)
+		n.send(c, r)
 	default:
-		c.node.goroutines.Go(func() { // counting reads the state
+		n.life.Go(func() { // counting reads the state
 			v := &api.Status{Queues: r.GetQueues().Queues}
-			if err := c.limitStatus(v); err != nil {
+			if err := n.limitStatus(c, v); err != nil {
 				c.fail(api.Code_UNAVAILABLE, "%v", err)
 				return
 			}
 			r.GetQueues().Queues = v.Queues
-			c.send(r)
+			n.send(c, r)
 		})
 	}
 }
 
 // limitStatus removes foreign handlers, queues, keys and tasks from a status.
-func (c *call) limitStatus(v *api.Status) error {
+func (n *service) limitStatus(c *call, v *api.Status) error {
 	t := c.limited
 	v.Workers = slices.DeleteFunc(v.Workers, func(w *api.WorkerInfo) bool {
 		var seen bool
@@ -66,17 +66,17 @@ func (c *call) limitStatus(v *api.Status) error {
 		return nil
 	}
 	v.Queues = slices.DeleteFunc(v.Queues, func(q *api.Queue) bool { return t.CoversQueue(q.Name).Code != scheduler.OK })
-	return c.node.index.Recount(c.node.ctx, v, t, c.node.indexTime(), ruleOf(c.Call).queue != "")
+	return n.index.Recount(n.life.ctx, v, t, n.indexTime(), namesQueue(c.Call))
 }
 
 // listVisibleTasks answers ListTasks from the index, because the position in a plain list can be the ID of
 // a foreign task.
 func (n *service) listVisibleTasks(c *call) {
 	search := &api.Call{Op: &api.Call_SearchTasks{SearchTasks: &api.SearchTasks{List: c.GetListTasks()}}}
-	r := n.index.Answer(n.ctx, search, c.limited, n.indexTime())
+	r := n.index.Answer(n.life.ctx, search, c.limited, n.indexTime())
 	if r.GetTasks().GetIndexing() {
 		r = apiconv.Failure(api.Code_UNAVAILABLE, "the node is still reading its finished tasks")
 	}
 	r.Seq = c.Seq
-	c.answer(r)
+	n.answer(c, r)
 }

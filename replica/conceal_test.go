@@ -101,7 +101,7 @@ func (f *tenantFarm) serve(t *testing.T, name string) {
 	tasks.Handle(mux, name, func(context.Context, int) (int, error) { return 0, nil })
 	go func() { done <- f.admin.Serve(t.Context(), mux, tasks.WorkerOptions{Name: name}) }()
 	t.Cleanup(func() { <-done })
-	eventually(t, "a worker", func() bool { return f.node.service.dispatch.attached()[name].Up })
+	eventually(t, "a worker", func() bool { return f.node.dispatch.attached()[name].Up })
 }
 
 // clearVarying removes the fields that differ between any two farms: times, positions in the log, nodes, and
@@ -168,7 +168,7 @@ func TestForeignDataMakesNoDifference(t *testing.T) {
 			}
 			if len(queues) == 1 { // the token sees everything in the first farm, so it must get the scheduler's own counts
 				var want []*api.Queue
-				alone.node.fsm.View(func(s *scheduler.State) { want = apiconv.Queues(s, "") })
+				alone.node.store.fsm.View(func(s *scheduler.State) { want = apiconv.Queues(s, "") })
 				if got := ask(&api.Call{Op: &api.Call_ListQueues{}}).GetQueues(); !proto.Equal(got, &api.QueueList{Queues: want}) {
 					t.Errorf("the queues are\n%v, want\n%v", got, want)
 				}

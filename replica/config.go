@@ -3,7 +3,6 @@ package replica
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -21,28 +20,9 @@ import (
 // Limits of a node. A request beyond a limit is refused with an error that names the limit.
 // Acknowledged data is never lost because of a limit.
 const (
-	MaxCallsPerStream = 16_384              // unanswered calls of one client stream
-	MaxHeld           = 32_768              // calls that wait for a leader
-	HoldTime          = 3 * time.Second     // longest wait of a call for a leader; longer than an election
-	MaxConnections    = 10_000              // open connections to the API; further ones wait
-	MaxStreams        = MaxWatchers + 1_000 // streams of one connection; a client uses one connection for all its watches
-	MaxWatchers       = 10_000              // watches on one node
-	MaxStoredBytes    = 6 << 20             // bytes of keys and values when a client reads a whole namespace
-	MaxListed         = 1_000               // tasks in one list
-	MaxNamespacesList = 10_000              // namespaces in one list
-	MaxLiveOutput     = 64 << 10            // bytes of a running task's output that late watchers get
-	ConnectionIdle    = 10 * time.Minute    // time after which an unused connection is closed
-)
-
-// Times after which a worker counts as lost. The leader gives up a worker that was silent for
-// LeaseTime, or whose connection broke and did not return within Grace. It gives up a worker
-// after DeadTime if the worker's node does not answer heartbeats either. Workers send a message
-// every BeatTime.
-const (
-	DeadTime  = 1500 * time.Millisecond
-	LeaseTime = 3 * time.Second
-	BeatTime  = 500 * time.Millisecond
-	Grace     = time.Second
+	MaxConnections = 10_000              // open connections to the API; further ones wait
+	MaxStreams     = MaxWatchers + 1_000 // streams of one connection; a client uses one connection for all its watches
+	ConnectionIdle = 10 * time.Minute    // time after which an unused connection is closed
 )
 
 // Config is the configuration of a node. The same configuration works for the first start, for
@@ -88,25 +68,6 @@ type Config struct {
 	// replace it.
 	fileSystem func(dir string) (free, size uint64, err error)
 }
-
-// Errors of Start.
-var (
-	// ErrDataInUse means that another process uses the data folder.
-	ErrDataInUse = errors.New("the data folder is in use by another process")
-	// ErrNodeID means that Config.ID differs from the ID in the data folder.
-	ErrNodeID = errors.New("the data folder belongs to another node")
-	// ErrConfig means that the configuration is invalid.
-	ErrConfig = errors.New("invalid configuration")
-	// ErrNewerFormat means that a newer version of farm wrote the data folder.
-	ErrNewerFormat = fsm.ErrNewerFormat
-	// ErrJoin means that the node could not become a member of the cluster.
-	ErrJoin = errors.New("could not join the cluster")
-	// ErrRemoved means that the farm has removed the node of this data folder.
-	ErrRemoved = errors.New("this node was removed from its farm")
-	// ErrOutdated means that the node has started from another copy of the data folder since
-	// this copy was made.
-	ErrOutdated = errors.New("the data folder is an outdated copy")
-)
 
 // Validate fills in defaults and returns an error if a setting is invalid.
 func (c *Config) Validate() error {
@@ -162,3 +123,6 @@ func (c *Config) Validate() error {
 	}
 	return nil
 }
+
+// ErrNewerFormat means that a newer version of farm wrote the data folder.
+var ErrNewerFormat = fsm.ErrNewerFormat

@@ -12,14 +12,17 @@ import (
 	"farm/replica/consensus"
 )
 
+// largeDisk is the size of a file system with enough space for a node.
+const largeDisk = 2 << 30
+
 // Two of three disks become full and later have space again. Meanwhile the farm refuses new
 // work, but accepts requests that free space.
 func TestFullDisks(t *testing.T) {
 	c := newTestCluster(t)
 	var free [3]atomic.Uint64
 	for i := range c.cfg {
-		free[i].Store(neededShare * neededSpace)
-		c.cfg[i].fileSystem = func(string) (uint64, uint64, error) { return free[i].Load(), neededShare * neededSpace, nil }
+		free[i].Store(largeDisk)
+		c.cfg[i].fileSystem = func(string) (uint64, uint64, error) { return free[i].Load(), largeDisk, nil }
 	}
 	c.startAll()
 	cl := dial(t, c.nodes[0].API())
@@ -52,7 +55,7 @@ func TestFullDisks(t *testing.T) {
 	if r := cl.call(&api.Call{Op: &api.Call_Drop{Drop: &api.DropNamespace{Id: "drop", Namespace: "c0"}}}); r.Error != nil || r.GetTask().GetState() != "succeeded" {
 		t.Errorf("removing a namespace: %v", r)
 	}
-	free[1].Store(neededShare * neededSpace)
+	free[1].Store(largeDisk)
 	eventually(t, "room", func() bool { return set(`"larger than nothing"`) == nil })
 }
 
@@ -75,7 +78,7 @@ func TestFullFarmRecoversAfterARemoval(t *testing.T) {
 	for _, kind := range []string{consensus.LogStoreWAL, consensus.LogStoreBoltDB} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			const size = neededOnSmallDisk + 90<<20
+			const size = 250 << 20 // 90 MiB more than a node needs
 			dir := t.TempDir()
 			n, err := Start(testContext(t), Config{Data: dir, LogStore: kind, Slots: 1, Logger: testLogger(t),
 				fileSystem: func(string) (uint64, uint64, error) { return size - min(size, folderSize(dir)), size, nil }})

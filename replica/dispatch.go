@@ -3,19 +3,44 @@ package replica
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"farm/api"
+	"farm/fsm"
+	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/leases"
+	"farm/replica/monitor"
 	"farm/scheduler"
+)
+
+// Times after which a worker counts as lost. See the constants of the same names in package replica.
+const (
+	DeadTime  = 1500 * time.Millisecond
+	LeaseTime = 3 * time.Second
+	Grace     = time.Second
 )
 
 // dispatcher does the work of the leader. It sends instructions to workers, gives up silent
 // workers, fires schedules, and proposes a Tick when a delay of the state ends.
 type dispatcher struct {
-	n                 *service
+	store     *store
+	guard     *guard
+	values    *valueKit
+	hub       *hub
+	tracer    *monitor.Tracer // can be nil
+	life      *group
+	log       *slog.Logger
+	heartbeat time.Duration // time after which the others replace a silent leader
+
+	refused atomic.Uint64 // late reports that were refused since the process started
+	// withdrawn counts the attempts that workers held when they connected, although the
+	// attempts were no longer theirs.
+	withdrawn atomic.Uint64
+
 	nextDeadline      atomic.Int64    // log time of the next event in the state; 0: none
 	nextSchedule      atomic.Int64    // calendar time at which the next schedule fires; 0: none
 	proposedSchedules atomic.Int32    // number of proposed schedule commands without a result
@@ -28,12 +53,56 @@ type dispatcher struct {
 	leadingSince time.Time // start of this leadership
 }
 
-func newDispatcher(n *service) *dispatcher {
-	d := &dispatcher{n: n, roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: BeatTime, Dead: DeadTime})}
+// newDispatcher returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
+func newDispatcher(st *store, g *guard, kit *valueKit, h *hub, tracer *monitor.Tracer, heartbeat time.Duration, life *group, log *slog.Logger) *dispatcher {
+	d := &dispatcher{store: st, guard: g, values: kit, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
+		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)
-	d.roster.TraceOf = func(s *scheduler.State, t *scheduler.TaskRecord) string { return n.observer.Tracer.RunSpan(s, t) }
-	d.roster.Pinned = func(index uint64, names []string) *scheduler.State { return n.fsm.Pinned(index, names) }
+	d.roster.TraceOf = tracer.RunSpan
+	d.roster.Pinned = st.fsm.Pinned
 	return d
+}
+
+// start starts the goroutines of the dispatcher.
+func (d *dispatcher) start() { d.life.run(d.run, d.followLeadership) }
+
+// followLeadership tells the dispatcher when this node begins or ceases to lead. The first
+// leader of a new cluster also chooses the cluster's ID.
+func (d *dispatcher) followLeadership(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case c := <-d.store.raft.Leadership():
+			d.log.Info("the leadership has changed", "leads", c.Leader, "term", c.Term)
+			d.setLeading(c.Leader)
+			if c.Leader && d.store.cluster() == "" {
+				d.store.propose(&scheduler.FoundCluster{Cluster: newClusterID()}, func(scheduler.Result, error) {})
+			}
+		}
+	}
+}
+
+// Applied follows a log entry: it updates the clock of the store and the next deadlines. The apply
+// path calls it, and holds the lock of the state.
+func (d *dispatcher) Applied(a fsm.Applied) {
+	if a.State.Shift != d.store.clock.Shift() {
+		d.calendarMoved.Store(true)
+	}
+	d.store.clock.followState(a.State)
+	d.nextDeadline.Store(a.State.NextDeadline())
+	d.nextSchedule.Store(a.State.NextSchedule())
+	d.full.Store(a.State.Full() != "")
+	for i, c := range a.Commands {
+		if _, report := scheduler.WithoutToken(c).(*scheduler.Complete); report && a.Results[i].Code == scheduler.Stale {
+			d.refused.Add(1)
+		}
+	}
+}
+
+// LateWork returns the numbers of refused reports and of withdrawn attempts since the process started.
+func (d *dispatcher) LateWork() (refused, withdrawn uint64) {
+	return d.refused.Load(), d.withdrawn.Load()
 }
 
 // sendEffects sends workers the instructions that follow from the effects of a log entry.
@@ -45,7 +114,7 @@ func (d *dispatcher) sendEffects(s *scheduler.State, effects []scheduler.Effect)
 
 // setLeading tells the dispatcher whether this node leads.
 func (d *dispatcher) setLeading(leader bool) {
-	d.n.fsm.View(func(s *scheduler.State) { // the state cannot change meanwhile
+	d.store.fsm.View(func(s *scheduler.State) { // the state cannot change meanwhile
 		d.nextDeadline.Store(s.NextDeadline())
 		d.nextSchedule.Store(s.NextSchedule())
 		d.calendarMoved.Store(true)
@@ -54,13 +123,13 @@ func (d *dispatcher) setLeading(leader bool) {
 		defer d.mu.Unlock()
 		d.leadingSince = time.Now()
 		d.roster.Lead(leader, d.leadingSince)
-		d.n.leading.Store(leader)
+		d.store.setLeading(leader)
 	})
 }
 
 const (
 	tickEvery  = 50 * time.Millisecond // a delayed task can start this much too late
-	sweepTicks = 40                    // number of ticks between two sweeps of the waiters
+	clockTicks = 40                    // number of ticks after which the clock follows the state
 	// suspendedAfter is the gap between two ticks from which the machine must have been
 	// suspended.
 	suspendedAfter = 500 * time.Millisecond
@@ -83,18 +152,17 @@ func (d *dispatcher) run(ctx context.Context) {
 			d.addSuspension(gap)
 		}
 		last = now
-		if n%sweepTicks == 0 {
-			d.n.waiters.sweep(d.n.fsm.View)
-			d.n.fsm.View(d.n.farmClock.followState) // applied is not called for a snapshot from another node
+		if n%clockTicks == 0 {
+			d.store.fsm.View(d.store.clock.followState) // Applied is not called for a snapshot from another node
 		}
-		if !d.n.leads() {
+		if !d.store.leads() {
 			continue
 		}
-		if at := d.nextDeadline.Load(); at != 0 && at <= d.n.farmClock.logTime() && !ticking.Swap(true) {
-			d.n.propose(&scheduler.Tick{}, func(scheduler.Result, error) { ticking.Store(false) })
+		if at := d.nextDeadline.Load(); at != 0 && at <= d.store.clock.logTime() && !ticking.Swap(true) {
+			d.store.propose(&scheduler.Tick{}, func(scheduler.Result, error) { ticking.Store(false) })
 		}
 		if !d.full.Load() { // the schedules catch up later
-			d.runSchedules(d.n.farmClock.calendarTime())
+			d.runSchedules(d.store.clock.calendarTime())
 		}
 		for _, c := range d.lostWorkers() {
 			d.giveUp(c)
@@ -115,11 +183,11 @@ func (d *dispatcher) addSuspension(by time.Duration) {
 // election, the silence counts from one heartbeat timeout before the election, because the
 // previous leader was already silent then.
 func (d *dispatcher) nodeSilent(node string) bool {
-	if node == d.n.id {
+	if node == d.store.id {
 		return false
 	}
-	heard := d.n.raft.LastAnswer(node)
-	if begun := d.leadingSince.Add(-cmp.Or(d.n.cfg.Heartbeat, consensus.DefaultHeartbeat)); heard.Before(begun) {
+	heard := d.store.raft.LastAnswer(node)
+	if begun := d.leadingSince.Add(-d.heartbeat); heard.Before(begun) {
 		heard = begun
 	}
 	return time.Since(heard) > DeadTime
@@ -127,7 +195,7 @@ func (d *dispatcher) nodeSilent(node string) bool {
 
 // lostWorkers returns commands that report workers with an expired lease as lost.
 func (d *dispatcher) lostWorkers() (out []*scheduler.WorkerLost) {
-	d.n.fsm.View(func(s *scheduler.State) {
+	d.store.fsm.View(func(s *scheduler.State) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		out = d.roster.LostWorkers(s, time.Now())
@@ -138,10 +206,26 @@ func (d *dispatcher) lostWorkers() (out []*scheduler.WorkerLost) {
 // giveUp proposes to report a worker as lost. If the proposal fails, the next round of run
 // repeats it.
 func (d *dispatcher) giveUp(c *scheduler.WorkerLost) {
-	d.n.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
-	d.n.propose(c, func(_ scheduler.Result, err error) {
+	d.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
+	d.store.propose(c, func(_ scheduler.Result, err error) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.roster.HandleOutcome(c, err)
 	})
+}
+
+// attached returns the workers that have a session.
+func (d *dispatcher) attached() map[string]leases.Connection {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.roster.Connections()
+}
+
+// workerView describes a worker and its connection.
+func workerView(w *scheduler.Worker, a leases.Connection) *api.WorkerInfo {
+	v := apiconv.Worker(w, a.Up, a.Isolation)
+	if x, ok := a.Link.(*session); ok {
+		v.By = x.token
+	}
+	return v
 }

@@ -10,7 +10,6 @@ import (
 
 	"farm/api"
 	"farm/fsm"
-	"farm/replica/consensus"
 )
 
 // compareEvery is the time between two comparisons of this node's state with the other members.
@@ -48,22 +47,17 @@ func (n *members) exitDiverged(err error) {
 // members contradicts this node's marks. If fewer members do, it only logs the contradiction,
 // because it does not know which side is right.
 func (n *members) compareMarks(ctx context.Context) error {
-	servers := n.raft.Servers()
+	servers := n.store.raft.Servers()
 	marks := make([][]*api.Mark, len(servers))
 	var wg sync.WaitGroup
 	for i, s := range servers {
-		if s.ID == n.id {
+		if s.ID == n.store.id {
 			continue
 		}
-		wg.Go(func() {
-			_, addr, _ := consensus.SplitAddress(s.Address)
-			if info, err := n.peers.info(ctx, addr, false); err == nil && info.Id == s.ID {
-				marks[i] = info.Marks
-			}
-		})
+		wg.Go(func() { marks[i] = n.memberInfo(ctx, s).GetMarks() })
 	}
 	wg.Wait()
-	index, against := contradiction(n.fsm.Marks(), marks)
+	index, against := contradiction(n.store.fsm.Marks(), marks)
 	switch {
 	case 2*against > len(servers):
 		return fmt.Errorf("at log entry %d, %d of %d nodes have a different state", index, against, len(servers))

@@ -40,3 +40,15 @@ func (s *farmClock) followLeader(now int64) {
 	defer s.mu.Unlock()
 	s.clock.Told(now, clock.Elapsed())
 }
+
+// peekCalendarTime is calendarTime for any node. It reads a copy of the clock, because a reading makes
+// the clock trust itself, which only the clock of a leader may do.
+func (s *farmClock) peekCalendarTime() int64 {
+	s.mu.Lock()
+	c := farmClock{clock: s.clock}
+	s.mu.Unlock()
+	return c.logTime() + c.clock.Shift()
+}
+
+// Shift returns the nanoseconds from log time to calendar time.
+func (s *farmClock) Shift() int64 { return s.shift.Load() }

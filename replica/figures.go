@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/api"
 	"farm/internal/trouble"
 	"farm/replica/consensus"
 	"farm/replica/monitor"
@@ -18,15 +19,15 @@ import (
 // figures reads the present figures of a node for its metrics.
 type figures struct {
 	*Node
-	applied sync.Map // newest index that each member has reported, by its ID
+	reported sync.Map // newest index that each member has reported, by its ID
 }
 
 func (n *figures) collect(s monitor.Scrape) {
-	s.Gauge("farm_node_info", "Always 1. The labels describe the node.", 1, "id", n.id, "version", n.cfg.Version)
-	s.Gauge("farm_feature_level", "Feature level of the farm.", float64(n.level()))
+	s.Gauge("farm_node_info", "Always 1. The labels describe the node.", 1, "id", n.store.id, "version", n.cfg.Version)
+	s.Gauge("farm_feature_level", "Feature level of the farm.", float64(n.store.level()))
 	n.collectRaft(s)
 	n.collectResources(s)
-	if n.web.serving.Load() { // the worker exists
+	if n.serving.Load() { // the worker exists
 		w := n.worker.Stats()
 		for state, count := range map[string]int{"busy": w.Children - w.IdleChildren, "idle": w.IdleChildren} {
 			s.Gauge("farm_child_processes", "Processes that run cells: busy or idle.", float64(count), "state", state)
@@ -34,8 +35,8 @@ func (n *figures) collect(s monitor.Scrape) {
 		s.Counter("farm_child_starts_total", "Processes that the node has started for cells.", w.Started)
 		s.Gauge("farm_child_resident_bytes", "Sum of the resident memory of the processes that run cells.", float64(n.worker.ChildMemory()))
 	}
-	if n.leads() {
-		s.Farm(n.fsm.View, n.farmClock.logTime())
+	if n.store.leads() {
+		s.Farm(n.store.fsm.View, n.store.clock.logTime())
 		n.collectMembers(s)
 		for _, kind := range trouble.Kinds {
 			s.Gauge("farm_problems", "Problems that farm status lists.", float64(n.service.problems.count(kind)), "kind", string(kind))
@@ -44,61 +45,64 @@ func (n *figures) collect(s monitor.Scrape) {
 }
 
 func (n *figures) collectRaft(s monitor.Scrape) {
-	r := n.raft.Stats()
-	s.Flag("farm_raft_has_leader", "1 if the node knows a leader.", n.leaderAPI() != "")
-	s.Flag("farm_raft_is_leader", "1 if the node leads.", n.leads())
+	r := n.store.raft.Stats()
+	s.Flag("farm_raft_has_leader", "1 if the node knows a leader.", n.store.leaderAPI() != "")
+	s.Flag("farm_raft_is_leader", "1 if the node leads.", n.store.leads())
 	s.Gauge("farm_raft_term", "Term of the node. It rises with each election.", float64(r.Term))
 	s.Gauge("farm_raft_commit_index", "Newest log entry that the node knows to be committed.", float64(r.CommitIndex))
-	s.Gauge("farm_raft_applied_index", "Newest log entry in the state of the node.", float64(n.fsm.Applied()))
+	s.Gauge("farm_raft_applied_index", "Newest log entry in the state of the node.", float64(n.store.fsm.Applied()))
 	s.Counter("farm_raft_commits_total", "Committed entries that the node has applied since its start.", n.commits.Load())
 	s.Counter("farm_raft_proposals_total", "Commands that the node has proposed.", r.Commands)
 }
 
 func (n *figures) collectResources(s monitor.Scrape) {
-	if d := n.members.readDisk(); d.needed > 0 {
+	if d := n.folder.readDisk(n.store.fsm, n.log); d.needed > 0 {
 		s.Gauge("farm_disk_free_bytes", "Space that the node can still use.", float64(d.free))
 		s.Gauge("farm_disk_needed_bytes", "Free space that the node needs to take new work.", float64(d.needed))
 	}
 	s.Limits(n.limitUsages()...)
 }
 
+// describe adds figures to the node's description of itself.
+func (n *Node) describe(v *api.NodeInfo) {
+	v.Refused, v.Withdrawn = n.dispatch.LateWork()
+	v.NearLimits = nearLimits(n.limitUsages())
+}
+
 // limitUsages returns the usage of the limits that are in force for this node.
 func (n *Node) limitUsages() []scheduler.LimitUsage {
-	f, r := n.service.forwarder, n.raft.Stats()
-	f.mu.Lock()
-	held := len(f.calls)
-	f.mu.Unlock()
+	r := n.store.raft.Stats()
 	list := []scheduler.LimitUsage{
 		scheduler.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting),
 		scheduler.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes),
-		scheduler.Usage("held_calls", held, MaxHeld),
+		scheduler.Usage("held_calls", n.router.held(), MaxHeld),
 		scheduler.Usage("connections", n.connections.Load(), int64(n.granted.Connections)),
-		scheduler.Usage("watches", n.service.hub.openWatches.Load(), MaxWatchers),
+		scheduler.Usage("watches", n.hub.openWatches.Load(), MaxWatchers),
 	}
 	if file, err := os.Stat(filepath.Join(n.cfg.Data, "state.db")); err == nil {
-		list = append(list, scheduler.Usage("state_bytes", file.Size(), n.fsm.MaxBytes()))
+		list = append(list, scheduler.Usage("state_bytes", file.Size(), n.store.fsm.MaxBytes()))
 	}
 	return list
 }
 
 // collectMembers adds the leader's view of the members. A silent member keeps its last known index.
 func (n *figures) collectMembers(s monitor.Scrape) {
-	ctx, cancel := context.WithTimeout(n.ctx, ownViewTimeout)
+	ctx, cancel := context.WithTimeout(n.life.ctx, ownViewTimeout)
 	defer cancel()
-	own := n.fsm.Applied()
+	own := n.store.fsm.Applied()
 	var wg sync.WaitGroup
-	for _, member := range n.raft.Servers() {
+	for _, member := range n.store.raft.Servers() {
 		wg.Go(func() {
-			up := member.ID == n.id || time.Since(n.raft.LastAnswer(member.ID)) < LeaseTime
+			up := member.ID == n.store.id || time.Since(n.store.raft.LastAnswer(member.ID)) < LeaseTime
 			s.Flag("farm_raft_member_up", "1 if the member answers the heartbeats of the leader.", up, "member", member.ID)
-			if member.ID == n.id {
-				n.applied.Store(n.id, own)
+			if member.ID == n.store.id {
+				n.reported.Store(n.store.id, own)
 			} else if up {
 				if info := n.members.memberInfo(ctx, member); info != nil {
-					n.applied.Store(member.ID, info.Applied)
+					n.reported.Store(member.ID, info.Applied)
 				}
 			}
-			if index, known := n.applied.Load(member.ID); known {
+			if index, known := n.reported.Load(member.ID); known {
 				s.Gauge("farm_raft_member_lag_entries", "Entries that the leader has applied and the member has not.", float64(own-min(own, index.(uint64))), "member", member.ID)
 			}
 		})

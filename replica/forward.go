@@ -10,11 +10,14 @@ import (
 	"farm/api"
 )
 
+// MaxHeld is the number of calls that can wait for a leader.
+const MaxHeld = 32_768
+
 // forwarder keeps calls until there is a leader and forwards them to it. When the leader
 // changes, forwarder takes the unanswered calls back. No other code lets calls wait for a
 // leader.
 type forwarder struct {
-	n        *service
+	n        *router
 	mu       sync.Mutex
 	calls    []*call
 	arrived  chan struct{} // holds a token when a new call has arrived
@@ -46,14 +49,6 @@ func (h *forwarder) add(c *call) {
 		signal(h.arrived)
 	} else {
 		signal(h.returned)
-	}
-}
-
-// signal puts a token into a channel of capacity 1, if it is empty.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 
@@ -91,8 +86,8 @@ func (h *forwarder) unexpired(calls []*call) []*call {
 		case c.stream.isClosed():
 		case now.After(c.waitsUntil):
 			c.fail(api.Code_UNAVAILABLE, "found no leader within %v", HoldTime)
-		case h.n.isRemoved():
-			c.fail(api.Code_UNAVAILABLE, "node %s is no longer a member of its farm", h.n.id)
+		case h.n.store.isRemoved():
+			c.fail(api.Code_UNAVAILABLE, "node %s is no longer a member of its farm", h.n.store.id)
 		default:
 			kept = append(kept, c)
 		}
@@ -101,12 +96,12 @@ func (h *forwarder) unexpired(calls []*call) []*call {
 }
 
 func (h *forwarder) forward(ctx context.Context, calls []*call) {
-	if h.n.leads() {
+	if h.n.store.leads() {
 		h.n.handle(calls)
 		return
 	}
-	addr := h.n.leaderAPI()
-	if addr == "" || addr == h.n.apiAddr {
+	addr := h.n.store.leaderAPI()
+	if addr == "" || addr == h.n.store.apiAddr {
 		h.putBack(calls)
 		return
 	}
@@ -161,7 +156,7 @@ func (h *forwarder) openLink(ctx context.Context, addr string) (*leaderLink, err
 		l.cancel()
 		return nil, err
 	}
-	h.n.goroutines.Go(l.receive)
+	h.n.life.Go(l.receive)
 	return l, nil
 }
 
@@ -228,4 +223,11 @@ func (l *leaderLink) answer(r *api.Reply) {
 		r.Seq = c.Seq
 		c.reply(r)
 	}
+}
+
+// held returns the number of calls that wait for a leader.
+func (n *router) held() int {
+	n.forwarder.mu.Lock()
+	defer n.forwarder.mu.Unlock()
+	return len(n.forwarder.calls)
 }

@@ -10,19 +10,20 @@ import (
 	"os"
 	"path/filepath"
 
+	"farm/fsm"
 	"farm/internal/durable"
 	"farm/scheduler"
 )
 
 // identity is the content of node.json in the data folder.
 type identity struct {
-	Format   int     `json:"format"`
-	ID       string  `json:"id"`
-	Instance string  `json:"instance"` // random number of the data folder
-	Starts   *starts `json:"starts,omitempty"`
+	Format   int    `json:"format"`
+	ID       string `json:"id"`
+	Instance string `json:"instance"` // random number of the data folder
+	Starts   starts `json:"starts,omitzero"`
 }
 
-// starts holds the newest starts of the node. See the comment in starts.go.
+// starts holds the newest starts of the node. See starts.go in package membership.
 type starts struct {
 	Recorded scheduler.Start `json:"recorded"`
 	Pending  scheduler.Start `json:"pending,omitzero"` // start that the state may not have recorded yet
@@ -50,7 +51,7 @@ func readIdentity(dir string) (me identity, err error) {
 		return me, fmt.Errorf("%s is damaged: it should contain {\"format\":1,\"id\":\"…\"}", path)
 	}
 	if me.Format > identityFormat {
-		return me, fmt.Errorf("%w: %s has format %d, this farm knows up to %d", ErrNewerFormat, path, me.Format, identityFormat)
+		return me, fmt.Errorf("%w: %s has format %d, this farm knows up to %d", fsm.ErrNewerFormat, path, me.Format, identityFormat)
 	}
 	return me, nil
 }

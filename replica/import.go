@@ -14,7 +14,7 @@ func (n *service) submitNamespaceTask(c *call, q interface {
 	GetId() string
 	GetNamespace() string
 }, kind scheduler.Kind, body []byte) {
-	n.submitAndWait(c, &scheduler.Submit{ID: q.GetId(), Namespace: q.GetNamespace(), Kind: kind, Body: body}, func(t *scheduler.TaskRecord) { c.task(apiconv.Task(t)) })
+	n.submitAndWait(c, &scheduler.Submit{ID: q.GetId(), Namespace: q.GetNamespace(), Kind: kind, Body: body}, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })
 }
 
 // importItems creates a namespace with the given items. The change fits only a namespace that
@@ -38,13 +38,13 @@ func (n *service) importItems(c *call, q *api.ImportNamespace) {
 		c.fail(api.Code_LIMIT, "the items have %d bytes, the limit of an import is %d", total, scheduler.MaxImportBytes)
 		return
 	}
-	n.goroutines.Go(func() {
+	n.life.Go(func() {
 		if !n.checkImport(c, q, &change) {
 			return
 		}
 		task, err := n.patchTask(q.GetNamespace(), &change)
 		if err != nil {
-			n.retry(c, err)
+			n.router.retry(c, err)
 			return
 		}
 		n.submitNamespaceTask(c, q, task.Kind, task.Body)
@@ -56,10 +56,10 @@ func (n *service) importItems(c *call, q *api.ImportNamespace) {
 func (n *service) checkImport(c *call, q *api.ImportNamespace, change *scheduler.Delta) bool {
 	items := namespace.Items{}
 	for _, it := range change.Put {
-		b, err := n.loadHead(it)
+		b, err := n.values.loadHead(it)
 		if err != nil {
 			if t := n.finishedTask(q.GetId()); t != nil { // the call is a repeated one
-				c.task(apiconv.Task(t))
+				n.answerTask(c, apiconv.Task(t))
 				return false
 			}
 			c.fail(api.Code_INVALID, "item %s: its chunks were not sent, or have expired", it.Key)
@@ -68,7 +68,7 @@ func (n *service) checkImport(c *call, q *api.ImportNamespace, change *scheduler
 		items[it.Key] = b
 	}
 	if err := namespace.Validate(items); err != nil {
-		c.namespaceError(q.GetNamespace(), "", err)
+		c.failWith(namespaceError(q.GetNamespace(), "", err))
 		return false
 	}
 	if len(items) != len(change.Put) || len(items) == 0 {

@@ -6,48 +6,83 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"sync"
+	"time"
 
 	"farm/api"
 	"farm/internal/clock"
+	"farm/replica/consensus"
 	"farm/scheduler"
 )
 
 // Info implements api.PeersServer. It describes this node.
 func (n *members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, error) {
 	if q.Barrier {
-		if err := n.raft.ReadBarrier(ctx); err != nil {
+		if err := n.store.raft.ReadBarrier(ctx); err != nil {
 			return nil, err
 		}
 	}
 	if q.LogTime != 0 {
-		n.farmClock.followLeader(q.LogTime)
+		n.store.clock.followLeader(q.LogTime)
 		if q.ClockAhead != nil {
 			n.reportClock(*q.ClockAhead)
 		}
 	}
-	leader, _, term := n.raft.Leader()
-	v := &api.NodeInfo{Id: n.id, Instance: n.instance, Raft: n.raftAddr, Api: n.apiAddr, Pid: int64(os.Getpid()), Role: strings.ToLower(n.raft.Stats().State), Applied: n.fsm.Applied(),
-		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: max(n.cfg.level, n.level()), Clock: clock.Now(),
-		Refused: n.refused.Load(), Withdrawn: n.withdrawn.Load(), Goroutines: uint64(runtime.NumGoroutine())}
-	v.Key, v.TrustVersion = n.keys.key[:], n.keys.settled.Load()
-	v.NearLimits = nearLimits(n.limits())
-	d := n.readDisk()
+	leader, _, term := n.store.raft.Leader()
+	v := &api.NodeInfo{Id: n.store.id, Instance: n.store.instance, Raft: n.store.raftAddr, Api: n.store.apiAddr, Pid: int64(os.Getpid()), Role: strings.ToLower(n.store.raft.Stats().State), Applied: n.store.fsm.Applied(),
+		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: max(n.cfg.Level, n.store.level()), Clock: clock.Now(),
+		Goroutines: uint64(runtime.NumGoroutine())}
+	v.Key, v.TrustVersion = n.keys.key[:], n.keys.trustVersion()
+	n.cfg.Describe(v)
+	d := n.folder.readDisk(n.store.fsm, n.log)
 	v.Data, v.Room, v.LeastRoom = d.folder, d.free, d.needed
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		v.Cluster = s.Cluster()
 		if q.Node != "" {
 			v.Newest = startView(s.StartOf(q.Node, q.Instance))
 		}
 	})
-	_, chain := n.fsm.Chain()
+	_, chain := n.store.fsm.Chain()
 	v.LogHash = fmt.Sprintf("%x", chain[:8])
-	v.Marks = markViews(n.fsm.Marks())
+	v.Marks = markViews(n.store.fsm.Marks())
 	if q.Hash {
-		index, sum, err := n.fsm.Hash(ctx)
+		index, sum, err := n.store.fsm.Hash(ctx)
 		if err != nil {
 			return nil, err
 		}
 		v.Applied, v.Hash = index, sum
 	}
 	return v, nil
+}
+
+// ownViewTimeout limits the wait for other members when a node reports its own view.
+const ownViewTimeout = 500 * time.Millisecond
+
+// Nodes returns the members' descriptions of themselves. If stale is true, they contain only the
+// addresses. If own is true, this node asks the members, but not for their hashes, and waits for less time.
+func (n *members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
+	ask := func(s consensus.Server) *api.NodeInfo { return n.askMember(ctx, s, true) }
+	switch {
+	case own:
+		limited, cancel := context.WithTimeout(ctx, ownViewTimeout)
+		defer cancel()
+		ask = func(s consensus.Server) *api.NodeInfo { return n.describeMember(limited, s) }
+	case stale:
+		ask = func(consensus.Server) *api.NodeInfo { return nil }
+	}
+	servers := n.store.raft.Servers()
+	nodes := make([]*api.NodeInfo, len(servers))
+	var wg sync.WaitGroup
+	for i, s := range servers {
+		raft, addr, _ := consensus.SplitAddress(s.Address)
+		nodes[i] = &api.NodeInfo{Id: s.ID, Raft: raft, Api: addr, Role: "unknown", Voter: s.Voter}
+		wg.Go(func() {
+			if info := ask(s); info != nil {
+				info.Voter, info.ClockAhead = s.Voter, n.clockErrors.wrong(s.ID)
+				nodes[i] = info
+			}
+		})
+	}
+	wg.Wait()
+	return nodes
 }

@@ -27,10 +27,10 @@ func (n *service) listJobs(c *call, q *api.ListJobs) {
 	add := func(jobs []*scheduler.Job) {
 		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *scheduler.Job) bool { return c.limited != nil && !c.limited.SeesJob(j.By) }))
 	}
-	n.fsm.View(func(s *scheduler.State) { add(s.OpenJobs()) })
+	n.store.fsm.View(func(s *scheduler.State) { add(s.OpenJobs()) })
 	from := ""
-	for more := true; more && n.ctx.Err() == nil; {
-		n.fsm.View(func(s *scheduler.State) {
+	for more := true; more && n.life.ctx.Err() == nil; {
+		n.store.fsm.View(func(s *scheduler.State) {
 			jobs := s.Jobs(from, jobsPerRead)
 			add(jobs)
 			if more = len(jobs) == jobsPerRead; more {
@@ -38,7 +38,7 @@ func (n *service) listJobs(c *call, q *api.ListJobs) {
 			}
 		})
 	}
-	c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: l.Newest()}}})
+	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: l.Newest()}}})
 }
 
 // retryJob replaces the failed tasks of a job one after the other, and answers with the job.
@@ -49,14 +49,14 @@ func (n *service) retryJob(c *call, q *api.RetryJob) {
 	for over := false; !over; {
 		var steps []*scheduler.Replace
 		var refusal *api.Error
-		n.fsm.View(func(s *scheduler.State) { steps, over, refusal = apiconv.NextRetrySteps(s, q) })
+		n.store.fsm.View(func(s *scheduler.State) { steps, over, refusal = apiconv.NextRetrySteps(s, q) })
 		if refusal != nil {
-			c.fail(refusal.Code, "%s", refusal.Message)
+			c.failWith(refusal)
 			return
 		}
 		for _, cmd := range steps {
-			if err := n.commit(n.ctx, c.request(cmd)); err != nil {
-				n.retry(c, err)
+			if err := n.store.commit(n.life.ctx, c.request(cmd)); err != nil {
+				n.router.retry(c, err)
 				return
 			}
 		}
@@ -78,7 +78,7 @@ const (
 func (n *service) cancelJob(c *call, id string) {
 	for before, more := uint64(math.MaxUint64), true; more; {
 		var cmds []scheduler.Command
-		n.fsm.View(func(s *scheduler.State) {
+		n.store.fsm.View(func(s *scheduler.State) {
 			j := s.Job(id)
 			if more = j != nil && j.Finished == 0 && j.Total-j.Succeeded-j.Failed > maxCancelled+apiconv.MaxChanged; !more {
 				return
@@ -91,11 +91,11 @@ func (n *service) cancelJob(c *call, id string) {
 			})
 		})
 		cancelled := make(chan error, 1)
-		n.proposeAll(cmds, func(_ []scheduler.Result, err error) { cancelled <- err })
+		n.store.proposeAll(n.life.ctx, cmds, func(_ []scheduler.Result, err error) { cancelled <- err })
 		select {
 		case err := <-cancelled:
 			more = more && err == nil
-		case <-n.ctx.Done():
+		case <-n.life.ctx.Done():
 			return
 		}
 	}

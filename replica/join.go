@@ -23,7 +23,7 @@ func (n *members) joinOrFound(ctx context.Context) error {
 	if n.justRestored() {
 		return n.startRestored(ctx)
 	}
-	if n.raft.Bootstrapped() {
+	if n.store.raft.Bootstrapped() {
 		return n.rejoin(ctx)
 	}
 	waiting := newReminder(n.log, "this node is not a member of a farm yet")
@@ -47,15 +47,15 @@ func (n *members) joinOrFound(ctx context.Context) error {
 // tryJoinOrFound makes one attempt to become a member. The error explains why the node is not a
 // member yet.
 func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
-	if n.raft.Bootstrapped() {
+	if n.store.raft.Bootstrapped() {
 		return true, nil // another node founded the cluster, or a leader added this one
 	}
-	me := consensus.Server{ID: n.id, Address: n.raft.Address()}
+	me := consensus.Server{ID: n.store.id, Address: n.store.raft.Address()}
 	if n.cfg.BootstrapExpect == 1 && len(n.cfg.Join) == 0 {
 		return n.bootstrap([]consensus.Server{me})
 	}
-	found := n.probe(ctx, n.cfg.Join)
-	if err := n.enroll(ctx, found); err != nil {
+	found := n.peers.probe(ctx, n.cfg.Join)
+	if err := n.guard.enroll(ctx, found, n.cfg.BootstrapExpect > 0); err != nil {
 		return false, err
 	}
 	servers := []consensus.Server{me}
@@ -64,9 +64,9 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 		switch {
 		case p.err != nil:
 			silent = append(silent, p.String())
-		case p.info.Id == n.id && p.info.Instance == n.instance:
+		case p.info.Id == n.store.id && p.info.Instance == n.store.instance:
 		case p.info.Cluster != "" || p.info.Leader != "":
-			if err := n.fetchTrust(ctx, p); err != nil {
+			if err := n.guard.fetchTrust(ctx, p); err != nil {
 				return false, err
 			}
 			return n.askToJoin(ctx, p.address, me)
@@ -82,7 +82,7 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	}
 	// The node with the first ID founds the cluster. The others learn about it through raft.
 	slices.SortFunc(servers, func(a, b consensus.Server) int { return strings.Compare(a.ID, b.ID) })
-	if servers[0].ID != n.id {
+	if servers[0].ID != n.store.id {
 		return false, fmt.Errorf("node %s has not founded the cluster yet", servers[0].ID)
 	}
 	n.log.Info("founding a new cluster", "nodes", len(servers))
@@ -93,7 +93,7 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 // ID.
 func (n *members) awaitCluster(ctx context.Context) error {
 	waiting := newReminder(n.log, "this node is a member, but has no state yet")
-	for n.cluster() == "" {
+	for n.store.cluster() == "" {
 		if waiting.due() {
 			_, err := n.checkContact(ctx)
 			waiting.say(err)
@@ -109,16 +109,16 @@ func (n *members) awaitCluster(ctx context.Context) error {
 
 // checkAdvertised logs a warning if the advertised API address does not lead to this node.
 func (n *members) checkAdvertised(ctx context.Context) {
-	p := n.probe(ctx, []string{n.apiAddr})[0]
+	p := n.peers.probe(ctx, []string{n.store.apiAddr})[0]
 	if p.err != nil && sleep(ctx, 2*reconnectParams.Backoff.MaxDelay) { // the error can be from before the node served
-		p = n.probe(ctx, []string{n.apiAddr})[0]
+		p = n.peers.probe(ctx, []string{n.store.apiAddr})[0]
 	}
 	switch {
 	case ctx.Err() != nil:
 	case p.err != nil:
-		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.apiAddr, "because", reason(p.err))
-	case p.info.Instance != n.instance:
-		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.apiAddr, "other", p.info.Id)
+		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.store.apiAddr, "because", reason(p.err))
+	case p.info.Instance != n.store.instance:
+		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.store.apiAddr, "other", p.info.Id)
 	}
 }
 
@@ -131,7 +131,7 @@ func noAnswer(nodes []string) string {
 }
 
 func (n *members) bootstrap(servers []consensus.Server) (bool, error) {
-	err := n.raft.Bootstrap(servers)
+	err := n.store.raft.Bootstrap(servers)
 	if errors.Is(err, consensus.ErrAlreadyBootstrapped) {
 		return false, err // another node has founded the cluster; the next attempt notices that
 	}
@@ -148,7 +148,7 @@ func (n *members) askToJoin(ctx context.Context, addr string, me consensus.Serve
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
 	defer cancel()
-	r, err := api.NewPeersClient(c).Join(ctx, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.cluster(), Level: scheduler.NewestLevel})
+	r, err := api.NewPeersClient(c).Join(ctx, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.cluster(), Level: scheduler.NewestLevel})
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("%s: %s", addr, reason(err))

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/fsm"
 	"farm/internal/clock"
 	"farm/internal/credential"
 	"farm/internal/gate"
@@ -62,6 +63,11 @@ func openKeyring(dir, node string, token *credential.Token) (*keyring, error) {
 	return k, err
 }
 
+// storedAuthority returns an authority in the form for the state.
+func storedAuthority(a *credential.Authority) scheduler.Authority {
+	return scheduler.Authority{Certificate: a.Chain[0], PrivateKey: a.PrivateKey}
+}
+
 // authorityOf returns the authority of a farm, or nil if it has none.
 func authorityOf(t *scheduler.Trust) *credential.Authority {
 	if t.Generation == 0 {
@@ -70,6 +76,7 @@ func authorityOf(t *scheduler.Trust) *credential.Authority {
 	return &credential.Authority{Chain: t.Chain, PrivateKey: t.PrivateKey}
 }
 
+// stage returns the stage of the newest Trust that the node knows.
 func (k *keyring) stage() scheduler.Stage { return k.trust.Load().Stage }
 
 // open reports whether the node has nothing by which it could recognise others.
@@ -77,6 +84,31 @@ func (k *keyring) open() bool { return k.token == nil && k.stage() == scheduler.
 
 // newcomer reports whether the node has a token, but does not know the keys of the farm yet.
 func (k *keyring) newcomer() bool { return k.token != nil && k.stage() == scheduler.StageOpen }
+
+// awaitsTrust reports whether the node has a token, but no Trust on its disk.
+func (k *keyring) awaitsTrust() bool { return k.token != nil && k.settled.Load() == 0 }
+
+// trustVersion returns the version of the Trust that the node uses for all connections.
+func (k *keyring) trustVersion() uint64 { return k.settled.Load() }
+
+// founding returns the command that secures a new farm with the node's secret, or nil if the node
+// has no such secret.
+func (k *keyring) founding() *scheduler.Secure {
+	if k.founder == nil {
+		return nil
+	}
+	return &scheduler.Secure{Stage: scheduler.StageSecured, Authority: storedAuthority(k.founder), Admin: k.token.Secret.Fingerprint()}
+}
+
+// Applied follows a log entry that the node has applied. It does not block.
+func (k *keyring) Applied(a fsm.Applied) {
+	k.learn(a.State.Trust())
+	for _, c := range a.Commands {
+		if _, revoked := scheduler.WithoutToken(c).(*scheduler.RemoveToken); revoked {
+			signal(k.changed)
+		}
+	}
+}
 
 // learn adopts a Trust if it is newer than the known one. It does not block.
 func (k *keyring) learn(t *scheduler.Trust) {
@@ -94,11 +126,16 @@ func (k *keyring) settle() error {
 	if t.Version == k.settled.Load() {
 		return nil
 	}
-	if err := writeChecked(k.dir, trustFile, t.Encode()); err != nil {
+	if err := k.writeTrust(t); err != nil {
 		return err
 	}
 	k.settled.Store(t.Version)
 	return nil
+}
+
+// writeTrust replaces the Trust on disk.
+func (k *keyring) writeTrust(t *scheduler.Trust) error {
+	return writeChecked(k.dir, trustFile, t.Encode())
 }
 
 // certificate returns the certificate of this node. It issues a new one if the authority has
@@ -200,28 +237,21 @@ func (k *keyring) Protect(l net.Listener) net.Listener {
 // changes that arrived in a snapshot. Other changes cause a check at once.
 const recheckEvery = time.Second
 
-// followTrust keeps the keyring and the connections in line with the state until the node stops.
-func (n *replica) followTrust() {
+// followTrust keeps the keyring and the connections in line with the state until ctx ends.
+func (n *guard) followTrust(ctx context.Context) {
 	failing := newReminder(n.log, "cannot store the keys of the farm")
 	tick := time.NewTicker(recheckEvery)
 	defer tick.Stop()
 	for {
-		n.keys.learn(n.trust())
+		n.keys.learn(n.store.trust())
 		if err := n.keys.settle(); err != nil {
 			failing.say(err)
 		}
 		select {
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 			return
 		case <-n.keys.changed:
 		case <-tick.C:
 		}
 	}
-}
-
-// trust returns the Trust in the state.
-func (n *replica) trust() *scheduler.Trust {
-	t := &scheduler.Trust{}
-	n.fsm.View(func(s *scheduler.State) { t = s.Trust() })
-	return t
 }

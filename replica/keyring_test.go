@@ -23,7 +23,7 @@ import (
 
 func TestRemovedNodeIsRefusedDespiteTheAuthority(t *testing.T) {
 	c, ctx := startSecured(t), testContext(t)
-	removed := c.nodes[2].keys
+	removed, known := c.nodes[2].keys, c.nodes[2].store.trust()
 	c.stop(2)
 	connect := func() net.Conn {
 		raw, err := net.Dial("tcp", c.cfg[0].Raft)
@@ -50,11 +50,11 @@ func TestRemovedNodeIsRefusedDespiteTheAuthority(t *testing.T) {
 		t.Errorf("raft answers a member: %v, an admin: %v, a plain connection: %v", member, admin, plain)
 	}
 
-	eventually(t, "the removal", func() bool { c.admin.RemoveNode(ctx, "n3"); return len(c.nodes[0].trust().Members) == 2 })
+	eventually(t, "the removal", func() bool { c.admin.RemoveNode(ctx, "n3"); return len(c.nodes[0].store.trust().Members) == 2 })
 	if _, err := io.ReadAll(open); errors.Is(err, os.ErrDeadlineExceeded) || answered(asRemoved()) {
 		t.Errorf("the removed node still reaches raft: %v", err)
 	}
-	forged, err := authorityOf(removed.trust.Load()).Issue("n2", credential.NewSecret(), time.Now())
+	forged, err := authorityOf(known).Issue("n2", credential.NewSecret(), time.Now())
 	c.must(err)
 	chain, err := x509.ParseCertificates(slices.Concat(forged.Certificate...))
 	c.must(err)
@@ -74,7 +74,7 @@ func TestReturningNodeLearnsNewKeys(t *testing.T) {
 		return
 	}
 	eventually(t, "the new node votes", func() bool {
-		return slices.ContainsFunc(c.nodes[3].raft.Servers(), func(s consensus.Server) bool { return s.ID == "n4" && s.Voter })
+		return slices.ContainsFunc(c.nodes[3].store.raft.Servers(), func(s consensus.Server) bool { return s.ID == "n4" && s.Voter })
 	})
 	// Without n2, each majority needs both the new and the returning node.
 	c.stop(1)
@@ -98,7 +98,10 @@ func TestRecoverSecuredFarm(t *testing.T) {
 	c.must(Recover(ctx, c.cfg[0].Data, []string{"n2", "n3"}))
 	c.start(0)
 	c.must(c.admin.Namespace("a").Set(ctx, "x", 1))
-	eventually(t, "the keys of the lost nodes are removed", func() bool { return len(c.nodes[0].keys.trust.Load().Members) == 1 })
+	eventually(t, "the keys of the lost nodes are removed", func() bool {
+		_, trust, err := readKeys(c.cfg[0].Data)
+		return err == nil && len(trust.Members) == 1
+	})
 
 	for _, name := range []string{keyFile, trustFile} {
 		path := filepath.Join(c.cfg[1].Data, name)
@@ -137,20 +140,5 @@ func TestMixedModeKeepsItsKeys(t *testing.T) {
 	c.must(c.login(&token).RequireTokens(ctx))
 	if err := plain.Namespace("a").Set(ctx, "x", 2); !errors.Is(err, tasks.ErrDenied) {
 		t.Errorf("after the mixed mode: %v", err)
-	}
-}
-
-func TestCertificateIsRenewed(t *testing.T) {
-	k, err := openKeyring(t.TempDir(), "n1", new(credential.NewFounder()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, days := range []int{0, 2, 400, -400} {
-		now := time.Now().AddDate(0, 0, days)
-		chain, _ := k.certificate(now)
-		cert, _ := x509.ParseCertificate(chain.Certificate[0])
-		if cert.NotAfter.Sub(now) < credential.Lifetime-credential.RenewAfter || now.Sub(cert.NotBefore) < credential.Backdating-credential.RenewAfter {
-			t.Errorf("after %d days the certificate is for %v to %v", days, cert.NotBefore, cert.NotAfter)
-		}
 	}
 }

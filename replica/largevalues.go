@@ -6,21 +6,32 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
+	"golang.org/x/sync/semaphore"
 
-	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
 	"farm/scheduler"
 )
 
+// valueKit reads and stores the values of namespaces, and plans changes of them.
+type valueKit struct {
+	store *store
+	ctx   context.Context // ends when the node stops
+
+	uploadWindow *semaphore.Weighted // limits the bytes of chunks that are being committed
+	largeValues  *semaphore.Weighted // limits the bytes of large values in memory
+}
+
+// newValues returns the values of a store. When ctx ends, nobody waits for memory any longer.
+func newValues(ctx context.Context, st *store) *valueKit {
+	return &valueKit{st, ctx, semaphore.NewWeighted(UploadWindow), semaphore.NewWeighted(BulkBytes)}
+}
+
 const (
 	// BulkBytes limits the bytes of large values that reads and changes hold in memory at the
 	// same time. Further ones wait.
 	BulkBytes = 512 << 20
-	// MaxSetBytes is the largest JSON text that a client can assign to a variable.
-	MaxSetBytes = 64 << 20
 	// maxReadAttempts is the number of attempts to read a large value if it changes during each
 	// of them.
 	maxReadAttempts = 10
@@ -32,6 +43,7 @@ var errChanged = errors.New("the value changed while it was read")
 // itemList is a list of items. Large values are stored as chunks.
 type itemList []scheduler.Item
 
+// chunkedBytes returns the size of the large values.
 func (list itemList) chunkedBytes() (size int64) {
 	for _, it := range list {
 		if it.Manifest != nil {
@@ -43,7 +55,7 @@ func (list itemList) chunkedBytes() (size int64) {
 
 // reserveMemory reserves size bytes of memory for large values, and waits until they are
 // available.
-func (n *service) reserveMemory(size int64) (release func(), err error) {
+func (n *valueKit) reserveMemory(size int64) (release func(), err error) {
 	if size == 0 {
 		return func() {}, nil
 	}
@@ -56,7 +68,7 @@ func (n *service) reserveMemory(size int64) (release func(), err error) {
 
 // loadItems returns items with their complete values. It reserves memory for large values until
 // release is called. The error can be errChanged, or mean that the node is stopping.
-func (n *service) loadItems(list itemList) (items namespace.Items, release func(), err error) {
+func (n *valueKit) loadItems(list itemList) (items namespace.Items, release func(), err error) {
 	if release, err = n.reserveMemory(list.chunkedBytes()); err != nil {
 		return nil, nil, err
 	}
@@ -71,7 +83,7 @@ func (n *service) loadItems(list itemList) (items namespace.Items, release func(
 }
 
 // loadItem returns the complete value of an item.
-func (n *service) loadItem(it scheduler.Item) ([]byte, error) {
+func (n *valueKit) loadItem(it scheduler.Item) ([]byte, error) {
 	if it.Manifest == nil {
 		return it.Value, nil
 	}
@@ -85,32 +97,9 @@ func (n *service) loadItem(it scheduler.Item) ([]byte, error) {
 	return b, err
 }
 
-// inlineResult replaces the reference to a task's large result by the result itself, for
-// clients that cannot read chunks. It omits a result that is too large for an answer.
-func (n *service) inlineResult(t *api.Task) {
-	m, err := transfer.DecodeManifest(t.LargeResult)
-	t.LargeResult = nil
-	if err == nil && m.Size > maxAnswer-api.MaxMessage/8 { // the rest of the answer is for output and errors
-		err = fmt.Errorf("it has %d bytes, too many for this version of the client: update it", m.Size)
-	}
-	var b []byte
-	if err == nil {
-		b, err = n.loadItem(scheduler.Item{Manifest: m})
-	}
-	var o api.Outcome
-	if err == nil {
-		err = proto.Unmarshal(b, &o)
-	}
-	if err != nil {
-		t.ValueMissing = err.Error()
-		return
-	}
-	t.Value, t.Results, t.Missing = o.Value, o.Results, o.Missing
-}
-
 // loadHead returns the part of a large variable before its data. It returns other items
 // completely.
-func (n *service) loadHead(it scheduler.Item) ([]byte, error) {
+func (n *valueKit) loadHead(it scheduler.Item) ([]byte, error) {
 	if it.Manifest == nil || !namespace.IsVariable(it.Key) {
 		return n.loadItem(it)
 	}
@@ -127,7 +116,7 @@ func (n *service) loadHead(it scheduler.Item) ([]byte, error) {
 }
 
 // loaderOf returns a function that loads the large variables of list.
-func (n *service) loaderOf(list itemList) namespace.Loader {
+func (n *valueKit) loaderOf(list itemList) namespace.Loader {
 	return func(key string) (b []byte, release func(), err error) {
 		i := slices.IndexFunc(list, func(it scheduler.Item) bool { return it.Key == key })
 		if release, err = n.reserveMemory(list[i : i+1].chunkedBytes()); err != nil {
@@ -143,10 +132,10 @@ func (n *service) loaderOf(list itemList) namespace.Loader {
 
 // findAndLoad returns the complete values of the items that find returns. If they change
 // meanwhile, it tries again.
-func (n *service) findAndLoad(find func(s *scheduler.State) itemList) (items namespace.Items, release func(), err error) {
+func (n *valueKit) findAndLoad(find func(s *scheduler.State) itemList) (items namespace.Items, release func(), err error) {
 	for range maxReadAttempts {
 		var list itemList
-		n.fsm.View(func(s *scheduler.State) { list = find(s) })
+		n.store.fsm.View(func(s *scheduler.State) { list = find(s) })
 		if items, release, err = n.loadItems(list); !errors.Is(err, errChanged) {
 			return items, release, err
 		}
@@ -155,9 +144,9 @@ func (n *service) findAndLoad(find func(s *scheduler.State) itemList) (items nam
 }
 
 // moveToChunks commits the large values of a change as chunks, and replaces them by manifests.
-func (n *service) moveToChunks(ctx context.Context, ns string, c *scheduler.Delta) error {
+func (n *valueKit) moveToChunks(ctx context.Context, ns string, c *scheduler.Delta) error {
 	inlineBytes := uint64(0) // bytes of the namespace that are not in chunks
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		if x := s.Namespace(ns); x != nil {
 			inlineBytes = x.Bytes - x.ChunkedBytes
 		}
@@ -172,7 +161,7 @@ func (n *service) moveToChunks(ctx context.Context, ns string, c *scheduler.Delt
 		}
 		m, parts := chunk.Split(c.Put[i].Value)
 		var needed []chunk.Chunk
-		n.fsm.View(func(s *scheduler.State) {
+		n.store.fsm.View(func(s *scheduler.State) {
 			for _, p := range parts {
 				if s.Needed(p.Hash) {
 					needed = append(needed, p)

@@ -2,14 +2,7 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"sync"
-
-	"google.golang.org/grpc"
-
-	"farm/api"
-	"farm/internal/text"
-	"farm/worker"
 )
 
 // leaderStreams holds the open streams from this node to the leader, and ends them when another
@@ -56,34 +49,15 @@ func (l *leaderStreams) keepOnly(addr string) {
 }
 
 // followLeader ends the streams to former leaders as soon as this node knows the new leader.
-func (n *service) followLeader(ctx context.Context) {
+func (n *router) followLeader(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.raft.LeaderChanged():
+		case <-n.store.raft.LeaderChanged():
 		}
-		if addr := n.leaderAPI(); addr != "" {
+		if addr := n.store.leaderAPI(); addr != "" {
 			n.leaderStreams.keepOnly(addr)
 		}
 	}
-}
-
-// dialLeader opens a stream on which the node's own worker receives tasks.
-func (n *service) dialLeader(ctx context.Context) (worker.Stream, error) {
-	addr := n.leaderAPI()
-	if addr == "" {
-		return nil, errors.New("there is no leader")
-	}
-	conn, err := n.peers.conn(addr)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := n.leaderStreams.add(ctx, addr)
-	s, err := api.NewWorkersClient(conn).Attach(ctx, grpc.ForceCodecV2(text.NewCodec(text.Repair)))
-	if err != nil {
-		cancel()
-		return nil, err
-	}
-	return s, nil // ctx ends together with the caller's context, so no call of cancel is needed
 }

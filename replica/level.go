@@ -23,13 +23,13 @@ const (
 // followLevel raises the feature level as soon as every member supports a higher one, while
 // this node leads.
 func (n *members) followLevel(ctx context.Context) {
-	for n.level() < n.cfg.level {
+	for n.store.level() < n.cfg.Level {
 		pause := levelEvery
-		if n.leads() && n.cluster() != "" {
+		if n.store.leads() && n.store.cluster() != "" {
 			n.raiseLevel(ctx)
 			pause = levelRetryPause
 		}
-		if n.level() == n.cfg.level || !sleep(ctx, pause) {
+		if n.store.level() == n.cfg.Level || !sleep(ctx, pause) {
 			return
 		}
 	}
@@ -38,20 +38,10 @@ func (n *members) followLevel(ctx context.Context) {
 // awaitLevel waits until the feature level is the highest one that this node supports, but not
 // longer than levelWait, because another member can prevent that.
 func (n *members) awaitLevel(ctx context.Context) {
-	for end := time.Now().Add(levelWait); n.level() < n.cfg.level && time.Now().Before(end); {
+	for end := time.Now().Add(levelWait); n.store.level() < n.cfg.Level && time.Now().Before(end); {
 		if !sleep(ctx, levelEvery) {
 			return
 		}
-	}
-}
-
-// sleep waits for d and returns true. If ctx ends earlier, it returns false at once.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 
@@ -61,11 +51,11 @@ func (n *members) raiseLevel(ctx context.Context) {
 	n.joining.Lock() // a node that joins meanwhile may support only a lower level
 	defer n.joining.Unlock()
 	level := n.commonLevel(ctx)
-	if level <= n.level() {
+	if level <= n.store.level() {
 		return
 	}
 	c := &scheduler.RaiseLevel{Level: level}
-	if _, err := n.raft.Propose(ctx, encode(c)); err != nil {
+	if _, err := n.store.raft.Propose(ctx, encode(c)); err != nil {
 		n.log.Debug("the feature level was not raised", "error", err) // the next check tries again
 		return
 	}
@@ -76,10 +66,10 @@ func (n *members) raiseLevel(ctx context.Context) {
 // answer.
 func (n *members) commonLevel(ctx context.Context) uint64 {
 	var mu sync.Mutex
-	common := n.cfg.level
+	common := n.cfg.Level
 	var wg sync.WaitGroup
-	for _, s := range n.raft.Servers() {
-		if s.ID == n.id {
+	for _, s := range n.store.raft.Servers() {
+		if s.ID == n.store.id {
 			continue
 		}
 		wg.Go(func() {

@@ -53,3 +53,13 @@ func (l *folderLock) keepOwner() error {
 
 // Close calls keepOwner, and unlocks the folder.
 func (l *folderLock) Close() error { return errors.Join(l.keepOwner(), l.file.Close()) }
+
+// folderLocked reports whether a process holds the lock of a data folder.
+func folderLocked(dir string) bool {
+	f, err := os.Open(filepath.Join(dir, lockFile))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) != nil
+}

@@ -2,7 +2,9 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +13,14 @@ import (
 	"farm/internal/names"
 	"farm/replica/consensus"
 	"farm/scheduler"
+)
+
+var (
+	// ErrRemoved means that the farm has removed the node of this data folder.
+	ErrRemoved = errors.New("this node was removed from its farm")
+	// ErrOutdated means that the node has started from another copy of the data folder since
+	// this copy was made.
+	ErrOutdated = errors.New("the data folder is an outdated copy")
 )
 
 // promoteEvery is the time between two checks whether new members have caught up. A member
@@ -23,9 +33,14 @@ const promoteEvery = 200 * time.Millisecond
 // their versions, clocks and disks.
 type members struct {
 	api.UnimplementedPeersServer
-	*replica
-	stopNode func(ctx context.Context, reason error) error
-	limits   func() []scheduler.LimitUsage
+	cfg    memberConfig
+	store  *store
+	folder *dataFolder
+	keys   *keyring
+	guard  *guard
+	peers  *peers
+	life   *group
+	log    *slog.Logger
 
 	joining     sync.Mutex // held while a node is added and while the feature level is raised
 	clockErrors clockErrors
@@ -33,13 +48,44 @@ type members struct {
 	disks       disks
 }
 
-// start starts the goroutines that run from the beginning. They end with the node's context.
+// memberConfig has the settings of a member.
+type memberConfig struct {
+	Join            []string // API addresses of nodes of the cluster
+	BootstrapExpect int      // number of nodes that found a new cluster together
+	Level           uint64   // highest feature level that the node agrees to
+	Version         string
+
+	Stop     func(ctx context.Context, reason error) error // stops the node
+	Describe func(*api.NodeInfo)                           // adds the figures of the node's other parts
+}
+
+// newMembers returns the membership of a node. checkOutdated works at once, and the other methods
+// need the log of the store.
+func newMembers(cfg memberConfig, st *store, data *dataFolder, keys *keyring, g *guard, others *peers, life *group, log *slog.Logger) *members {
+	return &members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, life: life, log: log}
+}
+
+// start starts the goroutines that run from the beginning.
 func (n *members) start() {
-	n.goroutines.Go(func() { n.watchDivergence(n.ctx) })
-	n.goroutines.Go(func() { n.promoteMembers(n.ctx) })
-	n.goroutines.Go(func() { n.followLevel(n.ctx) })
-	n.goroutines.Go(func() { n.checkClocksAndDisks(n.ctx) })
-	n.goroutines.Go(func() { n.shrinkState(n.ctx) })
+	n.life.run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkClocksAndDisks)
+}
+
+// enter waits until this node is a member of a cluster that has a leader, and knows its keys. The
+// node must already serve calls.
+func (n *members) enter(ctx context.Context) error {
+	if err := n.joinOrFound(ctx); err != nil {
+		return err
+	}
+	if err := n.awaitCluster(ctx); err != nil {
+		return err
+	}
+	n.life.run(n.keepContact, n.checkAdvertised)
+	if err := n.awaitSecured(ctx); err != nil {
+		return err
+	}
+	n.warnIfOpen()
+	n.awaitLevel(ctx)
+	return n.recordStart(ctx)
 }
 
 // Join implements api.PeersServer. The leader adds a node to the cluster, or records its new
@@ -47,24 +93,24 @@ func (n *members) start() {
 // caught up (see promoteMembers). Before that, it would count for the majority but could not
 // help to reach it.
 func (n *members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	if !n.leads() {
-		n.raft.RecordAddress(q.Address) // this node may need the address to elect a leader
+	if !n.store.leads() {
+		n.store.raft.RecordAddress(q.Address) // this node may need the address to elect a leader
 		return n.forwardJoin(ctx, q)
 	}
 	n.joining.Lock()
 	defer n.joining.Unlock()
-	cluster := n.cluster()
-	switch level := n.level(); {
+	cluster := n.store.cluster()
+	switch level := n.store.level(); {
 	case !scheduler.ValidName(q.Id):
 		return refuseMember(api.Code_INVALID, "%v", names.Name.Check("node ID", q.Id))
 	case q.Cluster != "" && q.Cluster != cluster:
 		return refuseMember(api.Code_CONFLICT, "node %s belongs to cluster %s, but this is cluster %s", q.Id, q.Cluster, cluster)
-	case n.trust().Stage > scheduler.StageOpen && !n.trust().HasNode(q.Id): // the farm was secured while the request waited
+	case n.store.trust().Stage > scheduler.StageOpen && !n.store.trust().HasNode(q.Id): // the farm was secured while the request waited
 		return refuseMember(api.Code_UNAVAILABLE, "the farm does not know the key of node %s", q.Id)
 	case supportedLevel(q.Level) < level:
 		return refuseMember(api.Code_CONFLICT, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes", q.Id, supportedLevel(q.Level), level)
 	}
-	for _, s := range n.raft.Servers() {
+	for _, s := range n.store.raft.Servers() {
 		switch {
 		case s.ID != q.Id:
 		case s.Address == q.Address && q.Start != nil:
@@ -76,12 +122,12 @@ func (n *members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 		case otherFolder(s.Address, q.Address):
 			// The node lost its votes and acknowledged entries together with its old folder. So
 			// it must not keep its vote, and returns as a new member.
-			if err := n.raft.Remove(ctx, q.Id); err != nil {
+			if err := n.store.raft.Remove(ctx, q.Id); err != nil {
 				return refuseMember(api.Code_UNAVAILABLE, "%v", err)
 			}
 		}
 	}
-	if err := n.raft.Add(ctx, q.Id, q.Address); err != nil {
+	if err := n.store.raft.Add(ctx, q.Id, q.Address); err != nil {
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
 	}
 	n.log.Info("node joined", "id", q.Id, "address", q.Address)
@@ -113,8 +159,13 @@ func (n *members) runsElsewhere(ctx context.Context, s consensus.Server, joining
 
 // memberInfo asks a member to describe itself. It returns nil if the member does not answer.
 func (n *members) memberInfo(ctx context.Context, s consensus.Server) *api.NodeInfo {
+	return n.askMember(ctx, s, false)
+}
+
+// askMember is memberInfo that also asks for the hash of the state if hash is true.
+func (n *members) askMember(ctx context.Context, s consensus.Server, hash bool) *api.NodeInfo {
 	_, addr, _ := consensus.SplitAddress(s.Address)
-	i, err := n.peers.info(ctx, addr, false)
+	i, err := n.peers.info(ctx, addr, hash)
 	if err != nil || i.Id != s.ID {
 		return nil
 	}
@@ -122,8 +173,8 @@ func (n *members) memberInfo(ctx context.Context, s consensus.Server) *api.NodeI
 }
 
 func (n *members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	addr := n.leaderAPI()
-	if addr == "" || addr == n.apiAddr {
+	addr := n.store.leaderAPI()
+	if addr == "" || addr == n.store.apiAddr {
 		return refuseMember(api.Code_UNAVAILABLE, "there is no leader")
 	}
 	c, err := n.peers.conn(addr)
@@ -148,15 +199,15 @@ func (n *members) promoteMembers(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if !n.leads() {
+		if !n.store.leads() {
 			goal = 0
 			continue
 		}
-		if n.trust().Stage > scheduler.StageOpen {
+		if n.store.trust().Stage > scheduler.StageOpen {
 			n.reconcileKeys(ctx)
 		}
-		applied := n.fsm.Applied()
-		for _, s := range n.raft.Servers() {
+		applied := n.store.fsm.Applied()
+		for _, s := range n.store.raft.Servers() {
 			if !s.Voter && goal > 0 {
 				n.promoteMember(ctx, s, goal, silent)
 			}
@@ -177,7 +228,7 @@ func (n *members) promoteMember(ctx context.Context, s consensus.Server, goal ui
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
 	defer cancel()
-	if err := n.raft.Promote(ctx, s); err != nil {
+	if err := n.store.raft.Promote(ctx, s); err != nil {
 		n.log.Debug("a node that caught up does not vote yet", "id", s.ID, "error", err) // the next check tries again
 		return
 	}
@@ -186,8 +237,8 @@ func (n *members) promoteMember(ctx context.Context, s consensus.Server, goal ui
 
 // Remove implements api.PeersServer. The leader removes a node from the cluster.
 func (n *members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinReply, error) {
-	if !n.leads() {
-		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.leaderAPI())
+	if !n.store.leads() {
+		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.leaderAPI())
 	}
 	if there, rest := n.votersWithout(ctx, q.Id); 2*there <= rest {
 		return refuseMember(api.Code_CONFLICT, "without %s there would be %d nodes that vote, and %d of them answer, which is no majority: bring back the others first", q.Id, rest, there)
@@ -195,21 +246,21 @@ func (n *members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinRe
 	if refusal := n.recordRemoval(ctx, q.Id); refusal != nil {
 		return &api.JoinReply{Error: refusal}, nil
 	}
-	if err := n.raft.Remove(ctx, q.Id); err != nil {
+	if err := n.store.raft.Remove(ctx, q.Id); err != nil {
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
 	}
 	n.reconcileKeys(ctx)
-	return &api.JoinReply{Cluster: n.cluster()}, nil
+	return &api.JoinReply{Cluster: n.store.cluster()}, nil
 }
 
 // votersWithout returns the number of voters that would remain without a member (rest), and how
 // many of them answer (there).
 func (n *members) votersWithout(ctx context.Context, id string) (answering, rest int) {
 	answers := make(chan bool)
-	for _, s := range n.raft.Servers() {
+	for _, s := range n.store.raft.Servers() {
 		if s.Voter && s.ID != id {
 			rest++
-			n.goroutines.Go(func() { answers <- s.ID == n.id || n.memberInfo(ctx, s) != nil })
+			n.life.Go(func() { answers <- s.ID == n.store.id || n.memberInfo(ctx, s) != nil })
 		}
 	}
 	for range rest {
@@ -222,11 +273,11 @@ func (n *members) votersWithout(ctx context.Context, id string) (answering, rest
 
 // HandOver implements api.PeersServer. The leader transfers the leadership to another node.
 func (n *members) HandOver(ctx context.Context, _ *api.HandOverRequest) (*api.JoinReply, error) {
-	if !n.leads() {
-		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.leaderAPI())
+	if !n.store.leads() {
+		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.leaderAPI())
 	}
-	if err := n.raft.Transfer(ctx); err != nil {
+	if err := n.store.raft.Transfer(ctx); err != nil {
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
 	}
-	return &api.JoinReply{Cluster: n.cluster()}, nil
+	return &api.JoinReply{Cluster: n.store.cluster()}, nil
 }

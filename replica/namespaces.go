@@ -10,25 +10,6 @@ import (
 	"farm/scheduler"
 )
 
-func (c *call) namespaceError(ns, key string, err error) {
-	c.reply(&api.Reply{Seq: c.Seq, Error: namespaceError(ns, key, err)})
-}
-
-// namespaceError converts an error of package namespace for a reply.
-func namespaceError(ns, key string, err error) *api.Error {
-	var inUse *namespace.InUseError
-	var limit *namespace.LimitError
-	switch {
-	case errors.Is(err, namespace.ErrNoVariable):
-		return apiError(api.Code_NOT_FOUND, "namespace %s has no variable %s", ns, key)
-	case errors.As(err, &inUse):
-		return apiError(api.Code_CONFLICT, "%v", err)
-	case errors.As(err, &limit):
-		return apiError(api.Code_LIMIT, "%s.%s: %v", ns, key, err)
-	}
-	return apiError(api.Code_INVALID, "%s.%s: %v", ns, key, err)
-}
-
 func (n *service) listNamespaces(c *call, q *api.ListNamespaces) {
 	limit := int(q.Limit)
 	if limit == 0 {
@@ -43,7 +24,7 @@ func (n *service) listNamespaces(c *call, q *api.ListNamespaces) {
 		return
 	}
 	list := &api.NamespaceList{}
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		for _, found := range s.Namespaces(q.From, scheduler.MaxNamespaces) {
 			if ok, _ := path.Match(q.Pattern, found.Name); q.Pattern != "" && !ok {
 				continue
@@ -58,7 +39,7 @@ func (n *service) listNamespaces(c *call, q *api.ListNamespaces) {
 			list.Namespaces = append(list.Namespaces, namespaceView(found))
 		}
 	})
-	c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Namespaces{Namespaces: list}})
+	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespaces{Namespaces: list}})
 }
 
 func (n *service) getNamespace(c *call, q *api.GetNamespace) {
@@ -66,7 +47,7 @@ func (n *service) getNamespace(c *call, q *api.GetNamespace) {
 	var list itemList
 	var versions []uint64
 	inlineBytes := uint64(0)
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		found := s.Namespace(q.Name)
 		if found == nil || !found.Exists() {
 			return
@@ -83,7 +64,7 @@ func (n *service) getNamespace(c *call, q *api.GetNamespace) {
 	case q.Items && inlineBytes > MaxStoredBytes:
 		c.fail(api.Code_LIMIT, "namespace %s has %d bytes besides its large values, the limit for reading it at once is %d", q.Name, inlineBytes, MaxStoredBytes)
 	case list.chunkedBytes() > 0:
-		n.goroutines.Go(func() { n.showNamespace(c, q, v, list, versions) })
+		n.life.Go(func() { n.showNamespace(c, q, v, list, versions) })
 	default:
 		n.showNamespace(c, q, v, list, versions)
 	}
@@ -95,9 +76,9 @@ func (n *service) showNamespace(c *call, q *api.GetNamespace, v *api.Namespace, 
 	items, version := namespace.Items{}, map[string]uint64{}
 	inParts := map[string]uint64{}
 	for i, it := range list {
-		b, err := n.loadHead(it)
+		b, err := n.values.loadHead(it)
 		if err != nil {
-			n.retry(c, err) // a value changed meanwhile
+			n.router.retry(c, err) // a value changed meanwhile
 			return
 		}
 		items[it.Key], version[it.Key] = b, versions[i]
@@ -109,14 +90,14 @@ func (n *service) showNamespace(c *call, q *api.GetNamespace, v *api.Namespace, 
 		}
 	}
 	if q.Items {
-		c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Namespace{Namespace: v}})
+		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespace{Namespace: v}})
 		return
 	}
 	vars, err1 := namespace.List(items)
 	decls, err2 := namespace.Declarations(items)
 	engine, err3 := namespace.EngineOf(items)
 	if err := errors.Join(err1, err2, err3); err != nil {
-		c.namespaceError(q.Name, "", err)
+		c.failWith(namespaceError(q.Name, "", err))
 		return
 	}
 	v.Engine = engine
@@ -127,17 +108,17 @@ func (n *service) showNamespace(c *call, q *api.GetNamespace, v *api.Namespace, 
 	for _, d := range decls {
 		v.Declarations = append(v.Declarations, &api.Declaration{Name: d.Key, Kind: d.Kind, Source: d.Source})
 	}
-	c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Namespace{Namespace: v}})
+	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespace{Namespace: v}})
 }
 
 func (n *service) getHistory(c *call, q *api.GetHistory) {
 	var versions []scheduler.Version
-	n.fsm.View(func(s *scheduler.State) { versions = s.History(q.Namespace) })
+	n.store.fsm.View(func(s *scheduler.State) { versions = s.History(q.Namespace) })
 	if len(versions) == 0 {
 		c.fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Namespace)
 		return
 	}
-	c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_History{History: historyView(versions)}})
+	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_History{History: historyView(versions)}})
 }
 
 func namespaceView(n *scheduler.NamespaceRecord) *api.Namespace {

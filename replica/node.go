@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -10,7 +11,6 @@ import (
 
 	"golang.org/x/net/netutil"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
@@ -31,9 +31,29 @@ import (
 // Node is a running node. It opens the data folder, starts the parts of the node and stops them in
 // order.
 type Node struct {
-	*replica
-	members *members
-	service *service
+	cfg  Config
+	log  *slog.Logger
+	life *group
+
+	// The parts, in the order of their creation. Each knows only earlier ones. After a failed start,
+	// the later ones are nil.
+	folder   *dataFolder
+	keys     *keyring
+	store    *store
+	peers    *peers
+	guard    *guard
+	web      *webServer // nil without an HTTP listener
+	observer monitor.Observer
+	members  *members
+	hub      *hub
+	dispatch *dispatcher
+	router   *router
+	service  *service
+	backups  *backups
+
+	webAddr string
+	serving atomic.Bool   // the node has started, and is not stopping
+	commits atomic.Uint64 // entries that were applied since the process started
 
 	listener net.Listener
 	server   *grpc.Server
@@ -50,20 +70,6 @@ type Node struct {
 	done       chan struct{}
 	stopErr    error
 }
-
-// reconnectParams makes broken connections to other nodes return quickly, because a restarted
-// node is back within a second.
-var reconnectParams = grpc.ConnectParams{
-	Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-	MinConnectTimeout: time.Second,
-}
-
-// Windows of gRPC's flow control, in bytes. They are fixed, because gRPC would otherwise measure the
-// link with a ping after almost every message.
-const (
-	streamWindow     = 4 << 20
-	connectionWindow = 8 << 20
-)
 
 // Start starts a node. It returns when the node is a member of a cluster and serves calls. ctx
 // limits only the start. The error can be ErrConfig, ErrLimits, ErrDataInUse, ErrNodeID,
@@ -85,15 +91,12 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, errors.Join(err, n.Stop(context.WithoutCancel(ctx)))
 	}
 	n.health.SetServingStatus("", healthpb.HealthCheckResponse_SERVING)
-	n.web.serving.Store(true)
+	n.serving.Store(true)
 	return n, nil
 }
 
 func newNode(cfg Config) *Node {
-	r := newReplica(cfg)
-	n := &Node{replica: r, done: make(chan struct{}), workerDone: make(chan struct{})}
-	n.members = &members{replica: r, stopNode: n.stopFor, limits: n.limitUsages}
-	n.service = newService(r, n.members)
+	n := &Node{cfg: cfg, life: newGroup(), done: make(chan struct{}), workerDone: make(chan struct{})}
 	if cfg.HTTP.Address != "" {
 		n.observer.Metrics = monitor.NewMetrics((&figures{Node: n}).collect)
 	}
@@ -103,7 +106,7 @@ func newNode(cfg Config) *Node {
 // becomeMember opens the data folder, and waits until the node is a member of a cluster that
 // has a leader.
 func (n *Node) becomeMember(ctx context.Context) error {
-	if err := n.openData(n.service.applied); err != nil {
+	if err := n.openData(); err != nil {
 		return err
 	}
 	// Before the node listens, so that nodes which start together do not wait for each other.
@@ -116,27 +119,13 @@ func (n *Node) becomeMember(ctx context.Context) error {
 	if err := n.openRaft(); err != nil {
 		return err
 	}
-	n.service.start()
-	n.members.start()
+	n.startParts()
 	n.serve()
-	n.web.open()
+	n.openWeb()
 	if n.cfg.OnListen != nil {
 		n.cfg.OnListen()
 	}
-	if err := n.members.joinOrFound(ctx); err != nil {
-		return err
-	}
-	if err := n.members.awaitCluster(ctx); err != nil {
-		return err
-	}
-	n.goroutines.Go(func() { n.members.keepContact(n.ctx) })
-	n.goroutines.Go(func() { n.members.checkAdvertised(n.ctx) })
-	if err := n.members.awaitSecured(ctx); err != nil {
-		return err
-	}
-	n.warnIfOpen()
-	n.members.awaitLevel(ctx)
-	return n.members.recordStart(ctx)
+	return n.members.enter(ctx)
 }
 
 func (n *Node) listen() error {
@@ -146,9 +135,9 @@ func (n *Node) listen() error {
 		return err
 	}
 	n.listener = netutil.LimitListener(countingListener{slowlink.Listener(n.listener), &n.connections}, n.granted.Connections)
-	n.apiAddr = n.cfg.Advertise
-	if n.apiAddr == "" {
-		n.apiAddr = n.listener.Addr().String()
+	n.store.apiAddr = n.cfg.Advertise
+	if n.store.apiAddr == "" {
+		n.store.apiAddr = n.listener.Addr().String()
 	}
 	return nil
 }
@@ -159,25 +148,25 @@ func (n *Node) serve() {
 		grpc.MaxRecvMsgSize(api.MaxMessage),
 		grpc.MaxSendMsgSize(api.MaxWorkerMessage),
 		grpc.MaxConcurrentStreams(MaxStreams),
-		grpc.ChainUnaryInterceptor(n.checkUnary),
-		grpc.ChainStreamInterceptor(n.checkStream),
+		grpc.ChainUnaryInterceptor(n.router.checkUnary),
+		grpc.ChainStreamInterceptor(n.router.checkStream),
 		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connectionWindow),
 		grpc.ConnectionTimeout(5*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: ConnectionIdle, Time: 10 * time.Second, Timeout: 5 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))
-	api.RegisterFarmServer(n.server, n.service)
-	api.RegisterWorkersServer(n.server, n.service)
+	api.RegisterFarmServer(n.server, n.router)
+	api.RegisterWorkersServer(n.server, n.router)
 	api.RegisterPeersServer(n.server, n.members)
-	api.RegisterPartsServer(n.server, n.service)
+	api.RegisterPartsServer(n.server, n.router)
 	n.health = health.NewServer()
 	n.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
 	healthpb.RegisterHealthServer(n.server, n.health)
 	reflection.Register(n.server)
-	n.refusals = n.newRefusalServer()
-	port := n.guardAPI()
+	n.refusals = n.guard.newRefusalServer()
+	port := n.guard.guardAPI(n.listener)
 	for server, l := range map[*grpc.Server]net.Listener{n.server: port, n.refusals: port.Refused()} {
-		n.goroutines.Go(func() {
-			if err := server.Serve(l); err != nil && n.ctx.Err() == nil {
+		n.life.Go(func() {
+			if err := server.Serve(l); err != nil && n.life.ctx.Err() == nil {
 				n.log.Error("the API stopped", "error", err)
 			}
 		})
@@ -188,22 +177,22 @@ func (n *Node) serve() {
 // worker.
 func (n *Node) startWorker() error {
 	incarnation := uint64(clock.Now())
-	n.fsm.View(func(s *scheduler.State) {
-		if w := s.Worker(n.id); w != nil && w.Incarnation >= incarnation {
+	n.store.fsm.View(func(s *scheduler.State) {
+		if w := s.Worker(n.store.id); w != nil && w.Incarnation >= incarnation {
 			incarnation = w.Incarnation + 1 // the wall clock was set back since the last start
 		}
 	})
 	var err error
-	n.worker, err = worker.New(worker.Setup{ID: n.id, Node: n.id, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
-		Has: label.Capabilities(n.cfg.Labels), Dial: n.service.dialLeader, Parts: workerChunks{n.service},
-		Messages:     func() bool { return n.level() >= scheduler.Transactions },
-		LargeResults: func() bool { return n.level() >= scheduler.LargeResults }, Logger: n.log})
+	n.worker, err = worker.New(worker.Setup{ID: n.store.id, Node: n.store.id, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
+		Has: label.Capabilities(n.cfg.Labels), Dial: n.router.dialLeader, Parts: n.router.OwnChunks(),
+		Messages:     func() bool { return n.store.level() >= scheduler.Transactions },
+		LargeResults: func() bool { return n.store.level() >= scheduler.LargeResults }, Logger: n.log})
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stopWorker = cancel
-	n.goroutines.Go(func() {
+	n.life.Go(func() {
 		defer close(n.workerDone)
 		if err := n.worker.Run(ctx); err != nil && ctx.Err() == nil {
 			n.log.Error("the worker stopped", "error", err)
@@ -213,13 +202,13 @@ func (n *Node) startWorker() error {
 }
 
 // ID returns the node's ID.
-func (n *Node) ID() string { return n.id }
+func (n *Node) ID() string { return n.store.id }
 
 // API returns the address at which clients and other nodes reach the API.
-func (n *Node) API() string { return n.apiAddr }
+func (n *Node) API() string { return n.store.apiAddr }
 
 // RaftAddr returns the address at which other nodes reach raft.
-func (n *Node) RaftAddr() string { return n.raftAddr }
+func (n *Node) RaftAddr() string { return n.store.raftAddr }
 
 // Done returns a channel that is closed when the node has stopped.
 func (n *Node) Done() <-chan struct{} { return n.done }
@@ -252,7 +241,7 @@ func (n *Node) stopFor(ctx context.Context, reason error) error {
 }
 
 func (n *Node) stop(ctx context.Context) error {
-	n.web.serving.Store(false)
+	n.serving.Store(false)
 	if n.health != nil {
 		n.health.Shutdown()
 	}
@@ -265,12 +254,12 @@ func (n *Node) stop(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
-	if n.raft != nil && n.leads() {
-		if err := n.raft.Transfer(ctx); err != nil && !errors.Is(err, consensus.ErrNoPeer) {
+	if n.store != nil && n.store.leads() {
+		if err := n.store.raft.Transfer(ctx); err != nil && !errors.Is(err, consensus.ErrNoPeer) {
 			n.log.Warn("could not hand over the leadership", "error", err)
 		}
 	}
-	n.cancel()
+	n.life.cancel()
 	if n.server != nil {
 		n.server.Stop()
 		n.refusals.Stop()
@@ -278,4 +267,27 @@ func (n *Node) stop(ctx context.Context) error {
 		n.listener.Close()
 	}
 	return n.close()
+}
+
+// close closes the log, the state and the data folder, and waits until all goroutines have ended. The
+// caller must first cancel the context and stop the API.
+func (n *Node) close() error {
+	if n.web != nil {
+		n.web.stop()
+	}
+	var err error
+	if n.store != nil {
+		if n.peers.close(); n.store.raft != nil {
+			err = n.store.raft.Shutdown()
+		}
+	}
+	n.life.Wait()
+	n.observer.Tracer.Close()
+	if n.store != nil && n.store.fsm != nil {
+		err = errors.Join(err, n.store.fsm.Close())
+	}
+	if n.folder != nil {
+		err = errors.Join(err, n.folder.Close())
+	}
+	return err
 }

@@ -13,12 +13,9 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"farm/api"
 	"farm/internal/chunk"
-	"farm/internal/text"
 	"farm/worker"
 )
 
@@ -192,7 +189,7 @@ func TestNewerFolder(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, dir)
 	stopNode(t, n)
-	if err := writeIdentity(filepath.Join(dir, "node.json"), identity{Format: identityFormat + 1, ID: n.ID()}); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "node.json"), []byte(`{"format":2,"id":"`+n.ID()+`"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Start(testContext(t), Config{Data: dir}); !errors.Is(err, ErrNewerFormat) {
@@ -240,14 +237,5 @@ func TestBadNames(t *testing.T) {
 		if r := c.set("id", "c0", key, "1"); r.Error.GetCode() != api.Code_INVALID {
 			t.Errorf("key %q: %v", key, r)
 		}
-	}
-}
-
-// The waiter of a task would crash the node if the end of a job could reach it.
-func TestNoRequestContainsTheKeyOfAJob(t *testing.T) {
-	request := protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), jobKey("j"))
-	var wait api.Wait
-	if err := text.NewCodec(text.Repair).Unmarshal(mem.BufferSlice{mem.SliceBuffer(request)}, &wait); err == nil && wait.Id == jobKey("j") {
-		t.Errorf("a client can wait for the task %q", wait.Id)
 	}
 }

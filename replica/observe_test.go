@@ -77,7 +77,7 @@ func startTraced(t *testing.T, cfg Config) (*Node, *tasks.Client) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { stopNode(t, n) })
-	eventually(t, "the level", func() bool { return n.level() == n.cfg.level })
+	eventually(t, "the level", func() bool { return n.store.level() == n.cfg.level })
 	c, err := tasks.Options{NoToken: true}.Dial(testContext(t), n.API())
 	if err != nil {
 		t.Fatal(err)
@@ -157,7 +157,9 @@ func TestTraceIsDropped(t *testing.T) {
 		c.cfg.Data = t.TempDir()
 		n, _ := startTraced(t, c.cfg)
 		r := dial(t, n.API()).call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "a", Work: &api.Work{Source: "1"}, Wait: true, Trace: c.trace}}})
-		if task := n.service.finishedTask("a"); task == nil || task.Options != nil {
+		var task *scheduler.TaskRecord
+		n.store.fsm.View(func(s *scheduler.State) { task = s.Task("a") })
+		if task == nil || !task.State.Final() || task.Options != nil {
 			t.Errorf("%s: %v, %+v", name, r, task)
 		}
 	}

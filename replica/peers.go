@@ -6,12 +6,21 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
 
 	"farm/api"
 	"farm/internal/credential"
 	"farm/internal/hosts"
 )
+
+// reconnectParams makes broken connections to other nodes return quickly, because a restarted
+// node is back within a second.
+var reconnectParams = grpc.ConnectParams{
+	Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
+	MinConnectTimeout: time.Second,
+}
 
 // peers holds one connection for each address of another node.
 type peers struct {
@@ -25,6 +34,12 @@ type peers struct {
 // peerTimeout limits the wait for the answer of another node.
 const peerTimeout = time.Second
 
+// newPeers returns a pool without connections.
+func newPeers(cluster func() string, handshake credential.HandshakeFunc) *peers {
+	return &peers{cluster: cluster, handshake: handshake}
+}
+
+// conn returns the connection to an API address.
 func (p *peers) conn(addr string) (*credential.Channel, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -46,6 +61,7 @@ func (p *peers) conn(addr string) (*credential.Channel, error) {
 	return c, err
 }
 
+// close closes all connections.
 func (p *peers) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -55,10 +71,12 @@ func (p *peers) close() {
 	p.conns = nil
 }
 
+// info asks a node to describe itself, with the hash of its state if hash is true.
 func (p *peers) info(ctx context.Context, addr string, hash bool) (*api.NodeInfo, error) {
 	return p.ask(ctx, addr, &api.InfoRequest{Hash: hash})
 }
 
+// ask sends a node a request for its description.
 func (p *peers) ask(ctx context.Context, addr string, q *api.InfoRequest) (*api.NodeInfo, error) {
 	c, err := p.conn(addr)
 	if err != nil {
@@ -69,4 +87,37 @@ func (p *peers) ask(ctx context.Context, addr string, q *api.InfoRequest) (*api.
 	defer cancel()
 	info, err := api.NewPeersClient(c).Info(ctx, q)
 	return info, c.Explain(err)
+}
+
+// nameCluster returns connection options that add the cluster's ID to each call, as soon as the
+// ID is known. They omit it in requests to join. These contain the ID as a field, and their
+// replies explain a refusal.
+func nameCluster(cluster func() string) []grpc.DialOption {
+	name := func(ctx context.Context, method string) context.Context {
+		if c := cluster(); c != "" && method != api.Peers_Join_FullMethodName {
+			return metadata.AppendToOutgoingContext(ctx, api.ClusterKey, c)
+		}
+		return ctx
+	}
+	return []grpc.DialOption{
+		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, q, r any, cc *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption) error {
+			return call(name(ctx, method), method, q, r, cc, o...)
+		}),
+		grpc.WithChainStreamInterceptor(func(ctx context.Context, d *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
+			return open(name(ctx, method), d, cc, method, o...)
+		}),
+	}
+}
+
+// leaderApplied returns an index that includes all acknowledged changes, or 0 if no leader confirms one.
+func (p *peers) leaderApplied(ctx context.Context, n *store) uint64 {
+	if n.leads() && n.raft.ReadBarrier(ctx) == nil {
+		return n.fsm.Applied()
+	}
+	addr := n.leaderAPI()
+	if addr == "" {
+		return 0
+	}
+	info, _ := p.ask(ctx, addr, &api.InfoRequest{Barrier: true})
+	return info.GetApplied()
 }

@@ -2,10 +2,7 @@ package replica
 
 import (
 	"context"
-	"log/slog"
-	"strings"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -22,17 +19,17 @@ type probe struct {
 }
 
 // probe asks several nodes at the same time to describe themselves.
-func (n *members) probe(ctx context.Context, addresses []string) []probe {
-	return n.probeWith(ctx, addresses, &api.InfoRequest{})
+func (p *peers) probe(ctx context.Context, addresses []string) []probe {
+	return p.probeWith(ctx, addresses, &api.InfoRequest{})
 }
 
 // probeWith sends a request to several nodes at the same time.
-func (n *members) probeWith(ctx context.Context, addresses []string, q *api.InfoRequest) []probe {
+func (p *peers) probeWith(ctx context.Context, addresses []string, q *api.InfoRequest) []probe {
 	found := make([]probe, len(addresses))
 	var wg sync.WaitGroup
 	for i, a := range addresses {
 		wg.Go(func() {
-			info, err := n.peers.ask(ctx, a, q)
+			info, err := p.ask(ctx, a, q)
 			found[i] = probe{a, info, err}
 		})
 	}
@@ -45,6 +42,7 @@ func (p probe) foreign() bool {
 	return status.Code(p.err) == codes.FailedPrecondition || credential.Untrusted(p.err)
 }
 
+// String returns the address, with the reason if the node has not answered.
 func (p probe) String() string {
 	if p.err == nil {
 		return p.address
@@ -52,41 +50,5 @@ func (p probe) String() string {
 	return p.address + " (" + reason(p.err) + ")"
 }
 
-// reason returns the cause of a failed call, without the text that gRPC adds.
-func reason(err error) string {
-	text := status.Convert(err).Message()
-	if _, cause, wrapped := strings.Cut(text, "desc = "); wrapped {
-		text = strings.Trim(cause, `"`)
-	}
-	return strings.TrimPrefix(text, "transport: Error while dialing: ")
-}
-
-// reminder logs a lasting problem: first after remindAfter, because many problems pass by
-// themselves, and then every remindEvery.
-type reminder struct {
-	log     *slog.Logger
-	message string
-	next    time.Time
-}
-
-const (
-	remindAfter = 3 * time.Second
-	remindEvery = time.Minute
-)
-
-func newReminder(log *slog.Logger, message string) *reminder {
-	return &reminder{log, message, time.Now().Add(remindAfter)}
-}
-
-// say logs the problem if a message is due.
-func (r *reminder) say(problem error) {
-	if r.due() {
-		r.next = time.Now().Add(remindEvery)
-		r.log.Warn(r.message, "because", problem)
-	}
-}
-
-func (r *reminder) due() bool { return time.Now().After(r.next) }
-
-// over records that the problem has passed.
-func (r *reminder) over() { r.next = time.Now().Add(remindAfter) }
+// unknownKey reports whether the node has refused the key of this node, or has asked for one.
+func (p probe) unknownKey() bool { return status.Code(p.err) == codes.Unauthenticated }

@@ -18,13 +18,13 @@ const problemsEvery = 5 * time.Second
 // addProblems adds the problems that the token of a call sees to a status. The status must have only
 // workers that the token sees.
 func (n *service) addProblems(v *api.Status, by string, limited *scheduler.Token) error {
-	overview := n.index.Answer(n.ctx, &api.Call{Op: &api.Call_GetOverview{}}, limited, n.indexTime())
+	overview := n.index.Answer(n.life.ctx, &api.Call{Op: &api.Call_GetOverview{}}, limited, n.indexTime())
 	if overview.Error != nil {
 		return errors.New(overview.Error.Message)
 	}
-	apiconv.ShiftTimes(overview, n.farmClock.shift.Load())
+	apiconv.ShiftTimes(overview, n.store.clock.Shift())
 	f := trouble.Facts{Now: overview.GetOverview().Time, Status: v, Overview: overview.GetOverview(), Expiry: map[string]int64{}}
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		f.Limits = nearLimits(s.LimitUsagesSeenBy(limited))
 		f.IdleJobs = n.problems.idleJobs(s, limited, f.Now-s.Shift)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
@@ -118,7 +118,7 @@ func (w *problemWatch) replace(current map[problemKey]bool) (before map[problemK
 // watchProblems logs the beginning and the end of each problem while this node leads.
 func (n *service) watchProblems(ctx context.Context) {
 	for sleep(ctx, problemsEvery) {
-		if !n.leads() {
+		if !n.store.leads() {
 			n.problems.replace(nil)
 			continue
 		}

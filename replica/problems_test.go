@@ -75,13 +75,11 @@ func TestStoppedWorkIsAProblem(t *testing.T) {
 	raw.call(&api.Call{Op: &api.Call_OpenJob{OpenJob: &api.OpenJob{Id: "sum", Spec: &api.JobSpec{}}}})
 	for _, n := range c.nodes { // each node has first seen the job a minute ago
 		eventually(t, "an old job", func() (old bool) {
-			n.fsm.View(func(s *scheduler.State) {
-				w := &n.service.problems
-				w.mu.Lock()
-				defer w.mu.Unlock()
-				if j := s.Job("sum"); j != nil {
-					w.idleSince, old = map[jobProgress]int64{{j.ID, j.Created, 0, 0}: s.Clock - int64(trouble.MaxJobIdle)}, true
-				}
+			n.store.fsm.View(func(s *scheduler.State) {
+				w, then := &n.service.problems, s.Clock-int64(trouble.MaxJobIdle)
+				w.idleJobs(&scheduler.State{}, nil, then) // forgets the job
+				idle := w.idleJobs(s, nil, then)
+				old = len(idle) == 1 && idle[0].For == 0
 			})
 			return old
 		})

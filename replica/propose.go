@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/chunk/transfer"
 	"farm/internal/slowlink"
 	"farm/internal/validate"
 	"farm/replica/apiconv"
@@ -14,9 +13,13 @@ import (
 	"farm/scheduler"
 )
 
+// UploadWindow limits the bytes of chunks that are committed to the log at the same time.
+// Further chunks wait, so that short tasks do not wait behind large values.
+const UploadWindow = 8 << 20
+
 // propose puts a command into the log and passes its result to done. After an error, it is
 // unknown whether the command will be applied. An invalid command gets its result without the log.
-func (n *replica) propose(cmd scheduler.Command, done func(scheduler.Result, error)) {
+func (n *store) propose(cmd scheduler.Command, done func(scheduler.Result, error)) {
 	if r := validate.Command(cmd, n.levelAndTime); r != nil {
 		done(r.Result(), nil)
 	} else if err := n.raft.ProposeAsync(encode(cmd), withSchedulerResult(done)); err != nil {
@@ -25,8 +28,8 @@ func (n *replica) propose(cmd scheduler.Command, done func(scheduler.Result, err
 }
 
 // levelAndTime is the validate.Farm of this node.
-func (n *replica) levelAndTime() (level uint64, now int64) {
-	return n.level(), n.farmClock.calendarTime()
+func (n *store) levelAndTime() (level uint64, now int64) {
+	return n.level(), n.clock.calendarTime()
 }
 
 // encode returns the encoding of a command for the log. The commands of small tasks fit into
@@ -49,7 +52,7 @@ const commitTimeout = 5 * time.Second
 
 // proposeWait proposes a command and waits for its result, but not longer than commitTimeout. A chunk
 // gets additional time, because it can wait behind UploadWindow bytes on a slow link.
-func (n *replica) proposeWait(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
+func (n *store) proposeWait(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
 	type answer struct {
 		r   scheduler.Result
 		err error
@@ -75,7 +78,7 @@ const overloadPause = 5 * time.Millisecond
 
 // proposeInTurn works like propose, but waits while the log is overloaded. If it returns an
 // error, it does not call done.
-func (n *replica) proposeInTurn(cmd scheduler.Command, done func(scheduler.Result, error)) error {
+func (n *store) proposeInTurn(ctx context.Context, cmd scheduler.Command, done func(scheduler.Result, error)) error {
 	if r := validate.Command(cmd, n.levelAndTime); r != nil {
 		done(r.Result(), nil)
 		return nil
@@ -86,15 +89,15 @@ func (n *replica) proposeInTurn(cmd scheduler.Command, done func(scheduler.Resul
 		if !errors.Is(err, consensus.ErrOverloaded) {
 			return err
 		}
-		if !sleep(n.ctx, overloadPause) {
-			return n.ctx.Err()
+		if !sleep(ctx, overloadPause) {
+			return ctx.Err()
 		}
 	}
 }
 
 // proposeAll puts commands into the log in the given order. It calls done once, with all
 // results or with the first error.
-func (n *replica) proposeAll(cmds []scheduler.Command, done func([]scheduler.Result, error)) {
+func (n *store) proposeAll(ctx context.Context, cmds []scheduler.Command, done func([]scheduler.Result, error)) {
 	results := make([]scheduler.Result, len(cmds))
 	var failed atomic.Pointer[error]
 	var left atomic.Int64
@@ -113,7 +116,7 @@ func (n *replica) proposeAll(cmds []scheduler.Command, done func([]scheduler.Res
 		done(results, nil)
 	}
 	for i, cmd := range cmds {
-		err := n.proposeInTurn(cmd, func(r scheduler.Result, err error) {
+		err := n.proposeInTurn(ctx, cmd, func(r scheduler.Result, err error) {
 			results[i] = r
 			finishOne(err)
 		})
@@ -126,7 +129,7 @@ func (n *replica) proposeAll(cmds []scheduler.Command, done func([]scheduler.Res
 
 // proposeWhileOverloaded proposes a command and waits for its result. It repeats the proposal
 // while the log is overloaded.
-func (n *replica) proposeWhileOverloaded(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
+func (n *store) proposeWhileOverloaded(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
 	for {
 		r, err := n.proposeWait(ctx, cmd)
 		if !errors.Is(err, consensus.ErrOverloaded) {
@@ -139,10 +142,10 @@ func (n *replica) proposeWhileOverloaded(ctx context.Context, cmd scheduler.Comm
 }
 
 // commit applies a command. The error is a *transfer.RefusedError if the scheduler refuses it.
-func (n *replica) commit(ctx context.Context, c scheduler.Command) error {
+func (n *store) commit(ctx context.Context, c scheduler.Command) error {
 	r, err := n.proposeWhileOverloaded(ctx, c)
 	if err == nil && r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
-		return &transfer.RefusedError{Err: apiError(apiconv.Code(r.Code), "%s", r.Detail)}
+		return finalError(apiconv.Code(r.Code), "%s", r.Detail)
 	}
 	return err
 }

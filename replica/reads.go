@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	"time"
 
 	"farm/api"
@@ -9,21 +8,9 @@ import (
 	"farm/scheduler"
 )
 
-// isRead reports whether a call only reads.
-func isRead(c *api.Call) bool {
-	switch c.Op.(type) {
-	case *api.Call_Wait, *api.Call_Get, *api.Call_ReadVariables, *api.Call_ListNamespaces, *api.Call_GetNamespace, *api.Call_GetHistory, *api.Call_GetJob, *api.Call_ListJobs, *api.Call_Status:
-		return true
-	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts, *api.Call_ListChanges:
-		return true
-	}
-	o := apiconv.OperationOf(c)
-	return o != nil && o.Command == nil
-}
-
-// answerRead carries out a read on this node's state. The caller has made sure that the state
+// Read carries out a read on this node's state. The caller has made sure that the state
 // is as new as the client requires.
-func (n *service) answerRead(c *call) {
+func (n *service) Read(c *call) {
 	switch op := c.Op.(type) {
 	case *api.Call_Wait:
 		n.wait(c, op.Wait)
@@ -40,19 +27,19 @@ func (n *service) answerRead(c *call) {
 	case *api.Call_ListChanges:
 		n.show(c, listChanges(op.ListChanges.GetNamespace()))
 	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts:
-		n.goroutines.Go(func() { n.askIndex(c) })
+		n.life.Go(func() { n.askIndex(c) })
 	case *api.Call_ListTasks:
 		if c.limited != nil {
-			n.goroutines.Go(func() { n.listVisibleTasks(c) })
+			n.life.Go(func() { n.listVisibleTasks(c) })
 			return
 		}
 		n.show(c, apiconv.OperationOf(c.Call).Reply)
 	case *api.Call_GetJob:
 		n.getJob(c, op.GetJob)
 	case *api.Call_ListJobs:
-		n.goroutines.Go(func() { n.listJobs(c, op.ListJobs) })
+		n.life.Go(func() { n.listJobs(c, op.ListJobs) })
 	case *api.Call_Status:
-		n.goroutines.Go(func() { n.answerStatus(c) })
+		n.life.Go(func() { n.answerStatus(c) })
 	default:
 		n.show(c, apiconv.OperationOf(c.Call).Reply)
 	}
@@ -60,55 +47,24 @@ func (n *service) answerRead(c *call) {
 
 // indexTime returns the log time for a query of the index. Only the leader knows it between two entries.
 func (n *service) indexTime() int64 {
-	if !n.leads() {
+	if !n.store.leads() {
 		return 0
 	}
-	return n.farmClock.logTime()
+	return n.store.clock.logTime()
 }
 
 // askIndex answers a call from the index of tasks.
 func (n *service) askIndex(c *call) {
-	r := n.index.Answer(n.ctx, c.Call, c.limited, n.indexTime())
+	r := n.index.Answer(n.life.ctx, c.Call, c.limited, n.indexTime())
 	r.Seq = c.Seq
-	c.answer(r)
-}
-
-// answerReads answers several reads after one read barrier, which makes them linearizable.
-func (n *service) answerReads(calls []*call) {
-	ctx, cancel := context.WithTimeout(n.ctx, HoldTime)
-	defer cancel()
-	if err := n.raft.ReadBarrier(ctx); err != nil {
-		for _, c := range calls {
-			n.forward(c)
-		}
-		return
-	}
-	for _, c := range calls {
-		n.answerRead(c)
-	}
-}
-
-// answerStale answers a read from this node's state without a barrier. It adds the possible age
-// of the state to the reply.
-func (n *service) answerStale(c *call) {
-	age := time.Since(n.raft.LastContact())
-	if n.leads() {
-		age = 0
-	}
-	reply := c.reply
-	fresh := *c
-	fresh.reply = func(r *api.Reply) {
-		r.Age = int64(age)
-		reply(r)
-	}
-	n.answerRead(&fresh)
+	n.answer(c, r)
 }
 
 func (n *service) wait(c *call, q *api.Wait) {
-	done := func(t *scheduler.TaskRecord) { c.task(apiconv.Task(t)) }
+	done := func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) }
 	w := n.waiters.add(q.Id, c.stream, func(e ending) { done(e.task) })
 	known := false
-	n.fsm.View(func(s *scheduler.State) { known = s.Task(q.Id) != nil })
+	n.store.fsm.View(func(s *scheduler.State) { known = s.Task(q.Id) != nil })
 	if !known {
 		if n.waiters.remove(w) {
 			c.fail(api.Code_NOT_FOUND, "there is no task %s", q.Id)
@@ -128,9 +84,9 @@ func (n *service) getJob(c *call, q *api.GetJob) {
 		n.show(c, apiconv.ShowJob(q.Id))
 		return
 	}
-	w := n.waiters.add(jobKey(q.Id), c.stream, func(e ending) { c.job(apiconv.Job(e.job)) })
+	w := n.waiters.add(jobKey(q.Id), c.stream, func(e ending) { n.answerJob(c, apiconv.Job(e.job)) })
 	open := false
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		j := s.Job(q.Id)
 		open = j != nil && j.Finished == 0
 	})

@@ -26,20 +26,20 @@ func (n *service) readVariables(c *call, q *api.ReadVariables) {
 		return
 	}
 	var pinned uint64
-	if q.GetPin() && n.level() >= pinnedReads {
-		pinned = n.fsm.Pin()
+	if q.GetPin() && n.store.level() >= pinnedReads {
+		pinned = n.store.fsm.Pin()
 	}
-	out, err := &api.VariableList{}, n.ctx.Err()
-	n.fsm.ViewAt(func(now *scheduler.State, index uint64) {
+	out, err := &api.VariableList{}, n.life.ctx.Err()
+	n.store.fsm.ViewAt(func(now *scheduler.State, index uint64) {
 		s := now
 		if out.Index = index; pinned != 0 {
-			s, out.Index, out.Pinned = n.fsm.Pinned(pinned, namesOf(q)), pinned, true
+			s, out.Index, out.Pinned = n.store.fsm.Pinned(pinned, namesOf(q)), pinned, true
 		}
 		if err = checkRights(now, q.GetUnchanged(), c.By); err != nil {
 			return
 		}
 		if (s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "") && q.GetAt() != 0 {
-			s, out.Index, out.Pinned = n.fsm.Pinned(q.At, namesOf(q)), q.At, true
+			s, out.Index, out.Pinned = n.store.fsm.Pinned(q.At, namesOf(q)), q.At, true
 		}
 		if s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "" {
 			err = errChanged
@@ -51,9 +51,9 @@ func (n *service) readVariables(c *call, q *api.ReadVariables) {
 	case errors.Is(err, errChanged):
 		c.fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
 	case err != nil:
-		n.retry(c, err)
+		n.router.retry(c, err)
 	default:
-		c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Variables{Variables: out}})
+		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variables{Variables: out}})
 	}
 }
 

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -20,36 +18,23 @@ import (
 // answers.
 var ErrRecover = errors.New("the farm was not recovered")
 
-// Recover makes the node in a data folder the only member of its farm, after all other members
-// were lost for good. The node must not run. lost must name every other member, and none of
-// them may answer. Log entries that only this node had are kept. Entries that it never received
-// are lost.
-//
-// The node gets a new instance, which the lost members do not know. If they return, they cannot
-// reach the node as a member, and they stop when they ask it for the list of members.
+// Recover makes the node in a data folder the only member of its farm, as replica.Recover describes.
 func Recover(ctx context.Context, dir string, lost []string) (err error) {
-	me, err := readIdentity(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %w", ErrNoNode, err)
-	}
+	f, err := openUsed(dir)
 	if err != nil {
 		return err
 	}
-	lock, err := lockDir(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
+	defer func() { err = errors.Join(err, f.Close()) }()
 	quiet := slog.New(slog.DiscardHandler)
 	m, err := fsm.Open(fsm.MachineOptions{Dir: dir, Logger: quiet})
 	if err != nil {
 		return err
 	}
-	return errors.Join(recoverWith(ctx, m, me, dir, lost), m.Close())
+	return errors.Join(recoverWith(ctx, m, f, lost), m.Close())
 }
 
-func recoverWith(ctx context.Context, m *fsm.Machine, me identity, dir string, lost []string) error {
-	raft := filepath.Join(dir, "raft")
+func recoverWith(ctx context.Context, m *fsm.Machine, me *dataFolder, lost []string) error {
+	raft := me.raftDir()
 	members, err := consensus.Members(raft, m.Snapshots())
 	if err != nil {
 		return err
@@ -62,7 +47,7 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me identity, dir string, l
 	if err := allLost(others, lost); err != nil {
 		return err
 	}
-	keys, err := openKeyring(dir, me.ID, nil)
+	keys, err := openKeyring(me.dir, me.ID, nil)
 	if err != nil {
 		return err
 	}
@@ -71,7 +56,7 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me identity, dir string, l
 		cluster = s.Cluster()
 		keys.learn(s.Trust())
 	})
-	ask := &peers{cluster: func() string { return cluster }, handshake: keys.Handshake}
+	ask := newPeers(func() string { return cluster }, keys.Handshake)
 	defer ask.close()
 	for _, s := range others {
 		if err := isGone(ctx, s, ask); err != nil {
@@ -82,8 +67,7 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me identity, dir string, l
 		return err
 	}
 	address, api, _ := consensus.SplitAddress(members[at].Address)
-	me.Instance = randomHex(instanceSize)
-	if err := writeIdentity(identityPath(dir), me); err != nil { // comes first, because the lost members know the old instance
+	if err := me.renewInstance(); err != nil { // comes first, because the lost members know the old instance
 		return err
 	}
 	return consensus.MakeOnlyMember(consensus.Config{ID: me.ID, Dir: raft, Address: address, API: api, Instance: me.Instance, FSM: m, Snapshots: m.Snapshots()})
@@ -94,7 +78,7 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me identity, dir string, l
 func forgetLostTrust(m *fsm.Machine, keys *keyring) (err error) {
 	m.View(func(s *scheduler.State) {
 		if t := s.Trust(); t.Stage > scheduler.StageOpen {
-			err = writeChecked(keys.dir, trustFile, t.Encode())
+			err = keys.writeTrust(t)
 		}
 	})
 	return err
@@ -123,7 +107,7 @@ func allLost(others []consensus.Server, lost []string) error {
 func isGone(ctx context.Context, s consensus.Server, ask *peers) error {
 	_, address, _ := consensus.SplitAddress(s.Address)
 	info, err := ask.info(ctx, address, false)
-	p := probe{address, info, err}
+	p := probe{address: address, info: info, err: err}
 	switch {
 	case err == nil && info.Id != s.ID, p.foreign():
 		return nil // another node uses the address now

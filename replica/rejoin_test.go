@@ -89,7 +89,7 @@ func TestAllNodesMove(t *testing.T) {
 	}
 	eventually(t, "the new addresses in the configuration", func() bool {
 		for _, n := range c.nodes {
-			if !c.nodes[c.leader()].members.isConfigured(consensus.Server{ID: n.id, Address: n.raft.Address()}) {
+			if !c.nodes[c.leader()].members.isConfigured(consensus.Server{ID: n.store.id, Address: n.store.raft.Address()}) {
 				return false
 			}
 		}
@@ -130,9 +130,9 @@ func TestJoinLeadsToAnotherFarm(t *testing.T) {
 	n := startNode(t, t.TempDir())
 	dir := t.TempDir()
 	lone := startNode(t, dir)
-	id, cluster := lone.ID(), lone.cluster()
+	id, cluster := lone.ID(), lone.store.cluster()
 	stopNode(t, lone)
-	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, ErrJoin, dir, id, cluster, n.API(), n.cluster())
+	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, ErrJoin, dir, id, cluster, n.API(), n.store.cluster())
 }
 
 func copyFolder(t *testing.T, from string) string {

@@ -16,7 +16,7 @@ const maxGrantWait = time.Duration(scheduler.ReservationLease / 5)
 // reserve creates or renews a reservation, and answers when it is granted.
 func (n *service) reserve(c *call, q *api.Commit) {
 	switch {
-	case n.level() < scheduler.Reservations:
+	case n.store.level() < scheduler.Reservations:
 		c.fail(api.Code_INVALID, "reservations need feature level %d: upgrade all nodes", scheduler.Reservations)
 		return
 	case len(q.Reserve) > scheduler.MaxImports:
@@ -25,16 +25,16 @@ func (n *service) reserve(c *call, q *api.Commit) {
 	}
 	for _, name := range q.Reserve {
 		if e := checkNamespace(nil, name); e != nil {
-			c.fail(e.Code, "%s", e.Message)
+			c.failWith(e)
 			return
 		}
 	}
-	n.propose(c.request(scheduler.Reserve(q.Id, q.Reserve)), func(r scheduler.Result, err error) {
+	n.store.propose(c.request(scheduler.Reserve(q.Id, q.Reserve)), func(r scheduler.Result, err error) {
 		switch {
 		case err != nil:
-			n.retry(c, err)
+			n.router.retry(c, err)
 		case r.Code == scheduler.OK:
-			n.goroutines.Go(func() { n.awaitGrant(c, q.Id) })
+			n.life.Go(func() { n.awaitGrant(c, q.Id) })
 		case r.Code == scheduler.Duplicate:
 			c.fail(api.Code_CONFLICT, "task %s is no reservation that can be renewed: use another ID", q.Id)
 		default:
@@ -45,13 +45,13 @@ func (n *service) reserve(c *call, q *api.Commit) {
 
 // awaitGrant answers with a reservation when it no longer waits, or after maxGrantWait.
 func (n *service) awaitGrant(c *call, id string) {
-	ctx, cancel := context.WithTimeout(n.ctx, maxGrantWait)
+	ctx, cancel := context.WithTimeout(n.life.ctx, maxGrantWait)
 	defer cancel()
 	task := &api.Task{Id: id, State: scheduler.Queued.String()}
 	for waits := true; waits; {
 		var applied uint64
 		waits = false
-		n.fsm.ViewAt(func(s *scheduler.State, index uint64) {
+		n.store.fsm.ViewAt(func(s *scheduler.State, index uint64) {
 			switch t := s.Task(id); {
 			case t == nil:
 			case t.Granted():
@@ -62,7 +62,7 @@ func (n *service) awaitGrant(c *call, id string) {
 				waits, applied = true, index
 			}
 		})
-		waits = waits && n.fsm.WaitApplied(ctx, applied+1) == nil
+		waits = waits && n.store.fsm.WaitApplied(ctx, applied+1) == nil
 	}
-	c.task(task)
+	n.answerTask(c, task)
 }

@@ -1,18 +1,13 @@
 package replica
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"farm/fsm"
-	"farm/internal/clock"
 	"farm/internal/credential"
 	"farm/internal/names"
-	"farm/replica/apiconv"
 	"farm/scheduler"
 )
 
@@ -57,47 +52,5 @@ func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Res
 	if err := c.validate(h); err != nil {
 		return err
 	}
-	return fillFolder(c.Data, func() error {
-		m, err := fsm.LoadBackup(ctx, c.Data, h, snapshot)
-		if err != nil {
-			return err
-		}
-		return errors.Join(c.refound(m, h), m.Close())
-	})
-}
-
-// refound gives a loaded backup a new identity, and writes the other files of its node.
-func (c *RestoreConfig) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
-	if c.Inspect != nil {
-		m.View(c.Inspect)
-	}
-	me := newIdentity(c.ID)
-	keys, err := openKeyring(c.Data, me.ID, c.Secret)
-	if err != nil {
-		return err
-	}
-	farm := &scheduler.Refounding{Cluster: "c-" + randomHex(8), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
-		NextTime: apiconv.NextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.key}}
-	if c.Secret != nil {
-		if knowsSecret(m, c.Secret) {
-			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, ErrConfig)
-		}
-		farm.Authority, farm.Admin = new(storedAuthority(keys.founder)), c.Secret.Secret.Fingerprint()
-	}
-	if err := m.Refound(farm, unknownAddress(me.Instance)); err != nil {
-		return err
-	}
-	m.View(func(s *scheduler.State) { keys.learn(s.Trust()) })
-	return cmp.Or(keys.settle(), writeIdentity(identityPath(c.Data), me))
-}
-
-// knowsSecret reports whether a secret has belonged to the farm of a state, or to one from which
-// that farm was restored.
-func knowsSecret(m *fsm.Machine, secret *credential.Token) (known bool) {
-	m.View(func(s *scheduler.State) {
-		a := authorityOf(s.Trust())
-		first, _ := s.ValidToken(scheduler.TokenID(scheduler.FirstToken, secret.Secret.Fingerprint()))
-		known = first != nil || a != nil && slices.Contains(a.Fingerprints(), secret.Authority)
-	})
-	return known
+	return restoreInto(ctx, h, snapshot, restoration(c))
 }

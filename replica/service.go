@@ -1,7 +1,9 @@
 package replica
 
 import (
-	"golang.org/x/sync/semaphore"
+	"context"
+	"log/slog"
+	"time"
 
 	"farm/api"
 	"farm/fsm"
@@ -9,88 +11,65 @@ import (
 	"farm/scheduler"
 )
 
-// service answers clients and workers.
+// Limits of answers.
+const (
+	MaxStoredBytes    = 6 << 20 // bytes of keys and values when a client reads a whole namespace
+	MaxListed         = 1_000   // tasks in one list
+	MaxNamespacesList = 10_000  // namespaces in one list
+)
+
+// Members has what the service needs of the other nodes. *membership.Members implements it.
+type Members interface {
+	Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo
+	LeaveOpenStage(context.Context, *scheduler.Secure) error
+	AwaitSpread(ctx context.Context, all bool) (late string)
+}
+
+// service carries out the calls of clients. It implements route.CallServer.
 type service struct {
-	api.UnimplementedFarmServer
-	api.UnimplementedWorkersServer
-	api.UnimplementedPartsServer
-	*replica
-	members *members
+	store    *store
+	router   *router // gets the calls that must start again
+	values   *valueKit
+	hub      *hub
+	members  Members
+	dispatch *dispatcher
+	traces   bool // the node sends traces
+	life     *group
+	log      *slog.Logger
 
-	waiters       waiters
-	hub           *hub
-	index         *taskindex.Index
-	setQueues     setQueues
-	waitingRoom   *waitingRoom
-	forwarder     *forwarder
-	leaderStreams leaderStreams
-	dispatch      *dispatcher
-	problems      problemWatch
-	uploadWindow  *semaphore.Weighted // limits the bytes of chunks that are being committed
-	largeValues   *semaphore.Weighted // limits the bytes of large values in memory
+	waiters     waiters
+	index       *taskindex.Index
+	setQueues   setQueues
+	waitingRoom *waitingRoom
+	problems    problemWatch
 }
 
-func newService(r *replica, m *members) *service {
-	n := &service{replica: r, members: m, uploadWindow: semaphore.NewWeighted(UploadWindow), largeValues: semaphore.NewWeighted(BulkBytes)}
-	n.hub = newHub(func(id string) (live bool) {
-		n.fsm.View(func(s *scheduler.State) { live = s.IsLive(id) })
-		return live
-	})
-	n.index = taskindex.New(func(fn func(*scheduler.State)) { n.fsm.View(fn) })
-	n.waitingRoom = newWaitingRoom()
-	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
-	n.dispatch = newDispatcher(n)
-	return n
+// newService returns the service of a node. traces is true if the node sends traces.
+func newService(st *store, r *router, kit *valueKit, h *hub, m Members, d *dispatcher, traces bool, life *group, log *slog.Logger) *service {
+	return &service{store: st, router: r, values: kit, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
+		index: taskindex.New(st.fsm.View), waitingRoom: newWaitingRoom()}
 }
 
-// start starts the goroutines of the service. They end with the node's context.
+// start starts the goroutines of the service.
 func (n *service) start() {
-	n.goroutines.Go(func() { n.forwarder.run(n.ctx) })
-	n.goroutines.Go(func() { n.dispatch.run(n.ctx) })
-	n.goroutines.Go(func() { n.waitingRoom.run(n.ctx, n) })
-	n.goroutines.Go(func() { n.index.Run(n.ctx) })
-	n.goroutines.Go(func() { n.watchProblems(n.ctx) })
-	n.goroutines.Go(n.followLeadership)
-	n.goroutines.Go(func() { n.followLeader(n.ctx) })
+	n.life.run(func(ctx context.Context) { n.waitingRoom.run(ctx, n) }, n.index.Run, n.watchProblems, n.sweepWaiters)
 }
 
-// followLeadership tells the dispatcher when this node begins or ceases to lead. The first
-// leader of a new cluster also chooses the cluster's ID.
-func (n *service) followLeadership() {
-	for {
-		select {
-		case <-n.ctx.Done():
-			return
-		case c := <-n.raft.Leadership():
-			n.log.Info("the leadership has changed", "leads", c.Leader, "term", c.Term)
-			n.dispatch.setLeading(c.Leader)
-			if c.Leader && n.cluster() == "" {
-				n.propose(&scheduler.FoundCluster{Cluster: "c-" + randomHex(8)}, func(scheduler.Result, error) {})
-			}
-		}
+// sweepEvery is the time between two sweeps of the waiters.
+const sweepEvery = 2 * time.Second
+
+func (n *service) sweepWaiters(ctx context.Context) {
+	for sleep(ctx, sweepEvery) {
+		n.waiters.sweep(n.store.fsm.View)
 	}
 }
+
+// StreamEnded implements route.CallServer.
+func (n *service) StreamEnded(s *stream) { n.waiters.removeStream(s) }
 
 // applied handles the results and effects of a log entry. The apply path calls it for each
 // entry and holds the lock of the state.
 func (n *service) applied(a fsm.Applied) {
-	if a.State.Shift != n.farmClock.shift.Load() {
-		n.dispatch.calendarMoved.Store(true)
-	}
-	n.farmClock.followState(a.State)
-	n.dispatch.nextDeadline.Store(a.State.NextDeadline())
-	n.dispatch.nextSchedule.Store(a.State.NextSchedule())
-	n.dispatch.full.Store(a.State.Full() != "")
-	n.keys.learn(a.State.Trust())
-	for i, c := range a.Commands {
-		c = scheduler.WithoutToken(c)
-		if _, revoked := c.(*scheduler.RemoveToken); revoked {
-			signal(n.keys.changed)
-		}
-		if _, report := c.(*scheduler.Complete); report && a.Results[i].Code == scheduler.Stale {
-			n.refused.Add(1)
-		}
-	}
 	n.index.Applied(a.State)
 	n.hub.sendStates(a)
 	if len(a.Effects) == 0 {
@@ -105,10 +84,7 @@ func (n *service) applied(a fsm.Applied) {
 			n.waiters.ended(jobKey(e.Job.ID), ending{job: e.Job})
 		}
 	}
-	if n.waitingRoom.waiting.Load() > 0 {
+	if n.Waiting() > 0 {
 		signal(n.waitingRoom.recheck)
-	}
-	if n.leads() {
-		n.dispatch.sendEffects(a.State, a.Effects)
 	}
 }

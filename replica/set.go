@@ -12,17 +12,20 @@ import (
 	"farm/scheduler"
 )
 
+// MaxSetBytes is the largest JSON text that a client can assign to a variable.
+const MaxSetBytes = 64 << 20
+
 // planSet plans to set a variable. It reserves memory for all large values at once, so that
 // several requests cannot wait for each other.
 func (x *change) planSet() (*scheduler.Submit, error) {
-	n := x.c.node
+	n := x.n
 	text, err := givenText(x.q)
 	if err != nil {
 		return nil, err
 	}
 	var list, holders itemList
 	now := content{items: namespace.Items{}}
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		now.version = versionOf(s, x.q.Namespace)
 		list, _ = variableItems(s, x.q.Namespace, x.q.Key)
 		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {
@@ -30,21 +33,21 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 		}
 		list = append(list, declarations(s, x.q.Namespace)...)
 	})
-	release, err := n.reserveMemory(list.chunkedBytes() + itemList{text}.chunkedBytes())
+	release, err := n.values.reserveMemory(list.chunkedBytes() + itemList{text}.chunkedBytes())
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	if text.Value, err = n.loadItem(text); err != nil {
+	if text.Value, err = n.values.loadItem(text); err != nil {
 		return nil, x.refuse(fmt.Errorf("the JSON text was not sent, or has expired: %w", err))
 	}
 	for _, it := range list {
-		if now.items[it.Key], err = n.loadItem(it); err != nil {
+		if now.items[it.Key], err = n.values.loadItem(it); err != nil {
 			return nil, err
 		}
 	}
 	for _, it := range holders {
-		if now.items[it.Key], err = n.loadHead(it); err != nil {
+		if now.items[it.Key], err = n.values.loadHead(it); err != nil {
 			return nil, err
 		}
 	}
@@ -59,9 +62,9 @@ func givenText(q *api.SetKey) (scheduler.Item, error) {
 	m, err := transfer.DecodeManifest(q.Parts)
 	switch {
 	case err != nil:
-		return scheduler.Item{}, &transfer.RefusedError{Err: apiError(api.Code_INVALID, "%v", err)}
+		return scheduler.Item{}, finalError(api.Code_INVALID, "%v", err)
 	case m.Size > MaxSetBytes:
-		return scheduler.Item{}, &transfer.RefusedError{Err: apiError(api.Code_LIMIT, "the JSON text has %d bytes, the limit is %d", m.Size, MaxSetBytes)}
+		return scheduler.Item{}, finalError(api.Code_LIMIT, "the JSON text has %d bytes, the limit is %d", m.Size, MaxSetBytes)
 	}
 	return scheduler.Item{Manifest: m}, nil
 }
@@ -98,7 +101,7 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 		now.version++
 		d.Apply(now.items)
 	}
-	return x.c.node.patchTask(x.q.Namespace, &delta)
+	return x.n.patchTask(x.q.Namespace, &delta)
 }
 
 // planByWorker returns a task with which a worker sets the variable, because a method of its type
@@ -120,13 +123,4 @@ func versionOf(s *scheduler.State, ns string) uint64 {
 		return sp.Version
 	}
 	return 0
-}
-
-func deltaOf(d namespace.Delta) scheduler.Delta {
-	c := scheduler.Delta{Delete: d.Delete}
-	for k, v := range d.Put {
-		c.Put = append(c.Put, scheduler.Item{Key: k, Value: v})
-	}
-	c.Sort()
-	return c
 }

@@ -40,8 +40,8 @@ func (qs *setQueues) join(x *change, open bool) bool {
 	}
 	qs.queues[x.q.Namespace] = append(waiting, x)
 	if !busy {
-		n := x.c.node
-		n.goroutines.Go(func() { qs.run(n, x.q.Namespace) })
+		n := x.n
+		n.life.Go(func() { qs.run(n, x.q.Namespace) })
 	}
 	return true
 }
@@ -69,7 +69,7 @@ func (qs *setQueues) run(n *service, ns string) {
 func (n *service) setTogether(ns string, list []*change) {
 	now := content{items: namespace.Items{}}
 	alone := map[string]bool{} // variables whose change needs large values or functions
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		now.version = versionOf(s, ns)
 		needed := declarations(s, ns)
 		large := needed.chunkedBytes() > 0
@@ -85,7 +85,7 @@ func (n *service) setTogether(ns string, list []*change) {
 	ended := make(chan struct{}, len(list))
 	for _, x := range list {
 		if alone[x.q.Key] {
-			n.goroutines.Go(func() { x.submit(x.plan()) })
+			n.life.Go(func() { x.submit(x.plan()) })
 			ended <- struct{}{}
 			continue
 		}
@@ -101,7 +101,7 @@ func (n *service) setTogether(ns string, list []*change) {
 		case <-ended:
 		case <-timeout:
 			return
-		case <-n.ctx.Done():
+		case <-n.life.ctx.Done():
 			return
 		}
 	}

@@ -34,27 +34,27 @@ func (n *members) outdatedError(running string) error {
 		running = " and runs at " + running
 	}
 	return fmt.Errorf("%w: node %s has started from another copy of %s since this one was made%s. Delete this folder; to add this machine to the farm, start it with an empty data folder and --join",
-		ErrOutdated, n.id, n.cfg.Data, running)
+		ErrOutdated, n.store.id, n.folder.dir, running)
 }
 
 // checkOutdated asks the nodes of Config.Join whether the data folder is an outdated copy,
 // before this node votes. It does not detect all copies, because some nodes may not answer or
 // be behind. recordStart detects the rest.
 func (n *members) checkOutdated(ctx context.Context) error {
-	known := max(n.starts.Recorded.Number, n.starts.Pending.Number)
+	known := max(n.folder.Starts.Recorded.Number, n.folder.Starts.Pending.Number)
 	if known == 0 {
 		return nil
 	}
 	old, running := false, ""
-	for _, p := range n.probeWith(ctx, n.cfg.Join, &api.InfoRequest{Node: n.id, Instance: n.instance}) {
+	for _, p := range n.peers.probeWith(ctx, n.cfg.Join, &api.InfoRequest{Node: n.store.id, Instance: n.store.instance}) {
 		if p.err != nil {
 			continue
 		}
-		if p.info.Id == n.id && p.info.Instance == n.instance {
+		if p.info.Id == n.store.id && p.info.Instance == n.store.instance {
 			running = p.address
 		}
 		is := readStart(p.info.Newest)
-		old = old || is.Number > known || is.Number == known && is != n.starts.Recorded && is != n.starts.Pending
+		old = old || is.Number > known || is.Number == known && is != n.folder.Starts.Recorded && is != n.folder.Starts.Pending
 	}
 	if old {
 		return n.outdatedError(running)
@@ -70,9 +70,9 @@ func (n *members) recordStart(ctx context.Context) error {
 	if done || errors.Is(err, ErrOutdated) {
 		return err
 	}
-	n.goroutines.Go(func() {
-		for sleep(n.ctx, contactEvery) {
-			done, err := n.tryRecordStart(n.ctx)
+	n.life.Go(func() {
+		for sleep(n.life.ctx, contactEvery) {
+			done, err := n.tryRecordStart(n.life.ctx)
 			if errors.Is(err, ErrOutdated) {
 				n.stopRefused(err)
 				return
@@ -92,40 +92,31 @@ func (n *members) recordStart(ctx context.Context) error {
 // before it asks the leader. If the node dies in between, the next start finds this one in the
 // folder and records it first.
 func (n *members) tryRecordStart(ctx context.Context) (done bool, err error) {
-	if n.level() < scheduler.NodeStarts {
+	if n.store.level() < scheduler.NodeStarts {
 		return false, nil
 	}
 	for again := true; again; {
-		again = n.starts.Pending != (scheduler.Start{})
+		again = n.folder.Starts.Pending != (scheduler.Start{})
 		if !again {
-			n.starts.Pending = scheduler.Start{Number: n.starts.Recorded.Number + 1, Mark: randomHex(startMark)}
-			if err := n.writeStarts(); err != nil {
+			if err := n.folder.beginStart(); err != nil {
 				return false, err
 			}
 		}
 		if done, err := n.askToRecordStart(ctx); !done {
 			return false, err
 		}
-		n.starts = starts{Recorded: n.starts.Pending}
-		if err := n.writeStarts(); err != nil {
+		if err := n.folder.confirmStart(); err != nil {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-// startMark is the size of the random part of a start, in bytes.
-const startMark = 8
-
-func (n *members) writeStarts() error {
-	return writeIdentity(identityPath(n.cfg.Data), identity{identityFormat, n.id, n.instance, &n.starts})
-}
-
 // askToRecordStart asks the leader to record the pending start.
 func (n *members) askToRecordStart(ctx context.Context) (done bool, err error) {
-	q := &api.JoinRequest{Id: n.id, Address: n.raft.Address(), Cluster: n.cluster(), Level: scheduler.NewestLevel, Last: startView(n.starts.Recorded), Start: startView(n.starts.Pending)}
+	q := &api.JoinRequest{Id: n.store.id, Address: n.store.raft.Address(), Cluster: n.store.cluster(), Level: scheduler.NewestLevel, Last: startView(n.folder.Starts.Recorded), Start: startView(n.folder.Starts.Pending)}
 	var r *api.JoinReply
-	if addr := n.leaderAPI(); n.leads() {
+	if addr := n.store.leaderAPI(); n.store.leads() {
 		r, err = n.recordMemberStart(ctx, q)
 	} else if addr == "" {
 		return false, errNoLeader
@@ -149,11 +140,11 @@ func (n *members) askToRecordStart(ctx context.Context) (done bool, err error) {
 
 // recordMemberStart records the start of a member in the state. Only the leader calls it.
 func (n *members) recordMemberStart(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	if n.level() < scheduler.NodeStarts {
-		return &api.JoinReply{Cluster: n.cluster()}, nil
+	if n.store.level() < scheduler.NodeStarts {
+		return &api.JoinReply{Cluster: n.store.cluster()}, nil
 	}
 	_, _, instance := consensus.SplitAddress(q.Address)
-	r, err := n.proposeWait(ctx, &scheduler.NodeStarted{Node: q.Id, Instance: instance, Last: readStart(q.Last), New: readStart(q.Start)})
+	r, err := n.store.proposeWait(ctx, &scheduler.NodeStarted{Node: q.Id, Instance: instance, Last: readStart(q.Last), New: readStart(q.Start)})
 	switch {
 	case err != nil:
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
@@ -163,5 +154,5 @@ func (n *members) recordMemberStart(ctx context.Context, q *api.JoinRequest) (*a
 	case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
 		return refuseMember(api.Code_INVALID, "%s", r.Detail)
 	}
-	return &api.JoinReply{Cluster: n.cluster(), Started: true}, nil
+	return &api.JoinReply{Cluster: n.store.cluster(), Started: true}, nil
 }

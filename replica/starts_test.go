@@ -31,13 +31,12 @@ func TestDeathBetweenTheRecordsOfAStart(t *testing.T) {
 	c := startCluster(t)
 	for range 2 {
 		c.stop(2)
-		dir := c.cfg[2].Data
-		me, err := readIdentity(dir)
-		if err != nil || me.Starts == nil || me.Starts.Recorded.Number == 0 {
+		me, err := openUsed(c.cfg[2].Data)
+		if err != nil || me.Starts.Recorded.Number == 0 {
 			t.Fatalf("%+v, %v", me, err)
 		}
-		me.Starts = &starts{Recorded: scheduler.Start{Number: me.Starts.Recorded.Number - 1, Mark: "earlier"}, Pending: me.Starts.Recorded}
-		if err := writeIdentity(identityPath(dir), me); err != nil {
+		me.Starts = starts{Recorded: scheduler.Start{Number: me.Starts.Recorded.Number - 1, Mark: "earlier"}, Pending: me.Starts.Recorded}
+		if err := errors.Join(me.save(), me.Close()); err != nil {
 			t.Fatal(err)
 		}
 		c.start(2)
@@ -51,13 +50,13 @@ func TestOutdatedCopyDoesNotVote(t *testing.T) {
 	c.stop(2)
 	n := newNode(c.cfg[2])
 	defer stopNode(t, n)
-	if err := n.openData(n.service.applied); err != nil {
+	if err := n.openData(); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.members.checkOutdated(t.Context()); err != nil {
 		t.Errorf("the newest folder: %v", err)
 	}
-	n.starts.Recorded.Mark = "another"
+	n.folder.Starts.Recorded.Mark = "another"
 	if err := n.members.checkOutdated(t.Context()); !errors.Is(err, ErrOutdated) {
 		t.Errorf("another copy: %v", err)
 	}

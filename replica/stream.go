@@ -6,12 +6,13 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
 )
+
+// MaxCallsPerStream is the number of unanswered calls that the stream of a client can have.
+const MaxCallsPerStream = 16_384
 
 // stream is the Do stream of one client. It collects replies to send several in one message.
 type stream struct {
@@ -25,6 +26,7 @@ type stream struct {
 	handling    atomic.Bool   // the node handles calls of the stream, and reads no further ones
 }
 
+// newStream returns an open stream.
 func newStream() *stream {
 	return &stream{hasReplies: make(chan struct{}, 1), acknowledge: make(chan struct{}, 1)}
 }
@@ -64,9 +66,6 @@ func (s *stream) isClosed() bool {
 	defer s.mu.Unlock()
 	return s.closed
 }
-
-// batchBytes is the approximate size of a message with several replies or calls.
-const batchBytes = 1 << 20
 
 // write sends the queued replies until ctx ends or a send fails.
 func (s *stream) write(ctx context.Context, send func(*api.Replies) error) error {
@@ -110,91 +109,10 @@ func orTooLarge(r *api.Reply) *api.Reply {
 	return &api.Reply{Seq: r.Seq, Error: &api.Error{Code: api.Code_LIMIT, Message: fmt.Sprintf("the answer has %d bytes, the limit is %d", n, maxReply)}}
 }
 
-// batchLength returns the number of messages that fit into a batch of about batchBytes.
-func batchLength[M proto.Message](list []M) int {
-	size := 0
-	for i, m := range list {
-		if size += proto.Size(m); size > batchBytes && i > 0 {
-			return i
-		}
-	}
-	return len(list)
-}
-
-// Do implements api.FarmServer. It answers the calls of a stream.
-func (n *service) Do(g api.Farm_DoServer) error {
-	s := newStream()
-	ctx, cancel := context.WithCancel(g.Context())
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer n.waiters.removeStream(s)
-	defer s.close()
-	defer cancel()
-	wg.Go(func() {
-		if s.write(ctx, g.Send) != nil {
-			cancel()
-		}
-	})
-	wg.Go(func() { whileReceiving(ctx, s.acknowledgeBytes) })
-	received := make(chan struct{})
-	go func() { n.receive(g, s); close(received) }() // ends with the stream, at the latest when Do returns
-	select {
-	case <-received:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-n.ctx.Done():
-		return status.Error(codes.Unavailable, "the node is stopping")
-	}
-}
-
-// receive handles calls until the client disconnects or closes its side.
-func (n *service) receive(g api.Farm_DoServer, s *stream) {
-	reply := s.reply // one closure for all calls
-	for {
-		m, err := g.Recv()
-		if err != nil {
-			return
-		}
-		who, err := n.callerOf(g.Context()) // the farm can be secured while the stream is open
-		if err != nil {
-			return // the client learns the reason on its next connection
-		}
-		calls := make([]*call, 0, len(m.Calls))
-		ok := s.countCalls(len(m.Calls))
-		for i, x := range m.Calls {
-			x.By = who.onBehalf(x.Forwarded, x.By)
-			c := &call{Call: x, node: n, stream: s, reply: reply}
-			if i >= ok {
-				c.fail(api.Code_LIMIT, "%d calls of this stream are not answered yet, which is the limit", MaxCallsPerStream)
-				continue
-			}
-			calls = append(calls, c)
-		}
-		s.handling.Store(true)
-		n.handle(calls)
-		s.handling.Store(false)
-	}
-}
-
-// One implements api.FarmServer. It answers a single call.
-func (n *service) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
-	who, err := n.callerOf(ctx)
-	if err != nil {
-		return nil, err
-	}
-	x.By = who.onBehalf(x.Forwarded, x.By)
-	s := newStream()
-	defer n.waiters.removeStream(s)
-	defer s.close()
-	answer := make(chan *api.Reply, 1)
-	n.handle([]*call{{Call: x, node: n, stream: s, reply: func(r *api.Reply) { answer <- r }}})
-	select {
-	case r := <-answer:
-		return r, nil
-	case <-ctx.Done():
-		return nil, status.FromContextError(ctx.Err()).Err()
-	case <-n.ctx.Done():
-		return nil, status.Error(codes.Unavailable, "the node is stopping")
+// acknowledgeBytes requests an empty message, which tells the client that its bytes arrive. A node
+// that hangs in a call sends none, so that the client leaves it.
+func (s *stream) acknowledgeBytes() {
+	if !s.handling.Load() {
+		signal(s.acknowledge)
 	}
 }

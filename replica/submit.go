@@ -2,6 +2,7 @@ package replica
 
 import (
 	"farm/api"
+	"farm/internal/traceparent"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -19,20 +20,20 @@ func (n *service) submit(c *call, s *api.Submit) {
 		}
 	}
 	if s.Job != "" {
-		n.fsm.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })
+		n.store.fsm.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })
 	}
-	n.addWritingCalls(cmd)
+	n.values.addWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
 	if s.Wait {
-		n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { c.task(apiconv.Task(t)) })
+		n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })
 		return
 	}
-	n.propose(c.request(cmd), func(r scheduler.Result, err error) {
+	n.store.propose(c.request(cmd), func(r scheduler.Result, err error) {
 		switch {
 		case err != nil:
-			n.retry(c, err)
+			n.router.retry(c, err)
 		case r.Code == scheduler.OK:
-			c.task(&api.Task{Id: s.Id, Namespace: s.Namespace, Job: s.Job, State: scheduler.Queued.String(), Order: r.Order})
+			n.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, Job: s.Job, State: scheduler.Queued.String(), Order: r.Order})
 		case r.Code == scheduler.Duplicate && r.Detail != "":
 			n.show(c, apiconv.ShowKeyHolder(r.Detail))
 		case r.Code == scheduler.Duplicate:
@@ -50,7 +51,7 @@ func (n *service) submit(c *call, s *api.Submit) {
 // submitAndWait submits a task and passes it to then when it has finished.
 func (n *service) submitAndWait(c *call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
 	w := n.waiters.add(cmd.ID, c.stream, func(e ending) { then(e.task) })
-	n.propose(c.request(cmd), func(r scheduler.Result, err error) {
+	n.store.propose(c.request(cmd), func(r scheduler.Result, err error) {
 		switch {
 		case r.Code == scheduler.OK && err == nil:
 			return // the waiter will call then
@@ -62,11 +63,11 @@ func (n *service) submitAndWait(c *call, cmd *scheduler.Submit, then func(*sched
 			n.thenIfFinished(cmd.ID, w, then)
 		case !n.waiters.remove(w):
 		case err != nil:
-			n.retry(c, err)
+			n.router.retry(c, err)
 		case r.Code == scheduler.Duplicate: // another task holds the unique key
 			n.wait(c, &api.Wait{Id: r.Detail})
 		case r.Code == scheduler.Missing:
-			n.forward(c) // the task's chunks have expired: start again
+			n.router.forward(c) // the task's chunks have expired: start again
 		default:
 			n.refusedSubmit(c, r)
 		}
@@ -75,7 +76,7 @@ func (n *service) submitAndWait(c *call, cmd *scheduler.Submit, then func(*sched
 
 // otherWork returns an error message if the task with the command's ID does different work.
 func (n *service) otherWork(cmd *scheduler.Submit) (message string) {
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		if t := s.Task(cmd.ID); t != nil {
 			message = apiconv.OtherTask(t, cmd)
 		}
@@ -93,10 +94,17 @@ func (n *service) thenIfFinished(id string, w *waiter, then func(*scheduler.Task
 
 // finishedTask returns a task if it exists and has finished, and nil otherwise.
 func (n *service) finishedTask(id string) (t *scheduler.TaskRecord) {
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		if x := s.Task(id); x != nil && x.State.Final() {
 			t = x
 		}
 	})
 	return t
+}
+
+// traceSubmit lets a task continue the trace of its client. A malformed trace is ignored.
+func (n *service) traceSubmit(c *scheduler.Submit, header string) {
+	if n.traces && traceparent.Parse(header).IsValid() {
+		n.store.fsm.View(func(s *scheduler.State) { s.SetTrace(c, header) })
+	}
 }

@@ -28,12 +28,12 @@ func (n *service) getVariable(c *call, q *api.GetKey) {
 	}
 	var list itemList
 	var version uint64
-	n.fsm.View(func(s *scheduler.State) { list, version = variableItems(s, q.Namespace, q.Key) })
+	n.store.fsm.View(func(s *scheduler.State) { list, version = variableItems(s, q.Namespace, q.Key) })
 	if list.chunkedBytes() == 0 {
 		n.sendJSON(c, q, list, version)
 		return
 	}
-	n.goroutines.Go(func() { n.sendJSON(c, q, list, version) })
+	n.life.Go(func() { n.sendJSON(c, q, list, version) })
 }
 
 // encodedVariable returns an encoded variable. The client fetches the chunks of a large value itself.
@@ -89,9 +89,9 @@ func jsonMethods(s *scheduler.State, ns string) (names []string) {
 
 // sendJSON answers with the value as JSON.
 func (n *service) sendJSON(c *call, q *api.GetKey, list itemList, version uint64) {
-	items, release, err := n.loadItems(list)
+	items, release, err := n.values.loadItems(list)
 	if errors.Is(err, errChanged) {
-		items, release, err = n.findAndLoad(func(s *scheduler.State) itemList {
+		items, release, err = n.values.findAndLoad(func(s *scheduler.State) itemList {
 			list, version = variableItems(s, q.Namespace, q.Key)
 			return list
 		})
@@ -103,10 +103,10 @@ func (n *service) sendJSON(c *call, q *api.GetKey, list itemList, version uint64
 	defer release()
 	j, typ, err := namespace.GetJSONWithin(items, q.Key, maxAnswer)
 	if err != nil {
-		c.namespaceError(q.Namespace, q.Key, err)
+		c.failWith(namespaceError(q.Namespace, q.Key, err))
 		return
 	}
-	c.answer(&api.Reply{Seq: c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Json: j, Type: typ, Version: version}}})
+	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Json: j, Type: typ, Version: version}}})
 }
 
 // variableItems returns the items that are needed to read a variable: its own item and, if it

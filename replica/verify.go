@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
-	"path/filepath"
 
 	"github.com/hashicorp/raft"
 
@@ -18,9 +16,6 @@ import (
 
 // ErrReplay means that replaying the log leads to a different state.
 var ErrReplay = errors.New("replaying the log leads to a different state")
-
-// ErrNoNode means that no node has used the folder.
-var ErrNoNode = errors.New("this is not the data folder of a node")
 
 // Verified is the result of Verify.
 type Verified struct {
@@ -35,22 +30,13 @@ type Verified struct {
 // replayBatch is the number of log entries that are applied at a time.
 const replayBatch = 64
 
-// Verify checks the data folder of a node that is not running. It opens everything that Start
-// opens, and returns an error for every folder that Start would refuse. It also reads every
-// record of the state and every entry of the log. If the log still has its first entry, Verify
-// replays it and compares the states. The error can be ErrNoNode, ErrReplay, ErrDataInUse,
-// ErrNewerFormat, fsm.ErrCorrupt, consensus.ErrCorrupt, or the error of ctx.
+// Verify checks the data folder of a node that is not running, as replica.Verify describes.
 func Verify(ctx context.Context, dir string) (v *Verified, err error) {
-	if _, err := readIdentity(dir); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %w", ErrNoNode, err)
-	} else if err != nil {
-		return nil, err
-	}
-	lock, err := lockDir(dir)
+	f, err := openUsed(dir)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
+	defer func() { err = errors.Join(err, f.Close()) }()
 	if _, _, err := readKeys(dir); err != nil {
 		return nil, err
 	}
@@ -77,7 +63,7 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, again.Close()) }()
-	err = v.read(ctx, filepath.Join(dir, "raft"), m.Snapshots(), again)
+	err = v.read(ctx, f.raftDir(), m.Snapshots(), again)
 	if chained, _ := m.Chain(); errors.Is(err, consensus.ErrNoLog) && (v.Applied == 0 || chained == 0 && wasRestored(m)) {
 		return v, nil // the node died during its first start, or has not started since a restore
 	}

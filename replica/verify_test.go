@@ -78,7 +78,7 @@ func TestVerifyLeavesARunningNodeAlone(t *testing.T) {
 
 func TestLateReportsAreCounted(t *testing.T) {
 	n := startNode(t, t.TempDir())
-	info := func() uint64 { return n.service.statusFor(testContext(t), false, false).Nodes[0].Refused }
+	info := func() uint64 { return n.members.Nodes(testContext(t), false, false)[0].Refused }
 	if info() != 0 {
 		t.Fatal("refused before anything ran")
 	}

@@ -39,13 +39,6 @@ func placeOf(s *api.Submit) place {
 	return place{cmp.Or(s.Queue, scheduler.DefaultQueue), s.Namespace}
 }
 
-// roomWait describes the wait of a submission for room.
-type roomWait struct {
-	since, until time.Time
-	why          string      // message of the scheduler that refused the submission
-	timer        *time.Timer // fires at until; nil until the submission enters the room
-}
-
 // newRoomWait returns the wait of a submission that arrives now.
 func newRoomWait(s *api.Submit) *roomWait {
 	now := time.Now()
@@ -175,9 +168,9 @@ func (r *waitingRoom) run(ctx context.Context, n *service) {
 		case <-r.recheck:
 		}
 		free := func(place) int { return scheduler.MaxLive } // a follower forwards all of them to the leader
-		if n.leads() {
+		if n.store.leads() {
 			free = func(p place) (left int) {
-				n.fsm.View(func(s *scheduler.State) { left = s.Room(p.queue, p.namespace) })
+				n.store.fsm.View(func(s *scheduler.State) { left = s.Room(p.queue, p.namespace) })
 				return left
 			}
 		}
@@ -187,7 +180,7 @@ func (r *waitingRoom) run(ctx context.Context, n *service) {
 			c.fail(api.Code_TIMEOUT, "%s", c.roomWait.why)
 		}
 		if len(ready) > 0 {
-			n.handle(ready)
+			n.router.handle(ready)
 		}
 		r.releasing.Unlock()
 	}
@@ -209,11 +202,14 @@ func (n *service) refusedSubmit(c *call, r scheduler.Result) {
 func (n *service) cancelTask(c *call, id string) {
 	x := &cancellation{id: id, limited: c.limited}
 	n.waitingRoom.beginCancel(x)
-	n.propose(c.request(&scheduler.Cancel{ID: id}), func(r scheduler.Result, err error) {
+	n.store.propose(c.request(&scheduler.Cancel{ID: id}), func(r scheduler.Result, err error) {
 		if withdrew := n.waitingRoom.endCancel(x); withdrew && err == nil && r.Code == scheduler.NotFound {
-			c.task(&api.Task{Id: id, State: scheduler.Cancelled.String()})
+			n.answerTask(c, &api.Task{Id: id, State: scheduler.Cancelled.String()})
 			return
 		}
 		n.answerOperation(c, apiconv.OperationOf(c.Call), r, err)
 	})
 }
+
+// Waiting returns the number of submissions that wait for room.
+func (n *service) Waiting() int64 { return n.waitingRoom.waiting.Load() }

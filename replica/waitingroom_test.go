@@ -12,7 +12,7 @@ import (
 // A cancellation ends a submission that may wait for room, wherever the submission is at that moment.
 func TestCancelWhileWaitingForRoom(t *testing.T) {
 	n := startNode(t, t.TempDir())
-	eventually(t, "the newest level", func() bool { return n.level() == scheduler.NewestLevel })
+	eventually(t, "the newest level", func() bool { return n.store.level() == scheduler.NewestLevel })
 	submit := func(id string) *api.Call {
 		return &api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: id, Namespace: "full", Needs: []string{"absent"},
 			Work: &api.Work{Source: "1"}, RoomWait: int64(time.Hour)}}}
@@ -23,9 +23,9 @@ func TestCancelWhileWaitingForRoom(t *testing.T) {
 		var calls []*call
 		for _, x := range message {
 			reply := make(chan *api.Reply, 1)
-			calls, replies = append(calls, &call{Call: x, node: n.service, reply: func(r *api.Reply) { reply <- r }}), append(replies, reply)
+			calls, replies = append(calls, &call{Call: x, reply: func(r *api.Reply) { reply <- r }}), append(replies, reply)
 		}
-		n.service.handle(calls)
+		n.router.handle(calls)
 		return replies
 	}
 	expect := func(t *testing.T, reply chan *api.Reply, want string) {
@@ -41,10 +41,10 @@ func TestCancelWhileWaitingForRoom(t *testing.T) {
 	}
 	waiting := func(t *testing.T, count int64) {
 		t.Helper()
-		eventually(t, "waiting submissions", func() bool { return n.service.waitingRoom.waiting.Load() == count })
+		eventually(t, "waiting submissions", func() bool { return n.service.Waiting() == count })
 	}
 	live := func(id string) (live bool) {
-		n.fsm.View(func(s *scheduler.State) { live = s.IsLive(id) })
+		n.store.fsm.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	}
 	batch := make([]*api.Call, 1000)

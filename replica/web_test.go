@@ -115,30 +115,13 @@ func TestHTTPOfLoadingNodeWithOwnCertificate(t *testing.T) {
 	}
 	n := newNode(cfg)
 	defer stopNode(t, n)
-	if err := n.openData(n.service.applied); err != nil {
+	if err := n.openData(); err != nil {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/metrics": 503, "/": 503} {
 		if got := httpStatus(t, "https://"+n.HTTP()+path, "", own); got != want {
 			t.Errorf("%s: %d, want %d", path, got, want)
 		}
-	}
-
-	source := &webCertificate{replica: n.replica}
-	later := func() *x509.Certificate {
-		source.renewed = source.renewed.Add(-webCertificateAge)
-		c, err := source.get(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return c.Leaf
-	}
-	first := later()
-	if os.Remove(cfg.HTTP.KeyFile); !later().Equal(first) {
-		t.Error("a missing file has changed the certificate")
-	}
-	if writeCertificate(t, cfg.HTTP); later().Equal(first) {
-		t.Error("new files have not changed the certificate")
 	}
 }
 

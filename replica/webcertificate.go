@@ -3,7 +3,7 @@ package replica
 import (
 	"cmp"
 	"crypto/tls"
-	"net"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -17,12 +17,22 @@ const webCertificateAge = time.Minute
 // webCertificate provides the certificate of the HTTP listener. Unlike the certificate of the API,
 // it contains host names, because standard clients need them.
 type webCertificate struct {
-	*replica
+	keys              *keyring
+	certFile, keyFile string // replace the certificate from the authority; can be empty
+	hosts             []string
+	log               *slog.Logger
 
 	mu         sync.Mutex
 	current    *tls.Certificate
 	renewed    time.Time
 	generation uint64 // of the authority at that time
+}
+
+// WebCertificate returns the function for tls.Config.GetCertificate of the HTTP listener. hosts are the
+// names of this machine. If the files are given, they replace the certificate from the authority.
+func (k *keyring) WebCertificate(certFile, keyFile string, hosts []string, log *slog.Logger) func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	hosts = append([]string{"farm", "localhost", "127.0.0.1", "::1"}, hosts...)
+	return (&webCertificate{keys: k, certFile: certFile, keyFile: keyFile, hosts: hosts, log: log}).get
 }
 
 func (c *webCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -45,14 +55,8 @@ func (c *webCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 }
 
 func (c *webCertificate) renew(authority *credential.Authority) (*tls.Certificate, error) {
-	if own := c.cfg.HTTP; own.CertFile != "" {
-		return credential.ReadKeyPair(own.CertFile, own.KeyFile)
+	if c.certFile != "" {
+		return credential.ReadKeyPair(c.certFile, c.keyFile)
 	}
-	hosts := []string{"farm", "localhost", "127.0.0.1", "::1"}
-	for _, addr := range []string{c.cfg.HTTP.Address, c.cfg.Listen, c.cfg.Advertise} {
-		if host, _, _ := net.SplitHostPort(addr); !allAddresses(host) {
-			hosts = append(hosts, host)
-		}
-	}
-	return authority.Issue(c.id, c.keys.secret, time.Unix(0, clock.Now()), hosts...)
+	return authority.Issue(c.keys.node, c.keys.secret, time.Unix(0, clock.Now()), c.hosts...)
 }

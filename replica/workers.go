@@ -3,7 +3,6 @@ package replica
 import (
 	"farm/api"
 	"farm/replica/apiconv"
-	"farm/replica/leases"
 	"farm/scheduler"
 )
 
@@ -16,12 +15,4 @@ func (n *service) showWorker(id string) apiconv.View {
 		}
 		return &api.Reply{Result: &api.Reply_Worker{Worker: workerView(w, n.dispatch.attached()[id])}}
 	}
-}
-
-func workerView(w *scheduler.Worker, a leases.Connection) *api.WorkerInfo {
-	v := apiconv.Worker(w, a.Up, a.Isolation)
-	if x, ok := a.Link.(*session); ok {
-		v.By = x.token
-	}
-	return v
 }

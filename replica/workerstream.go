@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"farm/api"
 	"farm/internal/failpoint"
 	"farm/internal/names"
+	"farm/internal/slowlink"
 	"farm/internal/validate"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
@@ -25,32 +25,23 @@ import (
 // helloTimeout is the longest wait for the first message of a worker.
 const helloTimeout = 5 * time.Second
 
-// Attach implements api.WorkersServer. It serves the stream of one worker, from its Hello to
-// its end. Only the leader accepts workers.
-func (n *service) Attach(g api.Workers_AttachServer) error {
-	if !n.leads() {
-		addr := n.leaderAPI()
-		g.SetTrailer(metadata.Pairs(api.LeaderKey, addr))
-		return status.Errorf(codes.FailedPrecondition, "node %s is not the leader; the leader is at %s", n.id, addr)
-	}
+// Attach serves the stream of one worker, from its Hello to its end. This node leads, or led a
+// moment ago.
+func (d *dispatcher) Attach(g api.Workers_AttachServer) error {
 	ctx, cancel := context.WithCancelCause(g.Context())
 	defer cancel(nil)
 	hello, err := receiveHello(ctx, g)
 	if err != nil {
 		return err
 	}
-	who, err := n.callerOf(ctx)
+	token, err := d.guard.workerToken(ctx)
 	if err != nil {
 		return err
 	}
-	token := who.by
-	if who.node { // a node may run everything
-		token = ""
-	}
-	if err := n.admitWorker(ctx, hello, token); err != nil {
+	if err := d.admitWorker(ctx, hello, token); err != nil {
 		return err
 	}
-	x, err := n.dispatch.openSession(hello, token, cancel)
+	x, err := d.openSession(hello, token, cancel)
 	if err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
@@ -58,7 +49,7 @@ func (n *service) Attach(g api.Workers_AttachServer) error {
 	received := make(chan error, 1)
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
-	n.dispatch.streamBroke(x)
+	d.streamBroke(x)
 	if cause := context.Cause(ctx); cause != nil && g.Context().Err() == nil {
 		return status.Error(codes.FailedPrecondition, cause.Error())
 	}
@@ -97,19 +88,17 @@ func receiveHello(ctx context.Context, g api.Workers_AttachServer) (*api.Hello, 
 
 // admitWorker adds the worker to the state. If the leader still has a session with an older
 // incarnation of the worker, admitWorker first reports that incarnation as lost.
-func (n *service) admitWorker(ctx context.Context, h *api.Hello, token string) error {
+func (d *dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
 	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}
-	var denied error
-	n.fsm.View(func(s *scheduler.State) { denied = deniedError(s.Permits(token, up)) })
-	if denied != nil { // it must not end the session of another worker
+	if denied := d.guard.checkWorker(token, up); denied != nil { // it must not end the session of another worker
 		return denied
 	}
-	if c := n.dispatch.endPreviousSession(h); c != nil {
-		if _, err := n.proposeWait(ctx, c); err != nil {
+	if c := d.endPreviousSession(h); c != nil {
+		if _, err := d.store.proposeWait(ctx, c); err != nil {
 			return status.Error(codes.Unavailable, err.Error())
 		}
 	}
-	r, err := n.proposeWait(ctx, scheduler.WithToken(token, up))
+	r, err := d.store.proposeWait(ctx, scheduler.WithToken(token, up))
 	switch {
 	case err != nil:
 		return status.Error(codes.Unavailable, err.Error())
@@ -158,10 +147,10 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 	d.mu.Unlock()
 	x.dropForeignOutput(m)
 	for _, o := range m.Outputs {
-		d.n.hub.addOutput(o)
+		d.hub.addOutput(o)
 	}
 	for _, p := range m.Progress {
-		d.n.hub.addProgress(p)
+		d.hub.addProgress(p)
 	}
 	for i, c := range m.Completes {
 		prepared, err := x.prepareReport(c)
@@ -170,7 +159,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		}
 		m.Completes[i] = prepared
 	}
-	cmds, err := validate.Reports(x.Session, m, d.n.levelAndTime)
+	cmds, err := validate.Reports(x.Session, m, d.store.levelAndTime)
 	if err != nil {
 		return err
 	}
@@ -179,26 +168,26 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		if c, ok := cmd.(*scheduler.Complete); ok {
 			done = func(r scheduler.Result, err error) { x.handleRefusal(c, r, err) }
 			if len(c.Submits) > 0 {
-				d.n.addWritingCalls(c.Submits...)
-				d.n.fsm.View(func(s *scheduler.State) {
+				d.values.addWritingCalls(c.Submits...)
+				d.store.fsm.View(func(s *scheduler.State) {
 					if apiconv.OnlyAccessesVariable(s.Task(c.Task)) {
 						c.Submits = nil
 					}
 					apiconv.ReuseBodies(s, c.Submits)
-					d.n.traceChildren(s, c)
+					d.traceChildren(s, c)
 				})
 			}
 			if apiconv.MayDivide(c) {
-				d.n.fsm.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
+				d.store.fsm.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
 			}
 			cmd = scheduler.WithToken(x.token, c)
 			failpoint.Here("complete.before-propose")
 		}
 		// While the log is overloaded, the node reads no further messages of this worker. Other
 		// errors end the stream, and the worker repeats its report on the next one.
-		err := d.n.proposeInTurn(cmd, done)
+		err := d.store.proposeInTurn(d.life.ctx, cmd, done)
 		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, consensus.ErrTooLarge) {
-			err = d.n.proposeInTurn(oversizedReport(c), done)
+			err = d.store.proposeInTurn(d.life.ctx, oversizedReport(c), done)
 		}
 		if err != nil {
 			return err
@@ -212,7 +201,7 @@ func (x *session) dropForeignOutput(m *api.FromWorker) {
 	if x.token == "" || len(m.Outputs)+len(m.Progress) == 0 {
 		return
 	}
-	x.d.n.fsm.View(func(s *scheduler.State) {
+	x.d.store.fsm.View(func(s *scheduler.State) {
 		foreign := func(id string) bool {
 			t := s.Task(id)
 			return t == nil || t.Worker != x.Worker()
@@ -242,7 +231,7 @@ func (x *session) endIfFailed(err error) {
 func (x *session) handleRefusal(c *scheduler.Complete, r scheduler.Result, err error) {
 	x.endIfFailed(err)
 	if err == nil && r.Code == scheduler.Missing {
-		x.d.n.log.Info("chunks of a report are missing", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
+		x.d.log.Info("chunks of a report are missing", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
 		x.d.mu.Lock()
 		defer x.d.mu.Unlock()
 		x.RequestChunks(c)
@@ -251,7 +240,7 @@ func (x *session) handleRefusal(c *scheduler.Complete, r scheduler.Result, err e
 	if err != nil || r.Code != scheduler.Stale {
 		return
 	}
-	x.d.n.log.Info("refused the report of a superseded attempt", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
+	x.d.log.Info("refused the report of a superseded attempt", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
 	x.d.mu.Lock()
 	defer x.d.mu.Unlock()
 	x.RefuseReport(c)
@@ -270,11 +259,11 @@ func (d *dispatcher) openSession(h *api.Hello, token string, cancel context.Canc
 	x := &session{d: d, token: token, cancel: cancel, lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
 	var err error
 	// The state cannot change before the session exists, so the session misses no effect.
-	d.n.fsm.View(func(s *scheduler.State) {
+	d.store.fsm.View(func(s *scheduler.State) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if x.Session, err = d.roster.Open(s, h, x, time.Now()); err == nil {
-			d.n.withdrawn.Add(uint64(x.RevokedAtStart()))
+			d.withdrawn.Add(uint64(x.RevokedAtStart()))
 		}
 	})
 	return x, err
@@ -316,8 +305,8 @@ func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServ
 			return ctx.Err()
 		case err := <-received:
 			return err
-		case <-x.d.n.ctx.Done():
-			return status.Error(codes.Unavailable, "the node is stopping")
+		case <-x.d.life.ctx.Done():
+			return errStopping
 		case <-beat:
 			if err := g.Send(&api.ToWorker{}); err != nil {
 				return err
@@ -336,5 +325,16 @@ func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServ
 			}
 			out = out[n:]
 		}
+	}
+}
+
+// extendLease counts arriving bytes as a heartbeat, because the worker's heartbeats wait behind its
+// large messages. Other streams can share the connection, so extendLease does this only for the
+// time that the largest message needs.
+func (x *session) extendLease() {
+	x.d.mu.Lock()
+	defer x.d.mu.Unlock()
+	if now := time.Now(); now.Sub(x.lastWholeMessage) < slowlink.Allowance(api.MaxMessage) {
+		x.RecordMessage(&api.FromWorker{}, now)
 	}
 }

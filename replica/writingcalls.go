@@ -12,7 +12,7 @@ import (
 
 // addWritingCalls marks the imports of submissions as written in which they call code that seems to
 // change them. The log carries the result, so other nodes need not come to the same one.
-func (n *service) addWritingCalls(submits ...*scheduler.Submit) {
+func (n *valueKit) addWritingCalls(submits ...*scheduler.Submit) {
 	var known map[string]*nsimport.Members
 	members := func(name string) *nsimport.Members {
 		if known == nil {
@@ -43,9 +43,9 @@ func (n *service) addWritingCalls(submits ...*scheduler.Submit) {
 }
 
 // membersOf describes the current content of a namespace.
-func (n *service) membersOf(name string) *nsimport.Members {
+func (n *valueKit) membersOf(name string) *nsimport.Members {
 	m, items := &nsimport.Members{Variables: map[string]bool{}, Sources: map[string][]string{}}, namespace.Items{}
-	n.fsm.View(func(s *scheduler.State) {
+	n.store.fsm.View(func(s *scheduler.State) {
 		s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {
 			if variable, ok := strings.CutPrefix(it.Key, "v/"); ok {
 				m.Variables[variable] = true

@@ -1,0 +1,153 @@
+package replica
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/internal/names"
+	"farm/namespace"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// Clients and handlers describe a transaction by the stamps of their reads and the variables to set.
+// The leader turns the sets into writes of items. Those fit only the content for which it has
+// planned them, so it adds the stamps of that content to the reads.
+
+// MaxCommitSets is the number of variables that one transaction of a client or handler can set.
+const MaxCommitSets = 4_096
+
+// planAccess turns the sets of a transaction into writes. All tokens must apply to its namespaces.
+// The error is errChanged if a read is outdated, and a *transfer.RefusedError if it is final.
+func (n *valueKit) planAccess(a *api.Access, tokens ...string) (*api.Access, error) {
+	if len(a.GetSets()) > MaxCommitSets || len(a.GetReads()) > scheduler.MaxImports {
+		return nil, finalError(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", scheduler.MaxImports, MaxCommitSets)
+	}
+	sets := map[string][]*api.SetKey{}
+	for _, q := range a.GetSets() {
+		sets[q.Namespace] = append(sets[q.Namespace], q)
+	}
+	out := &api.Access{Reads: slices.Clone(a.GetReads())}
+	names := slices.Sorted(maps.Keys(sets))
+	err := n.ctx.Err()
+	n.store.fsm.View(func(s *scheduler.State) {
+		for _, name := range names {
+			if !slices.ContainsFunc(a.GetReads(), func(r *api.Stamp) bool { return r.Namespace == name }) {
+				out.Reads = append(out.Reads, apiconv.Stamp(s, name))
+			}
+		}
+		err = checkStamps(s, out.Reads, tokens...)
+	})
+	size := 0
+	for _, name := range names {
+		w := &api.NamespaceDelta{Namespace: name}
+		if out.Writes = append(out.Writes, w); err == nil {
+			err = n.planWrite(w, sets[name], &size)
+		}
+	}
+	return out, err
+}
+
+// checkStamps returns errChanged if a stamp is outdated, and a refusal if a token does not apply to it.
+func checkStamps(s *scheduler.State, stamps []*api.Stamp, tokens ...string) error {
+	if err := checkRights(s, stamps, tokens...); err != nil {
+		return err
+	}
+	if s.Outdated(apiconv.Stamps(stamps)) != "" {
+		return errChanged
+	}
+	return nil
+}
+
+// checkRights returns a refusal if a token does not apply to the namespace of a stamp.
+func checkRights(s *scheduler.State, stamps []*api.Stamp, tokens ...string) error {
+	for _, x := range stamps {
+		if e := checkNamespace(s, x.Namespace, tokens...); e != nil {
+			return &transfer.RefusedError{Err: e}
+		}
+	}
+	return nil
+}
+
+// checkNamespace returns an error unless name is valid and all tokens apply to that namespace.
+func checkNamespace(s *scheduler.State, name string, tokens ...string) *api.Error {
+	if err := names.Name.Check("namespace name", name); err != nil {
+		return apiError(api.Code_INVALID, "%v", err)
+	}
+	for _, token := range tokens {
+		if r := s.PermitsNamespace(token, name); r.Code != scheduler.OK {
+			return apiError(api.Code_DENIED, "%s", r.Detail)
+		}
+	}
+	return nil
+}
+
+// planWrite fills w with the items that the sets change, and adds their bytes to size.
+func (n *valueKit) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int) error {
+	var list itemList
+	n.store.fsm.View(func(s *scheduler.State) {
+		s.StoredItems(w.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
+	})
+	assigned := map[string]bool{}
+	for _, q := range sets {
+		assigned["v/"+q.Key] = true
+	}
+	onlyHead := func(it scheduler.Item) bool { return namespace.IsVariable(it.Key) && !assigned[it.Key] }
+	before, release, err := n.loadItems(slices.DeleteFunc(slices.Clone(list), onlyHead))
+	if err != nil {
+		return err
+	}
+	defer release()
+	for _, it := range list {
+		if onlyHead(it) {
+			if before[it.Key], err = n.loadHead(it); err != nil {
+				return err
+			}
+		}
+	}
+	after := before.Clone()
+	for _, q := range sets {
+		d, err := namespace.Given{Value: q.Json, Unit: q.Unit, Strict: q.Strict}.Set(after, q.Key)
+		if err != nil { // not a conflict, because another try would fail too
+			return finalError(api.Code_INVALID, "%s", namespaceError(w.Namespace, q.Key, err).Message)
+		}
+		if *size += d.Size(); *size > scheduler.MaxChangeBytes {
+			return finalError(api.Code_LIMIT, "the values of the transaction have more than %d bytes", scheduler.MaxChangeBytes)
+		}
+		d.Apply(after)
+	}
+	d := deltaOf(namespace.Diff(before, after))
+	for _, it := range d.Put {
+		w.Put = append(w.Put, &api.Item{Key: it.Key, Value: it.Value})
+	}
+	w.Delete = d.Delete
+	return nil
+}
+
+// namespaceError converts an error of package namespace for a reply.
+func namespaceError(ns, key string, err error) *api.Error {
+	var inUse *namespace.InUseError
+	var limit *namespace.LimitError
+	switch {
+	case errors.Is(err, namespace.ErrNoVariable):
+		return apiError(api.Code_NOT_FOUND, "namespace %s has no variable %s", ns, key)
+	case errors.As(err, &inUse):
+		return apiError(api.Code_CONFLICT, "%v", err)
+	case errors.As(err, &limit):
+		return apiError(api.Code_LIMIT, "%s.%s: %v", ns, key, err)
+	}
+	return apiError(api.Code_INVALID, "%s.%s: %v", ns, key, err)
+}
+
+// deltaOf converts a change of package namespace for the scheduler.
+func deltaOf(d namespace.Delta) scheduler.Delta {
+	c := scheduler.Delta{Delete: d.Delete}
+	for k, v := range d.Put {
+		c.Put = append(c.Put, scheduler.Item{Key: k, Value: v})
+	}
+	c.Sort()
+	return c
+}

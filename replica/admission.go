@@ -1,0 +1,103 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/clock"
+	"farm/internal/gate"
+)
+
+// guardAPI returns a gate for the API port.
+func (n *guard) guardAPI(l net.Listener) *gate.Gate {
+	var logged atomic.Int64 // clock.Elapsed at which the next refusal may be logged
+	return gate.New(l, gate.Settings{
+		TLS: n.keys.serverTLS(), Admitted: &n.keys.conns, Explain: true,
+		Valid: func(p *gate.Peer) bool {
+			_, err := n.identify(p)
+			return err == nil
+		},
+		Admit: func(ctx context.Context, p *gate.Peer) error {
+			_, err := n.admit(ctx, func() (caller, error) { return n.identify(p) })
+			now, next := clock.Elapsed(), logged.Load()
+			if status.Code(err) == codes.Unauthenticated && now >= next && logged.CompareAndSwap(next, now+int64(refusalLogEvery)) {
+				n.log.Info("refused a connection", "from", p.String(), "because", reason(err))
+			}
+			return err
+		},
+	})
+}
+
+const (
+	refusalLogEvery = 10 * time.Second       // strangers must not fill the log
+	admitTimeout    = 800 * time.Millisecond // shorter than peerTimeout, so that nodes learn the reason
+	admitPause      = 10 * time.Millisecond
+)
+
+// admit decides on a new connection. A key can be so new that this node does not know it yet. So
+// admit refuses a key for good only when the node has caught up with the leader.
+func (n *guard) admit(ctx context.Context, identify func() (caller, error)) (caller, error) {
+	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
+	defer cancel()
+	var goal uint64 // index that the leader has applied; 0 until it answers
+	for {
+		current := goal > 0 && n.store.fsm.Applied() >= goal
+		n.keys.learn(n.store.trust())
+		who, err := identify()
+		switch {
+		case !errors.Is(err, errFounding) && (current || !errors.Is(err, errUnknownKey)):
+			return who, err
+		case goal == 0 && errors.Is(err, errUnknownKey):
+			goal = n.peers.leaderApplied(ctx, n.store)
+		}
+		if !sleep(ctx, admitPause) {
+			if n.keys.newcomer() {
+				return who, errFounding
+			}
+			return who, errUndecided
+		}
+	}
+}
+
+// newRefusalServer returns the server for refused connections. It answers each call with the reason,
+// and never decodes a request.
+func (n *guard) newRefusalServer() *grpc.Server {
+	return grpc.NewServer(
+		grpc.UnknownServiceHandler(n.explainRefusal),
+		grpc.MaxConcurrentStreams(4),
+		grpc.MaxHeaderListSize(8<<10),
+		grpc.ReadBufferSize(4<<10), grpc.WriteBufferSize(4<<10),
+		// A caller soon needs a new connection, on which the node decides again.
+		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionAge: 100 * time.Millisecond}))
+}
+
+// refusedCalls is the number of calls that explainRefusal answers on a stream.
+const refusedCalls = 32
+
+func (n *guard) explainRefusal(_ any, s grpc.ServerStream) error {
+	if n.checkCluster(s.Context()) != nil { // the caller needs another address, and not a token
+		return status.Error(codes.FailedPrecondition, "this node belongs to another cluster")
+	}
+	refusal := peerOf(s.Context()).Refusal
+	if method, _ := grpc.MethodFromServerStream(s); method == api.Farm_Do_FullMethodName && errors.Is(refusal, errNoToken) {
+		// After the error of a stream, clients of release bd744d1 try again for half a minute. They
+		// show the error of a call at once, and they number their calls from 1.
+		m := &api.Replies{}
+		for seq := range uint64(refusedCalls) {
+			m.Replies = append(m.Replies, &api.Reply{Seq: seq + 1, Error: apiError(api.Code_DENIED, "%s", reason(refusal))})
+		}
+		if err := s.SendMsg(m); err != nil {
+			return err
+		}
+	}
+	return refusal
+}

@@ -1,0 +1,77 @@
+package replica
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// answer sends a result from this node's state, and converts its times to calendar time. Results
+// from other nodes are converted already, so they go to reply directly.
+func (n *service) answer(c *call, r *api.Reply) {
+	if c.limited != nil {
+		n.answerLimited(c, r)
+		return
+	}
+	n.send(c, r)
+}
+
+// send is answer for a result that the token may see completely.
+func (n *service) send(c *call, r *api.Reply) {
+	if t := r.GetTask(); t.GetLargeResult() != nil && !c.LargeResults {
+		n.life.Go(func() {
+			n.inlineResult(t)
+			n.send(c, r)
+		})
+		return
+	}
+	apiconv.ShiftTimes(r, n.store.clock.Shift())
+	c.reply(r)
+}
+
+func (n *service) answerJob(c *call, j *api.Job) {
+	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Job{Job: j}})
+}
+
+func (n *service) answerTask(c *call, t *api.Task) {
+	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Task{Task: t}})
+}
+
+// show answers a call from the state of this node.
+func (n *service) show(c *call, view apiconv.View) {
+	r := apiconv.Failure(api.Code_UNAVAILABLE, "the node is stopping")
+	n.store.fsm.View(func(s *scheduler.State) { r = view(s) })
+	if t := r.GetTask(); t.GetState() == scheduler.Running.String() {
+		t.Progress = n.hub.lastProgress(t.Id)
+	}
+	r.Seq = c.Seq
+	n.answer(c, r)
+}
+
+// inlineResult replaces the reference to a task's large result by the result itself, for
+// clients that cannot read chunks. It omits a result that is too large for an answer.
+func (n *service) inlineResult(t *api.Task) {
+	m, err := transfer.DecodeManifest(t.LargeResult)
+	t.LargeResult = nil
+	if err == nil && m.Size > maxAnswer-api.MaxMessage/8 { // the rest of the answer is for output and errors
+		err = fmt.Errorf("it has %d bytes, too many for this version of the client: update it", m.Size)
+	}
+	var b []byte
+	if err == nil {
+		b, err = n.values.loadItem(scheduler.Item{Manifest: m})
+	}
+	var o api.Outcome
+	if err == nil {
+		err = proto.Unmarshal(b, &o)
+	}
+	if err != nil {
+		t.ValueMissing = err.Error()
+		return
+	}
+	t.Value, t.Results, t.Missing = o.Value, o.Results, o.Missing
+}

@@ -1,0 +1,116 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"farm/fsm"
+	"farm/replica/consensus"
+	"farm/replica/monitor"
+	"farm/scheduler"
+)
+
+// openData opens the data folder and the state, and creates the parts of the node.
+func (n *Node) openData() (err error) {
+	if n.folder, err = openFolder(n.cfg.Data, n.cfg.ID, n.cfg.fileSystem); err != nil {
+		return err
+	}
+	n.log = n.cfg.Logger.With("node", n.folder.ID)
+	if n.keys, err = openKeyring(n.cfg.Data, n.folder.ID, n.cfg.Token); err != nil {
+		return err
+	}
+	n.store = &store{id: n.folder.ID, instance: n.folder.Instance}
+	n.peers = newPeers(n.store.cluster, n.keys.Handshake)
+	n.guard = newGuard(n.keys, n.store, n.peers, n.log)
+	if err := n.listenWeb(); err != nil { // before the state loads, which can take long
+		return err
+	}
+	n.observer.Log = monitor.NewTaskLog(n.log)
+	n.life.run(n.observer.Log.Run)
+	if n.observer.Tracer, err = monitor.NewTracer(n.cfg.Traces, n.store.id, n.cfg.Version, n.store.clock.logTime, n.log); err != nil {
+		return err
+	}
+	if n.store.fsm, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: n.applied, Logger: n.log}); err != nil {
+		return err
+	}
+	n.store.fsm.View(n.store.clock.followState)
+	n.keys.learn(n.store.trust())
+	if n.keys.newcomer() && n.keys.founding() == nil && len(n.cfg.Join) == 0 {
+		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, ErrConfig)
+	}
+	n.life.run(n.guard.followTrust)
+	n.createParts()
+	return nil
+}
+
+// createParts creates the parts that need the state. Nothing applies entries before openRaft.
+func (n *Node) createParts() {
+	settings := memberConfig{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
+		Stop: n.stopFor, Describe: n.describe}
+	n.members = newMembers(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.life, n.log)
+	kit := newValues(n.life.ctx, n.store)
+	n.hub = newHub(func(id string) (live bool) {
+		n.store.fsm.View(func(s *scheduler.State) { live = s.IsLive(id) })
+		return live
+	})
+	n.dispatch = newDispatcher(n.store, n.guard, kit, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
+	n.router = newRouter(n.store, n.guard, n.peers, kit, n.life)
+	n.service = newService(n.store, n.router, kit, n.hub, n.members, n.dispatch, n.observer.Tracer != nil, n.life, n.log)
+	n.backups = newBackups(n.store, n.folder, n.peers, n.cfg.Version, n.log)
+}
+
+// startParts starts the goroutines of the parts, which need the log. They end with n.life.
+func (n *Node) startParts() {
+	n.router.start(localParts{Calls: n.service, Backup: n.backups.Backup, Attach: n.dispatch.Attach})
+	n.dispatch.start()
+	n.service.start()
+	n.members.start()
+	n.life.run(func(ctx context.Context) { n.folder.shrinkState(ctx, n.store.fsm, n.log) })
+}
+
+// applied passes a log entry to the parts. The apply path calls it for each entry, and holds the
+// lock of the state.
+func (n *Node) applied(a fsm.Applied) {
+	n.dispatch.Applied(a)
+	n.keys.Applied(a)
+	n.service.applied(a)
+	if len(a.Effects) > 0 && n.store.leads() {
+		n.dispatch.sendEffects(a.State, a.Effects)
+	}
+	n.commits.Add(1)
+	n.observer.Observe(a, n.store.leads())
+}
+
+// openRaft opens the log and connects it to the state.
+func (n *Node) openRaft() error {
+	err := n.store.openRaft(consensus.Config{
+		Dir:      n.folder.raftDir(),
+		Bind:     n.cfg.Raft,
+		Address:  n.cfg.AdvertiseRaft,
+		Guard:    n.keys,
+		LogStore: n.cfg.LogStore,
+		Space:    n.folder.logSpace,
+
+		SnapshotThreshold: uint64(n.cfg.SnapshotEntries),
+		SnapshotInterval:  n.cfg.SnapshotEvery,
+
+		HeartbeatTimeout:   n.cfg.Heartbeat,
+		ElectionTimeout:    n.cfg.Heartbeat,
+		LeaderLeaseTimeout: n.cfg.Heartbeat * 4 / 7,
+
+		OnWrite: n.observer.Metrics.LogWritten,
+		Logger:  n.log,
+	})
+	if errors.Is(err, consensus.ErrLogStore) {
+		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := n.folder.keepOwner(); err != nil { // closing the folder does it again, but the node may be killed
+		n.log.Warn("the owner of the data folder may be unable to start this node", "error", err)
+	}
+	n.log.Info("this node starts", "version", n.cfg.Version, "api", n.store.apiAddr, "raft", n.store.raftAddr, "data", n.folder.absolute())
+	return nil
+}

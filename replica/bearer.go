@@ -1,0 +1,62 @@
+package replica
+
+import (
+	"errors"
+	"net/http"
+	"net/netip"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/internal/credential"
+	"farm/internal/gate"
+	"farm/scheduler"
+)
+
+const needsTLS = "this farm is secured, and accepts tokens from other machines only with TLS: use https:// with the same port"
+
+// isPrivate reports whether the network cannot have seen the content of a request.
+func isPrivate(r *http.Request) bool {
+	from, err := netip.ParseAddrPort(r.RemoteAddr)
+	return r.TLS != nil || err == nil && from.Addr().IsLoopback()
+}
+
+// checkPages returns an error unless a request may reach pages, which get tokens in forms and cookies.
+func (n *guard) checkPages(r *http.Request) error {
+	if !n.keys.open() && !isPrivate(r) {
+		return errors.New(needsTLS)
+	}
+	return nil
+}
+
+// checkBearer returns an error unless the sender of a request may read the whole farm.
+func (n *guard) checkBearer(r *http.Request) error {
+	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	_, anonymous := n.identify(&gate.Peer{})
+	switch {
+	case n.keys.open(), scheme == "" && anonymous == nil:
+		return nil
+	case !isPrivate(r):
+		return status.Error(codes.PermissionDenied, needsTLS)
+	case !strings.EqualFold(scheme, "Bearer"):
+		return status.Error(codes.Unauthenticated, `this farm is secured: send a token from "farm token create" in the header "Authorization: Bearer TOKEN"`)
+	}
+	token, err := credential.Parse(text)
+	if err != nil {
+		return status.Error(codes.Unauthenticated, err.Error())
+	}
+	key := token.Secret.Fingerprint()
+	who, err := n.admit(r.Context(), func() (caller, error) { return n.identifyKey(key) })
+	if err != nil || who.node {
+		return err
+	}
+	err = errUndecided // stays if the node is stopping
+	n.store.fsm.View(func(s *scheduler.State) {
+		limited, result := rule{right: scheduler.MayRead}.check(s, who.by)
+		if err = deniedError(result); limited != nil {
+			err = status.Error(codes.PermissionDenied, "metrics describe the whole farm, so they need a token without patterns")
+		}
+	})
+	return err
+}

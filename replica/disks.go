@@ -1,0 +1,104 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"farm/scheduler"
+)
+
+// updateSpaceEvery is the shortest time between two updates of the free space in the state.
+const updateSpaceEvery = 10 * time.Second
+
+// disks holds the free space of this node and of the other nodes that answer the leader.
+type disks struct {
+	mu     sync.Mutex
+	byNode map[string]disk
+
+	checking sync.Mutex // held during checkDisks; guards updated
+	updated  time.Time  // when the state last got a reason; only checkDisks uses it
+}
+
+func (d *disks) set(node string, space disk) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.byNode == nil {
+		d.byNode = map[string]disk{}
+	}
+	d.byNode[node] = space
+}
+
+func (d *disks) forget(node string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.byNode, node)
+}
+
+func (d *disks) get(node string) (disk, bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	space, known := d.byNode[node]
+	return space, known
+}
+
+// checkDisks makes the farm refuse new work when the nodes with enough free space are no longer
+// a majority, and accept it again when they are.
+func (n *members) checkDisks(ctx context.Context) {
+	if n.store.level() < scheduler.FullDisks {
+		return
+	}
+	n.disks.checking.Lock()
+	defer n.disks.checking.Unlock()
+	n.disks.set(n.store.id, n.folder.readDisk(n.store.fsm, n.log))
+	var before string
+	n.store.fsm.View(func(s *scheduler.State) { before = s.Full() })
+	reason := n.describeFullDisks(before != "")
+	if reason == before || before != "" && reason != "" && time.Since(n.disks.updated) < updateSpaceEvery {
+		return
+	}
+	if _, err := n.store.raft.Propose(ctx, encode(&scheduler.SetFull{Reason: reason})); err != nil {
+		n.log.Debug("the state does not know about the disks yet", "error", err) // the next check tries again
+		return
+	}
+	n.disks.updated = time.Now()
+	if reason != "" {
+		n.log.Error("the farm takes no new work: free disk space on these nodes", "because", reason)
+	} else {
+		n.log.Info("the farm takes new work again: there is enough disk space")
+	}
+}
+
+// describeFullDisks returns a description of the nodes without space if the remaining voters
+// are not a majority, and "" otherwise. If only one disk of three is full, the farm continues
+// without that node, as after a crash. full reports whether the farm refuses new work now.
+func (n *members) describeFullDisks(refusing bool) string {
+	var descriptions []string
+	voters, withSpace := 0, 0
+	for _, s := range n.store.raft.Servers() {
+		if !s.Voter {
+			continue
+		}
+		voters++
+		d, known := n.disks.get(s.ID)
+		if refusing {
+			d.needed = toResume(d.needed)
+		}
+		switch {
+		case !known: // a node that does not answer cannot store anything
+		case d.free < d.needed:
+			descriptions = append(descriptions, fmt.Sprintf("node %s: %s", s.ID, d))
+		default:
+			withSpace++
+		}
+	}
+	if len(descriptions) == 0 || 2*withSpace > voters {
+		return ""
+	}
+	slices.Sort(descriptions)
+	reason := strings.Join(descriptions, "; ")
+	return strings.ToValidUTF8(reason[:min(len(reason), scheduler.MaxFullReason)], "")
+}

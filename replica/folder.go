@@ -1,0 +1,132 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/durable"
+	"farm/replica/consensus"
+	"farm/scheduler"
+)
+
+var (
+	// ErrDataInUse means that another process uses the data folder.
+	ErrDataInUse = errors.New("the data folder is in use by another process")
+	// ErrNodeID means that Config.ID differs from the ID in the data folder.
+	ErrNodeID = errors.New("the data folder belongs to another node")
+)
+
+// ErrNoNode means that no node has used the folder.
+var ErrNoNode = errors.New("this is not the data folder of a node")
+
+// dataFolder is a data folder that this process has locked. Its Starts are not safe for concurrent use.
+type dataFolder struct {
+	identity
+	*folderLock
+	fileSystem func(dir string) (free, size uint64, err error)
+}
+
+// openFolder locks a data folder for a node. If the folder or its identity is missing, openFolder
+// creates it, with the given ID or with a random one. Only tests pass another function than fileSystem.
+func openFolder(dir, id string, fileSystem func(dir string) (free, size uint64, err error)) (*dataFolder, error) {
+	if err := durable.MkdirAll(dir); err != nil {
+		return nil, err
+	}
+	lock, err := lockDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	me, err := loadIdentity(dir, id)
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return &dataFolder{me, lock, fileSystem}, nil
+}
+
+// openUsed locks the data folder of a node that does not run. The error can be ErrNoNode.
+func openUsed(dir string) (*dataFolder, error) {
+	me, err := readIdentity(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w: %w", ErrNoNode, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	lock, err := lockDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	return &dataFolder{me, lock, fileSystem}, nil
+}
+
+// save writes the identity to disk.
+func (f *dataFolder) save() error { return writeIdentity(identityPath(f.dir), f.identity) }
+
+// beginStart saves a new pending start.
+func (f *dataFolder) beginStart() error {
+	f.Starts.Pending = scheduler.Start{Number: f.Starts.Recorded.Number + 1, Mark: randomHex(startMark)}
+	return f.save()
+}
+
+// startMark is the size of the random part of a start, in bytes.
+const startMark = 8
+
+// confirmStart saves that the state has recorded the pending start.
+func (f *dataFolder) confirmStart() error {
+	f.Starts = starts{Recorded: f.Starts.Pending}
+	return f.save()
+}
+
+// renewInstance saves a new instance, so that the farm takes the folder for another one.
+func (f *dataFolder) renewInstance() error {
+	f.Instance = randomHex(instanceSize)
+	return f.save()
+}
+
+// raftDir returns the folder of the log.
+func (f *dataFolder) raftDir() string { return filepath.Join(f.dir, "raft") }
+
+// absolute returns the path of the folder for messages.
+func (f *dataFolder) absolute() string {
+	if path, err := filepath.Abs(f.dir); err == nil {
+		return path
+	}
+	return f.dir
+}
+
+// checkData checks that a data folder fits the settings of a node, and reports whether its farm is secured.
+func checkData(dir, id, logStore string) (secured bool, err error) {
+	if err := checkWritable(dir); err != nil {
+		return false, fmt.Errorf("--data: %w", err)
+	}
+	me, idErr := readIdentity(dir)
+	if errors.Is(idErr, fs.ErrNotExist) {
+		idErr = nil
+	} else if idErr == nil && id != "" && id != me.ID {
+		idErr = fmt.Errorf("%w: %s is the folder of node %s, not %s", ErrNodeID, dir, me.ID, id)
+	}
+	_, trust, keyErr := readKeys(dir)
+	secured = keyErr == nil && trust.Stage != scheduler.StageOpen
+	return secured, errors.Join(idErr, keyErr, consensus.CheckLogStore(filepath.Join(dir, "raft"), logStore))
+}
+
+// checkWritable returns an error unless this user can write into the folder, or can create it.
+func checkWritable(dir string) error {
+	switch info, err := os.Stat(dir); {
+	case errors.Is(err, fs.ErrNotExist) && filepath.Dir(dir) != dir:
+		return checkWritable(filepath.Dir(dir))
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return fmt.Errorf("%s is not a folder", dir)
+	}
+	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
+		return fmt.Errorf("cannot write into %s: %w", dir, err)
+	}
+	return nil
+}

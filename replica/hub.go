@@ -1,0 +1,247 @@
+package replica
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/fsm"
+	"farm/internal/text"
+	"farm/scheduler"
+)
+
+// Limits of a hub.
+const (
+	MaxWatchers   = 10_000   // watches on one node
+	MaxLiveOutput = 64 << 10 // bytes of a running task's output that late watchers get
+)
+
+// hub sends the output, progress and states of tasks to the clients that watch them. It works
+// outside the log. If a watcher misses output, it still gets the output with the finished task.
+type hub struct {
+	isUnfinished func(task string) bool // reports whether a task is unfinished; locks the state
+
+	openWatches atomic.Int64 // number of open watches; readable without mu
+
+	mu       sync.Mutex
+	tasks    map[string]*watchedTask
+	watchers int
+}
+
+// watchedTask holds the watchers of a task and its latest output and progress.
+type watchedTask struct {
+	attempt  uint32
+	outputs  []*api.Output // output of the attempt, up to MaxLiveOutput bytes
+	size     int
+	progress *api.Progress
+	watchers map[*watcher]bool
+	state    scheduler.TaskState // newest state that the watchers know
+	finished bool
+}
+
+// watcher is an open Watch call. If its channel is full, further events are dropped. The
+// finished task contains its whole output, up to a limit.
+type watcher struct{ events chan *api.Event }
+
+const watcherBuffer = 256
+
+// maxProgressText is the limit of a progress message in bytes. Longer messages are cut.
+const maxProgressText = 256
+
+// newHub returns an empty hub. isUnfinished reports whether a task is unfinished.
+func newHub(isUnfinished func(task string) bool) *hub {
+	return &hub{isUnfinished: isUnfinished, tasks: map[string]*watchedTask{}}
+}
+
+func (h *hub) task(id string) *watchedTask {
+	t := h.tasks[id]
+	if t == nil {
+		t = &watchedTask{watchers: map[*watcher]bool{}}
+		h.tasks[id] = t
+	}
+	return t
+}
+
+// addOutput passes the output of an attempt to its watchers.
+func (h *hub) addOutput(o *api.Output) {
+	if h.storeOutput(o) {
+		h.dropIfFinished(o.Task)
+	}
+}
+
+// storeOutput stores output and sends it to the watchers. It reports whether the task had no
+// stored output before.
+func (h *hub) storeOutput(o *api.Output) (first bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t := h.task(o.Task)
+	first = len(t.outputs) == 0
+	if o.Attempt > t.attempt {
+		t.attempt, t.outputs, t.size = o.Attempt, nil, 0
+	}
+	if t.size+len(o.Data) <= MaxLiveOutput {
+		t.outputs = append(t.outputs, o)
+		t.size += len(o.Data)
+	}
+	t.send(&api.Event{Event: &api.Event_Output{Output: o}})
+	return first
+}
+
+// dropIfFinished drops the output and progress of a task that has already finished. They can
+// arrive after the end of the task, when ended has run and nothing else would remove them. The
+// caller must not hold mu, because isUnfinished locks the state, and the apply path locks first
+// the state and then mu.
+func (h *hub) dropIfFinished(task string) {
+	if h.isUnfinished(task) {
+		return // ended will remove them
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if x := h.tasks[task]; x != nil {
+		h.finish(task, x)
+	}
+}
+
+// finish marks a task as finished, and removes it unless somebody watches it. The caller must
+// hold mu.
+func (h *hub) finish(task string, x *watchedTask) {
+	x.finished = true
+	if len(x.watchers) == 0 {
+		delete(h.tasks, task)
+	}
+}
+
+// addProgress passes the progress of an attempt to its watchers.
+func (h *hub) addProgress(p *api.Progress) {
+	if h.storeProgress(p) {
+		h.dropIfFinished(p.Task)
+	}
+}
+
+// storeProgress stores progress and sends it to the watchers. It reports whether the task had
+// no stored progress before.
+func (h *hub) storeProgress(p *api.Progress) (first bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t := h.task(p.Task)
+	first = t.progress == nil
+	p.Message = text.Cut(p.Message, maxProgressText)
+	t.progress = p
+	t.send(&api.Event{Event: &api.Event_Progress{Progress: p}})
+	return first
+}
+
+// lastProgress returns the newest progress of a running task, or nil.
+func (h *hub) lastProgress(id string) *api.Progress {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if t := h.tasks[id]; t != nil {
+		return t.progress
+	}
+	return nil
+}
+
+func (t *watchedTask) send(e *api.Event) {
+	for w := range t.watchers {
+		select {
+		case w.events <- e:
+		default:
+		}
+	}
+}
+
+// sendStates sends watchers the new states of their tasks after a log entry. The apply path
+// calls it.
+func (h *hub) sendStates(a fsm.Applied) {
+	if h.openWatches.Load() == 0 {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for i := range a.Effects {
+		if t := a.Effects[i].Task; t != nil && h.tasks[t.ID] != nil {
+			h.tasks[t.ID].sendState(t.State)
+		}
+	}
+	// Tasks that return to the queue because their worker is gone have no effects, so look at
+	// all watched tasks.
+	if !slices.ContainsFunc(a.Commands, returnsTasks) {
+		return
+	}
+	for id, x := range h.tasks {
+		if t := a.State.Task(id); t != nil {
+			x.sendState(t.State)
+		}
+	}
+}
+
+func returnsTasks(c scheduler.Command) bool {
+	switch scheduler.WithoutToken(c).(type) {
+	case *scheduler.WorkerLost, *scheduler.WorkerUp, *scheduler.Return:
+		return true
+	}
+	return false
+}
+
+// sendState sends a new state to the watchers. It omits final states, because the finished task
+// follows.
+func (t *watchedTask) sendState(state scheduler.TaskState) {
+	if len(t.watchers) > 0 && state != t.state && !state.Final() {
+		t.state = state
+		t.send(&api.Event{Event: &api.Event_State{State: state.String()}})
+	}
+}
+
+// ended records that a task has finished. The apply path calls it.
+func (h *hub) ended(t *scheduler.TaskRecord) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if x := h.tasks[t.ID]; x != nil {
+		h.finish(t.ID, x)
+	}
+}
+
+// watch registers a watcher of a task. state is the current state of the task. The new
+// watcher's channel contains this state and the output so far. The caller must hold the lock of
+// the scheduler's state, so that the task cannot change meanwhile.
+func (h *hub) watch(id string, state scheduler.TaskState) (*watcher, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.watchers >= MaxWatchers {
+		return nil, status.Errorf(codes.ResourceExhausted, "%d watches are open on this node, which is the limit", MaxWatchers)
+	}
+	h.watchers++
+	h.openWatches.Add(1)
+	t := h.task(id)
+	t.state = state
+	w := &watcher{events: make(chan *api.Event, watcherBuffer+len(t.outputs)+2)}
+	if state != 0 && !state.Final() {
+		w.events <- &api.Event{Event: &api.Event_State{State: state.String()}}
+	}
+	for _, o := range t.outputs {
+		w.events <- &api.Event{Event: &api.Event_Output{Output: o}}
+	}
+	if t.progress != nil {
+		w.events <- &api.Event{Event: &api.Event_Progress{Progress: t.progress}}
+	}
+	t.watchers[w] = true
+	return w, nil
+}
+
+// unwatch removes a watcher.
+func (h *hub) unwatch(id string, w *watcher) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.watchers--
+	h.openWatches.Add(-1)
+	if t := h.tasks[id]; t != nil {
+		delete(t.watchers, w)
+		if len(t.watchers) == 0 && (t.finished || len(t.outputs) == 0 && t.progress == nil) {
+			delete(h.tasks, id)
+		}
+	}
+}

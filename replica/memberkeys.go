@@ -1,0 +1,72 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"farm/api"
+	"farm/replica/consensus"
+	"farm/scheduler"
+)
+
+// enrolmentTime is the time for which the key of a node stays valid if the node does not join.
+const enrolmentTime = 10 * time.Minute
+
+// GetTrust implements api.PeersServer.
+func (n *members) GetTrust(ctx context.Context, _ *api.TrustRequest) (*api.TrustReply, error) {
+	return n.guard.shareTrust(ctx)
+}
+
+// reconcileKeys makes the keys in the state follow the configuration of raft. Only the leader
+// calls it. If a change fails, the next call repeats it.
+func (n *members) reconcileKeys(ctx context.Context) {
+	n.joining.Lock()
+	defer n.joining.Unlock()
+	known := n.store.trust().Members
+	servers := n.store.raft.Servers()
+	for _, m := range known {
+		at := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == m.Node })
+		c := &scheduler.ChangeMember{Key: m.Key}
+		switch {
+		case !n.store.leads() || len(servers) == 0:
+			return
+		case !m.Joined && at >= 0 && (instanceOf(servers[at]) == m.Instance || m.Key == n.keys.key): // Recover changes the instance
+			c.Change = scheduler.MemberJoined
+		case m.Joined && at < 0, !m.Joined && n.store.clock.logTime() > m.Enrolled+int64(enrolmentTime):
+			c.Change = scheduler.MemberLeft
+		default:
+			continue
+		}
+		if _, err := n.store.proposeWait(ctx, c); err != nil {
+			return
+		}
+	}
+}
+
+func instanceOf(s consensus.Server) string {
+	_, _, instance := consensus.SplitAddress(s.Address)
+	return instance
+}
+
+// recordRemoval lets the scheduler check and record the request to remove a node. It comes before
+// the removal, because a leader cannot write to the log after it has removed itself.
+func (n *members) recordRemoval(ctx context.Context, node string) *api.Error {
+	who, err := n.guard.callerOf(ctx)
+	if err != nil {
+		return apiError(api.Code_DENIED, "%s", reason(err))
+	}
+	n.reconcileKeys(ctx) // the node may have joined a moment ago
+	for _, m := range n.store.trust().Members {
+		if m.Node != node || !m.Joined {
+			continue
+		}
+		switch r, err := n.store.proposeWait(ctx, scheduler.WithToken(who.by, &scheduler.ChangeMember{Key: m.Key, Change: scheduler.MemberLeaving})); {
+		case err != nil:
+			return apiError(api.Code_UNAVAILABLE, "%v", err)
+		case r.Code == scheduler.Denied:
+			return apiError(api.Code_DENIED, "%s", r.Detail)
+		}
+	}
+	return nil
+}

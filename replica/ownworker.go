@@ -1,0 +1,68 @@
+package replica
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/grpc"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/internal/text"
+	"farm/worker"
+)
+
+// dialLeader opens a stream on which the node's own worker receives tasks.
+func (n *router) dialLeader(ctx context.Context) (worker.Stream, error) {
+	addr := n.store.leaderAPI()
+	if addr == "" {
+		return nil, errors.New("there is no leader")
+	}
+	conn, err := n.peers.conn(addr)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := n.leaderStreams.add(ctx, addr)
+	s, err := api.NewWorkersClient(conn).Attach(ctx, grpc.ForceCodecV2(text.NewCodec(text.Repair)))
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	return s, nil // ctx ends together with the caller's context, so no call of cancel is needed
+}
+
+// OwnChunks returns the access of the node's own worker to the chunks of the farm.
+func (n *router) OwnChunks() worker.Parts { return workerChunks{n} }
+
+// workerChunks gives the node's worker access to the chunks of the farm.
+type workerChunks struct{ n *router }
+
+// Put implements worker.Parts.
+func (p workerChunks) Put(ctx context.Context, owner string, parts []chunk.Chunk) error {
+	c, fault := p.n.leaderChunks(false)
+	if fault != nil {
+		return &transfer.RefusedError{Err: fault}
+	}
+	return transfer.Upload(ctx, c, owner, parts)
+}
+
+// Get implements worker.Parts. It asks the leader only for chunks that this node lacks.
+func (p workerChunks) Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	var missing []chunk.Hash
+	p.n.values.readChunks(hashes, func(h chunk.Hash, b []byte) {
+		if b == nil {
+			missing = append(missing, h)
+		} else {
+			have(h, b)
+		}
+	})
+	if len(missing) == 0 {
+		return nil
+	}
+	c, fault := p.n.leaderChunks(false)
+	if fault != nil {
+		return &transfer.RefusedError{Err: fault}
+	}
+	return transfer.Download(ctx, c, missing, have)
+}

@@ -1,0 +1,100 @@
+package replica
+
+import (
+	"context"
+	"errors"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+)
+
+// Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs.
+func (n *router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
+	hashes, fault := parseHashes(q.GetHashes())
+	if fault != nil {
+		return &api.PartsNeeded{Error: fault}, nil
+	}
+	if !n.store.leads() {
+		c, fault := n.leaderChunks(q.Forwarded)
+		if fault != nil {
+			return &api.PartsNeeded{Error: fault}, nil
+		}
+		return c.Offer(ctx, &api.OfferParts{Hashes: q.Hashes, Forwarded: true})
+	}
+	return &api.PartsNeeded{Hashes: chunk.Hashes(n.values.needed(hashes))}, nil
+}
+
+// Put implements api.PartsServer. It commits chunks to the log.
+func (n *router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, error) {
+	if !n.store.leads() {
+		c, fault := n.leaderChunks(q.Forwarded)
+		if fault != nil {
+			return &api.PartsKept{Error: fault}, nil
+		}
+		return c.Put(ctx, &api.PutParts{Owner: q.Owner, Parts: q.Parts, Forwarded: true})
+	}
+	if len(q.Parts) > transfer.MaxChunks {
+		return &api.PartsKept{Error: apiError(api.Code_LIMIT, "a message can have at most %d chunks", transfer.MaxChunks)}, nil
+	}
+	parts := make([]chunk.Chunk, len(q.Parts))
+	for i, b := range q.Parts {
+		parts[i] = chunk.Chunk{Hash: chunk.HashOf(b), Bytes: b}
+	}
+	return &api.PartsKept{Error: toAPIError(n.values.commitChunks(ctx, q.Owner, parts))}, nil
+}
+
+// Get implements api.PartsServer. It returns chunks from this node, or from the leader if this
+// node lacks one.
+func (n *router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, error) {
+	hashes, fault := parseHashes(q.GetHashes())
+	if fault != nil {
+		return &api.PartsFound{Error: fault}, nil
+	}
+	found, missing := n.values.findChunks(hashes)
+	if !missing || n.store.leads() || q.Forwarded {
+		return &api.PartsFound{Parts: found}, nil
+	}
+	c, fault := n.leaderChunks(false) // this node may be behind the leader
+	if fault != nil {
+		return &api.PartsFound{Error: fault}, nil
+	}
+	return c.Get(ctx, &api.GetParts{Hashes: q.Hashes, Forwarded: true})
+}
+
+// toAPIError converts an error of commitChunks for a reply.
+func toAPIError(err error) *api.Error {
+	var r *transfer.RefusedError
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &r):
+		return r.Err
+	}
+	return apiError(api.Code_UNAVAILABLE, "%v", err)
+}
+
+func parseHashes(b []byte) ([]chunk.Hash, *api.Error) {
+	hashes, err := chunk.ParseHashes(b)
+	switch {
+	case err != nil:
+		return nil, apiError(api.Code_INVALID, "%v", err)
+	case len(hashes) > transfer.MaxHashes:
+		return nil, apiError(api.Code_LIMIT, "the request names %d chunks, the limit is %d", len(hashes), transfer.MaxHashes)
+	}
+	return hashes, nil
+}
+
+// leaderChunks returns a client for the chunks of the leader. It fails if another node has
+// already forwarded the request, so that no request travels in circles.
+func (n *router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
+	addr := n.store.leaderAPI()
+	if forwarded || addr == "" || addr == n.store.apiAddr && !n.store.leads() {
+		return nil, apiError(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.id)
+	}
+	conn, err := n.peers.conn(addr)
+	if err != nil {
+		return nil, apiError(api.Code_UNAVAILABLE, "%v", err)
+	}
+	return api.NewPartsClient(conn), nil
+}

@@ -1,0 +1,77 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"farm/fsm"
+	"farm/internal/clock"
+	"farm/internal/credential"
+	"farm/replica/apiconv"
+	"farm/replica/consensus"
+	"farm/scheduler"
+)
+
+// restoration has the fields of replica.RestoreConfig, with valid values.
+type restoration struct {
+	Data, ID    string
+	FailRunning bool
+	Secret      *credential.Token
+	KeepTokens  bool
+	Inspect     func(*scheduler.State)
+}
+
+// restoreInto fills a data folder from the snapshot of a backup. After an error the folder has no data.
+func restoreInto(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c restoration) error {
+	return fillFolder(c.Data, func() error {
+		m, err := fsm.LoadBackup(ctx, c.Data, h, snapshot)
+		if err != nil {
+			return err
+		}
+		return errors.Join(c.refound(m, h), m.Close())
+	})
+}
+
+// refound gives a loaded backup a new identity, and writes the other files of its node.
+func (c *restoration) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
+	if c.Inspect != nil {
+		m.View(c.Inspect)
+	}
+	me := newIdentity(c.ID)
+	keys, err := openKeyring(c.Data, me.ID, c.Secret)
+	if err != nil {
+		return err
+	}
+	farm := &scheduler.Refounding{Cluster: newClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
+		NextTime: apiconv.NextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.key}}
+	if c.Secret != nil {
+		if knowsSecret(m, c.Secret) {
+			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, ErrConfig)
+		}
+		founding := keys.founding()
+		farm.Authority, farm.Admin = &founding.Authority, founding.Admin
+	}
+	if err := m.Refound(farm, unknownAddress(me.Instance)); err != nil {
+		return err
+	}
+	m.View(func(s *scheduler.State) { keys.learn(s.Trust()) })
+	return cmp.Or(keys.settle(), writeIdentity(identityPath(c.Data), me))
+}
+
+// knowsSecret reports whether a secret has belonged to the farm of a state, or to one from which
+// that farm was restored.
+func knowsSecret(m *fsm.Machine, secret *credential.Token) (known bool) {
+	m.View(func(s *scheduler.State) {
+		a := authorityOf(s.Trust())
+		first, _ := s.ValidToken(scheduler.TokenID(scheduler.FirstToken, secret.Secret.Fingerprint()))
+		known = first != nil || a != nil && slices.Contains(a.Fingerprints(), secret.Authority)
+	})
+	return known
+}
+
+// unknownAddress returns the address that a restored node has until its first start.
+func unknownAddress(instance string) string { return consensus.JoinAddress("", "", instance) }

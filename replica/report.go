@@ -1,0 +1,66 @@
+package replica
+
+import (
+	"cmp"
+	"errors"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/replica/apiconv"
+	"farm/replica/leases"
+	"farm/scheduler"
+)
+
+// prepareReport returns a report in the form for the log: it plans the sets of a handler, and turns
+// a report that the farm cannot take into a failure.
+func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
+	if c.Condition != nil && (x.HasHandlers() || x.d.store.level() < scheduler.Conditions) {
+		c.Condition = nil
+	}
+	if !apiconv.ReportCommunicates(c) {
+		return c, nil
+	}
+	var refusal error
+	var owner string
+	x.d.store.fsm.View(func(s *scheduler.State) {
+		switch t := s.Task(c.Task); {
+		case s.Level < scheduler.Transactions:
+			refusal = apiconv.ErrNoTransactions
+		case len(c.Access.GetWrites()) > 0 && apiconv.OnlyAccessesVariable(t):
+			refusal = errors.New("a method that converts JSON cannot change namespaces")
+		case c.Access != nil && apiconv.ReadAt(t) != 0:
+			if c.Access.Writes, c.Submits = nil, nil; c.Ending != api.Ending_SUCCESS {
+				refusal = errors.New("a task that reads an earlier version cannot wait or run again")
+			}
+		case t != nil:
+			owner = t.By
+		}
+	})
+	if refusal != nil {
+		c = leases.FailedReport(c, "invalid", refusal)
+	}
+	if c.Access == nil || !x.HasHandlers() {
+		return c, nil
+	}
+	planned, err := x.d.values.planAccess(c.Access, owner, x.token)
+	if refused, ok := errors.AsType[*transfer.RefusedError](err); ok {
+		kind := cmp.Or(map[api.Code]string{api.Code_DENIED: "denied", api.Code_LIMIT: "limit"}[refused.Err.Code], "invalid")
+		return leases.FailedReport(c, kind, errors.New(refused.Err.Message)), nil
+	}
+	if c.Access = planned; errors.Is(err, errChanged) {
+		c.Ending = api.Ending_INCOMPLETE
+		return c, nil
+	}
+	return c, err
+}
+
+// traceChildren lets the tasks that an attempt submits continue its trace.
+func (d *dispatcher) traceChildren(s *scheduler.State, c *scheduler.Complete) {
+	if d.tracer == nil {
+		return
+	}
+	header := d.tracer.RunSpan(s, s.Task(c.Task))
+	for _, child := range c.Submits {
+		s.SetTrace(child, header)
+	}
+}

@@ -1,0 +1,349 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/replica/apiconv"
+	"farm/replica/consensus"
+	"farm/scheduler"
+)
+
+// HoldTime is the longest wait of a call for a leader. It is longer than an election.
+const HoldTime = 3 * time.Second
+
+// callServer carries out the calls that the router has authorized and assigned to this node.
+type callServer interface {
+	// Read answers a call from the state, which is as new as the client requires.
+	Read(*call)
+	// Write carries out a call that changes the state. This node leads, or led a moment ago.
+	Write(*call)
+	// StreamEnded forgets the calls of a stream that still wait.
+	StreamEnded(*stream)
+	// Watch serves a watch. This node leads, or led a moment ago.
+	Watch(*api.WatchRequest, api.Farm_WatchServer) error
+}
+
+// localParts has the parts that do the work on this node.
+type localParts struct {
+	Calls  callServer
+	Backup func(caller, api.Farm_BackupServer) error
+	Attach func(api.Workers_AttachServer) error // only the leader accepts workers
+}
+
+// router receives all requests of clients and workers. It implements api.FarmServer,
+// api.WorkersServer and api.PartsServer.
+type router struct {
+	api.UnimplementedFarmServer
+	api.UnimplementedWorkersServer
+	api.UnimplementedPartsServer
+	store  *store
+	guard  *guard
+	peers  *peers
+	values *valueKit
+	life   *group
+	local  localParts
+
+	forwarder     *forwarder
+	leaderStreams leaderStreams
+}
+
+// newRouter returns the router of a node.
+func newRouter(st *store, g *guard, others *peers, kit *valueKit, life *group) *router {
+	n := &router{store: st, guard: g, peers: others, values: kit, life: life}
+	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
+	return n
+}
+
+// start starts the goroutines of the router. It must come before the first request.
+func (n *router) start(local localParts) {
+	n.local = local
+	n.life.run(n.forwarder.run, n.followLeader)
+}
+
+// checkUnary is the interceptor that authenticates the caller of a gRPC method, and checks its role.
+func (n *router) checkUnary(ctx context.Context, q any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if err := cmp.Or(n.guard.checkMethod(ctx, info.FullMethod), n.guard.checkCluster(ctx)); err != nil {
+		return nil, err
+	}
+	return handle(ctx, q)
+}
+
+// checkStream is checkUnary for streams.
+func (n *router) checkStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if err := cmp.Or(n.guard.checkMethod(s.Context(), info.FullMethod), n.guard.checkCluster(s.Context())); err != nil {
+		return err
+	}
+	return handle(srv, s)
+}
+
+// Do implements api.FarmServer. It answers the calls of a stream.
+func (n *router) Do(g api.Farm_DoServer) error {
+	s := newStream()
+	ctx, cancel := context.WithCancel(g.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer n.local.Calls.StreamEnded(s)
+	defer s.close()
+	defer cancel()
+	wg.Go(func() {
+		if s.write(ctx, g.Send) != nil {
+			cancel()
+		}
+	})
+	wg.Go(func() { whileReceiving(ctx, s.acknowledgeBytes) })
+	received := make(chan struct{})
+	go func() { n.receive(g, s); close(received) }() // ends with the stream, at the latest when Do returns
+	select {
+	case <-received:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-n.life.ctx.Done():
+		return errStopping
+	}
+}
+
+// receive handles calls until the client disconnects or closes its side.
+func (n *router) receive(g api.Farm_DoServer, s *stream) {
+	reply := s.reply // one closure for all calls
+	for {
+		m, err := g.Recv()
+		if err != nil {
+			return
+		}
+		who, err := n.guard.callerOf(g.Context()) // the farm can be secured while the stream is open
+		if err != nil {
+			return // the client learns the reason on its next connection
+		}
+		calls := make([]*call, 0, len(m.Calls))
+		ok := s.countCalls(len(m.Calls))
+		for i, x := range m.Calls {
+			x.By = who.onBehalf(x.Forwarded, x.By)
+			c := &call{Call: x, stream: s, reply: reply}
+			if i >= ok {
+				c.fail(api.Code_LIMIT, "%d calls of this stream are not answered yet, which is the limit", MaxCallsPerStream)
+				continue
+			}
+			calls = append(calls, c)
+		}
+		s.handling.Store(true)
+		n.handle(calls)
+		s.handling.Store(false)
+	}
+}
+
+// One implements api.FarmServer. It answers a single call.
+func (n *router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
+	who, err := n.guard.callerOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	x.By = who.onBehalf(x.Forwarded, x.By)
+	s := newStream()
+	defer n.local.Calls.StreamEnded(s)
+	defer s.close()
+	answer := make(chan *api.Reply, 1)
+	n.handle([]*call{{Call: x, stream: s, reply: func(r *api.Reply) { answer <- r }}})
+	select {
+	case r := <-answer:
+		return r, nil
+	case <-ctx.Done():
+		return nil, status.FromContextError(ctx.Err()).Err()
+	case <-n.life.ctx.Done():
+		return nil, errStopping
+	}
+}
+
+// handle answers the calls of one message. The leader answers all of them itself. Other nodes
+// answer only stale reads and forward the rest to the leader.
+func (n *router) handle(calls []*call) {
+	var reads []*call
+	leads := n.store.leads()
+	outdated := leads && n.store.level() < scheduler.Transactions
+	for _, c := range n.authorize(calls, leads) {
+		switch {
+		case c.Stale && isRead(c.Call):
+			n.answerStale(c)
+		case !leads:
+			n.forward(c)
+		case isRead(c.Call):
+			reads = append(reads, c)
+		case outdated && apiconv.Communicates(c.Call):
+			c.fail(api.Code_CONFLICT, "%v", apiconv.ErrNoTransactions)
+		default:
+			n.local.Calls.Write(c)
+		}
+	}
+	if len(reads) > 0 {
+		n.life.Go(func() { n.answerReads(reads) })
+	}
+}
+
+// authorize answers the calls that their tokens do not permit, and returns the others. It skips
+// calls that another node answers, because that node checks them.
+func (n *router) authorize(calls []*call, leads bool) []*call {
+	refusals := make([]*api.Error, len(calls))
+	checked := false
+	n.store.fsm.View(func(s *scheduler.State) {
+		for i, c := range calls {
+			if leads || c.Stale {
+				c.limited, refusals[i] = checkCall(s, c.Call)
+			}
+		}
+		checked = true
+	})
+	permitted := calls[:0]
+	for i, c := range calls {
+		switch {
+		case !checked:
+			c.fail(api.Code_UNAVAILABLE, "the node is stopping")
+		case refusals[i] != nil:
+			c.failWith(refusals[i])
+		default:
+			permitted = append(permitted, c)
+		}
+	}
+	return permitted
+}
+
+// isRead reports whether a call only reads.
+func isRead(c *api.Call) bool {
+	switch c.Op.(type) {
+	case *api.Call_Wait, *api.Call_Get, *api.Call_ReadVariables, *api.Call_ListNamespaces, *api.Call_GetNamespace, *api.Call_GetHistory, *api.Call_GetJob, *api.Call_ListJobs, *api.Call_Status:
+		return true
+	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts, *api.Call_ListChanges:
+		return true
+	}
+	o := apiconv.OperationOf(c)
+	return o != nil && o.Command == nil
+}
+
+// answerReads answers several reads after one read barrier, which makes them linearizable.
+func (n *router) answerReads(calls []*call) {
+	ctx, cancel := context.WithTimeout(n.life.ctx, HoldTime)
+	defer cancel()
+	if err := n.store.raft.ReadBarrier(ctx); err != nil {
+		for _, c := range calls {
+			n.forward(c)
+		}
+		return
+	}
+	for _, c := range calls {
+		n.local.Calls.Read(c)
+	}
+}
+
+// answerStale answers a read from this node's state without a barrier. It adds the possible age
+// of the state to the reply.
+func (n *router) answerStale(c *call) {
+	age := time.Since(n.store.raft.LastContact())
+	if n.store.leads() {
+		age = 0
+	}
+	reply := c.reply
+	fresh := *c
+	fresh.reply = func(r *api.Reply) {
+		r.Age = int64(age)
+		reply(r)
+	}
+	n.local.Calls.Read(&fresh)
+}
+
+// forward forwards a call to the leader. If another node has already forwarded it to this one,
+// forward refuses it, and the other node looks for the leader again.
+func (n *router) forward(c *call) {
+	if c.Forwarded {
+		c.fail(api.Code_NOT_LEADER, "node %s is not the leader", n.store.id)
+		return
+	}
+	n.forwarder.add(c)
+}
+
+// retry retries a call after an error, for example after a proposal without a result. All proposals
+// can be repeated without harm. The wait before the retry also slows down clients while the log is
+// overloaded. If the error is final, retry answers the call with it.
+func (n *router) retry(c *call, err error) {
+	var refused *transfer.RefusedError
+	switch {
+	case errors.As(err, &refused):
+		c.failWith(refused.Err)
+	case errors.Is(err, consensus.ErrTooLarge):
+		c.fail(api.Code_LIMIT, "%v", err)
+	default:
+		n.forward(c)
+	}
+}
+
+// Backup implements api.FarmServer. Any node that reaches the leader can send a backup.
+func (n *router) Backup(_ *api.BackupRequest, g api.Farm_BackupServer) error {
+	who, err := n.guard.callerOf(g.Context())
+	if err != nil {
+		return err
+	}
+	return n.local.Backup(who, g)
+}
+
+// Attach implements api.WorkersServer. A follower sends the worker to the leader.
+func (n *router) Attach(g api.Workers_AttachServer) error {
+	if !n.store.leads() {
+		addr := n.store.leaderAPI()
+		g.SetTrailer(metadata.Pairs(api.LeaderKey, addr))
+		return status.Errorf(codes.FailedPrecondition, "node %s is not the leader; the leader is at %s", n.store.id, addr)
+	}
+	return n.local.Attach(g)
+}
+
+// Watch implements api.FarmServer.
+func (n *router) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
+	who, err := n.guard.callerOf(g.Context())
+	if err != nil {
+		return err
+	}
+	q.By = who.onBehalf(q.By != "", q.By)
+	if !n.store.leads() {
+		return n.watchLeader(q, g)
+	}
+	return n.local.Calls.Watch(q, g)
+}
+
+// forwardedKey is the metadata key that marks a Watch call from another node.
+const forwardedKey = "farm-passed-on"
+
+// watchLeader forwards a watch to the leader and sends the leader's events to the client.
+func (n *router) watchLeader(q *api.WatchRequest, g api.Farm_WatchServer) error {
+	md, _ := metadata.FromIncomingContext(g.Context())
+	addr := n.store.leaderAPI()
+	if addr == "" || addr == n.store.apiAddr || len(md.Get(forwardedKey)) > 0 {
+		return status.Error(codes.Unavailable, "there is no leader")
+	}
+	conn, err := n.peers.conn(addr)
+	if err != nil {
+		return status.Error(codes.Unavailable, err.Error())
+	}
+	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(g.Context(), forwardedKey, n.store.id))
+	defer cancel()
+	from, err := api.NewFarmClient(conn).Watch(ctx, q)
+	if err != nil {
+		return err
+	}
+	for {
+		e, err := from.Recv()
+		if err != nil {
+			return err
+		}
+		if err := g.Send(e); err != nil || e.GetTask() != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package replica
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/slowlink"
+)
+
+// BeatTime is the time between two signs of life on a stream.
+const BeatTime = 500 * time.Millisecond
+
+// Windows of gRPC's flow control, in bytes. They are fixed, because gRPC would otherwise measure the
+// link with a ping after almost every message.
+const (
+	streamWindow     = 4 << 20
+	connectionWindow = 8 << 20
+)
+
+// batchBytes is the approximate size of a message with several replies or calls.
+const batchBytes = 1 << 20
+
+// batchLength returns the number of messages that fit into a batch of about batchBytes.
+func batchLength[M proto.Message](list []M) int {
+	size := 0
+	for i, m := range list {
+		if size += proto.Size(m); size > batchBytes && i > 0 {
+			return i
+		}
+	}
+	return len(list)
+}
+
+// whileReceiving calls progressed after each BeatTime in which the connection of a stream has
+// received data. It returns when the stream's context ends.
+func whileReceiving(stream context.Context, progressed func()) {
+	probe := slowlink.NewProbe(stream)
+	for sleep(stream, BeatTime) {
+		if probe.Progressed() {
+			progressed()
+		}
+	}
+}

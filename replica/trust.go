@@ -1,0 +1,65 @@
+package replica
+
+import (
+	"farm/api"
+	"farm/internal/credential"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// changeTrust carries out a call that changes the Trust, and answers when the nodes use the new one.
+func (n *service) changeTrust(c *call, change func(*call) error) {
+	if err := change(c); err != nil {
+		n.router.retry(c, err)
+		return
+	}
+	n.members.AwaitSpread(n.life.ctx, false) // a late node learns it from the log
+	n.show(c, func(s *scheduler.State) *api.Reply {
+		return &api.Reply{Result: &api.Reply_Security{Security: apiconv.Security(s, c.By)}}
+	})
+}
+
+// offerTokens takes an open farm to scheduler.StageTokens.
+func (n *service) offerTokens(c *call) error {
+	admin, err := apiconv.Fingerprint(c.GetSecure().GetKey())
+	if err != nil {
+		return finalError(api.Code_INVALID, "%v", err)
+	}
+	if n.store.trust().Stage < scheduler.StageTokens {
+		if err := n.members.LeaveOpenStage(n.life.ctx, &scheduler.Secure{Stage: scheduler.StageNodes}); err != nil {
+			return err
+		}
+		if late := n.members.AwaitSpread(n.life.ctx, true); late != "" {
+			return conflict("node %s has not changed to TLS: start it or remove it, and try again", late)
+		}
+		authority, err := credential.NewAuthority(credential.NewSecret(), nil)
+		if err != nil {
+			return err
+		}
+		if err := n.store.commit(n.life.ctx, &scheduler.Secure{Stage: scheduler.StageTokens, Authority: storedAuthority(authority), Admin: admin}); err != nil {
+			return err
+		}
+	}
+	n.store.fsm.View(func(s *scheduler.State) {
+		if s.TokenWithKey(admin) == nil {
+			err = conflict(`the farm already has tokens: log in with one, or run "farm secret recover" on the machine of a node`)
+		}
+	})
+	return err
+}
+
+func (n *service) requireTokens(c *call) error {
+	return n.store.commit(n.life.ctx, c.request(&scheduler.Secure{Stage: scheduler.StageSecured}))
+}
+
+func (n *service) rotateAuthority(c *call) error {
+	t := n.store.trust()
+	if c.GetRotateAuthority().GetGeneration() != t.Generation {
+		return nil // the call is a repeated one
+	}
+	next, err := credential.NewAuthority(credential.NewSecret(), authorityOf(t))
+	if err != nil {
+		return err
+	}
+	return n.store.commit(n.life.ctx, c.request(&scheduler.Rotate{Generation: t.Generation + 1, Authority: storedAuthority(next)}))
+}

@@ -1,0 +1,20 @@
+package replica
+
+import (
+	"testing"
+
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"farm/api"
+	"farm/internal/text"
+)
+
+// The waiter of a task would crash the node if the end of a job could reach it.
+func TestNoRequestContainsTheKeyOfAJob(t *testing.T) {
+	request := protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), jobKey("j"))
+	var wait api.Wait
+	if err := text.NewCodec(text.Repair).Unmarshal(mem.BufferSlice{mem.SliceBuffer(request)}, &wait); err == nil && wait.Id == jobKey("j") {
+		t.Errorf("a client can wait for the task %q", wait.Id)
+	}
+}

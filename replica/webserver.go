@@ -1,0 +1,93 @@
+package replica
+
+import (
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/internal/gate"
+)
+
+// Limits of the HTTP listener. gate.MaxWebConnections limits its connections.
+const (
+	MaxHTTPHeader  = 32 << 10         // bytes
+	MaxHTTPBody    = 4 << 20          // bytes of a request
+	HTTPHeaderTime = 10 * time.Second // for the TLS handshake, and for the header of a request
+	// HTTPRequestTime limits the time to read a request, and to answer it. Pages that stream extend
+	// it with http.ResponseController.
+	HTTPRequestTime = time.Minute
+	HTTPIdleTime    = 2 * time.Minute
+)
+
+// webServer is the HTTP listener of a node. It starts before the node loads its state.
+type webServer struct {
+	guard  *guard
+	ready  func() bool
+	server *http.Server
+	routes atomic.Pointer[webRoutes] // nil until the state and the log are open
+}
+
+type webRoutes struct{ metrics, pages http.Handler }
+
+// serveWeb serves probes on a listener. ready reports whether the node can answer calls without delay.
+func serveWeb(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), g *guard, ready func() bool, life *group, log *slog.Logger) *webServer {
+	n := &webServer{guard: g, ready: ready}
+	n.server = &http.Server{
+		Handler:        http.MaxBytesHandler(n, MaxHTTPBody),
+		MaxHeaderBytes: MaxHTTPHeader, ReadHeaderTimeout: HTTPHeaderTime,
+		ReadTimeout: HTTPRequestTime, WriteTimeout: HTTPRequestTime, IdleTimeout: HTTPIdleTime,
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug), // strangers must not fill the log
+	}
+	port := gate.NewWeb(l, &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: certificate})
+	life.Go(func() { _ = n.server.Serve(port) }) // the gate fails only when it is closed
+	return n
+}
+
+// open begins to serve metrics and pages.
+func (n *webServer) open(metrics, pages http.Handler) { n.routes.Store(&webRoutes{metrics, pages}) }
+
+// stop closes the listener and its connections.
+func (n *webServer) stop() { _ = n.server.Close() }
+
+func (n *webServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	routes := n.routes.Load()
+	switch path := r.URL.Path; {
+	case path == "/livez", path == "/readyz" && n.ready():
+		fmt.Fprintln(w, "ok")
+	case path == "/readyz", routes == nil:
+		http.Error(w, "not ready", http.StatusServiceUnavailable)
+	case path == "/metrics":
+		if n.permitMetrics(w, r) {
+			routes.metrics.ServeHTTP(w, r)
+		}
+	default:
+		if err := n.guard.checkPages(r); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+			return
+		}
+		routes.pages.ServeHTTP(w, r)
+	}
+}
+
+// permitMetrics reports whether a request may read the metrics. Otherwise it answers the request.
+func (n *webServer) permitMetrics(w http.ResponseWriter, r *http.Request) bool {
+	err := n.guard.checkBearer(r)
+	switch status.Code(err) {
+	case codes.OK:
+	case codes.Unauthenticated:
+		w.Header().Set("WWW-Authenticate", `Bearer realm="farm"`)
+		http.Error(w, reason(err), http.StatusUnauthorized)
+	case codes.PermissionDenied:
+		http.Error(w, reason(err), http.StatusForbidden)
+	default:
+		http.Error(w, reason(err), http.StatusServiceUnavailable)
+	}
+	return err == nil
+}

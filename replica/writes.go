@@ -1,0 +1,77 @@
+package replica
+
+import (
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// Write carries out a call that changes the state. This node leads, or led a moment ago.
+func (n *service) Write(c *call) {
+	switch op := c.Op.(type) {
+	case *api.Call_Submit:
+		n.submit(c, op.Submit)
+	case *api.Call_Cancel:
+		n.cancelTask(c, op.Cancel.GetId())
+	case *api.Call_Set:
+		n.changeItem(c, op.Set, false)
+	case *api.Call_Delete:
+		n.changeItem(c, &api.SetKey{Id: op.Delete.GetId(), Namespace: op.Delete.GetNamespace(), Key: op.Delete.GetKey()}, true)
+	case *api.Call_Commit:
+		n.life.Go(func() { n.commitSets(c, op.Commit) })
+	case *api.Call_Drop:
+		n.submitNamespaceTask(c, op.Drop, scheduler.Drop, nil)
+	case *api.Call_Restore:
+		n.submitNamespaceTask(c, op.Restore, scheduler.Restore, scheduler.RestoreBody(op.Restore.GetVersion()))
+	case *api.Call_Fork:
+		n.submitNamespaceTask(c, op.Fork, scheduler.Fork, scheduler.ForkBody(op.Fork.GetFrom()))
+	case *api.Call_Import:
+		n.importItems(c, op.Import)
+	case *api.Call_DrainWorker:
+		q := op.DrainWorker
+		n.operate(c, apiconv.Change(&scheduler.DrainWorker{Worker: q.GetWorker(), Drain: !q.GetUndo()}, n.showWorker(q.GetWorker())))
+	case *api.Call_CancelJob:
+		n.life.Go(func() { n.cancelJob(c, op.CancelJob.GetId()) })
+	case *api.Call_ChangeTasks:
+		n.life.Go(func() { n.changeTasks(c, op.ChangeTasks) })
+	case *api.Call_RetryJob:
+		n.life.Go(func() { n.retryJob(c, op.RetryJob) })
+	case *api.Call_Secure:
+		n.life.Go(func() { n.changeTrust(c, n.offerTokens) })
+	case *api.Call_RequireTokens:
+		n.life.Go(func() { n.changeTrust(c, n.requireTokens) })
+	case *api.Call_RotateAuthority:
+		n.life.Go(func() { n.changeTrust(c, n.rotateAuthority) })
+	default: // the router has refused unknown calls
+		n.operate(c, apiconv.OperationOf(c.Call))
+	}
+}
+
+// operate applies the command of an operation, and answers the call with the result.
+func (n *service) operate(c *call, o *apiconv.Operation) {
+	var cmd scheduler.Command
+	var err error
+	now := n.store.clock.calendarTime()
+	n.store.fsm.View(func(s *scheduler.State) { cmd, err = o.Command(s, now) })
+	switch {
+	case err != nil:
+		c.fail(api.Code_INVALID, "%v", err)
+		return
+	case cmd == nil: // the node is stopping
+		n.router.forward(c)
+		return
+	}
+	n.store.propose(c.request(cmd), func(r scheduler.Result, err error) { n.answerOperation(c, o, r, err) })
+}
+
+// answerOperation answers a call with the result of its operation's command.
+func (n *service) answerOperation(c *call, o *apiconv.Operation, r scheduler.Result, err error) {
+	switch {
+	case err != nil:
+		n.router.retry(c, err)
+	case o.Accepted(r):
+		n.show(c, o.Reply)
+	default:
+		c.refuse(o.Explain(r))
+	}
+}
