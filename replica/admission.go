@@ -15,6 +15,7 @@ import (
 	"farm/api"
 	"farm/internal/clock"
 	"farm/internal/gate"
+	"farm/replica/internal/background"
 )
 
 // guardAPI returns a gate for the API port.
@@ -59,7 +60,7 @@ func (n *guard) admit(ctx context.Context, identify func() (caller, error)) (cal
 		case goal == 0 && errors.Is(err, errUnknownKey):
 			goal = n.peers.leaderApplied(ctx, n.store)
 		}
-		if !sleep(ctx, admitPause) {
+		if !background.Sleep(ctx, admitPause) {
 			if n.keys.newcomer() {
 				return who, errFounding
 			}

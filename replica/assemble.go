@@ -27,7 +27,7 @@ func (n *Node) openData() (err error) {
 		return err
 	}
 	n.observer.Log = monitor.NewTaskLog(n.log)
-	n.life.run(n.observer.Log.Run)
+	n.life.Run(n.observer.Log.Run)
 	if n.observer.Tracer, err = monitor.NewTracer(n.cfg.Traces, n.store.id, n.cfg.Version, n.store.clock.logTime, n.log); err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (n *Node) openData() (err error) {
 	if n.keys.newcomer() && n.keys.founding() == nil && len(n.cfg.Join) == 0 {
 		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, ErrConfig)
 	}
-	n.life.run(n.guard.followTrust)
+	n.life.Run(n.guard.followTrust)
 	n.createParts()
 	return nil
 }
@@ -49,7 +49,7 @@ func (n *Node) createParts() {
 	settings := memberConfig{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
 		Stop: n.stopFor, Describe: n.describe}
 	n.members = newMembers(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.life, n.log)
-	kit := newValues(n.life.ctx, n.store)
+	kit := newValues(n.life.Ctx, n.store)
 	n.hub = newHub(func(id string) (live bool) {
 		n.store.fsm.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
@@ -66,7 +66,7 @@ func (n *Node) startParts() {
 	n.dispatch.start()
 	n.service.start()
 	n.members.start()
-	n.life.run(func(ctx context.Context) { n.folder.shrinkState(ctx, n.store.fsm, n.log) })
+	n.life.Run(func(ctx context.Context) { n.folder.shrinkState(ctx, n.store.fsm, n.log) })
 }
 
 // applied passes a log entry to the parts. The apply path calls it for each entry, and holds the

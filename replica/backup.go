@@ -14,6 +14,7 @@ import (
 
 	"farm/api"
 	"farm/fsm"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -161,7 +162,7 @@ func sendPieces(ctx context.Context, data io.Reader, send func(*api.BackupData) 
 		if err := send(&api.BackupData{Data: piece[:size]}); err != nil {
 			return err
 		}
-		if !sleep(ctx, min(backupRest*took, backupCheckEvery)) {
+		if !background.Sleep(ctx, min(backupRest*took, backupCheckEvery)) {
 			return ctx.Err()
 		}
 	}

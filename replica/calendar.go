@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/internal/clock"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/replica/logtime"
 	"farm/scheduler"
 )
@@ -57,7 +58,7 @@ func (c *clockErrors) set(ahead map[string]int64) {
 // checkClocksAndDisks checks the calendar and the disks every second while this node leads. It
 // returns when ctx ends.
 func (n *members) checkClocksAndDisks(ctx context.Context) {
-	for sleep(ctx, checkClocksEvery) {
+	for background.Sleep(ctx, checkClocksEvery) {
 		if n.store.leads() {
 			n.checkCalendar(ctx)
 			n.checkDisks(ctx)

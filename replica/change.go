@@ -123,7 +123,7 @@ func (n *service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, e
 			return nil, finalError(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, scheduler.MaxValueBytes)
 		}
 	}
-	if err := n.values.moveToChunks(n.life.ctx, ns, d); err != nil {
+	if err := n.values.moveToChunks(n.life.Ctx, ns, d); err != nil {
 		return nil, err
 	}
 	if !d.HasChunks() {
@@ -151,7 +151,7 @@ func (x *change) planRemoval() (*scheduler.Submit, error) {
 	}
 	d, err := namespace.DeleteFrom(items, x.q.Key, n.values.loaderOf(list))
 	switch {
-	case err != nil && (errors.Is(err, errChanged) || n.life.ctx.Err() != nil):
+	case err != nil && (errors.Is(err, errChanged) || n.life.Ctx.Err() != nil):
 		return nil, err
 	case err != nil:
 		return nil, x.refuse(err)

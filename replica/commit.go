@@ -17,7 +17,7 @@ func (n *service) commitSets(c *call, q *api.Commit) {
 	}
 	task, err := n.planCommit(c.By, q)
 	if err != nil { // a refusal is final only if an earlier try of this call has not reached the log
-		ctx, cancel := context.WithTimeout(n.life.ctx, HoldTime)
+		ctx, cancel := context.WithTimeout(n.life.Ctx, HoldTime)
 		defer cancel()
 		if err = n.store.raft.ReadBarrier(ctx); err == nil {
 			task, err = n.planCommit(c.By, q)

@@ -66,14 +66,14 @@ func (n *service) limitStatus(c *call, v *api.Status) error {
 		return nil
 	}
 	v.Queues = slices.DeleteFunc(v.Queues, func(q *api.Queue) bool { return t.CoversQueue(q.Name).Code != scheduler.OK })
-	return n.index.Recount(n.life.ctx, v, t, n.indexTime(), namesQueue(c.Call))
+	return n.index.Recount(n.life.Ctx, v, t, n.indexTime(), namesQueue(c.Call))
 }
 
 // listVisibleTasks answers ListTasks from the index, because the position in a plain list can be the ID of
 // a foreign task.
 func (n *service) listVisibleTasks(c *call) {
 	search := &api.Call{Op: &api.Call_SearchTasks{SearchTasks: &api.SearchTasks{List: c.GetListTasks()}}}
-	r := n.index.Answer(n.life.ctx, search, c.limited, n.indexTime())
+	r := n.index.Answer(n.life.Ctx, search, c.limited, n.indexTime())
 	if r.GetTasks().GetIndexing() {
 		r = apiconv.Failure(api.Code_UNAVAILABLE, "the node is still reading its finished tasks")
 	}

@@ -13,6 +13,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/failpoint"
+	"farm/replica/internal/background"
 )
 
 // A node ends when its disk is full. Then nobody could remove, cancel or finish anything,
@@ -88,7 +89,7 @@ func (f *dataFolder) logSpace() (free, reserve uint64) {
 
 // shrinkState returns the space of removed data to the file system, until ctx ends.
 func (f *dataFolder) shrinkState(ctx context.Context, state *fsm.Machine, log *slog.Logger) {
-	for wait := shrinkEvery; sleep(ctx, wait); {
+	for wait := shrinkEvery; background.Sleep(ctx, wait); {
 		free, _ := f.logSpace()
 		freed, err := state.Shrink(ctx, free/2)
 		switch wait = shrinkPause; {

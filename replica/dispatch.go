@@ -12,6 +12,7 @@ import (
 	"farm/fsm"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/replica/leases"
 	"farm/replica/monitor"
 	"farm/scheduler"
@@ -32,7 +33,7 @@ type dispatcher struct {
 	values    *valueKit
 	hub       *hub
 	tracer    *monitor.Tracer // can be nil
-	life      *group
+	life      *background.Group
 	log       *slog.Logger
 	heartbeat time.Duration // time after which the others replace a silent leader
 
@@ -54,7 +55,7 @@ type dispatcher struct {
 }
 
 // newDispatcher returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
-func newDispatcher(st *store, g *guard, kit *valueKit, h *hub, tracer *monitor.Tracer, heartbeat time.Duration, life *group, log *slog.Logger) *dispatcher {
+func newDispatcher(st *store, g *guard, kit *valueKit, h *hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *dispatcher {
 	d := &dispatcher{store: st, guard: g, values: kit, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)
@@ -64,7 +65,7 @@ func newDispatcher(st *store, g *guard, kit *valueKit, h *hub, tracer *monitor.T
 }
 
 // start starts the goroutines of the dispatcher.
-func (d *dispatcher) start() { d.life.run(d.run, d.followLeadership) }
+func (d *dispatcher) start() { d.life.Run(d.run, d.followLeadership) }
 
 // followLeadership tells the dispatcher when this node begins or ceases to lead. The first
 // leader of a new cluster also chooses the cluster's ID.

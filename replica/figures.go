@@ -87,7 +87,7 @@ func (n *Node) limitUsages() []scheduler.LimitUsage {
 
 // collectMembers adds the leader's view of the members. A silent member keeps its last known index.
 func (n *figures) collectMembers(s monitor.Scrape) {
-	ctx, cancel := context.WithTimeout(n.life.ctx, ownViewTimeout)
+	ctx, cancel := context.WithTimeout(n.life.Ctx, ownViewTimeout)
 	defer cancel()
 	own := n.store.fsm.Applied()
 	var wg sync.WaitGroup

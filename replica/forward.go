@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/replica/internal/background"
 )
 
 // MaxHeld is the number of calls that can wait for a leader.
@@ -46,9 +47,9 @@ func (h *forwarder) add(c *call) {
 		return
 	}
 	if first {
-		signal(h.arrived)
+		background.Signal(h.arrived)
 	} else {
-		signal(h.returned)
+		background.Signal(h.returned)
 	}
 }
 
@@ -121,7 +122,7 @@ func (h *forwarder) putBack(calls []*call) {
 	h.mu.Lock()
 	h.calls = append(h.calls, calls...)
 	h.mu.Unlock()
-	signal(h.returned)
+	background.Signal(h.returned)
 }
 
 func (h *forwarder) closeLink() {

@@ -29,7 +29,7 @@ func (n *service) listJobs(c *call, q *api.ListJobs) {
 	}
 	n.store.fsm.View(func(s *scheduler.State) { add(s.OpenJobs()) })
 	from := ""
-	for more := true; more && n.life.ctx.Err() == nil; {
+	for more := true; more && n.life.Ctx.Err() == nil; {
 		n.store.fsm.View(func(s *scheduler.State) {
 			jobs := s.Jobs(from, jobsPerRead)
 			add(jobs)
@@ -55,7 +55,7 @@ func (n *service) retryJob(c *call, q *api.RetryJob) {
 			return
 		}
 		for _, cmd := range steps {
-			if err := n.store.commit(n.life.ctx, c.request(cmd)); err != nil {
+			if err := n.store.commit(n.life.Ctx, c.request(cmd)); err != nil {
 				n.router.retry(c, err)
 				return
 			}
@@ -91,11 +91,11 @@ func (n *service) cancelJob(c *call, id string) {
 			})
 		})
 		cancelled := make(chan error, 1)
-		n.store.proposeAll(n.life.ctx, cmds, func(_ []scheduler.Result, err error) { cancelled <- err })
+		n.store.proposeAll(n.life.Ctx, cmds, func(_ []scheduler.Result, err error) { cancelled <- err })
 		select {
 		case err := <-cancelled:
 			more = more && err == nil
-		case <-n.life.ctx.Done():
+		case <-n.life.Ctx.Done():
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"farm/api"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -26,13 +27,13 @@ func (n *members) joinOrFound(ctx context.Context) error {
 	if n.store.raft.Bootstrapped() {
 		return n.rejoin(ctx)
 	}
-	waiting := newReminder(n.log, "this node is not a member of a farm yet")
+	waiting := background.NewReminder(n.log, "this node is not a member of a farm yet")
 	for {
 		done, err := n.tryJoinOrFound(ctx)
 		if done || errors.Is(err, ErrJoin) {
 			return err
 		}
-		waiting.say(err)
+		waiting.Say(err)
 		select {
 		case <-ctx.Done():
 			if err == nil {
@@ -92,11 +93,11 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 // awaitCluster waits until this node knows the ID of its cluster. The first leader chooses the
 // ID.
 func (n *members) awaitCluster(ctx context.Context) error {
-	waiting := newReminder(n.log, "this node is a member, but has no state yet")
+	waiting := background.NewReminder(n.log, "this node is a member, but has no state yet")
 	for n.store.cluster() == "" {
-		if waiting.due() {
+		if waiting.Due() {
 			_, err := n.checkContact(ctx)
-			waiting.say(err)
+			waiting.Say(err)
 		}
 		select {
 		case <-ctx.Done():
@@ -110,7 +111,7 @@ func (n *members) awaitCluster(ctx context.Context) error {
 // checkAdvertised logs a warning if the advertised API address does not lead to this node.
 func (n *members) checkAdvertised(ctx context.Context) {
 	p := n.peers.probe(ctx, []string{n.store.apiAddr})[0]
-	if p.err != nil && sleep(ctx, 2*reconnectParams.Backoff.MaxDelay) { // the error can be from before the node served
+	if p.err != nil && background.Sleep(ctx, 2*reconnectParams.Backoff.MaxDelay) { // the error can be from before the node served
 		p = n.peers.probe(ctx, []string{n.store.apiAddr})[0]
 	}
 	switch {

@@ -14,6 +14,7 @@ import (
 	"farm/internal/clock"
 	"farm/internal/credential"
 	"farm/internal/gate"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -105,7 +106,7 @@ func (k *keyring) Applied(a fsm.Applied) {
 	k.learn(a.State.Trust())
 	for _, c := range a.Commands {
 		if _, revoked := scheduler.WithoutToken(c).(*scheduler.RemoveToken); revoked {
-			signal(k.changed)
+			background.Signal(k.changed)
 		}
 	}
 }
@@ -114,7 +115,7 @@ func (k *keyring) Applied(a fsm.Applied) {
 func (k *keyring) learn(t *scheduler.Trust) {
 	for old := k.trust.Load(); t.Version > old.Version; old = k.trust.Load() {
 		if k.trust.CompareAndSwap(old, t) {
-			signal(k.changed)
+			background.Signal(k.changed)
 		}
 	}
 }
@@ -239,13 +240,13 @@ const recheckEvery = time.Second
 
 // followTrust keeps the keyring and the connections in line with the state until ctx ends.
 func (n *guard) followTrust(ctx context.Context) {
-	failing := newReminder(n.log, "cannot store the keys of the farm")
+	failing := background.NewReminder(n.log, "cannot store the keys of the farm")
 	tick := time.NewTicker(recheckEvery)
 	defer tick.Stop()
 	for {
 		n.keys.learn(n.store.trust())
 		if err := n.keys.settle(); err != nil {
-			failing.say(err)
+			failing.Say(err)
 		}
 		select {
 		case <-ctx.Done():

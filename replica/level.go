@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -29,7 +30,7 @@ func (n *members) followLevel(ctx context.Context) {
 			n.raiseLevel(ctx)
 			pause = levelRetryPause
 		}
-		if n.store.level() == n.cfg.Level || !sleep(ctx, pause) {
+		if n.store.level() == n.cfg.Level || !background.Sleep(ctx, pause) {
 			return
 		}
 	}
@@ -39,7 +40,7 @@ func (n *members) followLevel(ctx context.Context) {
 // longer than levelWait, because another member can prevent that.
 func (n *members) awaitLevel(ctx context.Context) {
 	for end := time.Now().Add(levelWait); n.store.level() < n.cfg.Level && time.Now().Before(end); {
-		if !sleep(ctx, levelEvery) {
+		if !background.Sleep(ctx, levelEvery) {
 			return
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"farm/api"
 	"farm/internal/names"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -39,7 +40,7 @@ type members struct {
 	keys   *keyring
 	guard  *guard
 	peers  *peers
-	life   *group
+	life   *background.Group
 	log    *slog.Logger
 
 	joining     sync.Mutex // held while a node is added and while the feature level is raised
@@ -61,13 +62,13 @@ type memberConfig struct {
 
 // newMembers returns the membership of a node. checkOutdated works at once, and the other methods
 // need the log of the store.
-func newMembers(cfg memberConfig, st *store, data *dataFolder, keys *keyring, g *guard, others *peers, life *group, log *slog.Logger) *members {
+func newMembers(cfg memberConfig, st *store, data *dataFolder, keys *keyring, g *guard, others *peers, life *background.Group, log *slog.Logger) *members {
 	return &members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, life: life, log: log}
 }
 
 // start starts the goroutines that run from the beginning.
 func (n *members) start() {
-	n.life.run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkClocksAndDisks)
+	n.life.Run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkClocksAndDisks)
 }
 
 // enter waits until this node is a member of a cluster that has a leader, and knows its keys. The
@@ -79,7 +80,7 @@ func (n *members) enter(ctx context.Context) error {
 	if err := n.awaitCluster(ctx); err != nil {
 		return err
 	}
-	n.life.run(n.keepContact, n.checkAdvertised)
+	n.life.Run(n.keepContact, n.checkAdvertised)
 	if err := n.awaitSecured(ctx); err != nil {
 		return err
 	}
@@ -191,7 +192,7 @@ func (n *members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.Joi
 func (n *members) promoteMembers(ctx context.Context) {
 	tick := time.NewTicker(promoteEvery)
 	defer tick.Stop()
-	silent := newReminder(n.log, "a new node does not answer, so it cannot become a voter: check its --advertise")
+	silent := background.NewReminder(n.log, "a new node does not answer, so it cannot become a voter: check its --advertise")
 	var goal uint64 // last entry that this node had applied at the previous check; 0 if it did not lead then
 	for {
 		select {
@@ -217,11 +218,11 @@ func (n *members) promoteMembers(ctx context.Context) {
 }
 
 // promoteMember makes a member a voter if it has applied entry goal.
-func (n *members) promoteMember(ctx context.Context, s consensus.Server, goal uint64, silent *reminder) {
+func (n *members) promoteMember(ctx context.Context, s consensus.Server, goal uint64, silent *background.Reminder) {
 	i := n.memberInfo(ctx, s)
 	_, address, instance := consensus.SplitAddress(s.Address)
 	if i == nil {
-		silent.say(fmt.Errorf("no answer from node %s at %s", s.ID, address))
+		silent.Say(fmt.Errorf("no answer from node %s at %s", s.ID, address))
 	}
 	if i == nil || i.Instance != instance || i.Applied < goal {
 		return

@@ -23,6 +23,7 @@ import (
 	"farm/internal/slowlink"
 	"farm/internal/text"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/replica/monitor"
 	"farm/scheduler"
 	"farm/worker"
@@ -33,7 +34,7 @@ import (
 type Node struct {
 	cfg  Config
 	log  *slog.Logger
-	life *group
+	life *background.Group
 
 	// The parts, in the order of their creation. Each knows only earlier ones. After a failed start,
 	// the later ones are nil.
@@ -96,7 +97,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 }
 
 func newNode(cfg Config) *Node {
-	n := &Node{cfg: cfg, life: newGroup(), done: make(chan struct{}), workerDone: make(chan struct{})}
+	n := &Node{cfg: cfg, life: background.NewGroup(), done: make(chan struct{}), workerDone: make(chan struct{})}
 	if cfg.HTTP.Address != "" {
 		n.observer.Metrics = monitor.NewMetrics((&figures{Node: n}).collect)
 	}
@@ -166,7 +167,7 @@ func (n *Node) serve() {
 	port := n.guard.guardAPI(n.listener)
 	for server, l := range map[*grpc.Server]net.Listener{n.server: port, n.refusals: port.Refused()} {
 		n.life.Go(func() {
-			if err := server.Serve(l); err != nil && n.life.ctx.Err() == nil {
+			if err := server.Serve(l); err != nil && n.life.Ctx.Err() == nil {
 				n.log.Error("the API stopped", "error", err)
 			}
 		})
@@ -259,7 +260,7 @@ func (n *Node) stop(ctx context.Context) error {
 			n.log.Warn("could not hand over the leadership", "error", err)
 		}
 	}
-	n.life.cancel()
+	n.life.Cancel()
 	if n.server != nil {
 		n.server.Stop()
 		n.refusals.Stop()

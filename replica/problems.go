@@ -9,6 +9,7 @@ import (
 	"farm/api"
 	"farm/internal/trouble"
 	"farm/replica/apiconv"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -18,7 +19,7 @@ const problemsEvery = 5 * time.Second
 // addProblems adds the problems that the token of a call sees to a status. The status must have only
 // workers that the token sees.
 func (n *service) addProblems(v *api.Status, by string, limited *scheduler.Token) error {
-	overview := n.index.Answer(n.life.ctx, &api.Call{Op: &api.Call_GetOverview{}}, limited, n.indexTime())
+	overview := n.index.Answer(n.life.Ctx, &api.Call{Op: &api.Call_GetOverview{}}, limited, n.indexTime())
 	if overview.Error != nil {
 		return errors.New(overview.Error.Message)
 	}
@@ -117,7 +118,7 @@ func (w *problemWatch) replace(current map[problemKey]bool) (before map[problemK
 
 // watchProblems logs the beginning and the end of each problem while this node leads.
 func (n *service) watchProblems(ctx context.Context) {
-	for sleep(ctx, problemsEvery) {
+	for background.Sleep(ctx, problemsEvery) {
 		if !n.store.leads() {
 			n.problems.replace(nil)
 			continue

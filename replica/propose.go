@@ -10,6 +10,7 @@ import (
 	"farm/internal/validate"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -89,7 +90,7 @@ func (n *store) proposeInTurn(ctx context.Context, cmd scheduler.Command, done f
 		if !errors.Is(err, consensus.ErrOverloaded) {
 			return err
 		}
-		if !sleep(ctx, overloadPause) {
+		if !background.Sleep(ctx, overloadPause) {
 			return ctx.Err()
 		}
 	}
@@ -135,7 +136,7 @@ func (n *store) proposeWhileOverloaded(ctx context.Context, cmd scheduler.Comman
 		if !errors.Is(err, consensus.ErrOverloaded) {
 			return r, err
 		}
-		if !sleep(ctx, overloadPause) {
+		if !background.Sleep(ctx, overloadPause) {
 			return r, ctx.Err()
 		}
 	}

@@ -55,7 +55,7 @@ func (n *service) indexTime() int64 {
 
 // askIndex answers a call from the index of tasks.
 func (n *service) askIndex(c *call) {
-	r := n.index.Answer(n.life.ctx, c.Call, c.limited, n.indexTime())
+	r := n.index.Answer(n.life.Ctx, c.Call, c.limited, n.indexTime())
 	r.Seq = c.Seq
 	n.answer(c, r)
 }

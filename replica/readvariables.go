@@ -29,7 +29,7 @@ func (n *service) readVariables(c *call, q *api.ReadVariables) {
 	if q.GetPin() && n.store.level() >= pinnedReads {
 		pinned = n.store.fsm.Pin()
 	}
-	out, err := &api.VariableList{}, n.life.ctx.Err()
+	out, err := &api.VariableList{}, n.life.Ctx.Err()
 	n.store.fsm.ViewAt(func(now *scheduler.State, index uint64) {
 		s := now
 		if out.Index = index; pinned != 0 {

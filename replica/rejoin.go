@@ -11,10 +11,11 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 )
 
 // rejoin waits until a restarted member hears from the leader. It stops waiting after
-// remindAfter, or when no reachable node knows a leader. It returns an error if the farm has
+// RemindAfter, or when no reachable node knows a leader. It returns an error if the farm has
 // removed this node, or if Config.Join leads to another farm.
 func (n *members) rejoin(ctx context.Context) error {
 	if err := n.checkJoin(ctx); err != nil {
@@ -23,7 +24,7 @@ func (n *members) rejoin(ctx context.Context) error {
 	if n.keys.newcomer() && slices.ContainsFunc(n.peers.probe(ctx, n.memberAddresses()), func(p probe) bool { return errors.Is(p.err, credential.ErrOpenFarm) }) {
 		return fmt.Errorf(`%w: node %s is a member of a running open farm: start it without --secret and --token, and run "farm secure"`, ErrJoin, n.store.id)
 	}
-	patience := time.After(remindAfter)
+	patience := time.After(background.RemindAfter)
 	for {
 		done, err := n.checkContact(ctx)
 		if done || isLasting(err) {
@@ -45,8 +46,8 @@ func (n *members) rejoin(ctx context.Context) error {
 // keepContact keeps this member in contact with the others until ctx ends. It stops the node if
 // the farm has removed it. It also warns when the disk is nearly full.
 func (n *members) keepContact(ctx context.Context) {
-	alone := newReminder(n.log, "this node has no contact with its farm")
-	disk := newReminder(n.log, "the disk is getting full")
+	alone := background.NewReminder(n.log, "this node has no contact with its farm")
+	disk := background.NewReminder(n.log, "the disk is getting full")
 	tick := time.NewTicker(contactEvery)
 	defer tick.Stop()
 	for unwanted := 0; ; {
@@ -56,14 +57,14 @@ func (n *members) keepContact(ctx context.Context) {
 		case <-tick.C:
 		}
 		if d := n.folder.readDisk(n.store.fsm, n.log); d.free < 2*d.needed {
-			disk.say(fmt.Errorf("%s to take new work", d))
+			disk.Say(fmt.Errorf("%s to take new work", d))
 		} else {
-			disk.over()
+			disk.Over()
 		}
 		done, err := n.checkContact(ctx)
 		switch {
 		case done:
-			alone.over()
+			alone.Over()
 			unwanted = 0
 		case isLasting(err) && ctx.Err() == nil:
 			// When a node returns with a new folder, the leader removes it and then adds it
@@ -74,7 +75,7 @@ func (n *members) keepContact(ctx context.Context) {
 			n.stopRefused(err)
 			return
 		default:
-			alone.say(err)
+			alone.Say(err)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (n *service) reserve(c *call, q *api.Commit) {
 
 // awaitGrant answers with a reservation when it no longer waits, or after maxGrantWait.
 func (n *service) awaitGrant(c *call, id string) {
-	ctx, cancel := context.WithTimeout(n.life.ctx, maxGrantWait)
+	ctx, cancel := context.WithTimeout(n.life.Ctx, maxGrantWait)
 	defer cancel()
 	task := &api.Task{Id: id, State: scheduler.Queued.String()}
 	for waits := true; waits; {

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 )
 
 // justRestored reports whether Restore has created this node, and no start has succeeded since.
@@ -29,7 +30,7 @@ func (n *members) startRestored(ctx context.Context) error {
 				return err
 			}
 		}
-		if !sleep(ctx, levelEvery) {
+		if !background.Sleep(ctx, levelEvery) {
 			return fmt.Errorf("%w: no leader was elected: %w", ErrJoin, ctx.Err())
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -51,7 +52,7 @@ type router struct {
 	guard  *guard
 	peers  *peers
 	values *valueKit
-	life   *group
+	life   *background.Group
 	local  localParts
 
 	forwarder     *forwarder
@@ -59,7 +60,7 @@ type router struct {
 }
 
 // newRouter returns the router of a node.
-func newRouter(st *store, g *guard, others *peers, kit *valueKit, life *group) *router {
+func newRouter(st *store, g *guard, others *peers, kit *valueKit, life *background.Group) *router {
 	n := &router{store: st, guard: g, peers: others, values: kit, life: life}
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	return n
@@ -68,7 +69,7 @@ func newRouter(st *store, g *guard, others *peers, kit *valueKit, life *group) *
 // start starts the goroutines of the router. It must come before the first request.
 func (n *router) start(local localParts) {
 	n.local = local
-	n.life.run(n.forwarder.run, n.followLeader)
+	n.life.Run(n.forwarder.run, n.followLeader)
 }
 
 // checkUnary is the interceptor that authenticates the caller of a gRPC method, and checks its role.
@@ -109,7 +110,7 @@ func (n *router) Do(g api.Farm_DoServer) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-n.life.ctx.Done():
+	case <-n.life.Ctx.Done():
 		return errStopping
 	}
 }
@@ -160,7 +161,7 @@ func (n *router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
 		return r, nil
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
-	case <-n.life.ctx.Done():
+	case <-n.life.Ctx.Done():
 		return nil, errStopping
 	}
 }
@@ -231,7 +232,7 @@ func isRead(c *api.Call) bool {
 
 // answerReads answers several reads after one read barrier, which makes them linearizable.
 func (n *router) answerReads(calls []*call) {
-	ctx, cancel := context.WithTimeout(n.life.ctx, HoldTime)
+	ctx, cancel := context.WithTimeout(n.life.Ctx, HoldTime)
 	defer cancel()
 	if err := n.store.raft.ReadBarrier(ctx); err != nil {
 		for _, c := range calls {

@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -23,7 +24,7 @@ const securedEvery = 10 * time.Millisecond
 
 // awaitSecured waits until a node that has a token knows the keys of its farm.
 func (n *members) awaitSecured(ctx context.Context) error {
-	waiting := newReminder(n.log, "the farm is not secured yet: all nodes must run with the same --secret")
+	waiting := background.NewReminder(n.log, "the farm is not secured yet: all nodes must run with the same --secret")
 	for n.keys.awaitsTrust() {
 		if max(n.cfg.Level, n.store.level()) < scheduler.Security && n.keys.newcomer() {
 			return fmt.Errorf("%w: a secured farm needs feature level %d: start this node without --hold-level", ErrConfig, scheduler.Security)
@@ -35,9 +36,9 @@ func (n *members) awaitSecured(ctx context.Context) error {
 			err = errors.New("the leader waits for another node")
 		}
 		if err != nil {
-			waiting.say(err)
+			waiting.Say(err)
 		}
-		if !sleep(ctx, securedEvery) || n.life.ctx.Err() != nil {
+		if !background.Sleep(ctx, securedEvery) || n.life.Ctx.Err() != nil {
 			return fmt.Errorf("%w: the farm was not secured: %w", ErrJoin, errors.Join(err, ctx.Err()))
 		}
 	}
@@ -93,7 +94,7 @@ func (n *members) AwaitSpread(ctx context.Context, all bool) (late string) {
 	}
 	for _, s := range n.store.raft.Servers() {
 		for behind(s) {
-			if !sleep(ctx, levelEvery) {
+			if !background.Sleep(ctx, levelEvery) {
 				return s.ID
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/fsm"
+	"farm/replica/internal/background"
 	"farm/replica/taskindex"
 	"farm/scheduler"
 )
@@ -34,7 +35,7 @@ type service struct {
 	members  Members
 	dispatch *dispatcher
 	traces   bool // the node sends traces
-	life     *group
+	life     *background.Group
 	log      *slog.Logger
 
 	waiters     waiters
@@ -45,21 +46,21 @@ type service struct {
 }
 
 // newService returns the service of a node. traces is true if the node sends traces.
-func newService(st *store, r *router, kit *valueKit, h *hub, m Members, d *dispatcher, traces bool, life *group, log *slog.Logger) *service {
+func newService(st *store, r *router, kit *valueKit, h *hub, m Members, d *dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
 	return &service{store: st, router: r, values: kit, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
 		index: taskindex.New(st.fsm.View), waitingRoom: newWaitingRoom()}
 }
 
 // start starts the goroutines of the service.
 func (n *service) start() {
-	n.life.run(func(ctx context.Context) { n.waitingRoom.run(ctx, n) }, n.index.Run, n.watchProblems, n.sweepWaiters)
+	n.life.Run(func(ctx context.Context) { n.waitingRoom.run(ctx, n) }, n.index.Run, n.watchProblems, n.sweepWaiters)
 }
 
 // sweepEvery is the time between two sweeps of the waiters.
 const sweepEvery = 2 * time.Second
 
 func (n *service) sweepWaiters(ctx context.Context) {
-	for sleep(ctx, sweepEvery) {
+	for background.Sleep(ctx, sweepEvery) {
 		n.waiters.sweep(n.store.fsm.View)
 	}
 }
@@ -85,6 +86,6 @@ func (n *service) applied(a fsm.Applied) {
 		}
 	}
 	if n.Waiting() > 0 {
-		signal(n.waitingRoom.recheck)
+		background.Signal(n.waitingRoom.recheck)
 	}
 }

@@ -101,7 +101,7 @@ func (n *service) setTogether(ns string, list []*change) {
 		case <-ended:
 		case <-timeout:
 			return
-		case <-n.life.ctx.Done():
+		case <-n.life.Ctx.Done():
 			return
 		}
 	}

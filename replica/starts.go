@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -71,8 +72,8 @@ func (n *members) recordStart(ctx context.Context) error {
 		return err
 	}
 	n.life.Go(func() {
-		for sleep(n.life.ctx, contactEvery) {
-			done, err := n.tryRecordStart(n.life.ctx)
+		for background.Sleep(n.life.Ctx, contactEvery) {
+			done, err := n.tryRecordStart(n.life.Ctx)
 			if errors.Is(err, ErrOutdated) {
 				n.stopRefused(err)
 				return

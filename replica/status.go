@@ -9,7 +9,7 @@ import (
 )
 
 func (n *service) answerStatus(c *call) {
-	v := n.statusFor(n.life.ctx, c.Stale, c.GetStatus().GetOwn())
+	v := n.statusFor(n.life.Ctx, c.Stale, c.GetStatus().GetOwn())
 	n.store.fsm.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
 	var err error
 	if c.limited != nil {

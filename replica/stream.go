@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/replica/internal/background"
 )
 
 // MaxCallsPerStream is the number of unanswered calls that the stream of a client can have.
@@ -38,7 +39,7 @@ func (s *stream) reply(r *api.Reply) {
 	s.out = append(s.out, r)
 	s.pending--
 	s.mu.Unlock()
-	signal(s.hasReplies)
+	background.Signal(s.hasReplies)
 }
 
 // countCalls counts n new calls, and returns how many of them are within the limit.
@@ -113,6 +114,6 @@ func orTooLarge(r *api.Reply) *api.Reply {
 // that hangs in a call sends none, so that the client leaves it.
 func (s *stream) acknowledgeBytes() {
 	if !s.handling.Load() {
-		signal(s.acknowledge)
+		background.Signal(s.acknowledge)
 	}
 }

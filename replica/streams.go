@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/slowlink"
+	"farm/replica/internal/background"
 )
 
 // BeatTime is the time between two signs of life on a stream.
@@ -37,7 +38,7 @@ func batchLength[M proto.Message](list []M) int {
 // received data. It returns when the stream's context ends.
 func whileReceiving(stream context.Context, progressed func()) {
 	probe := slowlink.NewProbe(stream)
-	for sleep(stream, BeatTime) {
+	for background.Sleep(stream, BeatTime) {
 		if probe.Progressed() {
 			progressed()
 		}

@@ -13,7 +13,7 @@ func (n *service) changeTrust(c *call, change func(*call) error) {
 		n.router.retry(c, err)
 		return
 	}
-	n.members.AwaitSpread(n.life.ctx, false) // a late node learns it from the log
+	n.members.AwaitSpread(n.life.Ctx, false) // a late node learns it from the log
 	n.show(c, func(s *scheduler.State) *api.Reply {
 		return &api.Reply{Result: &api.Reply_Security{Security: apiconv.Security(s, c.By)}}
 	})
@@ -26,17 +26,17 @@ func (n *service) offerTokens(c *call) error {
 		return finalError(api.Code_INVALID, "%v", err)
 	}
 	if n.store.trust().Stage < scheduler.StageTokens {
-		if err := n.members.LeaveOpenStage(n.life.ctx, &scheduler.Secure{Stage: scheduler.StageNodes}); err != nil {
+		if err := n.members.LeaveOpenStage(n.life.Ctx, &scheduler.Secure{Stage: scheduler.StageNodes}); err != nil {
 			return err
 		}
-		if late := n.members.AwaitSpread(n.life.ctx, true); late != "" {
+		if late := n.members.AwaitSpread(n.life.Ctx, true); late != "" {
 			return conflict("node %s has not changed to TLS: start it or remove it, and try again", late)
 		}
 		authority, err := credential.NewAuthority(credential.NewSecret(), nil)
 		if err != nil {
 			return err
 		}
-		if err := n.store.commit(n.life.ctx, &scheduler.Secure{Stage: scheduler.StageTokens, Authority: storedAuthority(authority), Admin: admin}); err != nil {
+		if err := n.store.commit(n.life.Ctx, &scheduler.Secure{Stage: scheduler.StageTokens, Authority: storedAuthority(authority), Admin: admin}); err != nil {
 			return err
 		}
 	}
@@ -49,7 +49,7 @@ func (n *service) offerTokens(c *call) error {
 }
 
 func (n *service) requireTokens(c *call) error {
-	return n.store.commit(n.life.ctx, c.request(&scheduler.Secure{Stage: scheduler.StageSecured}))
+	return n.store.commit(n.life.Ctx, c.request(&scheduler.Secure{Stage: scheduler.StageSecured}))
 }
 
 func (n *service) rotateAuthority(c *call) error {
@@ -61,5 +61,5 @@ func (n *service) rotateAuthority(c *call) error {
 	if err != nil {
 		return err
 	}
-	return n.store.commit(n.life.ctx, c.request(&scheduler.Rotate{Generation: t.Generation + 1, Authority: storedAuthority(next)}))
+	return n.store.commit(n.life.Ctx, c.request(&scheduler.Rotate{Generation: t.Generation + 1, Authority: storedAuthority(next)}))
 }

@@ -10,6 +10,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/background"
 	"farm/scheduler"
 )
 
@@ -67,7 +68,7 @@ func (r *waitingRoom) add(c *call, why string) {
 		}
 	}
 	if c.roomWait.timer == nil {
-		c.roomWait.timer = time.AfterFunc(time.Until(c.roomWait.until), func() { signal(r.recheck) })
+		c.roomWait.timer = time.AfterFunc(time.Until(c.roomWait.until), func() { background.Signal(r.recheck) })
 	}
 	line := r.queues[placeOf(s)]
 	if c.roomWait.why = cmp.Or(why, c.roomWait.why); c.roomWait.why == "" && len(line) > 0 {
@@ -81,7 +82,7 @@ func (r *waitingRoom) add(c *call, why string) {
 	})
 	r.queues[placeOf(s)] = slices.Insert(line, at, c)
 	r.waiting.Add(1)
-	signal(r.recheck) // tasks may have ended since the refusal
+	background.Signal(r.recheck) // tasks may have ended since the refusal
 }
 
 // takeFinished removes and returns the submissions whose wait is over: ready ones have room

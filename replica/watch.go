@@ -54,7 +54,7 @@ func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 			return status.Error(codes.Unavailable, e.Message)
 		case <-g.Context().Done():
 			return g.Context().Err()
-		case <-n.life.ctx.Done():
+		case <-n.life.Ctx.Done():
 			return errStopping
 		}
 	}

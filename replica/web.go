@@ -78,7 +78,7 @@ func (n *Node) openWeb() {
 	}
 	metrics, pages := n.observer.Metrics.Handler(), http.NotFoundHandler()
 	if n.cfg.Pages != nil {
-		pages = n.cfg.Pages(n.life.ctx, n.store.apiAddr)
+		pages = n.cfg.Pages(n.life.Ctx, n.store.apiAddr)
 	}
 	n.web.open(metrics, pages)
 }

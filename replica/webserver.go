@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/gate"
+	"farm/replica/internal/background"
 )
 
 // Limits of the HTTP listener. gate.MaxWebConnections limits its connections.
@@ -37,7 +38,7 @@ type webServer struct {
 type webRoutes struct{ metrics, pages http.Handler }
 
 // serveWeb serves probes on a listener. ready reports whether the node can answer calls without delay.
-func serveWeb(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), g *guard, ready func() bool, life *group, log *slog.Logger) *webServer {
+func serveWeb(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), g *guard, ready func() bool, life *background.Group, log *slog.Logger) *webServer {
 	n := &webServer{guard: g, ready: ready}
 	n.server = &http.Server{
 		Handler:        http.MaxBytesHandler(n, MaxHTTPBody),

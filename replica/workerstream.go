@@ -18,6 +18,7 @@ import (
 	"farm/internal/validate"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/replica/leases"
 	"farm/scheduler"
 )
@@ -132,7 +133,7 @@ func (x *session) Push(i *api.Instruction) {
 	x.outMu.Lock()
 	x.out = append(x.out, i)
 	x.outMu.Unlock()
-	signal(x.hasInstructions)
+	background.Signal(x.hasInstructions)
 }
 
 // End implements leases.Link.
@@ -185,9 +186,9 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		}
 		// While the log is overloaded, the node reads no further messages of this worker. Other
 		// errors end the stream, and the worker repeats its report on the next one.
-		err := d.store.proposeInTurn(d.life.ctx, cmd, done)
+		err := d.store.proposeInTurn(d.life.Ctx, cmd, done)
 		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, consensus.ErrTooLarge) {
-			err = d.store.proposeInTurn(d.life.ctx, oversizedReport(c), done)
+			err = d.store.proposeInTurn(d.life.Ctx, oversizedReport(c), done)
 		}
 		if err != nil {
 			return err
@@ -305,7 +306,7 @@ func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServ
 			return ctx.Err()
 		case err := <-received:
 			return err
-		case <-x.d.life.ctx.Done():
+		case <-x.d.life.Ctx.Done():
 			return errStopping
 		case <-beat:
 			if err := g.Send(&api.ToWorker{}); err != nil {
