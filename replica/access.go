@@ -10,6 +10,7 @@ import (
 	"farm/internal/names"
 	"farm/namespace"
 	"farm/replica/apiconv"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -24,7 +25,7 @@ const MaxCommitSets = 4_096
 // The error is errChanged if a read is outdated, and a *transfer.RefusedError if it is final.
 func (n *valueKit) planAccess(a *api.Access, tokens ...string) (*api.Access, error) {
 	if len(a.GetSets()) > MaxCommitSets || len(a.GetReads()) > scheduler.MaxImports {
-		return nil, finalError(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", scheduler.MaxImports, MaxCommitSets)
+		return nil, errs.Final(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", scheduler.MaxImports, MaxCommitSets)
 	}
 	sets := map[string][]*api.SetKey{}
 	for _, q := range a.GetSets() {
@@ -75,11 +76,11 @@ func checkRights(s *scheduler.State, stamps []*api.Stamp, tokens ...string) erro
 // checkNamespace returns an error unless name is valid and all tokens apply to that namespace.
 func checkNamespace(s *scheduler.State, name string, tokens ...string) *api.Error {
 	if err := names.Name.Check("namespace name", name); err != nil {
-		return apiError(api.Code_INVALID, "%v", err)
+		return errs.API(api.Code_INVALID, "%v", err)
 	}
 	for _, token := range tokens {
 		if r := s.PermitsNamespace(token, name); r.Code != scheduler.OK {
-			return apiError(api.Code_DENIED, "%s", r.Detail)
+			return errs.API(api.Code_DENIED, "%s", r.Detail)
 		}
 	}
 	return nil
@@ -112,10 +113,10 @@ func (n *valueKit) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *in
 	for _, q := range sets {
 		d, err := namespace.Given{Value: q.Json, Unit: q.Unit, Strict: q.Strict}.Set(after, q.Key)
 		if err != nil { // not a conflict, because another try would fail too
-			return finalError(api.Code_INVALID, "%s", namespaceError(w.Namespace, q.Key, err).Message)
+			return errs.Final(api.Code_INVALID, "%s", namespaceError(w.Namespace, q.Key, err).Message)
 		}
 		if *size += d.Size(); *size > scheduler.MaxChangeBytes {
-			return finalError(api.Code_LIMIT, "the values of the transaction have more than %d bytes", scheduler.MaxChangeBytes)
+			return errs.Final(api.Code_LIMIT, "the values of the transaction have more than %d bytes", scheduler.MaxChangeBytes)
 		}
 		d.Apply(after)
 	}
@@ -133,13 +134,13 @@ func namespaceError(ns, key string, err error) *api.Error {
 	var limit *namespace.LimitError
 	switch {
 	case errors.Is(err, namespace.ErrNoVariable):
-		return apiError(api.Code_NOT_FOUND, "namespace %s has no variable %s", ns, key)
+		return errs.API(api.Code_NOT_FOUND, "namespace %s has no variable %s", ns, key)
 	case errors.As(err, &inUse):
-		return apiError(api.Code_CONFLICT, "%v", err)
+		return errs.API(api.Code_CONFLICT, "%v", err)
 	case errors.As(err, &limit):
-		return apiError(api.Code_LIMIT, "%s.%s: %v", ns, key, err)
+		return errs.API(api.Code_LIMIT, "%s.%s: %v", ns, key, err)
 	}
-	return apiError(api.Code_INVALID, "%s.%s: %v", ns, key, err)
+	return errs.API(api.Code_INVALID, "%s.%s: %v", ns, key, err)
 }
 
 // deltaOf converts a change of package namespace for the scheduler.

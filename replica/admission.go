@@ -16,6 +16,7 @@ import (
 	"farm/internal/clock"
 	"farm/internal/gate"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 )
 
 // guardAPI returns a gate for the API port.
@@ -31,7 +32,7 @@ func (n *guard) guardAPI(l net.Listener) *gate.Gate {
 			_, err := n.admit(ctx, func() (caller, error) { return n.identify(p) })
 			now, next := clock.Elapsed(), logged.Load()
 			if status.Code(err) == codes.Unauthenticated && now >= next && logged.CompareAndSwap(next, now+int64(refusalLogEvery)) {
-				n.log.Info("refused a connection", "from", p.String(), "because", reason(err))
+				n.log.Info("refused a connection", "from", p.String(), "because", errs.Reason(err))
 			}
 			return err
 		},
@@ -94,7 +95,7 @@ func (n *guard) explainRefusal(_ any, s grpc.ServerStream) error {
 		// show the error of a call at once, and they number their calls from 1.
 		m := &api.Replies{}
 		for seq := range uint64(refusedCalls) {
-			m.Replies = append(m.Replies, &api.Reply{Seq: seq + 1, Error: apiError(api.Code_DENIED, "%s", reason(refusal))})
+			m.Replies = append(m.Replies, &api.Reply{Seq: seq + 1, Error: errs.API(api.Code_DENIED, "%s", errs.Reason(refusal))})
 		}
 		if err := s.SendMsg(m); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 
 	"farm/fsm"
 	"farm/replica/consensus"
+	"farm/replica/internal/errs"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -37,7 +38,7 @@ func (n *Node) openData() (err error) {
 	n.store.fsm.View(n.store.clock.followState)
 	n.keys.learn(n.store.trust())
 	if n.keys.newcomer() && n.keys.founding() == nil && len(n.cfg.Join) == 0 {
-		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, ErrConfig)
+		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, errs.ErrConfig)
 	}
 	n.life.Run(n.guard.followTrust)
 	n.createParts()
@@ -103,7 +104,7 @@ func (n *Node) openRaft() error {
 		Logger:  n.log,
 	})
 	if errors.Is(err, consensus.ErrLogStore) {
-		return fmt.Errorf("%w: %w", ErrConfig, err)
+		return fmt.Errorf("%w: %w", errs.ErrConfig, err)
 	}
 	if err != nil {
 		return err

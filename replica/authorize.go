@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -169,19 +170,19 @@ func checkCall(s *scheduler.State, c *api.Call) (limited *scheduler.Token, refus
 	r, stage := ruleOf(c), s.Trust().Stage
 	switch {
 	case r.right == 0:
-		return nil, apiError(api.Code_INVALID, "unknown operation: the client may be newer than this farm")
+		return nil, errs.API(api.Code_INVALID, "unknown operation: the client may be newer than this farm")
 	case r.needsKey && stage < scheduler.StageTokens:
-		return nil, apiError(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
+		return nil, errs.API(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
 	case c.By == "" && r.needsKey:
-		return nil, apiError(api.Code_DENIED, "%s", reason(errNoToken))
+		return nil, errs.API(api.Code_DENIED, "%s", errs.Reason(errNoToken))
 	case c.By == "" && stage == scheduler.StageSecured: // the call arrived earlier; its client may have a token by now
-		return nil, apiError(api.Code_UNAVAILABLE, "%s", reason(errNoToken))
+		return nil, errs.API(api.Code_UNAVAILABLE, "%s", errs.Reason(errNoToken))
 	case c.By == "":
 		return nil, nil
 	}
 	limited, result := r.check(s, c.By)
 	if result.Code != scheduler.OK {
-		return nil, apiError(api.Code_DENIED, "%s", result.Detail)
+		return nil, errs.API(api.Code_DENIED, "%s", result.Detail)
 	}
 	return limited, nil
 }

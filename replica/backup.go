@@ -15,6 +15,7 @@ import (
 	"farm/api"
 	"farm/fsm"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -70,7 +71,7 @@ func (n *backups) Backup(who caller, s api.Farm_BackupServer) error {
 	log.Info("a backup begins", "bytes", h.Bytes)
 	data := io.MultiReader(bytes.NewReader(h.Encode()), snapshot)
 	if err := n.sendBackup(ctx, data, s.Send, BackupStall, n.backupRoom(h)); err != nil {
-		log.Warn("a backup was not completed", "because", reason(err))
+		log.Warn("a backup was not completed", "because", errs.Reason(err))
 		return err
 	}
 	log.Info("a backup was sent")

@@ -15,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/fsm"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -170,10 +171,10 @@ func testStalledReaders(t *testing.T, n *Node) {
 		noError(t, err)
 		open = append(open, r)
 	}
-	if _, _, err := fetchBackup(t, n); !strings.Contains(reason(err), "which is the limit") {
+	if _, _, err := fetchBackup(t, n); !strings.Contains(errs.Reason(err), "which is the limit") {
 		t.Errorf("one backup too many: %v", err)
 	}
-	if err := n.backups.sendBackup(ctx, open[0], stalled, 100*time.Millisecond, BackupGrowth); !strings.Contains(reason(err), "took no data") {
+	if err := n.backups.sendBackup(ctx, open[0], stalled, 100*time.Millisecond, BackupGrowth); !strings.Contains(errs.Reason(err), "took no data") {
 		t.Errorf("an idle farm: %v", err)
 	}
 	ended := make(chan error, 1)
@@ -185,7 +186,7 @@ func testStalledReaders(t *testing.T, n *Node) {
 		_, _, err := n.store.fsm.Hash(ctx) // flushes
 		noError(t, err)
 	}
-	if err := <-ended; !strings.Contains(reason(err), "of its disk") {
+	if err := <-ended; !strings.Contains(errs.Reason(err), "of its disk") {
 		t.Errorf("a busy farm: %v", err)
 	}
 	for _, r := range open {

@@ -5,6 +5,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -22,7 +23,7 @@ type call struct {
 
 // fail answers a call with an error.
 func (c *call) fail(code api.Code, format string, args ...any) {
-	c.failWith(apiError(code, format, args...))
+	c.failWith(errs.API(code, format, args...))
 }
 
 // failWith is fail for an error that exists.

@@ -10,6 +10,7 @@ import (
 	"farm/internal/failpoint"
 	"farm/namespace"
 	"farm/replica/apiconv"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -120,7 +121,7 @@ func (x *change) refuse(err error) error {
 func (n *service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, error) {
 	for _, it := range d.Put {
 		if size := len(it.Value); size > scheduler.MaxValueBytes {
-			return nil, finalError(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, scheduler.MaxValueBytes)
+			return nil, errs.Final(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, scheduler.MaxValueBytes)
 		}
 	}
 	if err := n.values.moveToChunks(n.life.Ctx, ns, d); err != nil {

@@ -9,6 +9,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/failpoint"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -32,9 +33,9 @@ func (n *valueKit) commitChunks(ctx context.Context, owner string, parts []chunk
 			case err != nil:
 				return err
 			case r.Code == scheduler.Limit:
-				return finalError(api.Code_LIMIT, "%s", r.Detail)
+				return errs.Final(api.Code_LIMIT, "%s", r.Detail)
 			case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
-				return finalError(api.Code_INVALID, "%s", r.Detail)
+				return errs.Final(api.Code_INVALID, "%s", r.Detail)
 			}
 			return nil
 		})

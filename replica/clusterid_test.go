@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"farm/api"
+	"farm/replica/internal/errs"
 )
 
 // A new node must not accept the stream of a client that knows its cluster, because the node may then
@@ -30,7 +31,7 @@ func TestNewNodeRefusesClientsOfAnyCluster(t *testing.T) {
 	if err == nil {
 		_, err = s.Recv()
 	}
-	if !strings.Contains(reason(err), "does not know its cluster") {
+	if !strings.Contains(errs.Reason(err), "does not know its cluster") {
 		t.Error(err)
 	}
 	cancel()

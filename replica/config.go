@@ -13,6 +13,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/label"
 	"farm/internal/names"
+	"farm/replica/internal/errs"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -72,7 +73,7 @@ type Config struct {
 // Validate fills in defaults and returns an error if a setting is invalid.
 func (c *Config) Validate() error {
 	bad := func(format string, args ...any) error {
-		return fmt.Errorf("%w: %s", ErrConfig, fmt.Sprintf(format, args...))
+		return fmt.Errorf("%w: %s", errs.ErrConfig, fmt.Sprintf(format, args...))
 	}
 	if c.Data == "" {
 		return bad("the path of the data folder is missing")

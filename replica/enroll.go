@@ -12,6 +12,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/internal/hosts"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -28,7 +29,7 @@ func (n *guard) enroll(ctx context.Context, found []probe, founds bool) error {
 	}
 	addr := found[at].address
 	if n.keys.token == nil {
-		return fmt.Errorf(`%w: the farm at %s is secured: start this node with --token and a token from "farm token create --node", or with the --secret of the other nodes`, ErrJoin, addr)
+		return fmt.Errorf(`%w: the farm at %s is secured: start this node with --token and a token from "farm token create --node", or with the --secret of the other nodes`, errs.ErrJoin, addr)
 	}
 	c, err := credential.Dial(addr, n.keys.token.Handshake)
 	if err != nil {
@@ -40,13 +41,13 @@ func (n *guard) enroll(ctx context.Context, found []probe, founds bool) error {
 	r, err := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Enroll{Enroll: &api.Enroll{Node: n.store.id, Instance: n.store.instance, Key: n.keys.key[:]}}})
 	switch err = c.Explain(err); {
 	case status.Code(err) == codes.Unauthenticated, credential.Untrusted(err):
-		return fmt.Errorf("%w: %s: %s", ErrJoin, addr, reason(err))
+		return fmt.Errorf("%w: %s: %s", errs.ErrJoin, addr, errs.Reason(err))
 	case err != nil:
-		return fmt.Errorf("%s: %s", addr, reason(err))
+		return fmt.Errorf("%s: %s", addr, errs.Reason(err))
 	case r.Error.GetCode() == api.Code_UNAVAILABLE:
 		return fmt.Errorf("%s: %s", addr, r.Error.Message)
 	case r.Error != nil:
-		return fmt.Errorf("%w: %s: %s", ErrJoin, addr, r.Error.Message)
+		return fmt.Errorf("%w: %s: %s", errs.ErrJoin, addr, r.Error.Message)
 	}
 	return errors.New("the farm has only just accepted the key of this node")
 }
@@ -58,7 +59,7 @@ func (n *guard) checkTrusted(found []probe, founds bool) error {
 	if at < 0 || founds || slices.ContainsFunc(found, func(p probe) bool { return p.err == nil && p.info.Instance != n.store.instance }) {
 		return nil
 	}
-	return fmt.Errorf("%w: the token is not for the farm at %s", ErrJoin, found[at])
+	return fmt.Errorf("%w: the token is not for the farm at %s", errs.ErrJoin, found[at])
 }
 
 // fetchTrust asks a node for the keys of the farm, if it has newer ones than this node.
@@ -111,7 +112,7 @@ func (n *guard) checkNoOtherFarm(ctx context.Context, addr string) error {
 	defer cancel()
 	_, err = api.NewPeersClient(c).Info(ctx, &api.InfoRequest{})
 	if err = c.Explain(err); status.Code(err) == codes.FailedPrecondition || credential.Untrusted(err) {
-		return fmt.Errorf("%w: this node was restored from a backup, but the node at %s has another farm or secret. Stop the original farm, restore on only one node, and start the others with empty folders", ErrJoin, addr)
+		return fmt.Errorf("%w: this node was restored from a backup, but the node at %s has another farm or secret. Stop the original farm, restore on only one node, and start the others with empty folders", errs.ErrJoin, addr)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -30,7 +31,7 @@ func (n *members) joinOrFound(ctx context.Context) error {
 	waiting := background.NewReminder(n.log, "this node is not a member of a farm yet")
 	for {
 		done, err := n.tryJoinOrFound(ctx)
-		if done || errors.Is(err, ErrJoin) {
+		if done || errors.Is(err, errs.ErrJoin) {
 			return err
 		}
 		waiting.Say(err)
@@ -39,7 +40,7 @@ func (n *members) joinOrFound(ctx context.Context) error {
 			if err == nil {
 				err = ctx.Err()
 			}
-			return fmt.Errorf("%w: %w", ErrJoin, err)
+			return fmt.Errorf("%w: %w", errs.ErrJoin, err)
 		case <-time.After(joinRetryPause):
 		}
 	}
@@ -101,7 +102,7 @@ func (n *members) awaitCluster(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: no leader was elected: %w", ErrJoin, ctx.Err())
+			return fmt.Errorf("%w: no leader was elected: %w", errs.ErrJoin, ctx.Err())
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
@@ -117,7 +118,7 @@ func (n *members) checkAdvertised(ctx context.Context) {
 	switch {
 	case ctx.Err() != nil:
 	case p.err != nil:
-		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.store.apiAddr, "because", reason(p.err))
+		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.store.apiAddr, "because", errs.Reason(p.err))
 	case p.info.Instance != n.store.instance:
 		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.store.apiAddr, "other", p.info.Id)
 	}
@@ -152,11 +153,11 @@ func (n *members) askToJoin(ctx context.Context, addr string, me consensus.Serve
 	r, err := api.NewPeersClient(c).Join(ctx, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.cluster(), Level: scheduler.NewestLevel})
 	switch {
 	case err != nil:
-		return false, fmt.Errorf("%s: %s", addr, reason(err))
+		return false, fmt.Errorf("%s: %s", addr, errs.Reason(err))
 	case r.Error == nil:
 		return true, nil
 	case r.Error.Code == api.Code_UNAVAILABLE:
 		return false, fmt.Errorf("%s: %s", addr, r.Error.Message)
 	}
-	return false, fmt.Errorf("%w: %s", ErrJoin, r.Error.Message)
+	return false, fmt.Errorf("%w: %s", errs.ErrJoin, r.Error.Message)
 }

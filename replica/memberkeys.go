@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/replica/consensus"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -54,7 +55,7 @@ func instanceOf(s consensus.Server) string {
 func (n *members) recordRemoval(ctx context.Context, node string) *api.Error {
 	who, err := n.guard.callerOf(ctx)
 	if err != nil {
-		return apiError(api.Code_DENIED, "%s", reason(err))
+		return errs.API(api.Code_DENIED, "%s", errs.Reason(err))
 	}
 	n.reconcileKeys(ctx) // the node may have joined a moment ago
 	for _, m := range n.store.trust().Members {
@@ -63,9 +64,9 @@ func (n *members) recordRemoval(ctx context.Context, node string) *api.Error {
 		}
 		switch r, err := n.store.proposeWait(ctx, scheduler.WithToken(who.by, &scheduler.ChangeMember{Key: m.Key, Change: scheduler.MemberLeaving})); {
 		case err != nil:
-			return apiError(api.Code_UNAVAILABLE, "%v", err)
+			return errs.API(api.Code_UNAVAILABLE, "%v", err)
 		case r.Code == scheduler.Denied:
-			return apiError(api.Code_DENIED, "%s", r.Detail)
+			return errs.API(api.Code_DENIED, "%s", r.Detail)
 		}
 	}
 	return nil

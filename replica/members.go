@@ -13,6 +13,7 @@ import (
 	"farm/internal/names"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -138,7 +139,7 @@ func (n *members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 // refuseMember answers Join, Remove or HandOver with a refusal. The refusal is part of the
 // reply, so the gRPC error is nil.
 func refuseMember(code api.Code, format string, args ...any) (*api.JoinReply, error) {
-	return &api.JoinReply{Error: apiError(code, format, args...)}, nil
+	return &api.JoinReply{Error: errs.API(code, format, args...)}, nil
 }
 
 // otherFolder reports whether two addresses of one node ID belong to different data folders. If

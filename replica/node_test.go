@@ -16,6 +16,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/replica/internal/errs"
 	"farm/worker"
 )
 
@@ -201,7 +202,7 @@ func TestOtherLogStore(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, dir)
 	stopNode(t, n)
-	if _, err := Start(testContext(t), Config{Data: dir, LogStore: "boltdb"}); !errors.Is(err, ErrConfig) {
+	if _, err := Start(testContext(t), Config{Data: dir, LogStore: "boltdb"}); !errors.Is(err, errs.ErrConfig) {
 		t.Fatalf("another log store: %v", err)
 	}
 }

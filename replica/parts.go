@@ -7,6 +7,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/replica/internal/errs"
 )
 
 // Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs.
@@ -35,7 +36,7 @@ func (n *router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, erro
 		return c.Put(ctx, &api.PutParts{Owner: q.Owner, Parts: q.Parts, Forwarded: true})
 	}
 	if len(q.Parts) > transfer.MaxChunks {
-		return &api.PartsKept{Error: apiError(api.Code_LIMIT, "a message can have at most %d chunks", transfer.MaxChunks)}, nil
+		return &api.PartsKept{Error: errs.API(api.Code_LIMIT, "a message can have at most %d chunks", transfer.MaxChunks)}, nil
 	}
 	parts := make([]chunk.Chunk, len(q.Parts))
 	for i, b := range q.Parts {
@@ -71,16 +72,16 @@ func toAPIError(err error) *api.Error {
 	case errors.As(err, &r):
 		return r.Err
 	}
-	return apiError(api.Code_UNAVAILABLE, "%v", err)
+	return errs.API(api.Code_UNAVAILABLE, "%v", err)
 }
 
 func parseHashes(b []byte) ([]chunk.Hash, *api.Error) {
 	hashes, err := chunk.ParseHashes(b)
 	switch {
 	case err != nil:
-		return nil, apiError(api.Code_INVALID, "%v", err)
+		return nil, errs.API(api.Code_INVALID, "%v", err)
 	case len(hashes) > transfer.MaxHashes:
-		return nil, apiError(api.Code_LIMIT, "the request names %d chunks, the limit is %d", len(hashes), transfer.MaxHashes)
+		return nil, errs.API(api.Code_LIMIT, "the request names %d chunks, the limit is %d", len(hashes), transfer.MaxHashes)
 	}
 	return hashes, nil
 }
@@ -90,11 +91,11 @@ func parseHashes(b []byte) ([]chunk.Hash, *api.Error) {
 func (n *router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
 	addr := n.store.leaderAPI()
 	if forwarded || addr == "" || addr == n.store.apiAddr && !n.store.leads() {
-		return nil, apiError(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.id)
+		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.id)
 	}
 	conn, err := n.peers.conn(addr)
 	if err != nil {
-		return nil, apiError(api.Code_UNAVAILABLE, "%v", err)
+		return nil, errs.API(api.Code_UNAVAILABLE, "%v", err)
 	}
 	return api.NewPartsClient(conn), nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/replica/internal/errs"
 )
 
 // probe is the answer of the node at an address, or the error if there is none.
@@ -47,7 +48,7 @@ func (p probe) String() string {
 	if p.err == nil {
 		return p.address
 	}
-	return p.address + " (" + reason(p.err) + ")"
+	return p.address + " (" + errs.Reason(p.err) + ")"
 }
 
 // unknownKey reports whether the node has refused the key of this node, or has asked for one.

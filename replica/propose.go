@@ -11,6 +11,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -146,7 +147,7 @@ func (n *store) proposeWhileOverloaded(ctx context.Context, cmd scheduler.Comman
 func (n *store) commit(ctx context.Context, c scheduler.Command) error {
 	r, err := n.proposeWhileOverloaded(ctx, c)
 	if err == nil && r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
-		return finalError(apiconv.Code(r.Code), "%s", r.Detail)
+		return errs.Final(apiconv.Code(r.Code), "%s", r.Detail)
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"farm/internal/credential"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -50,7 +51,7 @@ func (c *restoration) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
 		NextTime: apiconv.NextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.key}}
 	if c.Secret != nil {
 		if knowsSecret(m, c.Secret) {
-			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, ErrConfig)
+			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, errs.ErrConfig)
 		}
 		founding := keys.founding()
 		farm.Authority, farm.Admin = &founding.Authority, founding.Admin

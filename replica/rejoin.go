@@ -12,6 +12,7 @@ import (
 	"farm/internal/credential"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 )
 
 // rejoin waits until a restarted member hears from the leader. It stops waiting after
@@ -22,7 +23,7 @@ func (n *members) rejoin(ctx context.Context) error {
 		return err
 	}
 	if n.keys.newcomer() && slices.ContainsFunc(n.peers.probe(ctx, n.memberAddresses()), func(p probe) bool { return errors.Is(p.err, credential.ErrOpenFarm) }) {
-		return fmt.Errorf(`%w: node %s is a member of a running open farm: start it without --secret and --token, and run "farm secure"`, ErrJoin, n.store.id)
+		return fmt.Errorf(`%w: node %s is a member of a running open farm: start it without --secret and --token, and run "farm secure"`, errs.ErrJoin, n.store.id)
 	}
 	patience := time.After(background.RemindAfter)
 	for {
@@ -35,7 +36,7 @@ func (n *members) rejoin(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", ErrJoin, err)
+			return fmt.Errorf("%w: %w", errs.ErrJoin, err)
 		case <-patience:
 			return nil
 		case <-time.After(joinRetryPause):
@@ -96,7 +97,7 @@ func (n *members) stopRefused(why error) {
 var errNoLeader = errors.New("there is no leader")
 
 // isLasting reports whether checkContact would return the error again and again.
-func isLasting(err error) bool { return errors.Is(err, ErrRemoved) || errors.Is(err, ErrJoin) }
+func isLasting(err error) bool { return errors.Is(err, ErrRemoved) || errors.Is(err, errs.ErrJoin) }
 
 // checkContact reports whether this member hears from the leader and the cluster knows the
 // member's address. If not, it tries to correct that and returns the problem.
@@ -115,7 +116,7 @@ func (n *members) checkContact(ctx context.Context) (bool, error) {
 		return n.askToJoin(ctx, n.store.leaderAPI(), me)
 	}
 	if n.runsElsewhere(ctx, servers[at], me.Address) {
-		return false, fmt.Errorf("%w: %s", ErrJoin, explainRunning(servers[at], me.Address))
+		return false, fmt.Errorf("%w: %s", errs.ErrJoin, explainRunning(servers[at], me.Address))
 	}
 	err := n.store.raft.Add(ctx, me.ID, me.Address)
 	return err == nil, err
@@ -258,7 +259,7 @@ func (n *members) checkJoin(ctx context.Context) error {
 	}
 	if foreign != nil {
 		return fmt.Errorf("%w: the data folder %s holds node %s of farm %s, but --join leads to another farm: %s. To join that one, start with an empty data folder",
-			ErrJoin, n.folder.dir, n.store.id, n.store.cluster(), foreign)
+			errs.ErrJoin, n.folder.dir, n.store.id, n.store.cluster(), foreign)
 	}
 	if len(silent) > 0 && len(members) == 0 {
 		n.log.Warn("no other node of --join answers: this node continues as the only member of its farm", "farm", n.store.cluster(), "join", strings.Join(silent, ", "))

@@ -14,6 +14,7 @@ import (
 
 	"farm/api"
 	"farm/replica/consensus"
+	"farm/replica/internal/errs"
 )
 
 // messages collects log messages for a test.
@@ -132,7 +133,7 @@ func TestJoinLeadsToAnotherFarm(t *testing.T) {
 	lone := startNode(t, dir)
 	id, cluster := lone.ID(), lone.store.cluster()
 	stopNode(t, lone)
-	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, ErrJoin, dir, id, cluster, n.API(), n.store.cluster())
+	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, errs.ErrJoin, dir, id, cluster, n.API(), n.store.cluster())
 }
 
 func copyFolder(t *testing.T, from string) string {
@@ -191,7 +192,7 @@ func TestWaitingNodesSayWhy(t *testing.T) {
 			}()
 			eventually(t, strings.Join(c.want, ", "), func() bool { return log.has(c.want...) })
 			cancel()
-			if err := <-ended; !errors.Is(err, ErrJoin) {
+			if err := <-ended; !errors.Is(err, errs.ErrJoin) {
 				t.Errorf("it ended with %v", err)
 			}
 		})

@@ -8,6 +8,7 @@ import (
 
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 )
 
 // justRestored reports whether Restore has created this node, and no start has succeeded since.
@@ -31,7 +32,7 @@ func (n *members) startRestored(ctx context.Context) error {
 			}
 		}
 		if !background.Sleep(ctx, levelEvery) {
-			return fmt.Errorf("%w: no leader was elected: %w", ErrJoin, ctx.Err())
+			return fmt.Errorf("%w: no leader was elected: %w", errs.ErrJoin, ctx.Err())
 		}
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -111,7 +112,7 @@ func (n *router) Do(g api.Farm_DoServer) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-n.life.Ctx.Done():
-		return errStopping
+		return errs.ErrStopping
 	}
 }
 
@@ -162,7 +163,7 @@ func (n *router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
 	case <-n.life.Ctx.Done():
-		return nil, errStopping
+		return nil, errs.ErrStopping
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"farm/api"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -27,7 +28,7 @@ func (n *members) awaitSecured(ctx context.Context) error {
 	waiting := background.NewReminder(n.log, "the farm is not secured yet: all nodes must run with the same --secret")
 	for n.keys.awaitsTrust() {
 		if max(n.cfg.Level, n.store.level()) < scheduler.Security && n.keys.newcomer() {
-			return fmt.Errorf("%w: a secured farm needs feature level %d: start this node without --hold-level", ErrConfig, scheduler.Security)
+			return fmt.Errorf("%w: a secured farm needs feature level %d: start this node without --hold-level", errs.ErrConfig, scheduler.Security)
 		}
 		err := errNoLeader
 		if c := n.keys.founding(); n.store.leads() && c != nil { // the nodes have started with the same secret
@@ -39,7 +40,7 @@ func (n *members) awaitSecured(ctx context.Context) error {
 			waiting.Say(err)
 		}
 		if !background.Sleep(ctx, securedEvery) || n.life.Ctx.Err() != nil {
-			return fmt.Errorf("%w: the farm was not secured: %w", ErrJoin, errors.Join(err, ctx.Err()))
+			return fmt.Errorf("%w: the farm was not secured: %w", errs.ErrJoin, errors.Join(err, ctx.Err()))
 		}
 	}
 	return nil
@@ -59,11 +60,11 @@ func (n *members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error
 		i := n.describeMember(ctx, s)
 		switch {
 		case i == nil && n.keys.newcomer():
-			return conflict("node %s does not answer: start it, or start the others without --secret and remove it", s.ID)
+			return errs.Conflict("node %s does not answer: start it, or start the others without --secret and remove it", s.ID)
 		case i == nil:
-			return conflict("node %s does not answer: start it or remove it first", s.ID)
+			return errs.Conflict("node %s does not answer: start it or remove it first", s.ID)
 		case supportedLevel(i.Level) < scheduler.Security || len(i.Key) != len(scheduler.Fingerprint{}):
-			return conflict("node %s runs a version of farm without security, or with --hold-level: upgrade it first", s.ID)
+			return errs.Conflict("node %s runs a version of farm without security, or with --hold-level: upgrade it first", s.ID)
 		}
 		c.Members = append(c.Members, scheduler.Member{Node: s.ID, Instance: i.Instance, Key: scheduler.Fingerprint(i.Key)})
 	}

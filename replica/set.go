@@ -9,6 +9,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -62,9 +63,9 @@ func givenText(q *api.SetKey) (scheduler.Item, error) {
 	m, err := transfer.DecodeManifest(q.Parts)
 	switch {
 	case err != nil:
-		return scheduler.Item{}, finalError(api.Code_INVALID, "%v", err)
+		return scheduler.Item{}, errs.Final(api.Code_INVALID, "%v", err)
 	case m.Size > MaxSetBytes:
-		return scheduler.Item{}, finalError(api.Code_LIMIT, "the JSON text has %d bytes, the limit is %d", m.Size, MaxSetBytes)
+		return scheduler.Item{}, errs.Final(api.Code_LIMIT, "the JSON text has %d bytes, the limit is %d", m.Size, MaxSetBytes)
 	}
 	return scheduler.Item{Manifest: m}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/replica/apiconv"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -23,14 +24,14 @@ func (n *service) changeTrust(c *call, change func(*call) error) {
 func (n *service) offerTokens(c *call) error {
 	admin, err := apiconv.Fingerprint(c.GetSecure().GetKey())
 	if err != nil {
-		return finalError(api.Code_INVALID, "%v", err)
+		return errs.Final(api.Code_INVALID, "%v", err)
 	}
 	if n.store.trust().Stage < scheduler.StageTokens {
 		if err := n.members.LeaveOpenStage(n.life.Ctx, &scheduler.Secure{Stage: scheduler.StageNodes}); err != nil {
 			return err
 		}
 		if late := n.members.AwaitSpread(n.life.Ctx, true); late != "" {
-			return conflict("node %s has not changed to TLS: start it or remove it, and try again", late)
+			return errs.Conflict("node %s has not changed to TLS: start it or remove it, and try again", late)
 		}
 		authority, err := credential.NewAuthority(credential.NewSecret(), nil)
 		if err != nil {
@@ -42,7 +43,7 @@ func (n *service) offerTokens(c *call) error {
 	}
 	n.store.fsm.View(func(s *scheduler.State) {
 		if s.TokenWithKey(admin) == nil {
-			err = conflict(`the farm already has tokens: log in with one, or run "farm secret recover" on the machine of a node`)
+			err = errs.Conflict(`the farm already has tokens: log in with one, or run "farm secret recover" on the machine of a node`)
 		}
 	})
 	return err

@@ -5,6 +5,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -55,7 +56,7 @@ func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 		case <-g.Context().Done():
 			return g.Context().Err()
 		case <-n.life.Ctx.Done():
-			return errStopping
+			return errs.ErrStopping
 		}
 	}
 }

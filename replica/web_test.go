@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"farm/internal/credential"
+	"farm/replica/internal/errs"
 	"farm/tasks"
 )
 
@@ -106,7 +107,7 @@ func writeCertificate(t *testing.T, c WebConfig) []byte {
 func TestHTTPOfLoadingNodeWithOwnCertificate(t *testing.T) {
 	dir := t.TempDir()
 	cfg := Config{Data: t.TempDir(), HTTP: WebConfig{Address: "127.0.0.1:0", CertFile: filepath.Join(dir, "cert"), KeyFile: filepath.Join(dir, "key")}}
-	if err := cfg.Validate(); !errors.Is(err, ErrConfig) {
+	if err := cfg.Validate(); !errors.Is(err, errs.ErrConfig) {
 		t.Errorf("without the files: %v", err)
 	}
 	own := writeCertificate(t, cfg.HTTP)

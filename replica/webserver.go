@@ -14,6 +14,7 @@ import (
 
 	"farm/internal/gate"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 )
 
 // Limits of the HTTP listener. gate.MaxWebConnections limits its connections.
@@ -84,11 +85,11 @@ func (n *webServer) permitMetrics(w http.ResponseWriter, r *http.Request) bool {
 	case codes.OK:
 	case codes.Unauthenticated:
 		w.Header().Set("WWW-Authenticate", `Bearer realm="farm"`)
-		http.Error(w, reason(err), http.StatusUnauthorized)
+		http.Error(w, errs.Reason(err), http.StatusUnauthorized)
 	case codes.PermissionDenied:
-		http.Error(w, reason(err), http.StatusForbidden)
+		http.Error(w, errs.Reason(err), http.StatusForbidden)
 	default:
-		http.Error(w, reason(err), http.StatusServiceUnavailable)
+		http.Error(w, errs.Reason(err), http.StatusServiceUnavailable)
 	}
 	return err == nil
 }

@@ -19,6 +19,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 	"farm/replica/leases"
 	"farm/scheduler"
 )
@@ -307,7 +308,7 @@ func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServ
 		case err := <-received:
 			return err
 		case <-x.d.life.Ctx.Done():
-			return errStopping
+			return errs.ErrStopping
 		case <-beat:
 			if err := g.Send(&api.ToWorker{}); err != nil {
 				return err

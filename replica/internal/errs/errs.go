@@ -1,0 +1,47 @@
+package errs
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+)
+
+var (
+	// ErrConfig means that the configuration is invalid.
+	ErrConfig = errors.New("invalid configuration")
+	// ErrJoin means that the node could not become a member of the cluster.
+	ErrJoin = errors.New("could not join the cluster")
+)
+
+// ErrStopping ends the gRPC calls of a node that stops.
+var ErrStopping = status.Error(codes.Unavailable, "the node is stopping")
+
+// API returns the error of a reply.
+func API(code api.Code, format string, args ...any) *api.Error {
+	return &api.Error{Code: code, Message: fmt.Sprintf(format, args...)}
+}
+
+// Final returns a *transfer.RefusedError. Another try of the request would fail too.
+func Final(code api.Code, format string, args ...any) error {
+	return &transfer.RefusedError{Err: API(code, format, args...)}
+}
+
+// Conflict returns a final error for a request that does not fit the state of the farm.
+func Conflict(format string, args ...any) error {
+	return Final(api.Code_CONFLICT, format, args...)
+}
+
+// Reason returns the cause of a failed call, without the text that gRPC adds.
+func Reason(err error) string {
+	text := status.Convert(err).Message()
+	if _, cause, wrapped := strings.Cut(text, "desc = "); wrapped {
+		text = strings.Trim(cause, `"`)
+	}
+	return strings.TrimPrefix(text, "transport: Error while dialing: ")
+}
