@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/replica/internal/background"
+	"farm/replica/internal/streams"
 )
 
 // MaxHeld is the number of calls that can wait for a leader.
@@ -179,7 +180,7 @@ func (l *leaderLink) send(calls []*call) {
 	}
 	l.mu.Unlock()
 	for len(batch) > 0 {
-		n := batchLength(batch)
+		n := streams.BatchLength(batch)
 		if l.g.Send(&api.Calls{Calls: batch[:n]}) != nil {
 			l.cancel()
 			return

@@ -24,6 +24,7 @@ import (
 	"farm/internal/text"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/streams"
 	"farm/replica/monitor"
 	"farm/scheduler"
 	"farm/worker"
@@ -151,7 +152,7 @@ func (n *Node) serve() {
 		grpc.MaxConcurrentStreams(MaxStreams),
 		grpc.ChainUnaryInterceptor(n.router.checkUnary),
 		grpc.ChainStreamInterceptor(n.router.checkStream),
-		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connectionWindow),
+		grpc.StaticStreamWindowSize(streams.Window), grpc.StaticConnWindowSize(streams.ConnectionWindow),
 		grpc.ConnectionTimeout(5*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: ConnectionIdle, Time: 10 * time.Second, Timeout: 5 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))

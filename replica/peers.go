@@ -13,6 +13,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/internal/hosts"
+	"farm/replica/internal/streams"
 )
 
 // reconnectParams makes broken connections to other nodes return quickly, because a restarted
@@ -48,7 +49,7 @@ func (p *peers) conn(addr string) (*credential.Channel, error) {
 	}
 	options := append(nameCluster(p.cluster),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)),
-		grpc.WithStaticStreamWindowSize(streamWindow), grpc.WithStaticConnWindowSize(connectionWindow),
+		grpc.WithStaticStreamWindowSize(streams.Window), grpc.WithStaticConnWindowSize(streams.ConnectionWindow),
 		grpc.WithConnectParams(reconnectParams),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}))
 	c, err := credential.Dial(addr, p.handshake, options...)

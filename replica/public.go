@@ -1,6 +1,17 @@
 package replica
 
-import "farm/replica/internal/errs"
+import (
+	"farm/replica/internal/errs"
+	"farm/replica/internal/streams"
+)
+
+// Times after which a worker counts as lost. The leader gives up a worker that was silent for
+// LeaseTime, or whose connection broke and did not return within Grace. It gives up a worker
+// after DeadTime if the worker's node does not answer heartbeats either. Workers send a message
+// every BeatTime.
+const (
+	BeatTime = streams.BeatTime
+)
 
 // Errors of the functions of this package.
 var (

@@ -18,6 +18,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/streams"
 	"farm/scheduler"
 )
 
@@ -103,7 +104,7 @@ func (n *router) Do(g api.Farm_DoServer) error {
 			cancel()
 		}
 	})
-	wg.Go(func() { whileReceiving(ctx, s.acknowledgeBytes) })
+	wg.Go(func() { streams.WhileReceiving(ctx, s.acknowledgeBytes) })
 	received := make(chan struct{})
 	go func() { n.receive(g, s); close(received) }() // ends with the stream, at the latest when Do returns
 	select {

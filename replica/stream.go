@@ -10,6 +10,7 @@ import (
 
 	"farm/api"
 	"farm/replica/internal/background"
+	"farm/replica/internal/streams"
 )
 
 // MaxCallsPerStream is the number of unanswered calls that the stream of a client can have.
@@ -85,7 +86,7 @@ func (s *stream) write(ctx context.Context, send func(*api.Replies) error) error
 		s.out = nil
 		s.mu.Unlock()
 		for len(out) > 0 {
-			n := batchLength(out)
+			n := streams.BatchLength(out)
 			if n == 1 {
 				out[0] = orTooLarge(out[0])
 			}

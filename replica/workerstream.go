@@ -20,6 +20,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/streams"
 	"farm/replica/leases"
 	"farm/scheduler"
 )
@@ -47,7 +48,7 @@ func (d *dispatcher) Attach(g api.Workers_AttachServer) error {
 	if err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
-	go whileReceiving(ctx, x.extendLease)
+	go streams.WhileReceiving(ctx, x.extendLease)
 	received := make(chan error, 1)
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
@@ -297,7 +298,7 @@ func (x *session) receiveMessages(g api.Workers_AttachServer) error {
 func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServer, received <-chan error, echo bool) error {
 	var beat <-chan time.Time
 	if echo {
-		t := time.NewTicker(BeatTime)
+		t := time.NewTicker(streams.BeatTime)
 		defer t.Stop()
 		beat = t.C
 	}
@@ -321,7 +322,7 @@ func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServ
 		x.out = nil
 		x.outMu.Unlock()
 		for len(out) > 0 {
-			n := batchLength(out)
+			n := streams.BatchLength(out)
 			if err := g.Send(&api.ToWorker{Instructions: out[:n]}); err != nil {
 				return err
 			}

@@ -1,4 +1,4 @@
-package replica
+package streams
 
 import (
 	"context"
@@ -16,15 +16,15 @@ const BeatTime = 500 * time.Millisecond
 // Windows of gRPC's flow control, in bytes. They are fixed, because gRPC would otherwise measure the
 // link with a ping after almost every message.
 const (
-	streamWindow     = 4 << 20
-	connectionWindow = 8 << 20
+	Window           = 4 << 20
+	ConnectionWindow = 8 << 20
 )
 
 // batchBytes is the approximate size of a message with several replies or calls.
 const batchBytes = 1 << 20
 
-// batchLength returns the number of messages that fit into a batch of about batchBytes.
-func batchLength[M proto.Message](list []M) int {
+// BatchLength returns the number of messages that fit into a batch of about batchBytes.
+func BatchLength[M proto.Message](list []M) int {
 	size := 0
 	for i, m := range list {
 		if size += proto.Size(m); size > batchBytes && i > 0 {
@@ -34,9 +34,9 @@ func batchLength[M proto.Message](list []M) int {
 	return len(list)
 }
 
-// whileReceiving calls progressed after each BeatTime in which the connection of a stream has
+// WhileReceiving calls progressed after each BeatTime in which the connection of a stream has
 // received data. It returns when the stream's context ends.
-func whileReceiving(stream context.Context, progressed func()) {
+func WhileReceiving(stream context.Context, progressed func()) {
 	probe := slowlink.NewProbe(stream)
 	for background.Sleep(stream, BeatTime) {
 		if probe.Progressed() {
