@@ -34,7 +34,7 @@ func (n *valueKit) planAccess(a *api.Access, tokens ...string) (*api.Access, err
 	out := &api.Access{Reads: slices.Clone(a.GetReads())}
 	names := slices.Sorted(maps.Keys(sets))
 	err := n.ctx.Err()
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		for _, name := range names {
 			if !slices.ContainsFunc(a.GetReads(), func(r *api.Stamp) bool { return r.Namespace == name }) {
 				out.Reads = append(out.Reads, apiconv.Stamp(s, name))
@@ -89,7 +89,7 @@ func checkNamespace(s *scheduler.State, name string, tokens ...string) *api.Erro
 // planWrite fills w with the items that the sets change, and adds their bytes to size.
 func (n *valueKit) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int) error {
 	var list itemList
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		s.StoredItems(w.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
 	})
 	assigned := map[string]bool{}

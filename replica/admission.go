@@ -52,8 +52,8 @@ func (n *guard) admit(ctx context.Context, identify func() (caller, error)) (cal
 	defer cancel()
 	var goal uint64 // index that the leader has applied; 0 until it answers
 	for {
-		current := goal > 0 && n.store.fsm.Applied() >= goal
-		n.keys.learn(n.store.trust())
+		current := goal > 0 && n.store.FSM.Applied() >= goal
+		n.keys.learn(n.store.Trust())
 		who, err := identify()
 		switch {
 		case !errors.Is(err, errFounding) && (current || !errors.Is(err, errUnknownKey)):

@@ -30,7 +30,7 @@ func (n *service) send(c *call, r *api.Reply) {
 		})
 		return
 	}
-	apiconv.ShiftTimes(r, n.store.clock.Shift())
+	apiconv.ShiftTimes(r, n.store.Clock.Shift())
 	c.reply(r)
 }
 
@@ -45,7 +45,7 @@ func (n *service) answerTask(c *call, t *api.Task) {
 // show answers a call from the state of this node.
 func (n *service) show(c *call, view apiconv.View) {
 	r := apiconv.Failure(api.Code_UNAVAILABLE, "the node is stopping")
-	n.store.fsm.View(func(s *scheduler.State) { r = view(s) })
+	n.store.FSM.View(func(s *scheduler.State) { r = view(s) })
 	if t := r.GetTask(); t.GetState() == scheduler.Running.String() {
 		t.Progress = n.hub.lastProgress(t.Id)
 	}

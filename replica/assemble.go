@@ -8,6 +8,7 @@ import (
 	"farm/fsm"
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/store"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -21,22 +22,22 @@ func (n *Node) openData() (err error) {
 	if n.keys, err = openKeyring(n.cfg.Data, n.folder.ID, n.cfg.Token); err != nil {
 		return err
 	}
-	n.store = &store{id: n.folder.ID, instance: n.folder.Instance}
-	n.peers = newPeers(n.store.cluster, n.keys.Handshake)
+	n.store = &store.Store{ID: n.folder.ID, Instance: n.folder.Instance}
+	n.peers = newPeers(n.store.Cluster, n.keys.Handshake)
 	n.guard = newGuard(n.keys, n.store, n.peers, n.log)
 	if err := n.listenWeb(); err != nil { // before the state loads, which can take long
 		return err
 	}
 	n.observer.Log = monitor.NewTaskLog(n.log)
 	n.life.Run(n.observer.Log.Run)
-	if n.observer.Tracer, err = monitor.NewTracer(n.cfg.Traces, n.store.id, n.cfg.Version, n.store.clock.logTime, n.log); err != nil {
+	if n.observer.Tracer, err = monitor.NewTracer(n.cfg.Traces, n.store.ID, n.cfg.Version, n.store.Clock.LogTime, n.log); err != nil {
 		return err
 	}
-	if n.store.fsm, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: n.applied, Logger: n.log}); err != nil {
+	if n.store.FSM, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: n.applied, Logger: n.log}); err != nil {
 		return err
 	}
-	n.store.fsm.View(n.store.clock.followState)
-	n.keys.learn(n.store.trust())
+	n.store.FSM.View(n.store.Clock.FollowState)
+	n.keys.learn(n.store.Trust())
 	if n.keys.newcomer() && n.keys.founding() == nil && len(n.cfg.Join) == 0 {
 		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, errs.ErrConfig)
 	}
@@ -45,14 +46,14 @@ func (n *Node) openData() (err error) {
 	return nil
 }
 
-// createParts creates the parts that need the state. Nothing applies entries before openRaft.
+// createParts creates the parts that need the state. Nothing applies entries before OpenRaft.
 func (n *Node) createParts() {
 	settings := memberConfig{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
 		Stop: n.stopFor, Describe: n.describe}
 	n.members = newMembers(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.life, n.log)
 	kit := newValues(n.life.Ctx, n.store)
 	n.hub = newHub(func(id string) (live bool) {
-		n.store.fsm.View(func(s *scheduler.State) { live = s.IsLive(id) })
+		n.store.FSM.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	})
 	n.dispatch = newDispatcher(n.store, n.guard, kit, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
@@ -67,7 +68,7 @@ func (n *Node) startParts() {
 	n.dispatch.start()
 	n.service.start()
 	n.members.start()
-	n.life.Run(func(ctx context.Context) { n.folder.shrinkState(ctx, n.store.fsm, n.log) })
+	n.life.Run(func(ctx context.Context) { n.folder.shrinkState(ctx, n.store.FSM, n.log) })
 }
 
 // applied passes a log entry to the parts. The apply path calls it for each entry, and holds the
@@ -76,16 +77,16 @@ func (n *Node) applied(a fsm.Applied) {
 	n.dispatch.Applied(a)
 	n.keys.Applied(a)
 	n.service.applied(a)
-	if len(a.Effects) > 0 && n.store.leads() {
+	if len(a.Effects) > 0 && n.store.Leads() {
 		n.dispatch.sendEffects(a.State, a.Effects)
 	}
 	n.commits.Add(1)
-	n.observer.Observe(a, n.store.leads())
+	n.observer.Observe(a, n.store.Leads())
 }
 
-// openRaft opens the log and connects it to the state.
+// OpenRaft opens the log and connects it to the state.
 func (n *Node) openRaft() error {
-	err := n.store.openRaft(consensus.Config{
+	err := n.store.OpenRaft(consensus.Config{
 		Dir:      n.folder.raftDir(),
 		Bind:     n.cfg.Raft,
 		Address:  n.cfg.AdvertiseRaft,
@@ -112,6 +113,6 @@ func (n *Node) openRaft() error {
 	if err := n.folder.keepOwner(); err != nil { // closing the folder does it again, but the node may be killed
 		n.log.Warn("the owner of the data folder may be unable to start this node", "error", err)
 	}
-	n.log.Info("this node starts", "version", n.cfg.Version, "api", n.store.apiAddr, "raft", n.store.raftAddr, "data", n.folder.absolute())
+	n.log.Info("this node starts", "version", n.cfg.Version, "api", n.store.APIAddr, "raft", n.store.RaftAddr, "data", n.folder.absolute())
 	return nil
 }

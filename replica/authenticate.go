@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/credential"
 	"farm/internal/gate"
+	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -17,13 +18,13 @@ import (
 // trust of the others.
 type guard struct {
 	keys  *keyring
-	store *store
+	store *store.Store
 	peers *peers
 	log   *slog.Logger
 }
 
 // newGuard returns the guard of a node. The state of the store must be open before the first check.
-func newGuard(keys *keyring, st *store, others *peers, log *slog.Logger) *guard {
+func newGuard(keys *keyring, st *store.Store, others *peers, log *slog.Logger) *guard {
 	return &guard{keys, st, others, log}
 }
 
@@ -66,7 +67,7 @@ func (n *guard) identifyKey(key credential.Fingerprint) (who caller, err error) 
 		return caller{true, scheduler.NodePrefix + m.Node}, nil
 	}
 	err = errUndecided // stays if the node is stopping
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		switch t := s.TokenWithKey(key); {
 		case t == nil:
 			err = errUnknownKey

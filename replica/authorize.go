@@ -122,7 +122,7 @@ func (n *guard) checkMethod(ctx context.Context, method string) error {
 		return nil
 	}
 	err = errUndecided // stays if the node is stopping
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		_, result := r.check(s, who.by)
 		err = deniedError(result)
 	})

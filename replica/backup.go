@@ -16,6 +16,7 @@ import (
 	"farm/fsm"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -38,7 +39,7 @@ const (
 
 // backups sends the backups of a node.
 type backups struct {
-	store   *store
+	store   *store.Store
 	folder  *dataFolder
 	peers   *peers
 	version string
@@ -46,7 +47,7 @@ type backups struct {
 }
 
 // newBackups returns the sender of a node's backups. version is the version of the build.
-func newBackups(st *store, data *dataFolder, others *peers, version string, log *slog.Logger) *backups {
+func newBackups(st *store.Store, data *dataFolder, others *peers, version string, log *slog.Logger) *backups {
 	return &backups{st, data, others, version, log}
 }
 
@@ -56,9 +57,9 @@ func (n *backups) Backup(who caller, s api.Farm_BackupServer) error {
 	if err := n.catchUp(ctx); err != nil {
 		return err
 	}
-	h, snapshot, err := n.store.fsm.OpenBackup(ctx)
+	h, snapshot, err := n.store.FSM.OpenBackup(ctx)
 	if errors.Is(err, fsm.ErrManyBackups) {
-		return status.Errorf(codes.ResourceExhausted, "node %s is sending %d backups, which is the limit", n.store.id, MaxBackups)
+		return status.Errorf(codes.ResourceExhausted, "node %s is sending %d backups, which is the limit", n.store.ID, MaxBackups)
 	} else if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
@@ -66,7 +67,7 @@ func (n *backups) Backup(who caller, s api.Farm_BackupServer) error {
 	if h.Secured && who == (caller{}) { // the key of the authority must not travel in plain text
 		return errNoToken
 	}
-	h.Version, h.Taken = n.version, n.store.clock.peekCalendarTime()
+	h.Version, h.Taken = n.version, n.store.Clock.PeekCalendarTime()
 	log := n.log.With("by", who.by, "to", peerOf(ctx).String(), "index", h.Index)
 	log.Info("a backup begins", "bytes", h.Bytes)
 	data := io.MultiReader(bytes.NewReader(h.Encode()), snapshot)
@@ -83,11 +84,11 @@ func (n *backups) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, HoldTime)
 	defer cancel()
 	confirmed := func(ctx context.Context) uint64 { return n.peers.leaderApplied(ctx, n.store) }
-	if n.store.level() == scheduler.FirstLevel && !n.store.leads() {
+	if n.store.Level() == scheduler.FirstLevel && !n.store.Leads() {
 		confirmed = n.oldLeaderApplied
 	}
-	if goal := confirmed(ctx); goal == 0 || n.store.fsm.WaitApplied(ctx, goal) != nil || n.store.cluster() == "" {
-		return status.Errorf(codes.Unavailable, "node %s has no contact with a leader, or has not caught up", n.store.id)
+	if goal := confirmed(ctx); goal == 0 || n.store.FSM.WaitApplied(ctx, goal) != nil || n.store.Cluster() == "" {
+		return status.Errorf(codes.Unavailable, "node %s has no contact with a leader, or has not caught up", n.store.ID)
 	}
 	return nil
 }
@@ -95,11 +96,11 @@ func (n *backups) catchUp(ctx context.Context) error {
 // oldLeaderApplied is leaderApplied for a leader that may run release bd744d1, which confirms its
 // index only as part of a status.
 func (n *backups) oldLeaderApplied(ctx context.Context) uint64 {
-	c, err := n.peers.conn(n.store.leaderAPI())
+	c, err := n.peers.conn(n.store.LeaderAPI())
 	if err != nil {
 		return 0
 	}
-	_, _, term := n.store.raft.Leader()
+	_, _, term := n.store.Raft.Leader()
 	r, _ := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}})
 	v := r.GetStatus()
 	for _, node := range v.GetNodes() {
@@ -122,7 +123,7 @@ func (n *backups) backupRoom(h *fsm.BackupHeader) uint64 {
 // sendBackup sends data in pieces. It gives up if one piece takes longer than stall, or if the backup
 // occupies more than room bytes of the state file. send must return when the stream ends.
 func (n *backups) sendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, room uint64) error {
-	limit := n.store.fsm.PinnedBytes() + room
+	limit := n.store.FSM.PinnedBytes() + room
 	var idleChecks atomic.Int64
 	done := make(chan error, 1)
 	go func() {
@@ -140,10 +141,10 @@ func (n *backups) sendBackup(ctx context.Context, data io.Reader, send func(*api
 		case <-tick.C:
 		}
 		if time.Duration(idleChecks.Add(1))*backupCheckEvery > stall {
-			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the reader took no data for %v", n.store.id, stall)
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the reader took no data for %v", n.store.ID, stall)
 		}
-		if n.store.fsm.PinnedBytes() > limit {
-			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the changes during the backup need more than %d MiB of its disk: write the backup to a faster place", n.store.id, room>>20)
+		if n.store.FSM.PinnedBytes() > limit {
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the changes during the backup need more than %d MiB of its disk: write the backup to a faster place", n.store.ID, room>>20)
 		}
 	}
 }

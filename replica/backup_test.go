@@ -56,10 +56,10 @@ func TestRestoreInPlace(t *testing.T) {
 	var snapshot []byte
 	for i, n := range c.nodes {
 		noError(t, old.Namespace("a").Set(ctx, "x", i))
-		acknowledged := c.nodes[c.leader()].store.fsm.Applied()
+		acknowledged := c.nodes[c.leader()].store.FSM.Applied()
 		eventually(t, "a backup", func() bool { h, snapshot, err = fetchBackup(t, n); return err == nil })
 		if h.Index < acknowledged || h.Level != scheduler.FirstLevel {
-			t.Errorf("%s sent %+v after entry %d", n.store.id, h, acknowledged)
+			t.Errorf("%s sent %+v after entry %d", n.store.ID, h, acknowledged)
 		}
 	}
 	noError(t, old.Namespace("a").Set(ctx, "x", 99))
@@ -101,7 +101,7 @@ func TestRestoreInPlace(t *testing.T) {
 	c.stop(2)
 	c.cfg[2] = survivor
 	c.start(2)
-	if _, err := c.nodes[2].members.checkContact(ctx); err == nil || c.nodes[2].store.cluster() != h.Cluster {
+	if _, err := c.nodes[2].members.checkContact(ctx); err == nil || c.nodes[2].store.Cluster() != h.Cluster {
 		t.Error("a node of the original has contact with the new farm")
 	}
 	eventually(t, "the value of the backup", func() bool { return fresh.get("a", "x") == "2" })
@@ -167,7 +167,7 @@ func testStalledReaders(t *testing.T, n *Node) {
 	stalled := func(*api.BackupData) error { <-ctx.Done(); return ctx.Err() }
 	var open []io.ReadCloser
 	for range MaxBackups {
-		_, r, err := n.store.fsm.OpenBackup(ctx)
+		_, r, err := n.store.FSM.OpenBackup(ctx)
 		noError(t, err)
 		open = append(open, r)
 	}
@@ -183,7 +183,7 @@ func testStalledReaders(t *testing.T, n *Node) {
 		if r := c.set(fmt.Sprint("s", i), "a", "x", fmt.Sprint(i)); r.Error != nil {
 			t.Fatal(r.Error)
 		}
-		_, _, err := n.store.fsm.Hash(ctx) // flushes
+		_, _, err := n.store.FSM.Hash(ctx) // flushes
 		noError(t, err)
 	}
 	if err := <-ended; !strings.Contains(errs.Reason(err), "of its disk") {

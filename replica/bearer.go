@@ -52,7 +52,7 @@ func (n *guard) checkBearer(r *http.Request) error {
 		return err
 	}
 	err = errUndecided // stays if the node is stopping
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		limited, result := rule{right: scheduler.MayRead}.check(s, who.by)
 		if err = deniedError(result); limited != nil {
 			err = status.Error(codes.PermissionDenied, "metrics describe the whole farm, so they need a token without patterns")

@@ -9,6 +9,7 @@ import (
 	"farm/internal/clock"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/store"
 	"farm/replica/logtime"
 	"farm/scheduler"
 )
@@ -59,7 +60,7 @@ func (c *clockErrors) set(ahead map[string]int64) {
 // returns when ctx ends.
 func (n *members) checkClocksAndDisks(ctx context.Context) {
 	for background.Sleep(ctx, checkClocksEvery) {
-		if n.store.leads() {
+		if n.store.Leads() {
 			n.checkCalendar(ctx)
 			n.checkDisks(ctx)
 		}
@@ -75,9 +76,9 @@ func (n *members) checkCalendar(ctx context.Context) {
 		list = append(list, d)
 	}
 	correction := logtime.Correction(list)
-	if correction != 0 && n.store.level() >= scheduler.Calendar {
-		c := &scheduler.SetShift{Shift: n.store.clock.Shift() + correction}
-		if _, err := n.store.raft.Propose(ctx, encode(c)); err != nil {
+	if correction != 0 && n.store.Level() >= scheduler.Calendar {
+		c := &scheduler.SetShift{Shift: n.store.Clock.Shift() + correction}
+		if _, err := n.store.Raft.Propose(ctx, store.Encode(c)); err != nil {
 			n.log.Debug("the calendar was not corrected", "error", err) // the next check tries again
 			return
 		}
@@ -87,24 +88,24 @@ func (n *members) checkCalendar(ctx context.Context) {
 		}
 	}
 	n.clockErrors.set(ahead)
-	n.reportClock(ahead[n.store.id])
+	n.reportClock(ahead[n.store.ID])
 }
 
 // readClocks returns how many nanoseconds the wall clock of each node is ahead of the calendar,
 // for all nodes that answer. It also records the free disk space of the other nodes.
 func (n *members) readClocks(ctx context.Context) map[string]int64 {
-	now := n.store.clock.calendarTime()
-	ahead := map[string]int64{n.store.id: logtime.Difference(clock.Now(), now, n.store.clock.calendarTime())}
+	now := n.store.Clock.CalendarTime()
+	ahead := map[string]int64{n.store.ID: logtime.Difference(clock.Now(), now, n.store.Clock.CalendarTime())}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, s := range n.store.raft.Servers() {
-		if s.ID == n.store.id {
+	for _, s := range n.store.Raft.Servers() {
+		if s.ID == n.store.ID {
 			continue
 		}
 		wg.Go(func() {
 			_, addr, _ := consensus.SplitAddress(s.Address)
-			before := n.store.clock.calendarTime()
-			i, err := n.peers.ask(ctx, addr, &api.InfoRequest{LogTime: n.store.clock.logTime(), ClockAhead: n.clockErrors.get(s.ID)})
+			before := n.store.Clock.CalendarTime()
+			i, err := n.peers.ask(ctx, addr, &api.InfoRequest{LogTime: n.store.Clock.LogTime(), ClockAhead: n.clockErrors.get(s.ID)})
 			if err == nil && i.Id == s.ID {
 				n.disks.set(s.ID, disk{folder: i.Data, free: i.Room, needed: i.LeastRoom})
 			} else {
@@ -115,7 +116,7 @@ func (n *members) readClocks(ctx context.Context) map[string]int64 {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			ahead[s.ID] = logtime.Difference(i.Clock, before, n.store.clock.calendarTime())
+			ahead[s.ID] = logtime.Difference(i.Clock, before, n.store.Clock.CalendarTime())
 		})
 	}
 	wg.Wait()

@@ -44,13 +44,13 @@ func (n *service) changeItem(c *call, q *api.SetKey, remove bool) {
 // handle, so start uses another goroutine if large values can cause a wait.
 func (x *change) start() {
 	n := x.n
-	if !n.store.leads() {
+	if !n.store.Leads() {
 		n.router.forward(x.c)
 		return
 	}
 	largeRequest := x.q.Parts != nil || len(x.q.Json) >= chunk.LargeBytes
 	var exists, manyItems, largeNamespace bool
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		_, _, exists = s.Stored(x.q.Namespace, "v/"+x.q.Key)
 		ns := s.Namespace(x.q.Namespace)
 		manyItems = ns != nil && ns.Items > maxItemsForLoneSet
@@ -139,7 +139,7 @@ func (x *change) planRemoval() (*scheduler.Submit, error) {
 	n := x.n
 	var list itemList
 	var version uint64
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		s.StoredItems(x.q.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
 		version = versionOf(s, x.q.Namespace)
 	})

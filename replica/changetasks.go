@@ -18,7 +18,7 @@ func (n *service) changeTasks(c *call, q *api.ChangeTasks) {
 	for i, cmd := range cmds {
 		cmds[i] = c.request(cmd)
 	}
-	n.store.proposeAll(n.life.Ctx, cmds, func(results []scheduler.Result, err error) {
+	n.store.ProposeAll(n.life.Ctx, cmds, func(results []scheduler.Result, err error) {
 		if err != nil {
 			n.router.retry(c, err)
 			return

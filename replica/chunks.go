@@ -28,7 +28,7 @@ func (n *valueKit) commitChunks(ctx context.Context, owner string, parts []chunk
 		g.Go(func() error {
 			defer n.uploadWindow.Release(int64(len(p.Bytes)))
 			failpoint.Here("upload.before-propose")
-			r, err := n.store.proposeWhileOverloaded(each, &scheduler.Upload{Owner: owner, Hash: p.Hash, Bytes: p.Bytes})
+			r, err := n.store.ProposeWhileOverloaded(each, &scheduler.Upload{Owner: owner, Hash: p.Hash, Bytes: p.Bytes})
 			switch {
 			case err != nil:
 				return err
@@ -52,9 +52,9 @@ func (n *valueKit) commitChunks(ctx context.Context, owner string, parts []chunk
 func (n *valueKit) readChunks(hashes []chunk.Hash, have func(chunk.Hash, []byte)) {
 	for len(hashes) > 0 {
 		k := min(len(hashes), chunksPerRead)
-		n.store.fsm.View(func(*scheduler.State) {
+		n.store.FSM.View(func(*scheduler.State) {
 			for _, h := range hashes[:k] {
-				have(h, n.store.fsm.Part(h))
+				have(h, n.store.FSM.Part(h))
 			}
 		})
 		hashes = hashes[k:]
@@ -63,7 +63,7 @@ func (n *valueKit) readChunks(hashes []chunk.Hash, have func(chunk.Hash, []byte)
 
 // needed returns the hashes whose chunks the farm needs.
 func (n *valueKit) needed(hashes []chunk.Hash) (needed []chunk.Hash) {
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range hashes {
 			if s.Needed(h) {
 				needed = append(needed, h)

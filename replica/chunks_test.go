@@ -51,7 +51,7 @@ func TestLargeValue(t *testing.T) {
 	var size, parts int
 	look := func(ns string) (at chunk.Manifest) {
 		t.Helper()
-		n.store.fsm.View(func(s *scheduler.State) {
+		n.store.FSM.View(func(s *scheduler.State) {
 			it, _, _ := s.Stored(ns, "v/x")
 			if it.Manifest == nil {
 				t.Fatalf("%s.x is not in parts", ns)
@@ -105,7 +105,7 @@ func TestLargeValue(t *testing.T) {
 			t.Fatal(r.Error)
 		}
 	}
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range append(after.Chunks, before.Chunks...) {
 			if s.Part(h) != nil {
 				t.Fatalf("part %x is left of what was removed", h[:4])

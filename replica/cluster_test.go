@@ -96,7 +96,7 @@ func (c *testCluster) leader() int {
 	at := -1
 	eventually(c.t, "a leader", func() bool {
 		for i, n := range c.nodes {
-			if n != nil && n.store.leads() {
+			if n != nil && n.store.Leads() {
 				at = i
 				return true
 			}
@@ -181,10 +181,10 @@ func TestCallsOutliveTheLeader(t *testing.T) {
 			t.Error(f)
 		}
 	}
-	eventually(t, "a new leader", func() bool { return c.nodes[other].store.leads() || c.nodes[(l+2)%3].store.leads() })
+	eventually(t, "a new leader", func() bool { return c.nodes[other].store.Leads() || c.nodes[(l+2)%3].store.Leads() })
 	// A follower may need the next leader to learn about the last committed entries.
 	eventually(t, "every call is in the state", func() (all bool) {
-		c.nodes[other].store.fsm.View(func(s *scheduler.State) { all = len(s.Namespaces("", 1000)) == calls })
+		c.nodes[other].store.FSM.View(func(s *scheduler.State) { all = len(s.Namespaces("", 1000)) == calls })
 		return all
 	})
 }
@@ -230,7 +230,7 @@ func TestEqualNodesAgree(t *testing.T) {
 		cl.set(fmt.Sprint("s", i), "c0", "x", fmt.Sprint(i))
 	}
 	eventually(t, "marks on all nodes", func() bool {
-		return len(c.nodes[0].store.fsm.Marks()) > 0 && len(c.nodes[1].store.fsm.Marks()) > 0 && len(c.nodes[2].store.fsm.Marks()) > 0
+		return len(c.nodes[0].store.FSM.Marks()) > 0 && len(c.nodes[1].store.FSM.Marks()) > 0 && len(c.nodes[2].store.FSM.Marks()) > 0
 	})
 	for _, n := range c.nodes {
 		if err := n.members.compareMarks(t.Context()); err != nil {
@@ -262,7 +262,7 @@ func TestCallForAnotherCluster(t *testing.T) {
 	}
 	fresh := newPeers(func() string { return "" }, (*credential.Token)(nil).Handshake)
 	defer fresh.close()
-	if i, err := fresh.info(testContext(t), n.API(), false); err != nil || i.Cluster != n.store.cluster() || i.Instance != n.store.instance {
+	if i, err := fresh.info(testContext(t), n.API(), false); err != nil || i.Cluster != n.store.Cluster() || i.Instance != n.store.Instance {
 		t.Errorf("a node without a cluster asks: %v, %v", i, err)
 	}
 }
@@ -279,13 +279,13 @@ func TestFolderWithoutInstance(t *testing.T) {
 	}
 	c.start(at)
 	n := c.nodes[at]
-	if n == nil || n.store.instance == "" {
+	if n == nil || n.store.Instance == "" {
 		t.Fatal("no instance")
 	}
 	leader := c.nodes[c.leader()]
 	eventually(t, "the new address in the configuration", func() bool {
-		for _, s := range leader.store.raft.Servers() {
-			if s.ID == n.store.id && s.Address == n.store.raft.Address() {
+		for _, s := range leader.store.Raft.Servers() {
+			if s.ID == n.store.ID && s.Address == n.store.Raft.Address() {
 				return true
 			}
 		}

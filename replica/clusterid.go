@@ -20,7 +20,7 @@ import (
 // checkCluster returns an error if a call is for another cluster than this node's.
 func (n *guard) checkCluster(ctx context.Context) error {
 	md, _ := metadata.FromIncomingContext(ctx)
-	mine := n.store.cluster()
+	mine := n.store.Cluster()
 	for _, c := range md.Get(api.ClusterKey) {
 		if mine == "" && carriesWork(ctx) { // a stream would still be open when the node has joined another cluster
 			return status.Error(codes.Unavailable, "this node does not know its cluster yet")

@@ -19,12 +19,12 @@ func (n *service) commitSets(c *call, q *api.Commit) {
 	if err != nil { // a refusal is final only if an earlier try of this call has not reached the log
 		ctx, cancel := context.WithTimeout(n.life.Ctx, HoldTime)
 		defer cancel()
-		if err = n.store.raft.ReadBarrier(ctx); err == nil {
+		if err = n.store.Raft.ReadBarrier(ctx); err == nil {
 			task, err = n.planCommit(c.By, q)
 		}
 	}
 	repeated := false
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		t := s.Task(q.GetId())
 		repeated = t != nil && t.Kind == scheduler.Commit && t.By == c.By && !t.Reserves()
 	})

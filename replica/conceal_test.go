@@ -168,7 +168,7 @@ func TestForeignDataMakesNoDifference(t *testing.T) {
 			}
 			if len(queues) == 1 { // the token sees everything in the first farm, so it must get the scheduler's own counts
 				var want []*api.Queue
-				alone.node.store.fsm.View(func(s *scheduler.State) { want = apiconv.Queues(s, "") })
+				alone.node.store.FSM.View(func(s *scheduler.State) { want = apiconv.Queues(s, "") })
 				if got := ask(&api.Call{Op: &api.Call_ListQueues{}}).GetQueues(); !proto.Equal(got, &api.QueueList{Queues: want}) {
 					t.Errorf("the queues are\n%v, want\n%v", got, want)
 				}

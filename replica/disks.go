@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -48,19 +49,19 @@ func (d *disks) get(node string) (disk, bool) {
 // checkDisks makes the farm refuse new work when the nodes with enough free space are no longer
 // a majority, and accept it again when they are.
 func (n *members) checkDisks(ctx context.Context) {
-	if n.store.level() < scheduler.FullDisks {
+	if n.store.Level() < scheduler.FullDisks {
 		return
 	}
 	n.disks.checking.Lock()
 	defer n.disks.checking.Unlock()
-	n.disks.set(n.store.id, n.folder.readDisk(n.store.fsm, n.log))
+	n.disks.set(n.store.ID, n.folder.readDisk(n.store.FSM, n.log))
 	var before string
-	n.store.fsm.View(func(s *scheduler.State) { before = s.Full() })
+	n.store.FSM.View(func(s *scheduler.State) { before = s.Full() })
 	reason := n.describeFullDisks(before != "")
 	if reason == before || before != "" && reason != "" && time.Since(n.disks.updated) < updateSpaceEvery {
 		return
 	}
-	if _, err := n.store.raft.Propose(ctx, encode(&scheduler.SetFull{Reason: reason})); err != nil {
+	if _, err := n.store.Raft.Propose(ctx, store.Encode(&scheduler.SetFull{Reason: reason})); err != nil {
 		n.log.Debug("the state does not know about the disks yet", "error", err) // the next check tries again
 		return
 	}
@@ -78,7 +79,7 @@ func (n *members) checkDisks(ctx context.Context) {
 func (n *members) describeFullDisks(refusing bool) string {
 	var descriptions []string
 	voters, withSpace := 0, 0
-	for _, s := range n.store.raft.Servers() {
+	for _, s := range n.store.Raft.Servers() {
 		if !s.Voter {
 			continue
 		}

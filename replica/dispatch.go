@@ -13,6 +13,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/leases"
 	"farm/replica/monitor"
@@ -29,7 +30,7 @@ const (
 // dispatcher does the work of the leader. It sends instructions to workers, gives up silent
 // workers, fires schedules, and proposes a Tick when a delay of the state ends.
 type dispatcher struct {
-	store     *store
+	store     *store.Store
 	guard     *guard
 	values    *valueKit
 	hub       *hub
@@ -56,12 +57,12 @@ type dispatcher struct {
 }
 
 // newDispatcher returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
-func newDispatcher(st *store, g *guard, kit *valueKit, h *hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *dispatcher {
+func newDispatcher(st *store.Store, g *guard, kit *valueKit, h *hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *dispatcher {
 	d := &dispatcher{store: st, guard: g, values: kit, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)
 	d.roster.TraceOf = tracer.RunSpan
-	d.roster.Pinned = st.fsm.Pinned
+	d.roster.Pinned = st.FSM.Pinned
 	return d
 }
 
@@ -75,11 +76,11 @@ func (d *dispatcher) followLeadership(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case c := <-d.store.raft.Leadership():
+		case c := <-d.store.Raft.Leadership():
 			d.log.Info("the leadership has changed", "leads", c.Leader, "term", c.Term)
 			d.setLeading(c.Leader)
-			if c.Leader && d.store.cluster() == "" {
-				d.store.propose(&scheduler.FoundCluster{Cluster: newClusterID()}, func(scheduler.Result, error) {})
+			if c.Leader && d.store.Cluster() == "" {
+				d.store.Propose(&scheduler.FoundCluster{Cluster: store.NewClusterID()}, func(scheduler.Result, error) {})
 			}
 		}
 	}
@@ -88,10 +89,10 @@ func (d *dispatcher) followLeadership(ctx context.Context) {
 // Applied follows a log entry: it updates the clock of the store and the next deadlines. The apply
 // path calls it, and holds the lock of the state.
 func (d *dispatcher) Applied(a fsm.Applied) {
-	if a.State.Shift != d.store.clock.Shift() {
+	if a.State.Shift != d.store.Clock.Shift() {
 		d.calendarMoved.Store(true)
 	}
-	d.store.clock.followState(a.State)
+	d.store.Clock.FollowState(a.State)
 	d.nextDeadline.Store(a.State.NextDeadline())
 	d.nextSchedule.Store(a.State.NextSchedule())
 	d.full.Store(a.State.Full() != "")
@@ -114,9 +115,9 @@ func (d *dispatcher) sendEffects(s *scheduler.State, effects []scheduler.Effect)
 	d.roster.SendEffects(s, effects)
 }
 
-// setLeading tells the dispatcher whether this node leads.
+// SetLeading tells the dispatcher whether this node leads.
 func (d *dispatcher) setLeading(leader bool) {
-	d.store.fsm.View(func(s *scheduler.State) { // the state cannot change meanwhile
+	d.store.FSM.View(func(s *scheduler.State) { // the state cannot change meanwhile
 		d.nextDeadline.Store(s.NextDeadline())
 		d.nextSchedule.Store(s.NextSchedule())
 		d.calendarMoved.Store(true)
@@ -125,7 +126,7 @@ func (d *dispatcher) setLeading(leader bool) {
 		defer d.mu.Unlock()
 		d.leadingSince = time.Now()
 		d.roster.Lead(leader, d.leadingSince)
-		d.store.setLeading(leader)
+		d.store.SetLeading(leader)
 	})
 }
 
@@ -155,16 +156,16 @@ func (d *dispatcher) run(ctx context.Context) {
 		}
 		last = now
 		if n%clockTicks == 0 {
-			d.store.fsm.View(d.store.clock.followState) // Applied is not called for a snapshot from another node
+			d.store.FSM.View(d.store.Clock.FollowState) // Applied is not called for a snapshot from another node
 		}
-		if !d.store.leads() {
+		if !d.store.Leads() {
 			continue
 		}
-		if at := d.nextDeadline.Load(); at != 0 && at <= d.store.clock.logTime() && !ticking.Swap(true) {
-			d.store.propose(&scheduler.Tick{}, func(scheduler.Result, error) { ticking.Store(false) })
+		if at := d.nextDeadline.Load(); at != 0 && at <= d.store.Clock.LogTime() && !ticking.Swap(true) {
+			d.store.Propose(&scheduler.Tick{}, func(scheduler.Result, error) { ticking.Store(false) })
 		}
 		if !d.full.Load() { // the schedules catch up later
-			d.runSchedules(d.store.clock.calendarTime())
+			d.runSchedules(d.store.Clock.CalendarTime())
 		}
 		for _, c := range d.lostWorkers() {
 			d.giveUp(c)
@@ -185,10 +186,10 @@ func (d *dispatcher) addSuspension(by time.Duration) {
 // election, the silence counts from one heartbeat timeout before the election, because the
 // previous leader was already silent then.
 func (d *dispatcher) nodeSilent(node string) bool {
-	if node == d.store.id {
+	if node == d.store.ID {
 		return false
 	}
-	heard := d.store.raft.LastAnswer(node)
+	heard := d.store.Raft.LastAnswer(node)
 	if begun := d.leadingSince.Add(-d.heartbeat); heard.Before(begun) {
 		heard = begun
 	}
@@ -197,7 +198,7 @@ func (d *dispatcher) nodeSilent(node string) bool {
 
 // lostWorkers returns commands that report workers with an expired lease as lost.
 func (d *dispatcher) lostWorkers() (out []*scheduler.WorkerLost) {
-	d.store.fsm.View(func(s *scheduler.State) {
+	d.store.FSM.View(func(s *scheduler.State) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		out = d.roster.LostWorkers(s, time.Now())
@@ -209,7 +210,7 @@ func (d *dispatcher) lostWorkers() (out []*scheduler.WorkerLost) {
 // repeats it.
 func (d *dispatcher) giveUp(c *scheduler.WorkerLost) {
 	d.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
-	d.store.propose(c, func(_ scheduler.Result, err error) {
+	d.store.Propose(c, func(_ scheduler.Result, err error) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.roster.HandleOutcome(c, err)

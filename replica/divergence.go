@@ -47,17 +47,17 @@ func (n *members) exitDiverged(err error) {
 // members contradicts this node's marks. If fewer members do, it only logs the contradiction,
 // because it does not know which side is right.
 func (n *members) compareMarks(ctx context.Context) error {
-	servers := n.store.raft.Servers()
+	servers := n.store.Raft.Servers()
 	marks := make([][]*api.Mark, len(servers))
 	var wg sync.WaitGroup
 	for i, s := range servers {
-		if s.ID == n.store.id {
+		if s.ID == n.store.ID {
 			continue
 		}
 		wg.Go(func() { marks[i] = n.memberInfo(ctx, s).GetMarks() })
 	}
 	wg.Wait()
-	index, against := contradiction(n.store.fsm.Marks(), marks)
+	index, against := contradiction(n.store.FSM.Marks(), marks)
 	switch {
 	case 2*against > len(servers):
 		return fmt.Errorf("at log entry %d, %d of %d nodes have a different state", index, against, len(servers))

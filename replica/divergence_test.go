@@ -17,7 +17,7 @@ func TestOddReplicaExits(t *testing.T) {
 	if os.Getenv(inChild) != "" {
 		c := startCluster(t)
 		cl := dial(t, c.nodes[0].API())
-		c.nodes[2].store.fsm.View(func(s *scheduler.State) { s.Order += 1000 })
+		c.nodes[2].store.FSM.View(func(s *scheduler.State) { s.Order += 1000 })
 		for i := range 200 { // enough log entries for a mark
 			cl.set(fmt.Sprint("s", i), "c0", "x", fmt.Sprint(i))
 		}

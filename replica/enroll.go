@@ -38,7 +38,7 @@ func (n *guard) enroll(ctx context.Context, found []probe, founds bool) error {
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
 	defer cancel()
-	r, err := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Enroll{Enroll: &api.Enroll{Node: n.store.id, Instance: n.store.instance, Key: n.keys.key[:]}}})
+	r, err := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Enroll{Enroll: &api.Enroll{Node: n.store.ID, Instance: n.store.Instance, Key: n.keys.key[:]}}})
 	switch err = c.Explain(err); {
 	case status.Code(err) == codes.Unauthenticated, credential.Untrusted(err):
 		return fmt.Errorf("%w: %s: %s", errs.ErrJoin, addr, errs.Reason(err))
@@ -56,7 +56,7 @@ func (n *guard) enroll(ctx context.Context, found []probe, founds bool) error {
 // together wait instead, because the mistake can be on the other side.
 func (n *guard) checkTrusted(found []probe, founds bool) error {
 	at := slices.IndexFunc(found, func(p probe) bool { return credential.Untrusted(p.err) })
-	if at < 0 || founds || slices.ContainsFunc(found, func(p probe) bool { return p.err == nil && p.info.Instance != n.store.instance }) {
+	if at < 0 || founds || slices.ContainsFunc(found, func(p probe) bool { return p.err == nil && p.info.Instance != n.store.Instance }) {
 		return nil
 	}
 	return fmt.Errorf("%w: the token is not for the farm at %s", errs.ErrJoin, found[at])
@@ -98,11 +98,11 @@ func (n *guard) shareTrust(ctx context.Context) (*api.TrustReply, error) {
 // the handshake of nodes would end before its answer.
 func (n *guard) checkNoOtherFarm(ctx context.Context, addr string) error {
 	token := n.keys.token
-	if a := authorityOf(n.store.trust()); a != nil {
+	if a := authorityOf(n.store.Trust()); a != nil {
 		all := a.Fingerprints()
 		token = &credential.Token{Authority: all[len(all)-1], Secret: n.keys.secret}
 	}
-	c, err := credential.Dial(addr, token.Handshake, nameCluster(n.store.cluster)...)
+	c, err := credential.Dial(addr, token.Handshake, nameCluster(n.store.Cluster)...)
 	if err != nil {
 		return err
 	}

@@ -15,10 +15,11 @@ import (
 
 	"farm/api"
 	"farm/internal/label"
+	"farm/replica/internal/store"
 )
 
 // oversized does not fit into a log entry, but into a message.
-var oversized = strings.Repeat("x", maxEntry+1)
+var oversized = strings.Repeat("x", store.MaxEntry+1)
 
 // extremes contains unusual values for each kind of field. Invalid UTF-8 is missing among the strings,
 // because no sender can encode it; packages tasks and text test that.

@@ -23,8 +23,8 @@ type figures struct {
 }
 
 func (n *figures) collect(s monitor.Scrape) {
-	s.Gauge("farm_node_info", "Always 1. The labels describe the node.", 1, "id", n.store.id, "version", n.cfg.Version)
-	s.Gauge("farm_feature_level", "Feature level of the farm.", float64(n.store.level()))
+	s.Gauge("farm_node_info", "Always 1. The labels describe the node.", 1, "id", n.store.ID, "version", n.cfg.Version)
+	s.Gauge("farm_feature_level", "Feature level of the farm.", float64(n.store.Level()))
 	n.collectRaft(s)
 	n.collectResources(s)
 	if n.serving.Load() { // the worker exists
@@ -35,8 +35,8 @@ func (n *figures) collect(s monitor.Scrape) {
 		s.Counter("farm_child_starts_total", "Processes that the node has started for cells.", w.Started)
 		s.Gauge("farm_child_resident_bytes", "Sum of the resident memory of the processes that run cells.", float64(n.worker.ChildMemory()))
 	}
-	if n.store.leads() {
-		s.Farm(n.store.fsm.View, n.store.clock.logTime())
+	if n.store.Leads() {
+		s.Farm(n.store.FSM.View, n.store.Clock.LogTime())
 		n.collectMembers(s)
 		for _, kind := range trouble.Kinds {
 			s.Gauge("farm_problems", "Problems that farm status lists.", float64(n.service.problems.count(kind)), "kind", string(kind))
@@ -45,18 +45,18 @@ func (n *figures) collect(s monitor.Scrape) {
 }
 
 func (n *figures) collectRaft(s monitor.Scrape) {
-	r := n.store.raft.Stats()
-	s.Flag("farm_raft_has_leader", "1 if the node knows a leader.", n.store.leaderAPI() != "")
-	s.Flag("farm_raft_is_leader", "1 if the node leads.", n.store.leads())
+	r := n.store.Raft.Stats()
+	s.Flag("farm_raft_has_leader", "1 if the node knows a leader.", n.store.LeaderAPI() != "")
+	s.Flag("farm_raft_is_leader", "1 if the node leads.", n.store.Leads())
 	s.Gauge("farm_raft_term", "Term of the node. It rises with each election.", float64(r.Term))
 	s.Gauge("farm_raft_commit_index", "Newest log entry that the node knows to be committed.", float64(r.CommitIndex))
-	s.Gauge("farm_raft_applied_index", "Newest log entry in the state of the node.", float64(n.store.fsm.Applied()))
+	s.Gauge("farm_raft_applied_index", "Newest log entry in the state of the node.", float64(n.store.FSM.Applied()))
 	s.Counter("farm_raft_commits_total", "Committed entries that the node has applied since its start.", n.commits.Load())
 	s.Counter("farm_raft_proposals_total", "Commands that the node has proposed.", r.Commands)
 }
 
 func (n *figures) collectResources(s monitor.Scrape) {
-	if d := n.folder.readDisk(n.store.fsm, n.log); d.needed > 0 {
+	if d := n.folder.readDisk(n.store.FSM, n.log); d.needed > 0 {
 		s.Gauge("farm_disk_free_bytes", "Space that the node can still use.", float64(d.free))
 		s.Gauge("farm_disk_needed_bytes", "Free space that the node needs to take new work.", float64(d.needed))
 	}
@@ -71,7 +71,7 @@ func (n *Node) describe(v *api.NodeInfo) {
 
 // limitUsages returns the usage of the limits that are in force for this node.
 func (n *Node) limitUsages() []scheduler.LimitUsage {
-	r := n.store.raft.Stats()
+	r := n.store.Raft.Stats()
 	list := []scheduler.LimitUsage{
 		scheduler.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting),
 		scheduler.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes),
@@ -80,7 +80,7 @@ func (n *Node) limitUsages() []scheduler.LimitUsage {
 		scheduler.Usage("watches", n.hub.openWatches.Load(), MaxWatchers),
 	}
 	if file, err := os.Stat(filepath.Join(n.cfg.Data, "state.db")); err == nil {
-		list = append(list, scheduler.Usage("state_bytes", file.Size(), n.store.fsm.MaxBytes()))
+		list = append(list, scheduler.Usage("state_bytes", file.Size(), n.store.FSM.MaxBytes()))
 	}
 	return list
 }
@@ -89,14 +89,14 @@ func (n *Node) limitUsages() []scheduler.LimitUsage {
 func (n *figures) collectMembers(s monitor.Scrape) {
 	ctx, cancel := context.WithTimeout(n.life.Ctx, ownViewTimeout)
 	defer cancel()
-	own := n.store.fsm.Applied()
+	own := n.store.FSM.Applied()
 	var wg sync.WaitGroup
-	for _, member := range n.store.raft.Servers() {
+	for _, member := range n.store.Raft.Servers() {
 		wg.Go(func() {
-			up := member.ID == n.store.id || time.Since(n.store.raft.LastAnswer(member.ID)) < LeaseTime
+			up := member.ID == n.store.ID || time.Since(n.store.Raft.LastAnswer(member.ID)) < LeaseTime
 			s.Flag("farm_raft_member_up", "1 if the member answers the heartbeats of the leader.", up, "member", member.ID)
-			if member.ID == n.store.id {
-				n.reported.Store(n.store.id, own)
+			if member.ID == n.store.ID {
+				n.reported.Store(n.store.ID, own)
 			} else if up {
 				if info := n.members.memberInfo(ctx, member); info != nil {
 					n.reported.Store(member.ID, info.Applied)

@@ -88,8 +88,8 @@ func (h *forwarder) unexpired(calls []*call) []*call {
 		case c.stream.isClosed():
 		case now.After(c.waitsUntil):
 			c.fail(api.Code_UNAVAILABLE, "found no leader within %v", HoldTime)
-		case h.n.store.isRemoved():
-			c.fail(api.Code_UNAVAILABLE, "node %s is no longer a member of its farm", h.n.store.id)
+		case h.n.store.IsRemoved():
+			c.fail(api.Code_UNAVAILABLE, "node %s is no longer a member of its farm", h.n.store.ID)
 		default:
 			kept = append(kept, c)
 		}
@@ -98,12 +98,12 @@ func (h *forwarder) unexpired(calls []*call) []*call {
 }
 
 func (h *forwarder) forward(ctx context.Context, calls []*call) {
-	if h.n.store.leads() {
+	if h.n.store.Leads() {
 		h.n.handle(calls)
 		return
 	}
-	addr := h.n.store.leaderAPI()
-	if addr == "" || addr == h.n.store.apiAddr {
+	addr := h.n.store.LeaderAPI()
+	if addr == "" || addr == h.n.store.APIAddr {
 		h.putBack(calls)
 		return
 	}

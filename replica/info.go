@@ -18,35 +18,35 @@ import (
 // Info implements api.PeersServer. It describes this node.
 func (n *members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, error) {
 	if q.Barrier {
-		if err := n.store.raft.ReadBarrier(ctx); err != nil {
+		if err := n.store.Raft.ReadBarrier(ctx); err != nil {
 			return nil, err
 		}
 	}
 	if q.LogTime != 0 {
-		n.store.clock.followLeader(q.LogTime)
+		n.store.Clock.FollowLeader(q.LogTime)
 		if q.ClockAhead != nil {
 			n.reportClock(*q.ClockAhead)
 		}
 	}
-	leader, _, term := n.store.raft.Leader()
-	v := &api.NodeInfo{Id: n.store.id, Instance: n.store.instance, Raft: n.store.raftAddr, Api: n.store.apiAddr, Pid: int64(os.Getpid()), Role: strings.ToLower(n.store.raft.Stats().State), Applied: n.store.fsm.Applied(),
-		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: max(n.cfg.Level, n.store.level()), Clock: clock.Now(),
+	leader, _, term := n.store.Raft.Leader()
+	v := &api.NodeInfo{Id: n.store.ID, Instance: n.store.Instance, Raft: n.store.RaftAddr, Api: n.store.APIAddr, Pid: int64(os.Getpid()), Role: strings.ToLower(n.store.Raft.Stats().State), Applied: n.store.FSM.Applied(),
+		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: max(n.cfg.Level, n.store.Level()), Clock: clock.Now(),
 		Goroutines: uint64(runtime.NumGoroutine())}
 	v.Key, v.TrustVersion = n.keys.key[:], n.keys.trustVersion()
 	n.cfg.Describe(v)
-	d := n.folder.readDisk(n.store.fsm, n.log)
+	d := n.folder.readDisk(n.store.FSM, n.log)
 	v.Data, v.Room, v.LeastRoom = d.folder, d.free, d.needed
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		v.Cluster = s.Cluster()
 		if q.Node != "" {
 			v.Newest = startView(s.StartOf(q.Node, q.Instance))
 		}
 	})
-	_, chain := n.store.fsm.Chain()
+	_, chain := n.store.FSM.Chain()
 	v.LogHash = fmt.Sprintf("%x", chain[:8])
-	v.Marks = markViews(n.store.fsm.Marks())
+	v.Marks = markViews(n.store.FSM.Marks())
 	if q.Hash {
-		index, sum, err := n.store.fsm.Hash(ctx)
+		index, sum, err := n.store.FSM.Hash(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -70,7 +70,7 @@ func (n *members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
 	case stale:
 		ask = func(consensus.Server) *api.NodeInfo { return nil }
 	}
-	servers := n.store.raft.Servers()
+	servers := n.store.Raft.Servers()
 	nodes := make([]*api.NodeInfo, len(servers))
 	var wg sync.WaitGroup
 	for i, s := range servers {

@@ -27,10 +27,10 @@ func (n *service) listJobs(c *call, q *api.ListJobs) {
 	add := func(jobs []*scheduler.Job) {
 		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *scheduler.Job) bool { return c.limited != nil && !c.limited.SeesJob(j.By) }))
 	}
-	n.store.fsm.View(func(s *scheduler.State) { add(s.OpenJobs()) })
+	n.store.FSM.View(func(s *scheduler.State) { add(s.OpenJobs()) })
 	from := ""
 	for more := true; more && n.life.Ctx.Err() == nil; {
-		n.store.fsm.View(func(s *scheduler.State) {
+		n.store.FSM.View(func(s *scheduler.State) {
 			jobs := s.Jobs(from, jobsPerRead)
 			add(jobs)
 			if more = len(jobs) == jobsPerRead; more {
@@ -49,13 +49,13 @@ func (n *service) retryJob(c *call, q *api.RetryJob) {
 	for over := false; !over; {
 		var steps []*scheduler.Replace
 		var refusal *api.Error
-		n.store.fsm.View(func(s *scheduler.State) { steps, over, refusal = apiconv.NextRetrySteps(s, q) })
+		n.store.FSM.View(func(s *scheduler.State) { steps, over, refusal = apiconv.NextRetrySteps(s, q) })
 		if refusal != nil {
 			c.failWith(refusal)
 			return
 		}
 		for _, cmd := range steps {
-			if err := n.store.commit(n.life.Ctx, c.request(cmd)); err != nil {
+			if err := n.store.Commit(n.life.Ctx, c.request(cmd)); err != nil {
 				n.router.retry(c, err)
 				return
 			}
@@ -78,7 +78,7 @@ const (
 func (n *service) cancelJob(c *call, id string) {
 	for before, more := uint64(math.MaxUint64), true; more; {
 		var cmds []scheduler.Command
-		n.store.fsm.View(func(s *scheduler.State) {
+		n.store.FSM.View(func(s *scheduler.State) {
 			j := s.Job(id)
 			if more = j != nil && j.Finished == 0 && j.Total-j.Succeeded-j.Failed > maxCancelled+apiconv.MaxChanged; !more {
 				return
@@ -91,7 +91,7 @@ func (n *service) cancelJob(c *call, id string) {
 			})
 		})
 		cancelled := make(chan error, 1)
-		n.store.proposeAll(n.life.Ctx, cmds, func(_ []scheduler.Result, err error) { cancelled <- err })
+		n.store.ProposeAll(n.life.Ctx, cmds, func(_ []scheduler.Result, err error) { cancelled <- err })
 		select {
 		case err := <-cancelled:
 			more = more && err == nil

@@ -25,7 +25,7 @@ func (n *members) joinOrFound(ctx context.Context) error {
 	if n.justRestored() {
 		return n.startRestored(ctx)
 	}
-	if n.store.raft.Bootstrapped() {
+	if n.store.Raft.Bootstrapped() {
 		return n.rejoin(ctx)
 	}
 	waiting := background.NewReminder(n.log, "this node is not a member of a farm yet")
@@ -49,10 +49,10 @@ func (n *members) joinOrFound(ctx context.Context) error {
 // tryJoinOrFound makes one attempt to become a member. The error explains why the node is not a
 // member yet.
 func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
-	if n.store.raft.Bootstrapped() {
+	if n.store.Raft.Bootstrapped() {
 		return true, nil // another node founded the cluster, or a leader added this one
 	}
-	me := consensus.Server{ID: n.store.id, Address: n.store.raft.Address()}
+	me := consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}
 	if n.cfg.BootstrapExpect == 1 && len(n.cfg.Join) == 0 {
 		return n.bootstrap([]consensus.Server{me})
 	}
@@ -66,7 +66,7 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 		switch {
 		case p.err != nil:
 			silent = append(silent, p.String())
-		case p.info.Id == n.store.id && p.info.Instance == n.store.instance:
+		case p.info.Id == n.store.ID && p.info.Instance == n.store.Instance:
 		case p.info.Cluster != "" || p.info.Leader != "":
 			if err := n.guard.fetchTrust(ctx, p); err != nil {
 				return false, err
@@ -84,7 +84,7 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	}
 	// The node with the first ID founds the cluster. The others learn about it through raft.
 	slices.SortFunc(servers, func(a, b consensus.Server) int { return strings.Compare(a.ID, b.ID) })
-	if servers[0].ID != n.store.id {
+	if servers[0].ID != n.store.ID {
 		return false, fmt.Errorf("node %s has not founded the cluster yet", servers[0].ID)
 	}
 	n.log.Info("founding a new cluster", "nodes", len(servers))
@@ -95,7 +95,7 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 // ID.
 func (n *members) awaitCluster(ctx context.Context) error {
 	waiting := background.NewReminder(n.log, "this node is a member, but has no state yet")
-	for n.store.cluster() == "" {
+	for n.store.Cluster() == "" {
 		if waiting.Due() {
 			_, err := n.checkContact(ctx)
 			waiting.Say(err)
@@ -111,16 +111,16 @@ func (n *members) awaitCluster(ctx context.Context) error {
 
 // checkAdvertised logs a warning if the advertised API address does not lead to this node.
 func (n *members) checkAdvertised(ctx context.Context) {
-	p := n.peers.probe(ctx, []string{n.store.apiAddr})[0]
+	p := n.peers.probe(ctx, []string{n.store.APIAddr})[0]
 	if p.err != nil && background.Sleep(ctx, 2*reconnectParams.Backoff.MaxDelay) { // the error can be from before the node served
-		p = n.peers.probe(ctx, []string{n.store.apiAddr})[0]
+		p = n.peers.probe(ctx, []string{n.store.APIAddr})[0]
 	}
 	switch {
 	case ctx.Err() != nil:
 	case p.err != nil:
-		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.store.apiAddr, "because", errs.Reason(p.err))
-	case p.info.Instance != n.store.instance:
-		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.store.apiAddr, "other", p.info.Id)
+		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.store.APIAddr, "because", errs.Reason(p.err))
+	case p.info.Instance != n.store.Instance:
+		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.store.APIAddr, "other", p.info.Id)
 	}
 }
 
@@ -133,7 +133,7 @@ func noAnswer(nodes []string) string {
 }
 
 func (n *members) bootstrap(servers []consensus.Server) (bool, error) {
-	err := n.store.raft.Bootstrap(servers)
+	err := n.store.Raft.Bootstrap(servers)
 	if errors.Is(err, consensus.ErrAlreadyBootstrapped) {
 		return false, err // another node has founded the cluster; the next attempt notices that
 	}
@@ -150,7 +150,7 @@ func (n *members) askToJoin(ctx context.Context, addr string, me consensus.Serve
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
 	defer cancel()
-	r, err := api.NewPeersClient(c).Join(ctx, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.cluster(), Level: scheduler.NewestLevel})
+	r, err := api.NewPeersClient(c).Join(ctx, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.Cluster(), Level: scheduler.NewestLevel})
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("%s: %s", addr, errs.Reason(err))

@@ -244,7 +244,7 @@ func (n *guard) followTrust(ctx context.Context) {
 	tick := time.NewTicker(recheckEvery)
 	defer tick.Stop()
 	for {
-		n.keys.learn(n.store.trust())
+		n.keys.learn(n.store.Trust())
 		if err := n.keys.settle(); err != nil {
 			failing.Say(err)
 		}

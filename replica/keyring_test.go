@@ -23,7 +23,7 @@ import (
 
 func TestRemovedNodeIsRefusedDespiteTheAuthority(t *testing.T) {
 	c, ctx := startSecured(t), testContext(t)
-	removed, known := c.nodes[2].keys, c.nodes[2].store.trust()
+	removed, known := c.nodes[2].keys, c.nodes[2].store.Trust()
 	c.stop(2)
 	connect := func() net.Conn {
 		raw, err := net.Dial("tcp", c.cfg[0].Raft)
@@ -50,7 +50,7 @@ func TestRemovedNodeIsRefusedDespiteTheAuthority(t *testing.T) {
 		t.Errorf("raft answers a member: %v, an admin: %v, a plain connection: %v", member, admin, plain)
 	}
 
-	eventually(t, "the removal", func() bool { c.admin.RemoveNode(ctx, "n3"); return len(c.nodes[0].store.trust().Members) == 2 })
+	eventually(t, "the removal", func() bool { c.admin.RemoveNode(ctx, "n3"); return len(c.nodes[0].store.Trust().Members) == 2 })
 	if _, err := io.ReadAll(open); errors.Is(err, os.ErrDeadlineExceeded) || answered(asRemoved()) {
 		t.Errorf("the removed node still reaches raft: %v", err)
 	}
@@ -74,7 +74,7 @@ func TestReturningNodeLearnsNewKeys(t *testing.T) {
 		return
 	}
 	eventually(t, "the new node votes", func() bool {
-		return slices.ContainsFunc(c.nodes[3].store.raft.Servers(), func(s consensus.Server) bool { return s.ID == "n4" && s.Voter })
+		return slices.ContainsFunc(c.nodes[3].store.Raft.Servers(), func(s consensus.Server) bool { return s.ID == "n4" && s.Voter })
 	})
 	// Without n2, each majority needs both the new and the returning node.
 	c.stop(1)

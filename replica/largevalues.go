@@ -11,12 +11,13 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
+	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
 // valueKit reads and stores the values of namespaces, and plans changes of them.
 type valueKit struct {
-	store *store
+	store *store.Store
 	ctx   context.Context // ends when the node stops
 
 	uploadWindow *semaphore.Weighted // limits the bytes of chunks that are being committed
@@ -24,8 +25,8 @@ type valueKit struct {
 }
 
 // newValues returns the values of a store. When ctx ends, nobody waits for memory any longer.
-func newValues(ctx context.Context, st *store) *valueKit {
-	return &valueKit{st, ctx, semaphore.NewWeighted(UploadWindow), semaphore.NewWeighted(BulkBytes)}
+func newValues(ctx context.Context, st *store.Store) *valueKit {
+	return &valueKit{st, ctx, semaphore.NewWeighted(store.UploadWindow), semaphore.NewWeighted(BulkBytes)}
 }
 
 const (
@@ -135,7 +136,7 @@ func (n *valueKit) loaderOf(list itemList) namespace.Loader {
 func (n *valueKit) findAndLoad(find func(s *scheduler.State) itemList) (items namespace.Items, release func(), err error) {
 	for range maxReadAttempts {
 		var list itemList
-		n.store.fsm.View(func(s *scheduler.State) { list = find(s) })
+		n.store.FSM.View(func(s *scheduler.State) { list = find(s) })
 		if items, release, err = n.loadItems(list); !errors.Is(err, errChanged) {
 			return items, release, err
 		}
@@ -146,7 +147,7 @@ func (n *valueKit) findAndLoad(find func(s *scheduler.State) itemList) (items na
 // moveToChunks commits the large values of a change as chunks, and replaces them by manifests.
 func (n *valueKit) moveToChunks(ctx context.Context, ns string, c *scheduler.Delta) error {
 	inlineBytes := uint64(0) // bytes of the namespace that are not in chunks
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		if x := s.Namespace(ns); x != nil {
 			inlineBytes = x.Bytes - x.ChunkedBytes
 		}
@@ -161,7 +162,7 @@ func (n *valueKit) moveToChunks(ctx context.Context, ns string, c *scheduler.Del
 		}
 		m, parts := chunk.Split(c.Put[i].Value)
 		var needed []chunk.Chunk
-		n.store.fsm.View(func(s *scheduler.State) {
+		n.store.FSM.View(func(s *scheduler.State) {
 			for _, p := range parts {
 				if s.Needed(p.Hash) {
 					needed = append(needed, p)

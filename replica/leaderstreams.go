@@ -48,15 +48,15 @@ func (l *leaderStreams) keepOnly(addr string) {
 	}
 }
 
-// followLeader ends the streams to former leaders as soon as this node knows the new leader.
+// FollowLeader ends the streams to former leaders as soon as this node knows the new leader.
 func (n *router) followLeader(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.store.raft.LeaderChanged():
+		case <-n.store.Raft.LeaderChanged():
 		}
-		if addr := n.store.leaderAPI(); addr != "" {
+		if addr := n.store.LeaderAPI(); addr != "" {
 			n.leaderStreams.keepOnly(addr)
 		}
 	}

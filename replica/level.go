@@ -7,6 +7,7 @@ import (
 
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -24,13 +25,13 @@ const (
 // followLevel raises the feature level as soon as every member supports a higher one, while
 // this node leads.
 func (n *members) followLevel(ctx context.Context) {
-	for n.store.level() < n.cfg.Level {
+	for n.store.Level() < n.cfg.Level {
 		pause := levelEvery
-		if n.store.leads() && n.store.cluster() != "" {
+		if n.store.Leads() && n.store.Cluster() != "" {
 			n.raiseLevel(ctx)
 			pause = levelRetryPause
 		}
-		if n.store.level() == n.cfg.Level || !background.Sleep(ctx, pause) {
+		if n.store.Level() == n.cfg.Level || !background.Sleep(ctx, pause) {
 			return
 		}
 	}
@@ -39,7 +40,7 @@ func (n *members) followLevel(ctx context.Context) {
 // awaitLevel waits until the feature level is the highest one that this node supports, but not
 // longer than levelWait, because another member can prevent that.
 func (n *members) awaitLevel(ctx context.Context) {
-	for end := time.Now().Add(levelWait); n.store.level() < n.cfg.Level && time.Now().Before(end); {
+	for end := time.Now().Add(levelWait); n.store.Level() < n.cfg.Level && time.Now().Before(end); {
 		if !background.Sleep(ctx, levelEvery) {
 			return
 		}
@@ -52,11 +53,11 @@ func (n *members) raiseLevel(ctx context.Context) {
 	n.joining.Lock() // a node that joins meanwhile may support only a lower level
 	defer n.joining.Unlock()
 	level := n.commonLevel(ctx)
-	if level <= n.store.level() {
+	if level <= n.store.Level() {
 		return
 	}
 	c := &scheduler.RaiseLevel{Level: level}
-	if _, err := n.store.raft.Propose(ctx, encode(c)); err != nil {
+	if _, err := n.store.Raft.Propose(ctx, store.Encode(c)); err != nil {
 		n.log.Debug("the feature level was not raised", "error", err) // the next check tries again
 		return
 	}
@@ -69,8 +70,8 @@ func (n *members) commonLevel(ctx context.Context) uint64 {
 	var mu sync.Mutex
 	common := n.cfg.Level
 	var wg sync.WaitGroup
-	for _, s := range n.store.raft.Servers() {
-		if s.ID == n.store.id {
+	for _, s := range n.store.Raft.Servers() {
+		if s.ID == n.store.ID {
 			continue
 		}
 		wg.Go(func() {

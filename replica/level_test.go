@@ -21,12 +21,12 @@ func TestLevelWaitsForEveryMember(t *testing.T) {
 	ctx := testContext(t)
 	check := func(when string) {
 		t.Helper()
-		if leader.members.raiseLevel(ctx); leader.store.level() != scheduler.FirstLevel {
-			t.Fatalf("the level is %d %s", leader.store.level(), when)
+		if leader.members.raiseLevel(ctx); leader.store.Level() != scheduler.FirstLevel {
+			t.Fatalf("the level is %d %s", leader.store.Level(), when)
 		}
 	}
 	if c.leader() == old {
-		if err := leader.store.raft.Transfer(ctx); err != nil {
+		if err := leader.store.Raft.Transfer(ctx); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "another leader", func() bool { return c.leader() != old })
@@ -45,7 +45,7 @@ func TestLevelWaitsForEveryMember(t *testing.T) {
 	c.start(old)
 	eventually(t, "a higher level on all nodes", func() bool {
 		for _, n := range c.nodes {
-			if n.store.level() != scheduler.NewestLevel {
+			if n.store.Level() != scheduler.NewestLevel {
 				return false
 			}
 		}
@@ -56,7 +56,7 @@ func TestLevelWaitsForEveryMember(t *testing.T) {
 func TestOlderNodeCannotJoin(t *testing.T) {
 	c := startCluster(t)
 	leader := c.nodes[c.leader()]
-	eventually(t, "a higher level", func() bool { return leader.store.level() == scheduler.NewestLevel })
+	eventually(t, "a higher level", func() bool { return leader.store.Level() == scheduler.NewestLevel })
 	address := consensus.JoinAddress(freeAddr(t), freeAddr(t), "older")
 	r, err := leader.members.Join(testContext(t), &api.JoinRequest{Id: "n9", Address: address})
 	if err != nil || r.GetError().GetCode() != api.Code_CONFLICT || !strings.Contains(r.Error.Message, "older version of farm") {

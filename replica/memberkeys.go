@@ -24,22 +24,22 @@ func (n *members) GetTrust(ctx context.Context, _ *api.TrustRequest) (*api.Trust
 func (n *members) reconcileKeys(ctx context.Context) {
 	n.joining.Lock()
 	defer n.joining.Unlock()
-	known := n.store.trust().Members
-	servers := n.store.raft.Servers()
+	known := n.store.Trust().Members
+	servers := n.store.Raft.Servers()
 	for _, m := range known {
 		at := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == m.Node })
 		c := &scheduler.ChangeMember{Key: m.Key}
 		switch {
-		case !n.store.leads() || len(servers) == 0:
+		case !n.store.Leads() || len(servers) == 0:
 			return
 		case !m.Joined && at >= 0 && (instanceOf(servers[at]) == m.Instance || m.Key == n.keys.key): // Recover changes the instance
 			c.Change = scheduler.MemberJoined
-		case m.Joined && at < 0, !m.Joined && n.store.clock.logTime() > m.Enrolled+int64(enrolmentTime):
+		case m.Joined && at < 0, !m.Joined && n.store.Clock.LogTime() > m.Enrolled+int64(enrolmentTime):
 			c.Change = scheduler.MemberLeft
 		default:
 			continue
 		}
-		if _, err := n.store.proposeWait(ctx, c); err != nil {
+		if _, err := n.store.ProposeWait(ctx, c); err != nil {
 			return
 		}
 	}
@@ -58,11 +58,11 @@ func (n *members) recordRemoval(ctx context.Context, node string) *api.Error {
 		return errs.API(api.Code_DENIED, "%s", errs.Reason(err))
 	}
 	n.reconcileKeys(ctx) // the node may have joined a moment ago
-	for _, m := range n.store.trust().Members {
+	for _, m := range n.store.Trust().Members {
 		if m.Node != node || !m.Joined {
 			continue
 		}
-		switch r, err := n.store.proposeWait(ctx, scheduler.WithToken(who.by, &scheduler.ChangeMember{Key: m.Key, Change: scheduler.MemberLeaving})); {
+		switch r, err := n.store.ProposeWait(ctx, scheduler.WithToken(who.by, &scheduler.ChangeMember{Key: m.Key, Change: scheduler.MemberLeaving})); {
 		case err != nil:
 			return errs.API(api.Code_UNAVAILABLE, "%v", err)
 		case r.Code == scheduler.Denied:

@@ -14,6 +14,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -36,7 +37,7 @@ const promoteEvery = 200 * time.Millisecond
 type members struct {
 	api.UnimplementedPeersServer
 	cfg    memberConfig
-	store  *store
+	store  *store.Store
 	folder *dataFolder
 	keys   *keyring
 	guard  *guard
@@ -63,7 +64,7 @@ type memberConfig struct {
 
 // newMembers returns the membership of a node. checkOutdated works at once, and the other methods
 // need the log of the store.
-func newMembers(cfg memberConfig, st *store, data *dataFolder, keys *keyring, g *guard, others *peers, life *background.Group, log *slog.Logger) *members {
+func newMembers(cfg memberConfig, st *store.Store, data *dataFolder, keys *keyring, g *guard, others *peers, life *background.Group, log *slog.Logger) *members {
 	return &members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, life: life, log: log}
 }
 
@@ -95,24 +96,24 @@ func (n *members) enter(ctx context.Context) error {
 // caught up (see promoteMembers). Before that, it would count for the majority but could not
 // help to reach it.
 func (n *members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	if !n.store.leads() {
-		n.store.raft.RecordAddress(q.Address) // this node may need the address to elect a leader
+	if !n.store.Leads() {
+		n.store.Raft.RecordAddress(q.Address) // this node may need the address to elect a leader
 		return n.forwardJoin(ctx, q)
 	}
 	n.joining.Lock()
 	defer n.joining.Unlock()
-	cluster := n.store.cluster()
-	switch level := n.store.level(); {
+	cluster := n.store.Cluster()
+	switch level := n.store.Level(); {
 	case !scheduler.ValidName(q.Id):
 		return refuseMember(api.Code_INVALID, "%v", names.Name.Check("node ID", q.Id))
 	case q.Cluster != "" && q.Cluster != cluster:
 		return refuseMember(api.Code_CONFLICT, "node %s belongs to cluster %s, but this is cluster %s", q.Id, q.Cluster, cluster)
-	case n.store.trust().Stage > scheduler.StageOpen && !n.store.trust().HasNode(q.Id): // the farm was secured while the request waited
+	case n.store.Trust().Stage > scheduler.StageOpen && !n.store.Trust().HasNode(q.Id): // the farm was secured while the request waited
 		return refuseMember(api.Code_UNAVAILABLE, "the farm does not know the key of node %s", q.Id)
 	case supportedLevel(q.Level) < level:
 		return refuseMember(api.Code_CONFLICT, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes", q.Id, supportedLevel(q.Level), level)
 	}
-	for _, s := range n.store.raft.Servers() {
+	for _, s := range n.store.Raft.Servers() {
 		switch {
 		case s.ID != q.Id:
 		case s.Address == q.Address && q.Start != nil:
@@ -124,12 +125,12 @@ func (n *members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 		case otherFolder(s.Address, q.Address):
 			// The node lost its votes and acknowledged entries together with its old folder. So
 			// it must not keep its vote, and returns as a new member.
-			if err := n.store.raft.Remove(ctx, q.Id); err != nil {
+			if err := n.store.Raft.Remove(ctx, q.Id); err != nil {
 				return refuseMember(api.Code_UNAVAILABLE, "%v", err)
 			}
 		}
 	}
-	if err := n.store.raft.Add(ctx, q.Id, q.Address); err != nil {
+	if err := n.store.Raft.Add(ctx, q.Id, q.Address); err != nil {
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
 	}
 	n.log.Info("node joined", "id", q.Id, "address", q.Address)
@@ -175,8 +176,8 @@ func (n *members) askMember(ctx context.Context, s consensus.Server, hash bool) 
 }
 
 func (n *members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	addr := n.store.leaderAPI()
-	if addr == "" || addr == n.store.apiAddr {
+	addr := n.store.LeaderAPI()
+	if addr == "" || addr == n.store.APIAddr {
 		return refuseMember(api.Code_UNAVAILABLE, "there is no leader")
 	}
 	c, err := n.peers.conn(addr)
@@ -201,15 +202,15 @@ func (n *members) promoteMembers(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if !n.store.leads() {
+		if !n.store.Leads() {
 			goal = 0
 			continue
 		}
-		if n.store.trust().Stage > scheduler.StageOpen {
+		if n.store.Trust().Stage > scheduler.StageOpen {
 			n.reconcileKeys(ctx)
 		}
-		applied := n.store.fsm.Applied()
-		for _, s := range n.store.raft.Servers() {
+		applied := n.store.FSM.Applied()
+		for _, s := range n.store.Raft.Servers() {
 			if !s.Voter && goal > 0 {
 				n.promoteMember(ctx, s, goal, silent)
 			}
@@ -230,7 +231,7 @@ func (n *members) promoteMember(ctx context.Context, s consensus.Server, goal ui
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
 	defer cancel()
-	if err := n.store.raft.Promote(ctx, s); err != nil {
+	if err := n.store.Raft.Promote(ctx, s); err != nil {
 		n.log.Debug("a node that caught up does not vote yet", "id", s.ID, "error", err) // the next check tries again
 		return
 	}
@@ -239,8 +240,8 @@ func (n *members) promoteMember(ctx context.Context, s consensus.Server, goal ui
 
 // Remove implements api.PeersServer. The leader removes a node from the cluster.
 func (n *members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinReply, error) {
-	if !n.store.leads() {
-		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.leaderAPI())
+	if !n.store.Leads() {
+		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.LeaderAPI())
 	}
 	if there, rest := n.votersWithout(ctx, q.Id); 2*there <= rest {
 		return refuseMember(api.Code_CONFLICT, "without %s there would be %d nodes that vote, and %d of them answer, which is no majority: bring back the others first", q.Id, rest, there)
@@ -248,21 +249,21 @@ func (n *members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinRe
 	if refusal := n.recordRemoval(ctx, q.Id); refusal != nil {
 		return &api.JoinReply{Error: refusal}, nil
 	}
-	if err := n.store.raft.Remove(ctx, q.Id); err != nil {
+	if err := n.store.Raft.Remove(ctx, q.Id); err != nil {
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
 	}
 	n.reconcileKeys(ctx)
-	return &api.JoinReply{Cluster: n.store.cluster()}, nil
+	return &api.JoinReply{Cluster: n.store.Cluster()}, nil
 }
 
 // votersWithout returns the number of voters that would remain without a member (rest), and how
 // many of them answer (there).
 func (n *members) votersWithout(ctx context.Context, id string) (answering, rest int) {
 	answers := make(chan bool)
-	for _, s := range n.store.raft.Servers() {
+	for _, s := range n.store.Raft.Servers() {
 		if s.Voter && s.ID != id {
 			rest++
-			n.life.Go(func() { answers <- s.ID == n.store.id || n.memberInfo(ctx, s) != nil })
+			n.life.Go(func() { answers <- s.ID == n.store.ID || n.memberInfo(ctx, s) != nil })
 		}
 	}
 	for range rest {
@@ -275,11 +276,11 @@ func (n *members) votersWithout(ctx context.Context, id string) (answering, rest
 
 // HandOver implements api.PeersServer. The leader transfers the leadership to another node.
 func (n *members) HandOver(ctx context.Context, _ *api.HandOverRequest) (*api.JoinReply, error) {
-	if !n.store.leads() {
-		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.leaderAPI())
+	if !n.store.Leads() {
+		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.LeaderAPI())
 	}
-	if err := n.store.raft.Transfer(ctx); err != nil {
+	if err := n.store.Raft.Transfer(ctx); err != nil {
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
 	}
-	return &api.JoinReply{Cluster: n.store.cluster()}, nil
+	return &api.JoinReply{Cluster: n.store.Cluster()}, nil
 }

@@ -13,7 +13,7 @@ import (
 
 // member returns a node's entry in the leader's configuration, or nil if it is not a member.
 func (c *testCluster) member(id string) *consensus.Server {
-	servers := c.nodes[c.leader()].store.raft.Servers()
+	servers := c.nodes[c.leader()].store.Raft.Servers()
 	i := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == id })
 	if i < 0 {
 		return nil

@@ -24,7 +24,7 @@ func (n *service) listNamespaces(c *call, q *api.ListNamespaces) {
 		return
 	}
 	list := &api.NamespaceList{}
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		for _, found := range s.Namespaces(q.From, scheduler.MaxNamespaces) {
 			if ok, _ := path.Match(q.Pattern, found.Name); q.Pattern != "" && !ok {
 				continue
@@ -47,7 +47,7 @@ func (n *service) getNamespace(c *call, q *api.GetNamespace) {
 	var list itemList
 	var versions []uint64
 	inlineBytes := uint64(0)
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		found := s.Namespace(q.Name)
 		if found == nil || !found.Exists() {
 			return
@@ -113,7 +113,7 @@ func (n *service) showNamespace(c *call, q *api.GetNamespace, v *api.Namespace, 
 
 func (n *service) getHistory(c *call, q *api.GetHistory) {
 	var versions []scheduler.Version
-	n.store.fsm.View(func(s *scheduler.State) { versions = s.History(q.Namespace) })
+	n.store.FSM.View(func(s *scheduler.State) { versions = s.History(q.Namespace) })
 	if len(versions) == 0 {
 		c.fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Namespace)
 		return

@@ -24,6 +24,7 @@ import (
 	"farm/internal/text"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/monitor"
 	"farm/scheduler"
@@ -41,7 +42,7 @@ type Node struct {
 	// the later ones are nil.
 	folder   *dataFolder
 	keys     *keyring
-	store    *store
+	store    *store.Store
 	peers    *peers
 	guard    *guard
 	web      *webServer // nil without an HTTP listener
@@ -137,9 +138,9 @@ func (n *Node) listen() error {
 		return err
 	}
 	n.listener = netutil.LimitListener(countingListener{slowlink.Listener(n.listener), &n.connections}, n.granted.Connections)
-	n.store.apiAddr = n.cfg.Advertise
-	if n.store.apiAddr == "" {
-		n.store.apiAddr = n.listener.Addr().String()
+	n.store.APIAddr = n.cfg.Advertise
+	if n.store.APIAddr == "" {
+		n.store.APIAddr = n.listener.Addr().String()
 	}
 	return nil
 }
@@ -179,16 +180,16 @@ func (n *Node) serve() {
 // worker.
 func (n *Node) startWorker() error {
 	incarnation := uint64(clock.Now())
-	n.store.fsm.View(func(s *scheduler.State) {
-		if w := s.Worker(n.store.id); w != nil && w.Incarnation >= incarnation {
+	n.store.FSM.View(func(s *scheduler.State) {
+		if w := s.Worker(n.store.ID); w != nil && w.Incarnation >= incarnation {
 			incarnation = w.Incarnation + 1 // the wall clock was set back since the last start
 		}
 	})
 	var err error
-	n.worker, err = worker.New(worker.Setup{ID: n.store.id, Node: n.store.id, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
+	n.worker, err = worker.New(worker.Setup{ID: n.store.ID, Node: n.store.ID, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
 		Has: label.Capabilities(n.cfg.Labels), Dial: n.router.dialLeader, Parts: n.router.OwnChunks(),
-		Messages:     func() bool { return n.store.level() >= scheduler.Transactions },
-		LargeResults: func() bool { return n.store.level() >= scheduler.LargeResults }, Logger: n.log})
+		Messages:     func() bool { return n.store.Level() >= scheduler.Transactions },
+		LargeResults: func() bool { return n.store.Level() >= scheduler.LargeResults }, Logger: n.log})
 	if err != nil {
 		return err
 	}
@@ -204,13 +205,13 @@ func (n *Node) startWorker() error {
 }
 
 // ID returns the node's ID.
-func (n *Node) ID() string { return n.store.id }
+func (n *Node) ID() string { return n.store.ID }
 
 // API returns the address at which clients and other nodes reach the API.
-func (n *Node) API() string { return n.store.apiAddr }
+func (n *Node) API() string { return n.store.APIAddr }
 
 // RaftAddr returns the address at which other nodes reach raft.
-func (n *Node) RaftAddr() string { return n.store.raftAddr }
+func (n *Node) RaftAddr() string { return n.store.RaftAddr }
 
 // Done returns a channel that is closed when the node has stopped.
 func (n *Node) Done() <-chan struct{} { return n.done }
@@ -256,8 +257,8 @@ func (n *Node) stop(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
-	if n.store != nil && n.store.leads() {
-		if err := n.store.raft.Transfer(ctx); err != nil && !errors.Is(err, consensus.ErrNoPeer) {
+	if n.store != nil && n.store.Leads() {
+		if err := n.store.Raft.Transfer(ctx); err != nil && !errors.Is(err, consensus.ErrNoPeer) {
 			n.log.Warn("could not hand over the leadership", "error", err)
 		}
 	}
@@ -279,14 +280,14 @@ func (n *Node) close() error {
 	}
 	var err error
 	if n.store != nil {
-		if n.peers.close(); n.store.raft != nil {
-			err = n.store.raft.Shutdown()
+		if n.peers.close(); n.store.Raft != nil {
+			err = n.store.Raft.Shutdown()
 		}
 	}
 	n.life.Wait()
 	n.observer.Tracer.Close()
-	if n.store != nil && n.store.fsm != nil {
-		err = errors.Join(err, n.store.fsm.Close())
+	if n.store != nil && n.store.FSM != nil {
+		err = errors.Join(err, n.store.FSM.Close())
 	}
 	if n.folder != nil {
 		err = errors.Join(err, n.folder.Close())

@@ -77,7 +77,7 @@ func startTraced(t *testing.T, cfg Config) (*Node, *tasks.Client) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { stopNode(t, n) })
-	eventually(t, "the level", func() bool { return n.store.level() == n.cfg.level })
+	eventually(t, "the level", func() bool { return n.store.Level() == n.cfg.level })
 	c, err := tasks.Options{NoToken: true}.Dial(testContext(t), n.API())
 	if err != nil {
 		t.Fatal(err)
@@ -158,7 +158,7 @@ func TestTraceIsDropped(t *testing.T) {
 		n, _ := startTraced(t, c.cfg)
 		r := dial(t, n.API()).call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "a", Work: &api.Work{Source: "1"}, Wait: true, Trace: c.trace}}})
 		var task *scheduler.TaskRecord
-		n.store.fsm.View(func(s *scheduler.State) { task = s.Task("a") })
+		n.store.FSM.View(func(s *scheduler.State) { task = s.Task("a") })
 		if task == nil || !task.State.Final() || task.Options != nil {
 			t.Errorf("%s: %v, %+v", name, r, task)
 		}

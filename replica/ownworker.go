@@ -15,7 +15,7 @@ import (
 
 // dialLeader opens a stream on which the node's own worker receives tasks.
 func (n *router) dialLeader(ctx context.Context) (worker.Stream, error) {
-	addr := n.store.leaderAPI()
+	addr := n.store.LeaderAPI()
 	if addr == "" {
 		return nil, errors.New("there is no leader")
 	}

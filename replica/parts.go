@@ -16,7 +16,7 @@ func (n *router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded
 	if fault != nil {
 		return &api.PartsNeeded{Error: fault}, nil
 	}
-	if !n.store.leads() {
+	if !n.store.Leads() {
 		c, fault := n.leaderChunks(q.Forwarded)
 		if fault != nil {
 			return &api.PartsNeeded{Error: fault}, nil
@@ -28,7 +28,7 @@ func (n *router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded
 
 // Put implements api.PartsServer. It commits chunks to the log.
 func (n *router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, error) {
-	if !n.store.leads() {
+	if !n.store.Leads() {
 		c, fault := n.leaderChunks(q.Forwarded)
 		if fault != nil {
 			return &api.PartsKept{Error: fault}, nil
@@ -53,7 +53,7 @@ func (n *router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, err
 		return &api.PartsFound{Error: fault}, nil
 	}
 	found, missing := n.values.findChunks(hashes)
-	if !missing || n.store.leads() || q.Forwarded {
+	if !missing || n.store.Leads() || q.Forwarded {
 		return &api.PartsFound{Parts: found}, nil
 	}
 	c, fault := n.leaderChunks(false) // this node may be behind the leader
@@ -89,9 +89,9 @@ func parseHashes(b []byte) ([]chunk.Hash, *api.Error) {
 // leaderChunks returns a client for the chunks of the leader. It fails if another node has
 // already forwarded the request, so that no request travels in circles.
 func (n *router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
-	addr := n.store.leaderAPI()
-	if forwarded || addr == "" || addr == n.store.apiAddr && !n.store.leads() {
-		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.id)
+	addr := n.store.LeaderAPI()
+	if forwarded || addr == "" || addr == n.store.APIAddr && !n.store.Leads() {
+		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.ID)
 	}
 	conn, err := n.peers.conn(addr)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/internal/hosts"
+	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 )
 
@@ -111,11 +112,11 @@ func nameCluster(cluster func() string) []grpc.DialOption {
 }
 
 // leaderApplied returns an index that includes all acknowledged changes, or 0 if no leader confirms one.
-func (p *peers) leaderApplied(ctx context.Context, n *store) uint64 {
-	if n.leads() && n.raft.ReadBarrier(ctx) == nil {
-		return n.fsm.Applied()
+func (p *peers) leaderApplied(ctx context.Context, n *store.Store) uint64 {
+	if n.Leads() && n.Raft.ReadBarrier(ctx) == nil {
+		return n.FSM.Applied()
 	}
-	addr := n.leaderAPI()
+	addr := n.LeaderAPI()
 	if addr == "" {
 		return 0
 	}

@@ -23,9 +23,9 @@ func (n *service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	if overview.Error != nil {
 		return errors.New(overview.Error.Message)
 	}
-	apiconv.ShiftTimes(overview, n.store.clock.Shift())
+	apiconv.ShiftTimes(overview, n.store.Clock.Shift())
 	f := trouble.Facts{Now: overview.GetOverview().Time, Status: v, Overview: overview.GetOverview(), Expiry: map[string]int64{}}
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		f.Limits = nearLimits(s.LimitUsagesSeenBy(limited))
 		f.IdleJobs = n.problems.idleJobs(s, limited, f.Now-s.Shift)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
@@ -119,7 +119,7 @@ func (w *problemWatch) replace(current map[problemKey]bool) (before map[problemK
 // watchProblems logs the beginning and the end of each problem while this node leads.
 func (n *service) watchProblems(ctx context.Context) {
 	for background.Sleep(ctx, problemsEvery) {
-		if !n.store.leads() {
+		if !n.store.Leads() {
 			n.problems.replace(nil)
 			continue
 		}

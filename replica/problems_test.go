@@ -75,7 +75,7 @@ func TestStoppedWorkIsAProblem(t *testing.T) {
 	raw.call(&api.Call{Op: &api.Call_OpenJob{OpenJob: &api.OpenJob{Id: "sum", Spec: &api.JobSpec{}}}})
 	for _, n := range c.nodes { // each node has first seen the job a minute ago
 		eventually(t, "an old job", func() (old bool) {
-			n.store.fsm.View(func(s *scheduler.State) {
+			n.store.FSM.View(func(s *scheduler.State) {
 				w, then := &n.service.problems, s.Clock-int64(trouble.MaxJobIdle)
 				w.idleJobs(&scheduler.State{}, nil, then) // forgets the job
 				idle := w.idleJobs(s, nil, then)

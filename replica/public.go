@@ -2,7 +2,14 @@ package replica
 
 import (
 	"farm/replica/internal/errs"
+	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
+)
+
+// Limits of a node. A request beyond a limit is refused with an error that names the limit.
+// Acknowledged data is never lost because of a limit.
+const (
+	UploadWindow = store.UploadWindow // bytes of chunks that are committed at the same time; further ones wait
 )
 
 // Times after which a worker counts as lost. The leader gives up a worker that was silent for

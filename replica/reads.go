@@ -47,10 +47,10 @@ func (n *service) Read(c *call) {
 
 // indexTime returns the log time for a query of the index. Only the leader knows it between two entries.
 func (n *service) indexTime() int64 {
-	if !n.store.leads() {
+	if !n.store.Leads() {
 		return 0
 	}
-	return n.store.clock.logTime()
+	return n.store.Clock.LogTime()
 }
 
 // askIndex answers a call from the index of tasks.
@@ -64,7 +64,7 @@ func (n *service) wait(c *call, q *api.Wait) {
 	done := func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) }
 	w := n.waiters.add(q.Id, c.stream, func(e ending) { done(e.task) })
 	known := false
-	n.store.fsm.View(func(s *scheduler.State) { known = s.Task(q.Id) != nil })
+	n.store.FSM.View(func(s *scheduler.State) { known = s.Task(q.Id) != nil })
 	if !known {
 		if n.waiters.remove(w) {
 			c.fail(api.Code_NOT_FOUND, "there is no task %s", q.Id)
@@ -86,7 +86,7 @@ func (n *service) getJob(c *call, q *api.GetJob) {
 	}
 	w := n.waiters.add(jobKey(q.Id), c.stream, func(e ending) { n.answerJob(c, apiconv.Job(e.job)) })
 	open := false
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		j := s.Job(q.Id)
 		open = j != nil && j.Finished == 0
 	})

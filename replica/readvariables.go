@@ -26,20 +26,20 @@ func (n *service) readVariables(c *call, q *api.ReadVariables) {
 		return
 	}
 	var pinned uint64
-	if q.GetPin() && n.store.level() >= pinnedReads {
-		pinned = n.store.fsm.Pin()
+	if q.GetPin() && n.store.Level() >= pinnedReads {
+		pinned = n.store.FSM.Pin()
 	}
 	out, err := &api.VariableList{}, n.life.Ctx.Err()
-	n.store.fsm.ViewAt(func(now *scheduler.State, index uint64) {
+	n.store.FSM.ViewAt(func(now *scheduler.State, index uint64) {
 		s := now
 		if out.Index = index; pinned != 0 {
-			s, out.Index, out.Pinned = n.store.fsm.Pinned(pinned, namesOf(q)), pinned, true
+			s, out.Index, out.Pinned = n.store.FSM.Pinned(pinned, namesOf(q)), pinned, true
 		}
 		if err = checkRights(now, q.GetUnchanged(), c.By); err != nil {
 			return
 		}
 		if (s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "") && q.GetAt() != 0 {
-			s, out.Index, out.Pinned = n.store.fsm.Pinned(q.At, namesOf(q)), q.At, true
+			s, out.Index, out.Pinned = n.store.FSM.Pinned(q.At, namesOf(q)), q.At, true
 		}
 		if s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "" {
 			err = errChanged

@@ -14,7 +14,7 @@ func TestRecover(t *testing.T) {
 		t.Fatal(r.Error)
 	}
 	eventually(t, "all have the value", func() bool {
-		return c.nodes[0].store.fsm.Applied() == c.nodes[1].store.fsm.Applied() && c.nodes[0].store.fsm.Applied() == c.nodes[2].store.fsm.Applied()
+		return c.nodes[0].store.FSM.Applied() == c.nodes[1].store.FSM.Applied() && c.nodes[0].store.FSM.Applied() == c.nodes[2].store.FSM.Applied()
 	})
 	c.stop(0)
 	refuses := func(part string, lost ...string) {

@@ -14,6 +14,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -47,7 +48,7 @@ func (c *restoration) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
 	if err != nil {
 		return err
 	}
-	farm := &scheduler.Refounding{Cluster: newClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
+	farm := &scheduler.Refounding{Cluster: store.NewClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
 		NextTime: apiconv.NextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.key}}
 	if c.Secret != nil {
 		if knowsSecret(m, c.Secret) {

@@ -13,7 +13,7 @@ import (
 
 func TestRefusals(t *testing.T) {
 	n, ctx := startNode(t, t.TempDir()), testContext(t)
-	eventually(t, "the newest level", func() bool { return n.store.level() == scheduler.NewestLevel })
+	eventually(t, "the newest level", func() bool { return n.store.Level() == scheduler.NewestLevel })
 	c, err := tasks.Dial(ctx, n.API())
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func TestRefusals(t *testing.T) {
 			labels[fmt.Sprint("k", i)] = "v"
 		}
 		const rounds = 50
-		before := n.store.fsm.Applied()
+		before := n.store.FSM.Applied()
 		for range rounds {
 			_, huge := c.SetQueue(ctx, "q", tasks.QueueChange{Concurrency: new(1 << 32)})
 			for want, err := range map[string]error{
@@ -51,7 +51,7 @@ func TestRefusals(t *testing.T) {
 				}
 			}
 		}
-		if entries := n.store.fsm.Applied() - before; entries >= rounds { // the node writes a few entries of its own
+		if entries := n.store.FSM.Applied() - before; entries >= rounds { // the node writes a few entries of its own
 			t.Errorf("the log has %d more entries", entries)
 		}
 	})

@@ -23,7 +23,7 @@ func (n *members) rejoin(ctx context.Context) error {
 		return err
 	}
 	if n.keys.newcomer() && slices.ContainsFunc(n.peers.probe(ctx, n.memberAddresses()), func(p probe) bool { return errors.Is(p.err, credential.ErrOpenFarm) }) {
-		return fmt.Errorf(`%w: node %s is a member of a running open farm: start it without --secret and --token, and run "farm secure"`, errs.ErrJoin, n.store.id)
+		return fmt.Errorf(`%w: node %s is a member of a running open farm: start it without --secret and --token, and run "farm secure"`, errs.ErrJoin, n.store.ID)
 	}
 	patience := time.After(background.RemindAfter)
 	for {
@@ -57,7 +57,7 @@ func (n *members) keepContact(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if d := n.folder.readDisk(n.store.fsm, n.log); d.free < 2*d.needed {
+		if d := n.folder.readDisk(n.store.FSM, n.log); d.free < 2*d.needed {
 			disk.Say(fmt.Errorf("%s to take new work", d))
 		} else {
 			disk.Over()
@@ -102,23 +102,23 @@ func isLasting(err error) bool { return errors.Is(err, ErrRemoved) || errors.Is(
 // checkContact reports whether this member hears from the leader and the cluster knows the
 // member's address. If not, it tries to correct that and returns the problem.
 func (n *members) checkContact(ctx context.Context) (bool, error) {
-	me := consensus.Server{ID: n.store.id, Address: n.store.raft.Address()}
-	leader, _, _ := n.store.raft.Leader()
-	servers := n.store.raft.Servers()
-	at := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == n.store.id })
+	me := consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}
+	leader, _, _ := n.store.Raft.Leader()
+	servers := n.store.Raft.Servers()
+	at := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == n.store.ID })
 	if leader == "" || at < 0 {
 		return false, n.findLeader(ctx, me) // this node may have been removed
 	}
 	if servers[at].Address == me.Address {
 		return true, nil
 	}
-	if leader != n.store.id {
-		return n.askToJoin(ctx, n.store.leaderAPI(), me)
+	if leader != n.store.ID {
+		return n.askToJoin(ctx, n.store.LeaderAPI(), me)
 	}
 	if n.runsElsewhere(ctx, servers[at], me.Address) {
 		return false, fmt.Errorf("%w: %s", errs.ErrJoin, explainRunning(servers[at], me.Address))
 	}
-	err := n.store.raft.Add(ctx, me.ID, me.Address)
+	err := n.store.Raft.Add(ctx, me.ID, me.Address)
 	return err == nil, err
 }
 
@@ -139,7 +139,7 @@ func (n *members) findLeader(ctx context.Context, me consensus.Server) error {
 	var silent []string
 	for _, p := range found {
 		if p.unknownKey() && !n.keys.open() {
-			return fmt.Errorf("%w: the node at %s no longer accepts the key of node %s. To add this machine again, start it with an empty data folder, --join and --token", ErrRemoved, p.address, n.store.id)
+			return fmt.Errorf("%w: the node at %s no longer accepts the key of node %s. To add this machine again, start it with an empty data folder, --join and --token", ErrRemoved, p.address, n.store.ID)
 		}
 		if p.err == nil {
 			p.err = n.guard.fetchTrust(ctx, p) // the leader may have joined while this node was away
@@ -148,7 +148,7 @@ func (n *members) findLeader(ctx context.Context, me consensus.Server) error {
 			silent = append(silent, p.String())
 			continue
 		}
-		n.store.raft.RecordAddress(consensus.JoinAddress(p.info.Raft, p.info.Api, p.info.Instance))
+		n.store.Raft.RecordAddress(consensus.JoinAddress(p.info.Raft, p.info.Api, p.info.Instance))
 	}
 	leader, members := n.askLeader(ctx, found)
 	if leader == nil {
@@ -159,31 +159,31 @@ func (n *members) findLeader(ctx context.Context, me consensus.Server) error {
 		}
 		return fmt.Errorf("%w%s", errNoLeader, noAnswer(silent))
 	}
-	if !slices.ContainsFunc(members, func(m *api.NodeInfo) bool { return m.Id == n.store.id }) {
+	if !slices.ContainsFunc(members, func(m *api.NodeInfo) bool { return m.Id == n.store.ID }) {
 		return fmt.Errorf("%w: node %s is no longer a member of farm %s, according to its leader %s at %s. To add this machine again, start it with an empty data folder and --join",
-			ErrRemoved, n.store.id, n.store.cluster(), leader.Id, leader.Api)
+			ErrRemoved, n.store.ID, n.store.Cluster(), leader.Id, leader.Api)
 	}
 	if _, err := n.askToJoin(ctx, leader.Api, me); err != nil { // this node is a member, so only its address changes
 		return err
 	}
-	if heard, _, _ := n.store.raft.Leader(); heard != "" {
+	if heard, _, _ := n.store.Raft.Leader(); heard != "" {
 		return errors.New("this node has not caught up yet")
 	}
-	return fmt.Errorf("the leader %s at %s does not reach this node at %s: check that other machines can use this address, or set --advertise-raft", leader.Id, leader.Raft, n.store.raftAddr)
+	return fmt.Errorf("the leader %s at %s does not reach this node at %s: check that other machines can use this address, or set --advertise-raft", leader.Id, leader.Raft, n.store.RaftAddr)
 }
 
 // isConfigured reports whether the cluster's configuration contains a server with this ID and
 // address.
 func (n *members) isConfigured(s consensus.Server) bool {
-	return slices.ContainsFunc(n.store.raft.Servers(), func(m consensus.Server) bool { return m.ID == s.ID && m.Address == s.Address })
+	return slices.ContainsFunc(n.store.Raft.Servers(), func(m consensus.Server) bool { return m.ID == s.ID && m.Address == s.Address })
 }
 
 // memberAddresses returns the API addresses of the other members, from the cluster's
 // configuration.
 func (n *members) memberAddresses() []string {
 	var out []string
-	for _, s := range n.store.raft.Servers() {
-		if _, address, _ := consensus.SplitAddress(s.Address); s.ID != n.store.id && address != "" {
+	for _, s := range n.store.Raft.Servers() {
+		if _, address, _ := consensus.SplitAddress(s.Address); s.ID != n.store.ID && address != "" {
 			out = append(out, address)
 		}
 	}
@@ -195,7 +195,7 @@ func (n *members) memberAddresses() []string {
 func (n *members) otherAddresses() []string {
 	out := n.memberAddresses()
 	for _, a := range n.cfg.Join {
-		if a != n.store.apiAddr && !slices.Contains(out, a) {
+		if a != n.store.APIAddr && !slices.Contains(out, a) {
 			out = append(out, a)
 		}
 	}
@@ -205,7 +205,7 @@ func (n *members) otherAddresses() []string {
 // askLeader finds the leader through the nodes that answered, and asks it for the members.
 func (n *members) askLeader(ctx context.Context, found []probe) (leader *api.NodeInfo, members []*api.NodeInfo) {
 	for _, p := range found {
-		if p.err != nil || p.info.Leader == "" || p.info.Leader == n.store.id {
+		if p.err != nil || p.info.Leader == "" || p.info.Leader == n.store.ID {
 			continue
 		}
 		leader, members = p.info, n.askMembers(ctx, p.address)
@@ -248,7 +248,7 @@ func (n *members) checkJoin(ctx context.Context) error {
 	var foreign *probe
 	for _, p := range n.peers.probe(ctx, n.cfg.Join) {
 		switch {
-		case p.err == nil && p.info.Id == n.store.id && p.info.Instance == n.store.instance:
+		case p.err == nil && p.info.Id == n.store.ID && p.info.Instance == n.store.Instance:
 		case p.err == nil:
 			return nil
 		case p.foreign() && !slices.Contains(members, p.address):
@@ -259,10 +259,10 @@ func (n *members) checkJoin(ctx context.Context) error {
 	}
 	if foreign != nil {
 		return fmt.Errorf("%w: the data folder %s holds node %s of farm %s, but --join leads to another farm: %s. To join that one, start with an empty data folder",
-			errs.ErrJoin, n.folder.dir, n.store.id, n.store.cluster(), foreign)
+			errs.ErrJoin, n.folder.dir, n.store.ID, n.store.Cluster(), foreign)
 	}
 	if len(silent) > 0 && len(members) == 0 {
-		n.log.Warn("no other node of --join answers: this node continues as the only member of its farm", "farm", n.store.cluster(), "join", strings.Join(silent, ", "))
+		n.log.Warn("no other node of --join answers: this node continues as the only member of its farm", "farm", n.store.Cluster(), "join", strings.Join(silent, ", "))
 	}
 	return nil
 }

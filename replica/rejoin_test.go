@@ -90,7 +90,7 @@ func TestAllNodesMove(t *testing.T) {
 	}
 	eventually(t, "the new addresses in the configuration", func() bool {
 		for _, n := range c.nodes {
-			if !c.nodes[c.leader()].members.isConfigured(consensus.Server{ID: n.store.id, Address: n.store.raft.Address()}) {
+			if !c.nodes[c.leader()].members.isConfigured(consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}) {
 				return false
 			}
 		}
@@ -131,9 +131,9 @@ func TestJoinLeadsToAnotherFarm(t *testing.T) {
 	n := startNode(t, t.TempDir())
 	dir := t.TempDir()
 	lone := startNode(t, dir)
-	id, cluster := lone.ID(), lone.store.cluster()
+	id, cluster := lone.ID(), lone.store.Cluster()
 	stopNode(t, lone)
-	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, errs.ErrJoin, dir, id, cluster, n.API(), n.store.cluster())
+	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, errs.ErrJoin, dir, id, cluster, n.API(), n.store.Cluster())
 }
 
 func copyFolder(t *testing.T, from string) string {

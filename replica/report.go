@@ -14,7 +14,7 @@ import (
 // prepareReport returns a report in the form for the log: it plans the sets of a handler, and turns
 // a report that the farm cannot take into a failure.
 func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
-	if c.Condition != nil && (x.HasHandlers() || x.d.store.level() < scheduler.Conditions) {
+	if c.Condition != nil && (x.HasHandlers() || x.d.store.Level() < scheduler.Conditions) {
 		c.Condition = nil
 	}
 	if !apiconv.ReportCommunicates(c) {
@@ -22,7 +22,7 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	}
 	var refusal error
 	var owner string
-	x.d.store.fsm.View(func(s *scheduler.State) {
+	x.d.store.FSM.View(func(s *scheduler.State) {
 		switch t := s.Task(c.Task); {
 		case s.Level < scheduler.Transactions:
 			refusal = apiconv.ErrNoTransactions

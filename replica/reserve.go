@@ -16,7 +16,7 @@ const maxGrantWait = time.Duration(scheduler.ReservationLease / 5)
 // reserve creates or renews a reservation, and answers when it is granted.
 func (n *service) reserve(c *call, q *api.Commit) {
 	switch {
-	case n.store.level() < scheduler.Reservations:
+	case n.store.Level() < scheduler.Reservations:
 		c.fail(api.Code_INVALID, "reservations need feature level %d: upgrade all nodes", scheduler.Reservations)
 		return
 	case len(q.Reserve) > scheduler.MaxImports:
@@ -29,7 +29,7 @@ func (n *service) reserve(c *call, q *api.Commit) {
 			return
 		}
 	}
-	n.store.propose(c.request(scheduler.Reserve(q.Id, q.Reserve)), func(r scheduler.Result, err error) {
+	n.store.Propose(c.request(scheduler.Reserve(q.Id, q.Reserve)), func(r scheduler.Result, err error) {
 		switch {
 		case err != nil:
 			n.router.retry(c, err)
@@ -51,7 +51,7 @@ func (n *service) awaitGrant(c *call, id string) {
 	for waits := true; waits; {
 		var applied uint64
 		waits = false
-		n.store.fsm.ViewAt(func(s *scheduler.State, index uint64) {
+		n.store.FSM.ViewAt(func(s *scheduler.State, index uint64) {
 			switch t := s.Task(id); {
 			case t == nil:
 			case t.Granted():
@@ -62,7 +62,7 @@ func (n *service) awaitGrant(c *call, id string) {
 				waits, applied = true, index
 			}
 		})
-		waits = waits && n.store.fsm.WaitApplied(ctx, applied+1) == nil
+		waits = waits && n.store.FSM.WaitApplied(ctx, applied+1) == nil
 	}
 	n.answerTask(c, task)
 }

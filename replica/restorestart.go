@@ -13,7 +13,7 @@ import (
 
 // justRestored reports whether Restore has created this node, and no start has succeeded since.
 func (n *members) justRestored() bool {
-	return n.isConfigured(consensus.Server{ID: n.store.id, Address: unknownAddress(n.store.instance)})
+	return n.isConfigured(consensus.Server{ID: n.store.ID, Address: unknownAddress(n.store.Instance)})
 }
 
 // startRestored waits until a restored node leads and has recorded its address, as a moved node does.
@@ -26,7 +26,7 @@ func (n *members) startRestored(ctx context.Context) error {
 		return err
 	}
 	for n.justRestored() {
-		if n.store.leaderAPI() != "" {
+		if n.store.LeaderAPI() != "" {
 			if done, err := n.checkContact(ctx); done || isLasting(err) {
 				return err
 			}

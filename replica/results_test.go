@@ -99,7 +99,7 @@ func TestLargeResults(t *testing.T) {
 	if r := old.call(&api.Call{Op: &api.Call_Wait{Wait: &api.Wait{Id: "v"}}}).GetTask(); len(r.Value) != size+2 || r.LargeResult != nil {
 		t.Errorf("a client that does not read chunks gets %d bytes", len(r.Value))
 	}
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		if parts, _ := s.Uploads(); parts > 0 {
 			t.Errorf("nothing refers to %d chunks", parts)
 		}

@@ -18,6 +18,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/scheduler"
 )
@@ -50,7 +51,7 @@ type router struct {
 	api.UnimplementedFarmServer
 	api.UnimplementedWorkersServer
 	api.UnimplementedPartsServer
-	store  *store
+	store  *store.Store
 	guard  *guard
 	peers  *peers
 	values *valueKit
@@ -62,7 +63,7 @@ type router struct {
 }
 
 // newRouter returns the router of a node.
-func newRouter(st *store, g *guard, others *peers, kit *valueKit, life *background.Group) *router {
+func newRouter(st *store.Store, g *guard, others *peers, kit *valueKit, life *background.Group) *router {
 	n := &router{store: st, guard: g, peers: others, values: kit, life: life}
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	return n
@@ -172,8 +173,8 @@ func (n *router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
 // answer only stale reads and forward the rest to the leader.
 func (n *router) handle(calls []*call) {
 	var reads []*call
-	leads := n.store.leads()
-	outdated := leads && n.store.level() < scheduler.Transactions
+	leads := n.store.Leads()
+	outdated := leads && n.store.Level() < scheduler.Transactions
 	for _, c := range n.authorize(calls, leads) {
 		switch {
 		case c.Stale && isRead(c.Call):
@@ -198,7 +199,7 @@ func (n *router) handle(calls []*call) {
 func (n *router) authorize(calls []*call, leads bool) []*call {
 	refusals := make([]*api.Error, len(calls))
 	checked := false
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		for i, c := range calls {
 			if leads || c.Stale {
 				c.limited, refusals[i] = checkCall(s, c.Call)
@@ -236,7 +237,7 @@ func isRead(c *api.Call) bool {
 func (n *router) answerReads(calls []*call) {
 	ctx, cancel := context.WithTimeout(n.life.Ctx, HoldTime)
 	defer cancel()
-	if err := n.store.raft.ReadBarrier(ctx); err != nil {
+	if err := n.store.Raft.ReadBarrier(ctx); err != nil {
 		for _, c := range calls {
 			n.forward(c)
 		}
@@ -250,8 +251,8 @@ func (n *router) answerReads(calls []*call) {
 // answerStale answers a read from this node's state without a barrier. It adds the possible age
 // of the state to the reply.
 func (n *router) answerStale(c *call) {
-	age := time.Since(n.store.raft.LastContact())
-	if n.store.leads() {
+	age := time.Since(n.store.Raft.LastContact())
+	if n.store.Leads() {
 		age = 0
 	}
 	reply := c.reply
@@ -267,7 +268,7 @@ func (n *router) answerStale(c *call) {
 // forward refuses it, and the other node looks for the leader again.
 func (n *router) forward(c *call) {
 	if c.Forwarded {
-		c.fail(api.Code_NOT_LEADER, "node %s is not the leader", n.store.id)
+		c.fail(api.Code_NOT_LEADER, "node %s is not the leader", n.store.ID)
 		return
 	}
 	n.forwarder.add(c)
@@ -299,10 +300,10 @@ func (n *router) Backup(_ *api.BackupRequest, g api.Farm_BackupServer) error {
 
 // Attach implements api.WorkersServer. A follower sends the worker to the leader.
 func (n *router) Attach(g api.Workers_AttachServer) error {
-	if !n.store.leads() {
-		addr := n.store.leaderAPI()
+	if !n.store.Leads() {
+		addr := n.store.LeaderAPI()
 		g.SetTrailer(metadata.Pairs(api.LeaderKey, addr))
-		return status.Errorf(codes.FailedPrecondition, "node %s is not the leader; the leader is at %s", n.store.id, addr)
+		return status.Errorf(codes.FailedPrecondition, "node %s is not the leader; the leader is at %s", n.store.ID, addr)
 	}
 	return n.local.Attach(g)
 }
@@ -314,7 +315,7 @@ func (n *router) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 		return err
 	}
 	q.By = who.onBehalf(q.By != "", q.By)
-	if !n.store.leads() {
+	if !n.store.Leads() {
 		return n.watchLeader(q, g)
 	}
 	return n.local.Calls.Watch(q, g)
@@ -326,15 +327,15 @@ const forwardedKey = "farm-passed-on"
 // watchLeader forwards a watch to the leader and sends the leader's events to the client.
 func (n *router) watchLeader(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	md, _ := metadata.FromIncomingContext(g.Context())
-	addr := n.store.leaderAPI()
-	if addr == "" || addr == n.store.apiAddr || len(md.Get(forwardedKey)) > 0 {
+	addr := n.store.LeaderAPI()
+	if addr == "" || addr == n.store.APIAddr || len(md.Get(forwardedKey)) > 0 {
 		return status.Error(codes.Unavailable, "there is no leader")
 	}
 	conn, err := n.peers.conn(addr)
 	if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
-	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(g.Context(), forwardedKey, n.store.id))
+	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(g.Context(), forwardedKey, n.store.ID))
 	defer cancel()
 	from, err := api.NewFarmClient(conn).Watch(ctx, q)
 	if err != nil {

@@ -24,7 +24,7 @@ func (d *dispatcher) runSchedules(now int64) {
 // the calendar was ahead, these times may have moved far into the future.
 func (d *dispatcher) rewindSchedules(now int64) {
 	var list []scheduler.Schedule
-	d.store.fsm.View(func(s *scheduler.State) {
+	d.store.FSM.View(func(s *scheduler.State) {
 		if s.Level < scheduler.Calendar {
 			return
 		}
@@ -40,7 +40,7 @@ func (d *dispatcher) rewindSchedules(now int64) {
 			continue
 		}
 		d.proposedSchedules.Add(1)
-		d.store.propose(c, func(_ scheduler.Result, err error) {
+		d.store.Propose(c, func(_ scheduler.Result, err error) {
 			if err != nil {
 				d.calendarMoved.Store(true)
 			}
@@ -52,7 +52,7 @@ func (d *dispatcher) rewindSchedules(now int64) {
 // fireDue proposes the due times of each schedule.
 func (d *dispatcher) fireDue(now int64) {
 	var due []scheduler.Schedule
-	d.store.fsm.View(func(s *scheduler.State) {
+	d.store.FSM.View(func(s *scheduler.State) {
 		for _, x := range s.Schedules() {
 			if !x.Paused && x.Next <= now {
 				due = append(due, *x)
@@ -66,7 +66,7 @@ func (d *dispatcher) fireDue(now int64) {
 			continue
 		}
 		d.proposedSchedules.Add(1)
-		d.store.propose(c, func(r scheduler.Result, err error) {
+		d.store.Propose(c, func(r scheduler.Result, err error) {
 			d.proposedSchedules.Add(-1)
 			if err == nil && r.Code != scheduler.OK {
 				d.log.Warn("a schedule was not fired", "schedule", c.Name, "reason", r.Detail)

@@ -27,13 +27,13 @@ const securedEvery = 10 * time.Millisecond
 func (n *members) awaitSecured(ctx context.Context) error {
 	waiting := background.NewReminder(n.log, "the farm is not secured yet: all nodes must run with the same --secret")
 	for n.keys.awaitsTrust() {
-		if max(n.cfg.Level, n.store.level()) < scheduler.Security && n.keys.newcomer() {
+		if max(n.cfg.Level, n.store.Level()) < scheduler.Security && n.keys.newcomer() {
 			return fmt.Errorf("%w: a secured farm needs feature level %d: start this node without --hold-level", errs.ErrConfig, scheduler.Security)
 		}
 		err := errNoLeader
-		if c := n.keys.founding(); n.store.leads() && c != nil { // the nodes have started with the same secret
+		if c := n.keys.founding(); n.store.Leads() && c != nil { // the nodes have started with the same secret
 			err = n.LeaveOpenStage(ctx, c)
-		} else if n.store.leaderAPI() != "" {
+		} else if n.store.LeaderAPI() != "" {
 			err = errors.New("the leader waits for another node")
 		}
 		if err != nil {
@@ -48,15 +48,15 @@ func (n *members) awaitSecured(ctx context.Context) error {
 
 // LeaveOpenStage adds the keys of all members to a command and applies it, if the farm is open.
 func (n *members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error {
-	if n.store.level() < scheduler.Security {
+	if n.store.Level() < scheduler.Security {
 		n.raiseLevel(ctx) // the last node may have been upgraded a moment ago
 	}
 	n.joining.Lock() // a node that joins meanwhile would have no key in the state
 	defer n.joining.Unlock()
-	if n.store.trust().Stage > scheduler.StageOpen {
+	if n.store.Trust().Stage > scheduler.StageOpen {
 		return nil
 	}
-	for _, s := range n.store.raft.Servers() {
+	for _, s := range n.store.Raft.Servers() {
 		i := n.describeMember(ctx, s)
 		switch {
 		case i == nil && n.keys.newcomer():
@@ -68,15 +68,15 @@ func (n *members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error
 		}
 		c.Members = append(c.Members, scheduler.Member{Node: s.ID, Instance: i.Instance, Key: scheduler.Fingerprint(i.Key)})
 	}
-	if n.store.level() < scheduler.Security {
+	if n.store.Level() < scheduler.Security {
 		return errors.New("the feature level has not risen yet")
 	}
-	return n.store.commit(ctx, c)
+	return n.store.Commit(ctx, c)
 }
 
 // describeMember is like memberInfo, but this node need not reach its own advertised address.
 func (n *members) describeMember(ctx context.Context, s consensus.Server) *api.NodeInfo {
-	if s.ID != n.store.id {
+	if s.ID != n.store.ID {
 		return n.memberInfo(ctx, s)
 	}
 	info, _ := n.Info(ctx, &api.InfoRequest{}) // this request cannot fail
@@ -88,12 +88,12 @@ func (n *members) describeMember(ctx context.Context, s consensus.Server) *api.N
 func (n *members) AwaitSpread(ctx context.Context, all bool) (late string) {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
-	version := n.store.trust().Version
+	version := n.store.Trust().Version
 	behind := func(s consensus.Server) bool {
 		i := n.describeMember(ctx, s)
 		return (i != nil || all) && i.GetTrustVersion() < version
 	}
-	for _, s := range n.store.raft.Servers() {
+	for _, s := range n.store.Raft.Servers() {
 		for behind(s) {
 			if !background.Sleep(ctx, levelEvery) {
 				return s.ID
@@ -106,6 +106,6 @@ func (n *members) AwaitSpread(ctx context.Context, all bool) (late string) {
 // warnIfOpen tells the operator if the node accepts callers without a token.
 func (n *members) warnIfOpen() {
 	if n.keys.stage() < scheduler.StageSecured {
-		n.log.Warn(`this farm is open: everybody who reaches this node can run code on it; "farm secure" closes it`, "api", n.store.apiAddr, "raft", n.store.raftAddr)
+		n.log.Warn(`this farm is open: everybody who reaches this node can run code on it; "farm secure" closes it`, "api", n.store.APIAddr, "raft", n.store.RaftAddr)
 	}
 }

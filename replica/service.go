@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/fsm"
 	"farm/replica/internal/background"
+	"farm/replica/internal/store"
 	"farm/replica/taskindex"
 	"farm/scheduler"
 )
@@ -28,7 +29,7 @@ type Members interface {
 
 // service carries out the calls of clients. It implements route.CallServer.
 type service struct {
-	store    *store
+	store    *store.Store
 	router   *router // gets the calls that must start again
 	values   *valueKit
 	hub      *hub
@@ -46,9 +47,9 @@ type service struct {
 }
 
 // newService returns the service of a node. traces is true if the node sends traces.
-func newService(st *store, r *router, kit *valueKit, h *hub, m Members, d *dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
+func newService(st *store.Store, r *router, kit *valueKit, h *hub, m Members, d *dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
 	return &service{store: st, router: r, values: kit, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
-		index: taskindex.New(st.fsm.View), waitingRoom: newWaitingRoom()}
+		index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }
 
 // start starts the goroutines of the service.
@@ -61,7 +62,7 @@ const sweepEvery = 2 * time.Second
 
 func (n *service) sweepWaiters(ctx context.Context) {
 	for background.Sleep(ctx, sweepEvery) {
-		n.waiters.sweep(n.store.fsm.View)
+		n.waiters.sweep(n.store.FSM.View)
 	}
 }
 

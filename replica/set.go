@@ -26,7 +26,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	}
 	var list, holders itemList
 	now := content{items: namespace.Items{}}
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, x.q.Namespace)
 		list, _ = variableItems(s, x.q.Namespace, x.q.Key)
 		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {

@@ -69,7 +69,7 @@ func (qs *setQueues) run(n *service, ns string) {
 func (n *service) setTogether(ns string, list []*change) {
 	now := content{items: namespace.Items{}}
 	alone := map[string]bool{} // variables whose change needs large values or functions
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, ns)
 		needed := declarations(s, ns)
 		large := needed.chunkedBytes() > 0

@@ -35,7 +35,7 @@ func (n *members) outdatedError(running string) error {
 		running = " and runs at " + running
 	}
 	return fmt.Errorf("%w: node %s has started from another copy of %s since this one was made%s. Delete this folder; to add this machine to the farm, start it with an empty data folder and --join",
-		ErrOutdated, n.store.id, n.folder.dir, running)
+		ErrOutdated, n.store.ID, n.folder.dir, running)
 }
 
 // checkOutdated asks the nodes of Config.Join whether the data folder is an outdated copy,
@@ -47,11 +47,11 @@ func (n *members) checkOutdated(ctx context.Context) error {
 		return nil
 	}
 	old, running := false, ""
-	for _, p := range n.peers.probeWith(ctx, n.cfg.Join, &api.InfoRequest{Node: n.store.id, Instance: n.store.instance}) {
+	for _, p := range n.peers.probeWith(ctx, n.cfg.Join, &api.InfoRequest{Node: n.store.ID, Instance: n.store.Instance}) {
 		if p.err != nil {
 			continue
 		}
-		if p.info.Id == n.store.id && p.info.Instance == n.store.instance {
+		if p.info.Id == n.store.ID && p.info.Instance == n.store.Instance {
 			running = p.address
 		}
 		is := readStart(p.info.Newest)
@@ -93,7 +93,7 @@ func (n *members) recordStart(ctx context.Context) error {
 // before it asks the leader. If the node dies in between, the next start finds this one in the
 // folder and records it first.
 func (n *members) tryRecordStart(ctx context.Context) (done bool, err error) {
-	if n.store.level() < scheduler.NodeStarts {
+	if n.store.Level() < scheduler.NodeStarts {
 		return false, nil
 	}
 	for again := true; again; {
@@ -115,9 +115,9 @@ func (n *members) tryRecordStart(ctx context.Context) (done bool, err error) {
 
 // askToRecordStart asks the leader to record the pending start.
 func (n *members) askToRecordStart(ctx context.Context) (done bool, err error) {
-	q := &api.JoinRequest{Id: n.store.id, Address: n.store.raft.Address(), Cluster: n.store.cluster(), Level: scheduler.NewestLevel, Last: startView(n.folder.Starts.Recorded), Start: startView(n.folder.Starts.Pending)}
+	q := &api.JoinRequest{Id: n.store.ID, Address: n.store.Raft.Address(), Cluster: n.store.Cluster(), Level: scheduler.NewestLevel, Last: startView(n.folder.Starts.Recorded), Start: startView(n.folder.Starts.Pending)}
 	var r *api.JoinReply
-	if addr := n.store.leaderAPI(); n.store.leads() {
+	if addr := n.store.LeaderAPI(); n.store.Leads() {
 		r, err = n.recordMemberStart(ctx, q)
 	} else if addr == "" {
 		return false, errNoLeader
@@ -141,11 +141,11 @@ func (n *members) askToRecordStart(ctx context.Context) (done bool, err error) {
 
 // recordMemberStart records the start of a member in the state. Only the leader calls it.
 func (n *members) recordMemberStart(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	if n.store.level() < scheduler.NodeStarts {
-		return &api.JoinReply{Cluster: n.store.cluster()}, nil
+	if n.store.Level() < scheduler.NodeStarts {
+		return &api.JoinReply{Cluster: n.store.Cluster()}, nil
 	}
 	_, _, instance := consensus.SplitAddress(q.Address)
-	r, err := n.store.proposeWait(ctx, &scheduler.NodeStarted{Node: q.Id, Instance: instance, Last: readStart(q.Last), New: readStart(q.Start)})
+	r, err := n.store.ProposeWait(ctx, &scheduler.NodeStarted{Node: q.Id, Instance: instance, Last: readStart(q.Last), New: readStart(q.Start)})
 	switch {
 	case err != nil:
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
@@ -155,5 +155,5 @@ func (n *members) recordMemberStart(ctx context.Context, q *api.JoinRequest) (*a
 	case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
 		return refuseMember(api.Code_INVALID, "%s", r.Detail)
 	}
-	return &api.JoinReply{Cluster: n.store.cluster(), Started: true}, nil
+	return &api.JoinReply{Cluster: n.store.Cluster(), Started: true}, nil
 }

@@ -10,7 +10,7 @@ import (
 
 func (n *service) answerStatus(c *call) {
 	v := n.statusFor(n.life.Ctx, c.Stale, c.GetStatus().GetOwn())
-	n.store.fsm.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
+	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
 	var err error
 	if c.limited != nil {
 		err = n.limitStatus(c, v)
@@ -29,14 +29,14 @@ func (n *service) answerStatus(c *call) {
 // of the members. If own is true, this node asks the members, but not for their hashes, and reports which of
 // them answer.
 func (n *service) statusFor(ctx context.Context, stale, own bool) *api.Status {
-	v := &api.Status{Cluster: n.store.cluster()}
-	v.Leader, _, v.Term = n.store.raft.Leader()
+	v := &api.Status{Cluster: n.store.Cluster()}
+	v.Leader, _, v.Term = n.store.Raft.Leader()
 	v.Nodes = n.members.Nodes(ctx, stale, own)
 	if own {
-		v.Asked = n.store.id
+		v.Asked = n.store.ID
 	}
 	attached := n.dispatch.attached()
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		v.Level, v.Full, v.RestoredFrom = s.Level, s.Full(), s.RestoredFrom()
 		c := s.Counts()
 		v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = c.Queued, c.Running, c.Succeeded, c.Failed, c.Cancelled

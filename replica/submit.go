@@ -20,7 +20,7 @@ func (n *service) submit(c *call, s *api.Submit) {
 		}
 	}
 	if s.Job != "" {
-		n.store.fsm.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })
+		n.store.FSM.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })
 	}
 	n.values.addWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
@@ -28,7 +28,7 @@ func (n *service) submit(c *call, s *api.Submit) {
 		n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })
 		return
 	}
-	n.store.propose(c.request(cmd), func(r scheduler.Result, err error) {
+	n.store.Propose(c.request(cmd), func(r scheduler.Result, err error) {
 		switch {
 		case err != nil:
 			n.router.retry(c, err)
@@ -51,7 +51,7 @@ func (n *service) submit(c *call, s *api.Submit) {
 // submitAndWait submits a task and passes it to then when it has finished.
 func (n *service) submitAndWait(c *call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
 	w := n.waiters.add(cmd.ID, c.stream, func(e ending) { then(e.task) })
-	n.store.propose(c.request(cmd), func(r scheduler.Result, err error) {
+	n.store.Propose(c.request(cmd), func(r scheduler.Result, err error) {
 		switch {
 		case r.Code == scheduler.OK && err == nil:
 			return // the waiter will call then
@@ -76,7 +76,7 @@ func (n *service) submitAndWait(c *call, cmd *scheduler.Submit, then func(*sched
 
 // otherWork returns an error message if the task with the command's ID does different work.
 func (n *service) otherWork(cmd *scheduler.Submit) (message string) {
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		if t := s.Task(cmd.ID); t != nil {
 			message = apiconv.OtherTask(t, cmd)
 		}
@@ -94,7 +94,7 @@ func (n *service) thenIfFinished(id string, w *waiter, then func(*scheduler.Task
 
 // finishedTask returns a task if it exists and has finished, and nil otherwise.
 func (n *service) finishedTask(id string) (t *scheduler.TaskRecord) {
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		if x := s.Task(id); x != nil && x.State.Final() {
 			t = x
 		}
@@ -105,6 +105,6 @@ func (n *service) finishedTask(id string) (t *scheduler.TaskRecord) {
 // traceSubmit lets a task continue the trace of its client. A malformed trace is ignored.
 func (n *service) traceSubmit(c *scheduler.Submit, header string) {
 	if n.traces && traceparent.Parse(header).IsValid() {
-		n.store.fsm.View(func(s *scheduler.State) { s.SetTrace(c, header) })
+		n.store.FSM.View(func(s *scheduler.State) { s.SetTrace(c, header) })
 	}
 }

@@ -26,7 +26,7 @@ func (n *service) offerTokens(c *call) error {
 	if err != nil {
 		return errs.Final(api.Code_INVALID, "%v", err)
 	}
-	if n.store.trust().Stage < scheduler.StageTokens {
+	if n.store.Trust().Stage < scheduler.StageTokens {
 		if err := n.members.LeaveOpenStage(n.life.Ctx, &scheduler.Secure{Stage: scheduler.StageNodes}); err != nil {
 			return err
 		}
@@ -37,11 +37,11 @@ func (n *service) offerTokens(c *call) error {
 		if err != nil {
 			return err
 		}
-		if err := n.store.commit(n.life.Ctx, &scheduler.Secure{Stage: scheduler.StageTokens, Authority: storedAuthority(authority), Admin: admin}); err != nil {
+		if err := n.store.Commit(n.life.Ctx, &scheduler.Secure{Stage: scheduler.StageTokens, Authority: storedAuthority(authority), Admin: admin}); err != nil {
 			return err
 		}
 	}
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		if s.TokenWithKey(admin) == nil {
 			err = errs.Conflict(`the farm already has tokens: log in with one, or run "farm secret recover" on the machine of a node`)
 		}
@@ -50,11 +50,11 @@ func (n *service) offerTokens(c *call) error {
 }
 
 func (n *service) requireTokens(c *call) error {
-	return n.store.commit(n.life.Ctx, c.request(&scheduler.Secure{Stage: scheduler.StageSecured}))
+	return n.store.Commit(n.life.Ctx, c.request(&scheduler.Secure{Stage: scheduler.StageSecured}))
 }
 
 func (n *service) rotateAuthority(c *call) error {
-	t := n.store.trust()
+	t := n.store.Trust()
 	if c.GetRotateAuthority().GetGeneration() != t.Generation {
 		return nil // the call is a repeated one
 	}
@@ -62,5 +62,5 @@ func (n *service) rotateAuthority(c *call) error {
 	if err != nil {
 		return err
 	}
-	return n.store.commit(n.life.Ctx, c.request(&scheduler.Rotate{Generation: t.Generation + 1, Authority: storedAuthority(next)}))
+	return n.store.Commit(n.life.Ctx, c.request(&scheduler.Rotate{Generation: t.Generation + 1, Authority: storedAuthority(next)}))
 }

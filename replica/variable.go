@@ -28,7 +28,7 @@ func (n *service) getVariable(c *call, q *api.GetKey) {
 	}
 	var list itemList
 	var version uint64
-	n.store.fsm.View(func(s *scheduler.State) { list, version = variableItems(s, q.Namespace, q.Key) })
+	n.store.FSM.View(func(s *scheduler.State) { list, version = variableItems(s, q.Namespace, q.Key) })
 	if list.chunkedBytes() == 0 {
 		n.sendJSON(c, q, list, version)
 		return

@@ -169,9 +169,9 @@ func (r *waitingRoom) run(ctx context.Context, n *service) {
 		case <-r.recheck:
 		}
 		free := func(place) int { return scheduler.MaxLive } // a follower forwards all of them to the leader
-		if n.store.leads() {
+		if n.store.Leads() {
 			free = func(p place) (left int) {
-				n.store.fsm.View(func(s *scheduler.State) { left = s.Room(p.queue, p.namespace) })
+				n.store.FSM.View(func(s *scheduler.State) { left = s.Room(p.queue, p.namespace) })
 				return left
 			}
 		}
@@ -203,7 +203,7 @@ func (n *service) refusedSubmit(c *call, r scheduler.Result) {
 func (n *service) cancelTask(c *call, id string) {
 	x := &cancellation{id: id, limited: c.limited}
 	n.waitingRoom.beginCancel(x)
-	n.store.propose(c.request(&scheduler.Cancel{ID: id}), func(r scheduler.Result, err error) {
+	n.store.Propose(c.request(&scheduler.Cancel{ID: id}), func(r scheduler.Result, err error) {
 		if withdrew := n.waitingRoom.endCancel(x); withdrew && err == nil && r.Code == scheduler.NotFound {
 			n.answerTask(c, &api.Task{Id: id, State: scheduler.Cancelled.String()})
 			return

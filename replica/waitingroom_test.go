@@ -12,7 +12,7 @@ import (
 // A cancellation ends a submission that may wait for room, wherever the submission is at that moment.
 func TestCancelWhileWaitingForRoom(t *testing.T) {
 	n := startNode(t, t.TempDir())
-	eventually(t, "the newest level", func() bool { return n.store.level() == scheduler.NewestLevel })
+	eventually(t, "the newest level", func() bool { return n.store.Level() == scheduler.NewestLevel })
 	submit := func(id string) *api.Call {
 		return &api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: id, Namespace: "full", Needs: []string{"absent"},
 			Work: &api.Work{Source: "1"}, RoomWait: int64(time.Hour)}}}
@@ -44,7 +44,7 @@ func TestCancelWhileWaitingForRoom(t *testing.T) {
 		eventually(t, "waiting submissions", func() bool { return n.service.Waiting() == count })
 	}
 	live := func(id string) (live bool) {
-		n.store.fsm.View(func(s *scheduler.State) { live = s.IsLive(id) })
+		n.store.FSM.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	}
 	batch := make([]*api.Call, 1000)

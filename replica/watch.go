@@ -13,7 +13,7 @@ import (
 func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	var w *watcher
 	var err error
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		if err = checkWatch(s, q.By, q.Id); err != nil {
 			return
 		}

@@ -45,10 +45,10 @@ func (n *Node) HTTP() string { return n.webAddr }
 
 // ready reports whether the node can answer calls without delay.
 func (n *Node) ready() bool {
-	if !n.serving.Load() || n.store.leaderAPI() == "" {
+	if !n.serving.Load() || n.store.LeaderAPI() == "" {
 		return false
 	}
-	return n.store.raft.Stats().CommitIndex <= n.store.fsm.Applied()+MaxReadyLag
+	return n.store.Raft.Stats().CommitIndex <= n.store.FSM.Applied()+MaxReadyLag
 }
 
 // listenWeb starts the HTTP listener, if the node has one.
@@ -78,7 +78,7 @@ func (n *Node) openWeb() {
 	}
 	metrics, pages := n.observer.Metrics.Handler(), http.NotFoundHandler()
 	if n.cfg.Pages != nil {
-		pages = n.cfg.Pages(n.life.Ctx, n.store.apiAddr)
+		pages = n.cfg.Pages(n.life.Ctx, n.store.APIAddr)
 	}
 	n.web.open(metrics, pages)
 }

@@ -20,6 +20,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/leases"
 	"farm/scheduler"
@@ -97,11 +98,11 @@ func (d *dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 		return denied
 	}
 	if c := d.endPreviousSession(h); c != nil {
-		if _, err := d.store.proposeWait(ctx, c); err != nil {
+		if _, err := d.store.ProposeWait(ctx, c); err != nil {
 			return status.Error(codes.Unavailable, err.Error())
 		}
 	}
-	r, err := d.store.proposeWait(ctx, scheduler.WithToken(token, up))
+	r, err := d.store.ProposeWait(ctx, scheduler.WithToken(token, up))
 	switch {
 	case err != nil:
 		return status.Error(codes.Unavailable, err.Error())
@@ -162,7 +163,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		}
 		m.Completes[i] = prepared
 	}
-	cmds, err := validate.Reports(x.Session, m, d.store.levelAndTime)
+	cmds, err := validate.Reports(x.Session, m, d.store.LevelAndTime)
 	if err != nil {
 		return err
 	}
@@ -172,7 +173,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 			done = func(r scheduler.Result, err error) { x.handleRefusal(c, r, err) }
 			if len(c.Submits) > 0 {
 				d.values.addWritingCalls(c.Submits...)
-				d.store.fsm.View(func(s *scheduler.State) {
+				d.store.FSM.View(func(s *scheduler.State) {
 					if apiconv.OnlyAccessesVariable(s.Task(c.Task)) {
 						c.Submits = nil
 					}
@@ -181,16 +182,16 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 				})
 			}
 			if apiconv.MayDivide(c) {
-				d.store.fsm.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
+				d.store.FSM.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
 			}
 			cmd = scheduler.WithToken(x.token, c)
 			failpoint.Here("complete.before-propose")
 		}
 		// While the log is overloaded, the node reads no further messages of this worker. Other
 		// errors end the stream, and the worker repeats its report on the next one.
-		err := d.store.proposeInTurn(d.life.Ctx, cmd, done)
+		err := d.store.ProposeInTurn(d.life.Ctx, cmd, done)
 		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, consensus.ErrTooLarge) {
-			err = d.store.proposeInTurn(d.life.Ctx, oversizedReport(c), done)
+			err = d.store.ProposeInTurn(d.life.Ctx, oversizedReport(c), done)
 		}
 		if err != nil {
 			return err
@@ -204,7 +205,7 @@ func (x *session) dropForeignOutput(m *api.FromWorker) {
 	if x.token == "" || len(m.Outputs)+len(m.Progress) == 0 {
 		return
 	}
-	x.d.store.fsm.View(func(s *scheduler.State) {
+	x.d.store.FSM.View(func(s *scheduler.State) {
 		foreign := func(id string) bool {
 			t := s.Task(id)
 			return t == nil || t.Worker != x.Worker()
@@ -216,9 +217,9 @@ func (x *session) dropForeignOutput(m *api.FromWorker) {
 
 // oversizedReport returns the failure that replaces a report that does not fit into the log.
 func oversizedReport(c *scheduler.Complete) *scheduler.Complete {
-	task := c.Task[:min(len(c.Task), maxEntry/2)] // no task has such a long ID, so the report is stale
+	task := c.Task[:min(len(c.Task), store.MaxEntry/2)] // no task has such a long ID, so the report is stale
 	return &scheduler.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
-		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", maxEntry), Duration: c.Duration, Parts: c.Parts}
+		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts}
 }
 
 // endIfFailed ends the stream if a command of the worker may not have reached the log, so that the
@@ -262,7 +263,7 @@ func (d *dispatcher) openSession(h *api.Hello, token string, cancel context.Canc
 	x := &session{d: d, token: token, cancel: cancel, lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
 	var err error
 	// The state cannot change before the session exists, so the session misses no effect.
-	d.store.fsm.View(func(s *scheduler.State) {
+	d.store.FSM.View(func(s *scheduler.State) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if x.Session, err = d.roster.Open(s, h, x, time.Now()); err == nil {

@@ -17,6 +17,6 @@ func (n *guard) workerToken(ctx context.Context) (string, error) {
 
 // checkWorker returns an error unless a token permits a worker with its name and capabilities.
 func (n *guard) checkWorker(token string, up *scheduler.WorkerUp) (denied error) {
-	n.store.fsm.View(func(s *scheduler.State) { denied = deniedError(s.Permits(token, up)) })
+	n.store.FSM.View(func(s *scheduler.State) { denied = deniedError(s.Permits(token, up)) })
 	return denied
 }

@@ -51,8 +51,8 @@ func (n *service) Write(c *call) {
 func (n *service) operate(c *call, o *apiconv.Operation) {
 	var cmd scheduler.Command
 	var err error
-	now := n.store.clock.calendarTime()
-	n.store.fsm.View(func(s *scheduler.State) { cmd, err = o.Command(s, now) })
+	now := n.store.Clock.CalendarTime()
+	n.store.FSM.View(func(s *scheduler.State) { cmd, err = o.Command(s, now) })
 	switch {
 	case err != nil:
 		c.fail(api.Code_INVALID, "%v", err)
@@ -61,7 +61,7 @@ func (n *service) operate(c *call, o *apiconv.Operation) {
 		n.router.forward(c)
 		return
 	}
-	n.store.propose(c.request(cmd), func(r scheduler.Result, err error) { n.answerOperation(c, o, r, err) })
+	n.store.Propose(c.request(cmd), func(r scheduler.Result, err error) { n.answerOperation(c, o, r, err) })
 }
 
 // answerOperation answers a call with the result of its operation's command.

@@ -45,7 +45,7 @@ func (n *valueKit) addWritingCalls(submits ...*scheduler.Submit) {
 // membersOf describes the current content of a namespace.
 func (n *valueKit) membersOf(name string) *nsimport.Members {
 	m, items := &nsimport.Members{Variables: map[string]bool{}, Sources: map[string][]string{}}, namespace.Items{}
-	n.store.fsm.View(func(s *scheduler.State) {
+	n.store.FSM.View(func(s *scheduler.State) {
 		s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {
 			if variable, ok := strings.CutPrefix(it.Key, "v/"); ok {
 				m.Variables[variable] = true

@@ -1,4 +1,4 @@
-package replica
+package store
 
 import (
 	"testing"
@@ -9,21 +9,21 @@ import (
 )
 
 func TestFarmClockFollowsThisMachine(t *testing.T) {
-	var s farmClock
+	var s Clock
 	state := &scheduler.State{}
 	state.Level, state.Shift = scheduler.Calendar, int64(time.Hour)
-	s.followState(state)
-	if d := time.Duration(clock.Now() - s.calendarTime()).Abs(); d > time.Second {
+	s.FollowState(state)
+	if d := time.Duration(clock.Now() - s.CalendarTime()).Abs(); d > time.Second {
 		t.Fatalf("the calendar is off by %v", d)
 	}
-	first := s.logTime()
-	for end := time.Now().Add(30 * time.Second); s.logTime() < first+int64(20*time.Millisecond); time.Sleep(time.Millisecond) {
+	first := s.LogTime()
+	for end := time.Now().Add(30 * time.Second); s.LogTime() < first+int64(20*time.Millisecond); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the stamps do not go on")
 		}
 	}
-	s.followLeader(first + int64(time.Hour))
-	if d := time.Duration(s.logTime() - first); d < time.Hour || d > time.Hour+time.Minute {
+	s.FollowLeader(first + int64(time.Hour))
+	if d := time.Duration(s.LogTime() - first); d < time.Hour || d > time.Hour+time.Minute {
 		t.Errorf("the leader's log time is an hour ahead, the stamps are ahead by %v", d)
 	}
 }

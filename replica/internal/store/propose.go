@@ -1,4 +1,4 @@
-package replica
+package store
 
 import (
 	"context"
@@ -19,24 +19,24 @@ import (
 // Further chunks wait, so that short tasks do not wait behind large values.
 const UploadWindow = 8 << 20
 
-// propose puts a command into the log and passes its result to done. After an error, it is
+// Propose puts a command into the log and passes its result to done. After an error, it is
 // unknown whether the command will be applied. An invalid command gets its result without the log.
-func (n *store) propose(cmd scheduler.Command, done func(scheduler.Result, error)) {
-	if r := validate.Command(cmd, n.levelAndTime); r != nil {
+func (n *Store) Propose(cmd scheduler.Command, done func(scheduler.Result, error)) {
+	if r := validate.Command(cmd, n.LevelAndTime); r != nil {
 		done(r.Result(), nil)
-	} else if err := n.raft.ProposeAsync(encode(cmd), withSchedulerResult(done)); err != nil {
+	} else if err := n.Raft.ProposeAsync(Encode(cmd), withSchedulerResult(done)); err != nil {
 		done(scheduler.Result{}, err)
 	}
 }
 
-// levelAndTime is the validate.Farm of this node.
-func (n *store) levelAndTime() (level uint64, now int64) {
-	return n.level(), n.clock.calendarTime()
+// LevelAndTime is the validate.Farm of this node.
+func (n *Store) LevelAndTime() (level uint64, now int64) {
+	return n.Level(), n.Clock.CalendarTime()
 }
 
-// encode returns the encoding of a command for the log. The commands of small tasks fit into
+// Encode returns the encoding of a command for the log. The commands of small tasks fit into
 // the initial capacity.
-func encode(cmd scheduler.Command) []byte { return cmd.AppendTo(make([]byte, 0, 128)) }
+func Encode(cmd scheduler.Command) []byte { return cmd.AppendTo(make([]byte, 0, 128)) }
 
 // withSchedulerResult adapts a callback for scheduler results to package consensus.
 func withSchedulerResult(done func(scheduler.Result, error)) func(consensus.Result, error) {
@@ -49,12 +49,12 @@ func withSchedulerResult(done func(scheduler.Result, error)) func(consensus.Resu
 	}
 }
 
-// commitTimeout is the longest wait for the result of a command that proposeWait proposes.
+// commitTimeout is the longest wait for the result of a command that ProposeWait proposes.
 const commitTimeout = 5 * time.Second
 
-// proposeWait proposes a command and waits for its result, but not longer than commitTimeout. A chunk
+// ProposeWait proposes a command and waits for its result, but not longer than commitTimeout. A chunk
 // gets additional time, because it can wait behind UploadWindow bytes on a slow link.
-func (n *store) proposeWait(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
+func (n *Store) ProposeWait(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
 	type answer struct {
 		r   scheduler.Result
 		err error
@@ -64,7 +64,7 @@ func (n *store) proposeWait(ctx context.Context, cmd scheduler.Command) (schedul
 		timeout += slowlink.Allowance(UploadWindow)
 	}
 	got := make(chan answer, 1)
-	n.propose(cmd, func(r scheduler.Result, err error) { got <- answer{r, err} })
+	n.Propose(cmd, func(r scheduler.Result, err error) { got <- answer{r, err} })
 	select {
 	case a := <-got:
 		return a.r, a.err
@@ -78,16 +78,16 @@ func (n *store) proposeWait(ctx context.Context, cmd scheduler.Command) (schedul
 // overloadPause is the pause before a command is proposed again to an overloaded log.
 const overloadPause = 5 * time.Millisecond
 
-// proposeInTurn works like propose, but waits while the log is overloaded. If it returns an
+// ProposeInTurn works like propose, but waits while the log is overloaded. If it returns an
 // error, it does not call done.
-func (n *store) proposeInTurn(ctx context.Context, cmd scheduler.Command, done func(scheduler.Result, error)) error {
-	if r := validate.Command(cmd, n.levelAndTime); r != nil {
+func (n *Store) ProposeInTurn(ctx context.Context, cmd scheduler.Command, done func(scheduler.Result, error)) error {
+	if r := validate.Command(cmd, n.LevelAndTime); r != nil {
 		done(r.Result(), nil)
 		return nil
 	}
-	b := encode(cmd)
+	b := Encode(cmd)
 	for {
-		err := n.raft.ProposeAsync(b, withSchedulerResult(done))
+		err := n.Raft.ProposeAsync(b, withSchedulerResult(done))
 		if !errors.Is(err, consensus.ErrOverloaded) {
 			return err
 		}
@@ -97,9 +97,9 @@ func (n *store) proposeInTurn(ctx context.Context, cmd scheduler.Command, done f
 	}
 }
 
-// proposeAll puts commands into the log in the given order. It calls done once, with all
+// ProposeAll puts commands into the log in the given order. It calls done once, with all
 // results or with the first error.
-func (n *store) proposeAll(ctx context.Context, cmds []scheduler.Command, done func([]scheduler.Result, error)) {
+func (n *Store) ProposeAll(ctx context.Context, cmds []scheduler.Command, done func([]scheduler.Result, error)) {
 	results := make([]scheduler.Result, len(cmds))
 	var failed atomic.Pointer[error]
 	var left atomic.Int64
@@ -118,7 +118,7 @@ func (n *store) proposeAll(ctx context.Context, cmds []scheduler.Command, done f
 		done(results, nil)
 	}
 	for i, cmd := range cmds {
-		err := n.proposeInTurn(ctx, cmd, func(r scheduler.Result, err error) {
+		err := n.ProposeInTurn(ctx, cmd, func(r scheduler.Result, err error) {
 			results[i] = r
 			finishOne(err)
 		})
@@ -129,11 +129,11 @@ func (n *store) proposeAll(ctx context.Context, cmds []scheduler.Command, done f
 	finishOne(nil)
 }
 
-// proposeWhileOverloaded proposes a command and waits for its result. It repeats the proposal
+// ProposeWhileOverloaded proposes a command and waits for its result. It repeats the proposal
 // while the log is overloaded.
-func (n *store) proposeWhileOverloaded(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
+func (n *Store) ProposeWhileOverloaded(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
 	for {
-		r, err := n.proposeWait(ctx, cmd)
+		r, err := n.ProposeWait(ctx, cmd)
 		if !errors.Is(err, consensus.ErrOverloaded) {
 			return r, err
 		}
@@ -143,9 +143,9 @@ func (n *store) proposeWhileOverloaded(ctx context.Context, cmd scheduler.Comman
 	}
 }
 
-// commit applies a command. The error is a *transfer.RefusedError if the scheduler refuses it.
-func (n *store) commit(ctx context.Context, c scheduler.Command) error {
-	r, err := n.proposeWhileOverloaded(ctx, c)
+// Commit applies a command. The error is a *transfer.RefusedError if the scheduler refuses it.
+func (n *Store) Commit(ctx context.Context, c scheduler.Command) error {
+	r, err := n.ProposeWhileOverloaded(ctx, c)
 	if err == nil && r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
 		return errs.Final(apiconv.Code(r.Code), "%s", r.Detail)
 	}

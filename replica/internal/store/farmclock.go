@@ -1,0 +1,54 @@
+package store
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"farm/internal/clock"
+	"farm/replica/logtime"
+	"farm/scheduler"
+)
+
+// Clock computes the log time and the calendar time from the clocks of this machine.
+type Clock struct {
+	mu    sync.Mutex
+	clock logtime.Clock
+	shift atomic.Int64 // nanoseconds from log time to calendar time
+}
+
+// LogTime returns the log time for a new entry. Only the leader may write it to the log.
+func (s *Clock) LogTime() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.clock.Now(logtime.Reading{Wall: clock.Now(), Elapsed: clock.Elapsed()})
+}
+
+// CalendarTime returns the calendar time. It is exact only on the leader.
+func (s *Clock) CalendarTime() int64 { return s.LogTime() + s.shift.Load() }
+
+// FollowState updates the log time and the shift from the newest state of this node.
+func (s *Clock) FollowState(state *scheduler.State) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clock.Saw(state, clock.Elapsed())
+	s.shift.Store(state.Shift)
+}
+
+// FollowLeader updates the log time from a message of the leader.
+func (s *Clock) FollowLeader(now int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clock.Told(now, clock.Elapsed())
+}
+
+// PeekCalendarTime is CalendarTime for any node. It reads a copy of the clock, because a reading makes
+// the clock trust itself, which only the clock of a leader may do.
+func (s *Clock) PeekCalendarTime() int64 {
+	s.mu.Lock()
+	c := Clock{clock: s.clock}
+	s.mu.Unlock()
+	return c.LogTime() + c.clock.Shift()
+}
+
+// Shift returns the nanoseconds from log time to calendar time.
+func (s *Clock) Shift() int64 { return s.shift.Load() }

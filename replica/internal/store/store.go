@@ -1,0 +1,102 @@
+package store
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"slices"
+	"sync/atomic"
+
+	"farm/fsm"
+	"farm/replica/consensus"
+	"farm/scheduler"
+)
+
+// Store is this node's copy of the log and the state.
+type Store struct {
+	ID       string
+	Instance string // random number of the data folder
+	Clock    Clock
+
+	// The node sets these fields while it starts, before it serves calls.
+	FSM      *fsm.Machine
+	APIAddr  string
+	Raft     *consensus.Raft
+	RaftAddr string
+
+	leading atomic.Bool
+}
+
+// MaxEntry is the largest size of a log entry in bytes. The largest command must fit: the end
+// of a task with the largest change, outcome and submissions.
+const MaxEntry = scheduler.MaxSubmitBytes + scheduler.MaxChangeBytes + scheduler.MaxOutcome + 128<<10
+
+// OpenRaft opens the log and connects it to the state. c has the settings of the node, and OpenRaft
+// adds those that follow from the store.
+func (n *Store) OpenRaft(c consensus.Config) (err error) {
+	c.ID, c.Instance, c.API = n.ID, n.Instance, n.APIAddr
+	c.FSM, c.Snapshots, c.Now = n.FSM, n.FSM.Snapshots(), n.Clock.LogTime
+	c.MaxEntryBytes, c.NewEntry, c.Results = MaxEntry, fsm.NewEntry, entryResults
+	if n.Raft, err = consensus.Start(c); err == nil {
+		n.RaftAddr, _, _ = consensus.SplitAddress(n.Raft.Address())
+	}
+	return err
+}
+
+// entryResults returns the results of the single commands in a log entry. Package consensus
+// passes them to the callers that proposed the commands.
+func entryResults(response any) []consensus.Result {
+	r, _ := response.(*fsm.Response)
+	if r == nil {
+		return nil
+	}
+	out := make([]consensus.Result, len(r.Results))
+	for i := range r.Results {
+		out[i] = &r.Results[i]
+	}
+	return out
+}
+
+// Leads reports whether this node leads.
+func (n *Store) Leads() bool { return n.leading.Load() }
+
+// SetLeading records whether this node leads. Only the dispatcher calls it, when it is ready.
+func (n *Store) SetLeading(leads bool) { n.leading.Store(leads) }
+
+// LeaderAPI returns the API address of the leader, or "" if the leader is unknown.
+func (n *Store) LeaderAPI() string {
+	_, addr, _ := n.Raft.Leader()
+	_, a, _ := consensus.SplitAddress(addr)
+	return a
+}
+
+// Cluster returns the ID of the cluster, or "" if this node does not know it yet.
+func (n *Store) Cluster() (id string) {
+	n.FSM.View(func(s *scheduler.State) { id = s.Cluster() })
+	return id
+}
+
+// NewClusterID returns a random ID for a cluster.
+func NewClusterID() string {
+	var b [8]byte
+	rand.Read(b[:])
+	return "c-" + hex.EncodeToString(b[:])
+}
+
+// Level returns the farm's feature level.
+func (n *Store) Level() (level uint64) {
+	n.FSM.View(func(s *scheduler.State) { level = s.Level })
+	return level
+}
+
+// Trust returns the Trust in the state.
+func (n *Store) Trust() *scheduler.Trust {
+	t := &scheduler.Trust{}
+	n.FSM.View(func(s *scheduler.State) { t = s.Trust() })
+	return t
+}
+
+// IsRemoved reports whether the configuration that this node knows no longer contains it.
+func (n *Store) IsRemoved() bool {
+	servers := n.Raft.Servers()
+	return len(servers) > 0 && !slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.ID == n.ID })
+}
