@@ -41,7 +41,7 @@ func (n *guard) guardAPI(l net.Listener) *gate.Gate {
 
 const (
 	refusalLogEvery = 10 * time.Second       // strangers must not fill the log
-	admitTimeout    = 800 * time.Millisecond // shorter than peerTimeout, so that nodes learn the reason
+	admitTimeout    = 800 * time.Millisecond // shorter than Timeout, so that nodes learn the reason
 	admitPause      = 10 * time.Millisecond
 )
 
@@ -59,7 +59,7 @@ func (n *guard) admit(ctx context.Context, identify func() (caller, error)) (cal
 		case !errors.Is(err, errFounding) && (current || !errors.Is(err, errUnknownKey)):
 			return who, err
 		case goal == 0 && errors.Is(err, errUnknownKey):
-			goal = n.peers.leaderApplied(ctx, n.store)
+			goal = n.peers.LeaderApplied(ctx, n.store)
 		}
 		if !background.Sleep(ctx, admitPause) {
 			if n.keys.newcomer() {

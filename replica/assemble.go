@@ -8,6 +8,7 @@ import (
 	"farm/fsm"
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 	"farm/replica/monitor"
 	"farm/scheduler"
@@ -23,7 +24,7 @@ func (n *Node) openData() (err error) {
 		return err
 	}
 	n.store = &store.Store{ID: n.folder.ID, Instance: n.folder.Instance}
-	n.peers = newPeers(n.store.Cluster, n.keys.Handshake)
+	n.peers = peers.NewPool(n.store.Cluster, n.keys.Handshake)
 	n.guard = newGuard(n.keys, n.store, n.peers, n.log)
 	if err := n.listenWeb(); err != nil { // before the state loads, which can take long
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/credential"
 	"farm/internal/gate"
+	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -19,12 +20,12 @@ import (
 type guard struct {
 	keys  *keyring
 	store *store.Store
-	peers *peers
+	peers *peers.Pool
 	log   *slog.Logger
 }
 
 // newGuard returns the guard of a node. The state of the store must be open before the first check.
-func newGuard(keys *keyring, st *store.Store, others *peers, log *slog.Logger) *guard {
+func newGuard(keys *keyring, st *store.Store, others *peers.Pool, log *slog.Logger) *guard {
 	return &guard{keys, st, others, log}
 }
 

@@ -16,6 +16,7 @@ import (
 	"farm/fsm"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -41,13 +42,13 @@ const (
 type backups struct {
 	store   *store.Store
 	folder  *dataFolder
-	peers   *peers
+	peers   *peers.Pool
 	version string
 	log     *slog.Logger
 }
 
 // newBackups returns the sender of a node's backups. version is the version of the build.
-func newBackups(st *store.Store, data *dataFolder, others *peers, version string, log *slog.Logger) *backups {
+func newBackups(st *store.Store, data *dataFolder, others *peers.Pool, version string, log *slog.Logger) *backups {
 	return &backups{st, data, others, version, log}
 }
 
@@ -83,7 +84,7 @@ func (n *backups) Backup(who caller, s api.Farm_BackupServer) error {
 func (n *backups) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, HoldTime)
 	defer cancel()
-	confirmed := func(ctx context.Context) uint64 { return n.peers.leaderApplied(ctx, n.store) }
+	confirmed := func(ctx context.Context) uint64 { return n.peers.LeaderApplied(ctx, n.store) }
 	if n.store.Level() == scheduler.FirstLevel && !n.store.Leads() {
 		confirmed = n.oldLeaderApplied
 	}
@@ -93,10 +94,10 @@ func (n *backups) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// oldLeaderApplied is leaderApplied for a leader that may run release bd744d1, which confirms its
+// oldLeaderApplied is LeaderApplied for a leader that may run release bd744d1, which confirms its
 // index only as part of a status.
 func (n *backups) oldLeaderApplied(ctx context.Context) uint64 {
-	c, err := n.peers.conn(n.store.LeaderAPI())
+	c, err := n.peers.Conn(n.store.LeaderAPI())
 	if err != nil {
 		return 0
 	}

@@ -105,7 +105,7 @@ func (n *members) readClocks(ctx context.Context) map[string]int64 {
 		wg.Go(func() {
 			_, addr, _ := consensus.SplitAddress(s.Address)
 			before := n.store.Clock.CalendarTime()
-			i, err := n.peers.ask(ctx, addr, &api.InfoRequest{LogTime: n.store.Clock.LogTime(), ClockAhead: n.clockErrors.get(s.ID)})
+			i, err := n.peers.Ask(ctx, addr, &api.InfoRequest{LogTime: n.store.Clock.LogTime(), ClockAhead: n.clockErrors.get(s.ID)})
 			if err == nil && i.Id == s.ID {
 				n.disks.set(s.ID, disk{folder: i.Data, free: i.Room, needed: i.LeastRoom})
 			} else {

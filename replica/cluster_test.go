@@ -16,6 +16,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/internal/ports/portstest"
+	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
@@ -255,14 +256,14 @@ func TestCallForAnotherCluster(t *testing.T) {
 	if status.Code(err) != codes.FailedPrecondition {
 		t.Errorf("a stream for another cluster: %v", err)
 	}
-	other := newPeers(func() string { return "c-of-others" }, (*credential.Token)(nil).Handshake)
-	defer other.close()
-	if _, err := other.info(testContext(t), n.API(), false); status.Code(err) != codes.FailedPrecondition {
+	other := peers.NewPool(func() string { return "c-of-others" }, (*credential.Token)(nil).Handshake)
+	defer other.Close()
+	if _, err := other.Info(testContext(t), n.API(), false); status.Code(err) != codes.FailedPrecondition {
 		t.Errorf("a peer of another cluster: %v", err)
 	}
-	fresh := newPeers(func() string { return "" }, (*credential.Token)(nil).Handshake)
-	defer fresh.close()
-	if i, err := fresh.info(testContext(t), n.API(), false); err != nil || i.Cluster != n.store.Cluster() || i.Instance != n.store.Instance {
+	fresh := peers.NewPool(func() string { return "" }, (*credential.Token)(nil).Handshake)
+	defer fresh.Close()
+	if i, err := fresh.Info(testContext(t), n.API(), false); err != nil || i.Cluster != n.store.Cluster() || i.Instance != n.store.Instance {
 		t.Errorf("a node without a cluster asks: %v, %v", i, err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/hosts"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
@@ -22,12 +23,12 @@ import (
 // enroll enrols this node if one of the probed nodes has refused it. It returns nil if none has.
 // Otherwise the caller must probe again, unless the error is ErrJoin. founds is true if this node
 // may found a farm.
-func (n *guard) enroll(ctx context.Context, found []probe, founds bool) error {
-	at := slices.IndexFunc(found, probe.unknownKey)
+func (n *guard) enroll(ctx context.Context, found []peers.Probe, founds bool) error {
+	at := slices.IndexFunc(found, peers.Probe.UnknownKey)
 	if at < 0 {
 		return n.checkTrusted(found, founds)
 	}
-	addr := found[at].address
+	addr := found[at].Address
 	if n.keys.token == nil {
 		return fmt.Errorf(`%w: the farm at %s is secured: start this node with --token and a token from "farm token create --node", or with the --secret of the other nodes`, errs.ErrJoin, addr)
 	}
@@ -36,7 +37,7 @@ func (n *guard) enroll(ctx context.Context, found []probe, founds bool) error {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
 	defer cancel()
 	r, err := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Enroll{Enroll: &api.Enroll{Node: n.store.ID, Instance: n.store.Instance, Key: n.keys.key[:]}}})
 	switch err = c.Explain(err); {
@@ -54,24 +55,24 @@ func (n *guard) enroll(ctx context.Context, found []probe, founds bool) error {
 
 // checkTrusted returns ErrJoin if the token fits none of the probed nodes. Nodes that found a farm
 // together wait instead, because the mistake can be on the other side.
-func (n *guard) checkTrusted(found []probe, founds bool) error {
-	at := slices.IndexFunc(found, func(p probe) bool { return credential.Untrusted(p.err) })
-	if at < 0 || founds || slices.ContainsFunc(found, func(p probe) bool { return p.err == nil && p.info.Instance != n.store.Instance }) {
+func (n *guard) checkTrusted(found []peers.Probe, founds bool) error {
+	at := slices.IndexFunc(found, func(p peers.Probe) bool { return credential.Untrusted(p.Err) })
+	if at < 0 || founds || slices.ContainsFunc(found, func(p peers.Probe) bool { return p.Err == nil && p.Info.Instance != n.store.Instance }) {
 		return nil
 	}
 	return fmt.Errorf("%w: the token is not for the farm at %s", errs.ErrJoin, found[at])
 }
 
 // fetchTrust asks a node for the keys of the farm, if it has newer ones than this node.
-func (n *guard) fetchTrust(ctx context.Context, p probe) error {
-	if n.keys.open() || p.info.TrustVersion <= n.keys.trust.Load().Version {
+func (n *guard) fetchTrust(ctx context.Context, p peers.Probe) error {
+	if n.keys.open() || p.Info.TrustVersion <= n.keys.trust.Load().Version {
 		return nil
 	}
-	c, err := n.peers.conn(p.address)
+	c, err := n.peers.Conn(p.Address)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
 	r, err := api.NewPeersClient(c).GetTrust(ctx, &api.TrustRequest{})
 	if err != nil {
@@ -102,13 +103,13 @@ func (n *guard) checkNoOtherFarm(ctx context.Context, addr string) error {
 		all := a.Fingerprints()
 		token = &credential.Token{Authority: all[len(all)-1], Secret: n.keys.secret}
 	}
-	c, err := credential.Dial(addr, token.Handshake, nameCluster(n.store.Cluster)...)
+	c, err := credential.Dial(addr, token.Handshake, peers.NameCluster(n.store.Cluster)...)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	hosts.Await(ctx, addr)
-	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
 	defer cancel()
 	_, err = api.NewPeersClient(c).Info(ctx, &api.InfoRequest{})
 	if err = c.Explain(err); status.Code(err) == codes.FailedPrecondition || credential.Untrusted(err) {

@@ -148,7 +148,7 @@ type leaderLink struct {
 }
 
 func (h *forwarder) openLink(ctx context.Context, addr string) (*leaderLink, error) {
-	conn, err := h.n.peers.conn(addr)
+	conn, err := h.n.peers.Conn(addr)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
@@ -56,7 +57,7 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	if n.cfg.BootstrapExpect == 1 && len(n.cfg.Join) == 0 {
 		return n.bootstrap([]consensus.Server{me})
 	}
-	found := n.peers.probe(ctx, n.cfg.Join)
+	found := n.peers.Probe(ctx, n.cfg.Join)
 	if err := n.guard.enroll(ctx, found, n.cfg.BootstrapExpect > 0); err != nil {
 		return false, err
 	}
@@ -64,16 +65,16 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	var silent []string
 	for _, p := range found {
 		switch {
-		case p.err != nil:
+		case p.Err != nil:
 			silent = append(silent, p.String())
-		case p.info.Id == n.store.ID && p.info.Instance == n.store.Instance:
-		case p.info.Cluster != "" || p.info.Leader != "":
+		case p.Info.Id == n.store.ID && p.Info.Instance == n.store.Instance:
+		case p.Info.Cluster != "" || p.Info.Leader != "":
 			if err := n.guard.fetchTrust(ctx, p); err != nil {
 				return false, err
 			}
-			return n.askToJoin(ctx, p.address, me)
+			return n.askToJoin(ctx, p.Address, me)
 		default:
-			servers = append(servers, consensus.Server{ID: p.info.Id, Address: consensus.JoinAddress(p.info.Raft, p.info.Api, p.info.Instance)})
+			servers = append(servers, consensus.Server{ID: p.Info.Id, Address: consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance)})
 		}
 	}
 	if n.cfg.BootstrapExpect == 0 {
@@ -111,16 +112,16 @@ func (n *members) awaitCluster(ctx context.Context) error {
 
 // checkAdvertised logs a warning if the advertised API address does not lead to this node.
 func (n *members) checkAdvertised(ctx context.Context) {
-	p := n.peers.probe(ctx, []string{n.store.APIAddr})[0]
-	if p.err != nil && background.Sleep(ctx, 2*reconnectParams.Backoff.MaxDelay) { // the error can be from before the node served
-		p = n.peers.probe(ctx, []string{n.store.APIAddr})[0]
+	p := n.peers.Probe(ctx, []string{n.store.APIAddr})[0]
+	if p.Err != nil && background.Sleep(ctx, 2*peers.ReconnectParams.Backoff.MaxDelay) { // the error can be from before the node served
+		p = n.peers.Probe(ctx, []string{n.store.APIAddr})[0]
 	}
 	switch {
 	case ctx.Err() != nil:
-	case p.err != nil:
-		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.store.APIAddr, "because", errs.Reason(p.err))
-	case p.info.Instance != n.store.Instance:
-		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.store.APIAddr, "other", p.info.Id)
+	case p.Err != nil:
+		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.store.APIAddr, "because", errs.Reason(p.Err))
+	case p.Info.Instance != n.store.Instance:
+		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.store.APIAddr, "other", p.Info.Id)
 	}
 }
 
@@ -144,11 +145,11 @@ func (n *members) bootstrap(servers []consensus.Server) (bool, error) {
 // address. If the error is ErrJoin, the cluster refuses this node. After other errors, a later
 // attempt can succeed.
 func (n *members) askToJoin(ctx context.Context, addr string, me consensus.Server) (bool, error) {
-	c, err := n.peers.conn(addr)
+	c, err := n.peers.Conn(addr)
 	if err != nil {
 		return false, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
 	defer cancel()
 	r, err := api.NewPeersClient(c).Join(ctx, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.Cluster(), Level: scheduler.NewestLevel})
 	switch {

@@ -14,6 +14,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -41,7 +42,7 @@ type members struct {
 	folder *dataFolder
 	keys   *keyring
 	guard  *guard
-	peers  *peers
+	peers  *peers.Pool
 	life   *background.Group
 	log    *slog.Logger
 
@@ -64,7 +65,7 @@ type memberConfig struct {
 
 // newMembers returns the membership of a node. checkOutdated works at once, and the other methods
 // need the log of the store.
-func newMembers(cfg memberConfig, st *store.Store, data *dataFolder, keys *keyring, g *guard, others *peers, life *background.Group, log *slog.Logger) *members {
+func newMembers(cfg memberConfig, st *store.Store, data *dataFolder, keys *keyring, g *guard, others *peers.Pool, life *background.Group, log *slog.Logger) *members {
 	return &members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, life: life, log: log}
 }
 
@@ -168,7 +169,7 @@ func (n *members) memberInfo(ctx context.Context, s consensus.Server) *api.NodeI
 // askMember is memberInfo that also asks for the hash of the state if hash is true.
 func (n *members) askMember(ctx context.Context, s consensus.Server, hash bool) *api.NodeInfo {
 	_, addr, _ := consensus.SplitAddress(s.Address)
-	i, err := n.peers.info(ctx, addr, hash)
+	i, err := n.peers.Info(ctx, addr, hash)
 	if err != nil || i.Id != s.ID {
 		return nil
 	}
@@ -180,11 +181,11 @@ func (n *members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.Joi
 	if addr == "" || addr == n.store.APIAddr {
 		return refuseMember(api.Code_UNAVAILABLE, "there is no leader")
 	}
-	c, err := n.peers.conn(addr)
+	c, err := n.peers.Conn(addr)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
 	defer cancel()
 	return api.NewPeersClient(c).Join(ctx, q)
 }
@@ -229,7 +230,7 @@ func (n *members) promoteMember(ctx context.Context, s consensus.Server, goal ui
 	if i == nil || i.Instance != instance || i.Applied < goal {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
 	defer cancel()
 	if err := n.store.Raft.Promote(ctx, s); err != nil {
 		n.log.Debug("a node that caught up does not vote yet", "id", s.ID, "error", err) // the next check tries again

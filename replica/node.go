@@ -24,6 +24,7 @@ import (
 	"farm/internal/text"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/monitor"
@@ -43,7 +44,7 @@ type Node struct {
 	folder   *dataFolder
 	keys     *keyring
 	store    *store.Store
-	peers    *peers
+	peers    *peers.Pool
 	guard    *guard
 	web      *webServer // nil without an HTTP listener
 	observer monitor.Observer
@@ -280,7 +281,7 @@ func (n *Node) close() error {
 	}
 	var err error
 	if n.store != nil {
-		if n.peers.close(); n.store.Raft != nil {
+		if n.peers.Close(); n.store.Raft != nil {
 			err = n.store.Raft.Shutdown()
 		}
 	}

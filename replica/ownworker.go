@@ -19,7 +19,7 @@ func (n *router) dialLeader(ctx context.Context) (worker.Stream, error) {
 	if addr == "" {
 		return nil, errors.New("there is no leader")
 	}
-	conn, err := n.peers.conn(addr)
+	conn, err := n.peers.Conn(addr)
 	if err != nil {
 		return nil, err
 	}

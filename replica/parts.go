@@ -93,7 +93,7 @@ func (n *router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
 	if forwarded || addr == "" || addr == n.store.APIAddr && !n.store.Leads() {
 		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.ID)
 	}
-	conn, err := n.peers.conn(addr)
+	conn, err := n.peers.Conn(addr)
 	if err != nil {
 		return nil, errs.API(api.Code_UNAVAILABLE, "%v", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"farm/fsm"
 	"farm/internal/hosts"
 	"farm/replica/consensus"
+	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
@@ -56,8 +57,8 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me *dataFolder, lost []str
 		cluster = s.Cluster()
 		keys.learn(s.Trust())
 	})
-	ask := newPeers(func() string { return cluster }, keys.Handshake)
-	defer ask.close()
+	ask := peers.NewPool(func() string { return cluster }, keys.Handshake)
+	defer ask.Close()
 	for _, s := range others {
 		if err := isGone(ctx, s, ask); err != nil {
 			return err
@@ -104,17 +105,17 @@ func allLost(others []consensus.Server, lost []string) error {
 }
 
 // isGone returns an error if a member answers, or if an unknown program listens at its address.
-func isGone(ctx context.Context, s consensus.Server, ask *peers) error {
+func isGone(ctx context.Context, s consensus.Server, ask *peers.Pool) error {
 	_, address, _ := consensus.SplitAddress(s.Address)
-	info, err := ask.info(ctx, address, false)
-	p := probe{address: address, info: info, err: err}
+	info, err := ask.Info(ctx, address, false)
+	p := peers.Probe{Address: address, Info: info, Err: err}
 	switch {
-	case err == nil && info.Id != s.ID, p.foreign():
+	case err == nil && info.Id != s.ID, p.Foreign():
 		return nil // another node uses the address now
 	case err == nil:
 		return fmt.Errorf("%w: node %s answers at %s", ErrRecover, s.ID, address)
 	}
-	dialing, cancel := context.WithTimeout(ctx, peerTimeout)
+	dialing, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
 	if c, err := hosts.Dial(dialing, address); err == nil {
 		c.Close()

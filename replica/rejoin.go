@@ -13,6 +13,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 )
 
 // rejoin waits until a restarted member hears from the leader. It stops waiting after
@@ -22,7 +23,7 @@ func (n *members) rejoin(ctx context.Context) error {
 	if err := n.checkJoin(ctx); err != nil {
 		return err
 	}
-	if n.keys.newcomer() && slices.ContainsFunc(n.peers.probe(ctx, n.memberAddresses()), func(p probe) bool { return errors.Is(p.err, credential.ErrOpenFarm) }) {
+	if n.keys.newcomer() && slices.ContainsFunc(n.peers.Probe(ctx, n.memberAddresses()), func(p peers.Probe) bool { return errors.Is(p.Err, credential.ErrOpenFarm) }) {
 		return fmt.Errorf(`%w: node %s is a member of a running open farm: start it without --secret and --token, and run "farm secure"`, errs.ErrJoin, n.store.ID)
 	}
 	patience := time.After(background.RemindAfter)
@@ -87,7 +88,7 @@ const contactEvery = time.Second
 func (n *members) stopRefused(why error) {
 	n.log.Error("this node stops", "error", why)
 	go func() { // stopFor waits for the caller's goroutine
-		limit, cancel := context.WithTimeout(context.Background(), 5*peerTimeout)
+		limit, cancel := context.WithTimeout(context.Background(), 5*peers.Timeout)
 		defer cancel()
 		_ = n.cfg.Stop(limit, why)
 	}()
@@ -135,26 +136,26 @@ func explainRunning(running consensus.Server, joining string) string {
 // findLeader asks other nodes why this one does not hear from a leader. It also exchanges
 // addresses with them, because all nodes may have moved to other machines.
 func (n *members) findLeader(ctx context.Context, me consensus.Server) error {
-	found := n.peers.probe(ctx, n.otherAddresses())
+	found := n.peers.Probe(ctx, n.otherAddresses())
 	var silent []string
 	for _, p := range found {
-		if p.unknownKey() && !n.keys.open() {
-			return fmt.Errorf("%w: the node at %s no longer accepts the key of node %s. To add this machine again, start it with an empty data folder, --join and --token", ErrRemoved, p.address, n.store.ID)
+		if p.UnknownKey() && !n.keys.open() {
+			return fmt.Errorf("%w: the node at %s no longer accepts the key of node %s. To add this machine again, start it with an empty data folder, --join and --token", ErrRemoved, p.Address, n.store.ID)
 		}
-		if p.err == nil {
-			p.err = n.guard.fetchTrust(ctx, p) // the leader may have joined while this node was away
+		if p.Err == nil {
+			p.Err = n.guard.fetchTrust(ctx, p) // the leader may have joined while this node was away
 		}
-		if p.err != nil {
+		if p.Err != nil {
 			silent = append(silent, p.String())
 			continue
 		}
-		n.store.Raft.RecordAddress(consensus.JoinAddress(p.info.Raft, p.info.Api, p.info.Instance))
+		n.store.Raft.RecordAddress(consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance))
 	}
 	leader, members := n.askLeader(ctx, found)
 	if leader == nil {
 		for _, p := range found {
-			if p.err == nil && !n.isConfigured(me) {
-				_, _ = n.askToJoin(ctx, p.address, me) // without a leader, the node only records the address
+			if p.Err == nil && !n.isConfigured(me) {
+				_, _ = n.askToJoin(ctx, p.Address, me) // without a leader, the node only records the address
 			}
 		}
 		return fmt.Errorf("%w%s", errNoLeader, noAnswer(silent))
@@ -203,19 +204,19 @@ func (n *members) otherAddresses() []string {
 }
 
 // askLeader finds the leader through the nodes that answered, and asks it for the members.
-func (n *members) askLeader(ctx context.Context, found []probe) (leader *api.NodeInfo, members []*api.NodeInfo) {
+func (n *members) askLeader(ctx context.Context, found []peers.Probe) (leader *api.NodeInfo, members []*api.NodeInfo) {
 	for _, p := range found {
-		if p.err != nil || p.info.Leader == "" || p.info.Leader == n.store.ID {
+		if p.Err != nil || p.Info.Leader == "" || p.Info.Leader == n.store.ID {
 			continue
 		}
-		leader, members = p.info, n.askMembers(ctx, p.address)
+		leader, members = p.Info, n.askMembers(ctx, p.Address)
 		if leader.Id != leader.Leader {
 			at := slices.IndexFunc(members, func(m *api.NodeInfo) bool { return m.Id == leader.Leader })
 			if at < 0 {
 				continue
 			}
 			address := members[at].Api
-			leader, _ = n.peers.info(ctx, address, false)
+			leader, _ = n.peers.Info(ctx, address, false)
 			members = n.askMembers(ctx, address)
 		}
 		if leader != nil && leader.Id == leader.Leader && len(members) > 0 {
@@ -227,11 +228,11 @@ func (n *members) askLeader(ctx context.Context, found []probe) (leader *api.Nod
 
 // askMembers asks a node for the list of members. The list contains only their addresses.
 func (n *members) askMembers(ctx context.Context, address string) []*api.NodeInfo {
-	c, err := n.peers.conn(address)
+	c, err := n.peers.Conn(address)
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
 	r, err := api.NewFarmClient(c).One(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}})
 	if err != nil {
@@ -245,13 +246,13 @@ func (n *members) askMembers(ctx context.Context, address string) []*api.NodeInf
 func (n *members) checkJoin(ctx context.Context) error {
 	members := n.memberAddresses()
 	var silent []string
-	var foreign *probe
-	for _, p := range n.peers.probe(ctx, n.cfg.Join) {
+	var foreign *peers.Probe
+	for _, p := range n.peers.Probe(ctx, n.cfg.Join) {
 		switch {
-		case p.err == nil && p.info.Id == n.store.ID && p.info.Instance == n.store.Instance:
-		case p.err == nil:
+		case p.Err == nil && p.Info.Id == n.store.ID && p.Info.Instance == n.store.Instance:
+		case p.Err == nil:
 			return nil
-		case p.foreign() && !slices.Contains(members, p.address):
+		case p.Foreign() && !slices.Contains(members, p.Address):
 			foreign = &p
 		default:
 			silent = append(silent, p.String())

@@ -18,6 +18,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/scheduler"
@@ -53,7 +54,7 @@ type router struct {
 	api.UnimplementedPartsServer
 	store  *store.Store
 	guard  *guard
-	peers  *peers
+	peers  *peers.Pool
 	values *valueKit
 	life   *background.Group
 	local  localParts
@@ -63,7 +64,7 @@ type router struct {
 }
 
 // newRouter returns the router of a node.
-func newRouter(st *store.Store, g *guard, others *peers, kit *valueKit, life *background.Group) *router {
+func newRouter(st *store.Store, g *guard, others *peers.Pool, kit *valueKit, life *background.Group) *router {
 	n := &router{store: st, guard: g, peers: others, values: kit, life: life}
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	return n
@@ -331,7 +332,7 @@ func (n *router) watchLeader(q *api.WatchRequest, g api.Farm_WatchServer) error 
 	if addr == "" || addr == n.store.APIAddr || len(md.Get(forwardedKey)) > 0 {
 		return status.Error(codes.Unavailable, "there is no leader")
 	}
-	conn, err := n.peers.conn(addr)
+	conn, err := n.peers.Conn(addr)
 	if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}

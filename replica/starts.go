@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
@@ -47,14 +48,14 @@ func (n *members) checkOutdated(ctx context.Context) error {
 		return nil
 	}
 	old, running := false, ""
-	for _, p := range n.peers.probeWith(ctx, n.cfg.Join, &api.InfoRequest{Node: n.store.ID, Instance: n.store.Instance}) {
-		if p.err != nil {
+	for _, p := range n.peers.ProbeWith(ctx, n.cfg.Join, &api.InfoRequest{Node: n.store.ID, Instance: n.store.Instance}) {
+		if p.Err != nil {
 			continue
 		}
-		if p.info.Id == n.store.ID && p.info.Instance == n.store.Instance {
-			running = p.address
+		if p.Info.Id == n.store.ID && p.Info.Instance == n.store.Instance {
+			running = p.Address
 		}
-		is := readStart(p.info.Newest)
+		is := readStart(p.Info.Newest)
 		old = old || is.Number > known || is.Number == known && is != n.folder.Starts.Recorded && is != n.folder.Starts.Pending
 	}
 	if old {
@@ -121,10 +122,10 @@ func (n *members) askToRecordStart(ctx context.Context) (done bool, err error) {
 		r, err = n.recordMemberStart(ctx, q)
 	} else if addr == "" {
 		return false, errNoLeader
-	} else if c, e := n.peers.conn(addr); e != nil {
+	} else if c, e := n.peers.Conn(addr); e != nil {
 		return false, e
 	} else {
-		ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
+		ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
 		defer cancel()
 		r, err = api.NewPeersClient(c).Join(ctx, q)
 	}

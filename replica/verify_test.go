@@ -82,7 +82,7 @@ func TestLateReportsAreCounted(t *testing.T) {
 	if info() != 0 {
 		t.Fatal("refused before anything ran")
 	}
-	conn, err := n.peers.conn(n.API())
+	conn, err := n.peers.Conn(n.API())
 	if err != nil {
 		t.Fatal(err)
 	}

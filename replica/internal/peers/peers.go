@@ -1,4 +1,4 @@
-package replica
+package peers
 
 import (
 	"context"
@@ -17,15 +17,15 @@ import (
 	"farm/replica/internal/streams"
 )
 
-// reconnectParams makes broken connections to other nodes return quickly, because a restarted
+// ReconnectParams makes broken connections to other nodes return quickly, because a restarted
 // node is back within a second.
-var reconnectParams = grpc.ConnectParams{
+var ReconnectParams = grpc.ConnectParams{
 	Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
 	MinConnectTimeout: time.Second,
 }
 
-// peers holds one connection for each address of another node.
-type peers struct {
+// Pool holds one connection for each address of another node.
+type Pool struct {
 	cluster   func() string // returns the ID of this node's cluster, or "" if it has none yet
 	handshake credential.HandshakeFunc
 
@@ -33,25 +33,25 @@ type peers struct {
 	conns map[string]*credential.Channel
 }
 
-// peerTimeout limits the wait for the answer of another node.
-const peerTimeout = time.Second
+// Timeout limits the wait for the answer of another node.
+const Timeout = time.Second
 
-// newPeers returns a pool without connections.
-func newPeers(cluster func() string, handshake credential.HandshakeFunc) *peers {
-	return &peers{cluster: cluster, handshake: handshake}
+// NewPool returns a pool without connections.
+func NewPool(cluster func() string, handshake credential.HandshakeFunc) *Pool {
+	return &Pool{cluster: cluster, handshake: handshake}
 }
 
-// conn returns the connection to an API address.
-func (p *peers) conn(addr string) (*credential.Channel, error) {
+// Conn returns the connection to an API address.
+func (p *Pool) Conn(addr string) (*credential.Channel, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c := p.conns[addr]; c != nil {
 		return c, nil
 	}
-	options := append(nameCluster(p.cluster),
+	options := append(NameCluster(p.cluster),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)),
 		grpc.WithStaticStreamWindowSize(streams.Window), grpc.WithStaticConnWindowSize(streams.ConnectionWindow),
-		grpc.WithConnectParams(reconnectParams),
+		grpc.WithConnectParams(ReconnectParams),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}))
 	c, err := credential.Dial(addr, p.handshake, options...)
 	if err == nil {
@@ -63,8 +63,8 @@ func (p *peers) conn(addr string) (*credential.Channel, error) {
 	return c, err
 }
 
-// close closes all connections.
-func (p *peers) close() {
+// Close closes all connections.
+func (p *Pool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.conns {
@@ -73,28 +73,28 @@ func (p *peers) close() {
 	p.conns = nil
 }
 
-// info asks a node to describe itself, with the hash of its state if hash is true.
-func (p *peers) info(ctx context.Context, addr string, hash bool) (*api.NodeInfo, error) {
-	return p.ask(ctx, addr, &api.InfoRequest{Hash: hash})
+// Info asks a node to describe itself, with the hash of its state if hash is true.
+func (p *Pool) Info(ctx context.Context, addr string, hash bool) (*api.NodeInfo, error) {
+	return p.Ask(ctx, addr, &api.InfoRequest{Hash: hash})
 }
 
-// ask sends a node a request for its description.
-func (p *peers) ask(ctx context.Context, addr string, q *api.InfoRequest) (*api.NodeInfo, error) {
-	c, err := p.conn(addr)
+// Ask sends a node a request for its description.
+func (p *Pool) Ask(ctx context.Context, addr string, q *api.InfoRequest) (*api.NodeInfo, error) {
+	c, err := p.Conn(addr)
 	if err != nil {
 		return nil, err
 	}
 	hosts.Await(ctx, addr) // callers conclude from silence that a node is down
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	info, err := api.NewPeersClient(c).Info(ctx, q)
 	return info, c.Explain(err)
 }
 
-// nameCluster returns connection options that add the cluster's ID to each call, as soon as the
+// NameCluster returns connection options that add the cluster's ID to each call, as soon as the
 // ID is known. They omit it in requests to join. These contain the ID as a field, and their
 // replies explain a refusal.
-func nameCluster(cluster func() string) []grpc.DialOption {
+func NameCluster(cluster func() string) []grpc.DialOption {
 	name := func(ctx context.Context, method string) context.Context {
 		if c := cluster(); c != "" && method != api.Peers_Join_FullMethodName {
 			return metadata.AppendToOutgoingContext(ctx, api.ClusterKey, c)
@@ -111,8 +111,8 @@ func nameCluster(cluster func() string) []grpc.DialOption {
 	}
 }
 
-// leaderApplied returns an index that includes all acknowledged changes, or 0 if no leader confirms one.
-func (p *peers) leaderApplied(ctx context.Context, n *store.Store) uint64 {
+// LeaderApplied returns an index that includes all acknowledged changes, or 0 if no leader confirms one.
+func (p *Pool) LeaderApplied(ctx context.Context, n *store.Store) uint64 {
 	if n.Leads() && n.Raft.ReadBarrier(ctx) == nil {
 		return n.FSM.Applied()
 	}
@@ -120,6 +120,6 @@ func (p *peers) leaderApplied(ctx context.Context, n *store.Store) uint64 {
 	if addr == "" {
 		return 0
 	}
-	info, _ := p.ask(ctx, addr, &api.InfoRequest{Barrier: true})
+	info, _ := p.Ask(ctx, addr, &api.InfoRequest{Barrier: true})
 	return info.GetApplied()
 }
