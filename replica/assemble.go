@@ -9,6 +9,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/monitor"
 	"farm/scheduler"
@@ -20,12 +21,12 @@ func (n *Node) openData() (err error) {
 		return err
 	}
 	n.log = n.cfg.Logger.With("node", n.folder.ID)
-	if n.keys, err = openKeyring(n.cfg.Data, n.folder.ID, n.cfg.Token); err != nil {
+	if n.keys, err = security.OpenKeyring(n.cfg.Data, n.folder.ID, n.cfg.Token); err != nil {
 		return err
 	}
 	n.store = &store.Store{ID: n.folder.ID, Instance: n.folder.Instance}
 	n.peers = peers.NewPool(n.store.Cluster, n.keys.Handshake)
-	n.guard = newGuard(n.keys, n.store, n.peers, n.log)
+	n.guard = security.NewGuard(n.keys, n.store, n.peers, n.log)
 	if err := n.listenWeb(); err != nil { // before the state loads, which can take long
 		return err
 	}
@@ -38,11 +39,11 @@ func (n *Node) openData() (err error) {
 		return err
 	}
 	n.store.FSM.View(n.store.Clock.FollowState)
-	n.keys.learn(n.store.Trust())
-	if n.keys.newcomer() && n.keys.founding() == nil && len(n.cfg.Join) == 0 {
+	n.keys.Learn(n.store.Trust())
+	if n.keys.Newcomer() && n.keys.Founding() == nil && len(n.cfg.Join) == 0 {
 		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, errs.ErrConfig)
 	}
-	n.life.Run(n.guard.followTrust)
+	n.life.Run(n.guard.FollowTrust)
 	n.createParts()
 	return nil
 }

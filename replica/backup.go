@@ -17,6 +17,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -53,7 +54,7 @@ func newBackups(st *store.Store, data *dataFolder, others *peers.Pool, version s
 }
 
 // Backup sends a caller a backup that contains all acknowledged changes.
-func (n *backups) Backup(who caller, s api.Farm_BackupServer) error {
+func (n *backups) Backup(who security.Caller, s api.Farm_BackupServer) error {
 	ctx := s.Context()
 	if err := n.catchUp(ctx); err != nil {
 		return err
@@ -65,11 +66,11 @@ func (n *backups) Backup(who caller, s api.Farm_BackupServer) error {
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	defer snapshot.Close()
-	if h.Secured && who == (caller{}) { // the key of the authority must not travel in plain text
-		return errNoToken
+	if h.Secured && who == (security.Caller{}) { // the key of the authority must not travel in plain text
+		return security.ErrNoToken
 	}
 	h.Version, h.Taken = n.version, n.store.Clock.PeekCalendarTime()
-	log := n.log.With("by", who.by, "to", peerOf(ctx).String(), "index", h.Index)
+	log := n.log.With("by", who.By, "to", security.PeerOf(ctx).String(), "index", h.Index)
 	log.Info("a backup begins", "bytes", h.Bytes)
 	data := io.MultiReader(bytes.NewReader(h.Encode()), snapshot)
 	if err := n.sendBackup(ctx, data, s.Send, BackupStall, n.backupRoom(h)); err != nil {

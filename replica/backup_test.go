@@ -16,6 +16,7 @@ import (
 	"farm/api"
 	"farm/fsm"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/security"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -142,7 +143,7 @@ func TestBackupsOfOneNode(t *testing.T) {
 			t.Skip("needs root")
 		}
 		noError(t, restore(dir, snapshot))
-		for _, name := range []string{"state.db", "node.json", keyFile, "LOCK"} {
+		for _, name := range []string{"state.db", "node.json", security.KeyFile, "LOCK"} {
 			var st syscall.Stat_t
 			if err := syscall.Stat(filepath.Join(dir, name), &st); err != nil || st.Uid != user || st.Mode&0o777 != 0o600 {
 				t.Errorf("%s: user %d, mode %o, %v", name, st.Uid, st.Mode, err)
@@ -155,7 +156,7 @@ func TestBackupsOfOneNode(t *testing.T) {
 		defer c.Close()
 		_, err = c.Secure(t.Context()) // other calls need no token yet
 		noError(t, err)
-		if _, _, err := fetchBackup(t, n); !errors.Is(err, errNoToken) {
+		if _, _, err := fetchBackup(t, n); !errors.Is(err, security.ErrNoToken) {
 			t.Error(err)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/security"
 	"farm/scheduler"
 )
 
@@ -66,7 +67,7 @@ func (n *service) limitStatus(c *call, v *api.Status) error {
 		return nil
 	}
 	v.Queues = slices.DeleteFunc(v.Queues, func(q *api.Queue) bool { return t.CoversQueue(q.Name).Code != scheduler.OK })
-	return n.index.Recount(n.life.Ctx, v, t, n.indexTime(), namesQueue(c.Call))
+	return n.index.Recount(n.life.Ctx, v, t, n.indexTime(), security.NamesQueue(c.Call))
 }
 
 // listVisibleTasks answers ListTasks from the index, because the position in a plain list can be the ID of

@@ -16,6 +16,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/replica/apiconv"
+	"farm/replica/internal/security"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -143,7 +144,7 @@ func TestForeignDataMakesNoDifference(t *testing.T) {
 			operations := (&api.Call{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 			for i := range operations.Len() {
 				call := &api.Call{}
-				if call.ProtoReflect().Mutable(operations.Get(i)); ruleOf(call).right == scheduler.MayRead {
+				if call.ProtoReflect().Mutable(operations.Get(i)); security.RuleOf(call).Right == scheduler.MayRead {
 					calls = append(calls, call)
 				}
 			}

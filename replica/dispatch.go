@@ -13,6 +13,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/leases"
@@ -31,7 +32,7 @@ const (
 // workers, fires schedules, and proposes a Tick when a delay of the state ends.
 type dispatcher struct {
 	store     *store.Store
-	guard     *guard
+	guard     *security.Guard
 	values    *valueKit
 	hub       *hub
 	tracer    *monitor.Tracer // can be nil
@@ -57,7 +58,7 @@ type dispatcher struct {
 }
 
 // newDispatcher returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
-func newDispatcher(st *store.Store, g *guard, kit *valueKit, h *hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *dispatcher {
+func newDispatcher(st *store.Store, g *security.Guard, kit *valueKit, h *hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *dispatcher {
 	d := &dispatcher{store: st, guard: g, values: kit, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)

@@ -11,6 +11,7 @@ import (
 
 	"farm/internal/durable"
 	"farm/replica/consensus"
+	"farm/replica/internal/security"
 	"farm/scheduler"
 )
 
@@ -110,7 +111,7 @@ func checkData(dir, id, logStore string) (secured bool, err error) {
 	} else if idErr == nil && id != "" && id != me.ID {
 		idErr = fmt.Errorf("%w: %s is the folder of node %s, not %s", ErrNodeID, dir, me.ID, id)
 	}
-	_, trust, keyErr := readKeys(dir)
+	_, trust, keyErr := security.ReadKeys(dir)
 	secured = keyErr == nil && trust.Stage != scheduler.StageOpen
 	return secured, errors.Join(idErr, keyErr, consensus.CheckLogStore(filepath.Join(dir, "raft"), logStore))
 }

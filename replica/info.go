@@ -32,7 +32,7 @@ func (n *members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 	v := &api.NodeInfo{Id: n.store.ID, Instance: n.store.Instance, Raft: n.store.RaftAddr, Api: n.store.APIAddr, Pid: int64(os.Getpid()), Role: strings.ToLower(n.store.Raft.Stats().State), Applied: n.store.FSM.Applied(),
 		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: max(n.cfg.Level, n.store.Level()), Clock: clock.Now(),
 		Goroutines: uint64(runtime.NumGoroutine())}
-	v.Key, v.TrustVersion = n.keys.key[:], n.keys.trustVersion()
+	v.Key, v.TrustVersion = n.keys.Key[:], n.keys.TrustVersion()
 	n.cfg.Describe(v)
 	d := n.folder.readDisk(n.store.FSM, n.log)
 	v.Data, v.Room, v.LeastRoom = d.folder, d.free, d.needed

@@ -58,7 +58,7 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 		return n.bootstrap([]consensus.Server{me})
 	}
 	found := n.peers.Probe(ctx, n.cfg.Join)
-	if err := n.guard.enroll(ctx, found, n.cfg.BootstrapExpect > 0); err != nil {
+	if err := n.guard.Enroll(ctx, found, n.cfg.BootstrapExpect > 0); err != nil {
 		return false, err
 	}
 	servers := []consensus.Server{me}
@@ -69,7 +69,7 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 			silent = append(silent, p.String())
 		case p.Info.Id == n.store.ID && p.Info.Instance == n.store.Instance:
 		case p.Info.Cluster != "" || p.Info.Leader != "":
-			if err := n.guard.fetchTrust(ctx, p); err != nil {
+			if err := n.guard.FetchTrust(ctx, p); err != nil {
 				return false, err
 			}
 			return n.askToJoin(ctx, p.Address, me)

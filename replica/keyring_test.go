@@ -18,6 +18,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/gate"
 	"farm/replica/consensus"
+	"farm/replica/internal/security"
 	"farm/tasks"
 )
 
@@ -54,11 +55,11 @@ func TestRemovedNodeIsRefusedDespiteTheAuthority(t *testing.T) {
 	if _, err := io.ReadAll(open); errors.Is(err, os.ErrDeadlineExceeded) || answered(asRemoved()) {
 		t.Errorf("the removed node still reaches raft: %v", err)
 	}
-	forged, err := authorityOf(known).Issue("n2", credential.NewSecret(), time.Now())
+	forged, err := security.AuthorityOf(known).Issue("n2", credential.NewSecret(), time.Now())
 	c.must(err)
 	chain, err := x509.ParseCertificates(slices.Concat(forged.Certificate...))
 	c.must(err)
-	if err := c.nodes[0].keys.checkReplicator(&gate.Peer{Chain: chain}); !errors.Is(err, errNotMember) {
+	if err := c.nodes[0].keys.CheckReplicator(&gate.Peer{Chain: chain}); !errors.Is(err, security.ErrNotMember) {
 		t.Errorf("a certificate that the removed node has signed: %v", err)
 	}
 }
@@ -99,11 +100,11 @@ func TestRecoverSecuredFarm(t *testing.T) {
 	c.start(0)
 	c.must(c.admin.Namespace("a").Set(ctx, "x", 1))
 	eventually(t, "the keys of the lost nodes are removed", func() bool {
-		_, trust, err := readKeys(c.cfg[0].Data)
+		_, trust, err := security.ReadKeys(c.cfg[0].Data)
 		return err == nil && len(trust.Members) == 1
 	})
 
-	for _, name := range []string{keyFile, trustFile} {
+	for _, name := range []string{security.KeyFile, security.TrustFile} {
 		path := filepath.Join(c.cfg[1].Data, name)
 		b, _ := os.ReadFile(path)
 		os.WriteFile(path, append([]byte{^b[0]}, b[1:]...), 0o600)

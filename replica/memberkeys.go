@@ -16,7 +16,7 @@ const enrolmentTime = 10 * time.Minute
 
 // GetTrust implements api.PeersServer.
 func (n *members) GetTrust(ctx context.Context, _ *api.TrustRequest) (*api.TrustReply, error) {
-	return n.guard.shareTrust(ctx)
+	return n.guard.ShareTrust(ctx)
 }
 
 // reconcileKeys makes the keys in the state follow the configuration of raft. Only the leader
@@ -32,7 +32,7 @@ func (n *members) reconcileKeys(ctx context.Context) {
 		switch {
 		case !n.store.Leads() || len(servers) == 0:
 			return
-		case !m.Joined && at >= 0 && (instanceOf(servers[at]) == m.Instance || m.Key == n.keys.key): // Recover changes the instance
+		case !m.Joined && at >= 0 && (instanceOf(servers[at]) == m.Instance || m.Key == n.keys.Key): // Recover changes the instance
 			c.Change = scheduler.MemberJoined
 		case m.Joined && at < 0, !m.Joined && n.store.Clock.LogTime() > m.Enrolled+int64(enrolmentTime):
 			c.Change = scheduler.MemberLeft
@@ -53,7 +53,7 @@ func instanceOf(s consensus.Server) string {
 // recordRemoval lets the scheduler check and record the request to remove a node. It comes before
 // the removal, because a leader cannot write to the log after it has removed itself.
 func (n *members) recordRemoval(ctx context.Context, node string) *api.Error {
-	who, err := n.guard.callerOf(ctx)
+	who, err := n.guard.CallerOf(ctx)
 	if err != nil {
 		return errs.API(api.Code_DENIED, "%s", errs.Reason(err))
 	}
@@ -62,7 +62,7 @@ func (n *members) recordRemoval(ctx context.Context, node string) *api.Error {
 		if m.Node != node || !m.Joined {
 			continue
 		}
-		switch r, err := n.store.ProposeWait(ctx, scheduler.WithToken(who.by, &scheduler.ChangeMember{Key: m.Key, Change: scheduler.MemberLeaving})); {
+		switch r, err := n.store.ProposeWait(ctx, scheduler.WithToken(who.By, &scheduler.ChangeMember{Key: m.Key, Change: scheduler.MemberLeaving})); {
 		case err != nil:
 			return errs.API(api.Code_UNAVAILABLE, "%v", err)
 		case r.Code == scheduler.Denied:

@@ -15,6 +15,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -40,8 +41,8 @@ type members struct {
 	cfg    memberConfig
 	store  *store.Store
 	folder *dataFolder
-	keys   *keyring
-	guard  *guard
+	keys   *security.Keyring
+	guard  *security.Guard
 	peers  *peers.Pool
 	life   *background.Group
 	log    *slog.Logger
@@ -65,7 +66,7 @@ type memberConfig struct {
 
 // newMembers returns the membership of a node. checkOutdated works at once, and the other methods
 // need the log of the store.
-func newMembers(cfg memberConfig, st *store.Store, data *dataFolder, keys *keyring, g *guard, others *peers.Pool, life *background.Group, log *slog.Logger) *members {
+func newMembers(cfg memberConfig, st *store.Store, data *dataFolder, keys *security.Keyring, g *security.Guard, others *peers.Pool, life *background.Group, log *slog.Logger) *members {
 	return &members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, life: life, log: log}
 }
 

@@ -25,6 +25,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/monitor"
@@ -42,10 +43,10 @@ type Node struct {
 	// The parts, in the order of their creation. Each knows only earlier ones. After a failed start,
 	// the later ones are nil.
 	folder   *dataFolder
-	keys     *keyring
+	keys     *security.Keyring
 	store    *store.Store
 	peers    *peers.Pool
-	guard    *guard
+	guard    *security.Guard
 	web      *webServer // nil without an HTTP listener
 	observer monitor.Observer
 	members  *members
@@ -166,8 +167,8 @@ func (n *Node) serve() {
 	n.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
 	healthpb.RegisterHealthServer(n.server, n.health)
 	reflection.Register(n.server)
-	n.refusals = n.guard.newRefusalServer()
-	port := n.guard.guardAPI(n.listener)
+	n.refusals = n.guard.NewRefusalServer()
+	port := n.guard.ProtectAPI(n.listener)
 	for server, l := range map[*grpc.Server]net.Listener{n.server: port, n.refusals: port.Refused()} {
 		n.life.Go(func() {
 			if err := server.Serve(l); err != nil && n.life.Ctx.Err() == nil {

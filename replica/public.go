@@ -2,6 +2,7 @@ package replica
 
 import (
 	"farm/replica/internal/errs"
+	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 )
@@ -26,4 +27,10 @@ var (
 	ErrConfig = errs.ErrConfig
 	// ErrJoin means that the node could not become a member of the cluster.
 	ErrJoin = errs.ErrJoin
+	// ErrOpen means that a data folder does not belong to a secured farm.
+	ErrOpen = security.ErrOpen
 )
+
+// NodeToken returns a token with the key of the node in a data folder. The token has all rights
+// while the node is a member. The node may be running.
+func NodeToken(dir string) (string, error) { return security.NodeToken(dir) }

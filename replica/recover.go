@@ -12,6 +12,7 @@ import (
 	"farm/internal/hosts"
 	"farm/replica/consensus"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/security"
 	"farm/scheduler"
 )
 
@@ -48,14 +49,14 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me *dataFolder, lost []str
 	if err := allLost(others, lost); err != nil {
 		return err
 	}
-	keys, err := openKeyring(me.dir, me.ID, nil)
+	keys, err := security.OpenKeyring(me.dir, me.ID, nil)
 	if err != nil {
 		return err
 	}
 	var cluster string
 	m.View(func(s *scheduler.State) {
 		cluster = s.Cluster()
-		keys.learn(s.Trust())
+		keys.Learn(s.Trust())
 	})
 	ask := peers.NewPool(func() string { return cluster }, keys.Handshake)
 	defer ask.Close()
@@ -76,10 +77,10 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me *dataFolder, lost []str
 
 // forgetLostTrust replaces the stored keys by those in the state. The node may have fetched newer
 // ones whose log entries are lost, and they would hide the next changes.
-func forgetLostTrust(m *fsm.Machine, keys *keyring) (err error) {
+func forgetLostTrust(m *fsm.Machine, keys *security.Keyring) (err error) {
 	m.View(func(s *scheduler.State) {
 		if t := s.Trust(); t.Stage > scheduler.StageOpen {
-			err = keys.writeTrust(t)
+			err = keys.WriteTrust(t)
 		}
 	})
 	return err

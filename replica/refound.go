@@ -14,6 +14,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -44,31 +45,31 @@ func (c *restoration) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
 		m.View(c.Inspect)
 	}
 	me := newIdentity(c.ID)
-	keys, err := openKeyring(c.Data, me.ID, c.Secret)
+	keys, err := security.OpenKeyring(c.Data, me.ID, c.Secret)
 	if err != nil {
 		return err
 	}
 	farm := &scheduler.Refounding{Cluster: store.NewClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
-		NextTime: apiconv.NextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.key}}
+		NextTime: apiconv.NextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
 	if c.Secret != nil {
 		if knowsSecret(m, c.Secret) {
 			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, errs.ErrConfig)
 		}
-		founding := keys.founding()
+		founding := keys.Founding()
 		farm.Authority, farm.Admin = &founding.Authority, founding.Admin
 	}
 	if err := m.Refound(farm, unknownAddress(me.Instance)); err != nil {
 		return err
 	}
-	m.View(func(s *scheduler.State) { keys.learn(s.Trust()) })
-	return cmp.Or(keys.settle(), writeIdentity(identityPath(c.Data), me))
+	m.View(func(s *scheduler.State) { keys.Learn(s.Trust()) })
+	return cmp.Or(keys.Settle(), writeIdentity(identityPath(c.Data), me))
 }
 
 // knowsSecret reports whether a secret has belonged to the farm of a state, or to one from which
 // that farm was restored.
 func knowsSecret(m *fsm.Machine, secret *credential.Token) (known bool) {
 	m.View(func(s *scheduler.State) {
-		a := authorityOf(s.Trust())
+		a := security.AuthorityOf(s.Trust())
 		first, _ := s.ValidToken(scheduler.TokenID(scheduler.FirstToken, secret.Secret.Fingerprint()))
 		known = first != nil || a != nil && slices.Contains(a.Fingerprints(), secret.Authority)
 	})

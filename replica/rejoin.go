@@ -23,7 +23,7 @@ func (n *members) rejoin(ctx context.Context) error {
 	if err := n.checkJoin(ctx); err != nil {
 		return err
 	}
-	if n.keys.newcomer() && slices.ContainsFunc(n.peers.Probe(ctx, n.memberAddresses()), func(p peers.Probe) bool { return errors.Is(p.Err, credential.ErrOpenFarm) }) {
+	if n.keys.Newcomer() && slices.ContainsFunc(n.peers.Probe(ctx, n.memberAddresses()), func(p peers.Probe) bool { return errors.Is(p.Err, credential.ErrOpenFarm) }) {
 		return fmt.Errorf(`%w: node %s is a member of a running open farm: start it without --secret and --token, and run "farm secure"`, errs.ErrJoin, n.store.ID)
 	}
 	patience := time.After(background.RemindAfter)
@@ -139,11 +139,11 @@ func (n *members) findLeader(ctx context.Context, me consensus.Server) error {
 	found := n.peers.Probe(ctx, n.otherAddresses())
 	var silent []string
 	for _, p := range found {
-		if p.UnknownKey() && !n.keys.open() {
+		if p.UnknownKey() && !n.keys.Open() {
 			return fmt.Errorf("%w: the node at %s no longer accepts the key of node %s. To add this machine again, start it with an empty data folder, --join and --token", ErrRemoved, p.Address, n.store.ID)
 		}
 		if p.Err == nil {
-			p.Err = n.guard.fetchTrust(ctx, p) // the leader may have joined while this node was away
+			p.Err = n.guard.FetchTrust(ctx, p) // the leader may have joined while this node was away
 		}
 		if p.Err != nil {
 			silent = append(silent, p.String())

@@ -10,6 +10,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/durable"
+	"farm/replica/internal/security"
 )
 
 // ErrNotEmpty means that Restore has changed nothing, because the folder contains data.
@@ -60,7 +61,7 @@ func fillFolder(dir string, fill func() error) error {
 
 // isRestored reports whether Restore writes data to a file of this name.
 func isRestored(name string) bool {
-	return fsm.OwnsFile(name) || slices.Contains([]string{identityPath(""), keyFile, trustFile}, name)
+	return fsm.OwnsFile(name) || slices.Contains([]string{identityPath(""), security.KeyFile, security.TrustFile}, name)
 }
 
 // checkEmpty returns ErrNotEmpty if a folder has data, unless an unfinished restore has left it.

@@ -20,7 +20,7 @@ func (n *members) justRestored() bool {
 func (n *members) startRestored(ctx context.Context) error {
 	var checks errgroup.Group
 	for _, addr := range n.cfg.Join {
-		checks.Go(func() error { return n.guard.checkNoOtherFarm(ctx, addr) })
+		checks.Go(func() error { return n.guard.CheckNoOtherFarm(ctx, addr) })
 	}
 	if err := checks.Wait(); err != nil {
 		return err

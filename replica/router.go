@@ -19,6 +19,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/scheduler"
@@ -42,7 +43,7 @@ type callServer interface {
 // localParts has the parts that do the work on this node.
 type localParts struct {
 	Calls  callServer
-	Backup func(caller, api.Farm_BackupServer) error
+	Backup func(security.Caller, api.Farm_BackupServer) error
 	Attach func(api.Workers_AttachServer) error // only the leader accepts workers
 }
 
@@ -53,7 +54,7 @@ type router struct {
 	api.UnimplementedWorkersServer
 	api.UnimplementedPartsServer
 	store  *store.Store
-	guard  *guard
+	guard  *security.Guard
 	peers  *peers.Pool
 	values *valueKit
 	life   *background.Group
@@ -64,7 +65,7 @@ type router struct {
 }
 
 // newRouter returns the router of a node.
-func newRouter(st *store.Store, g *guard, others *peers.Pool, kit *valueKit, life *background.Group) *router {
+func newRouter(st *store.Store, g *security.Guard, others *peers.Pool, kit *valueKit, life *background.Group) *router {
 	n := &router{store: st, guard: g, peers: others, values: kit, life: life}
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	return n
@@ -78,7 +79,7 @@ func (n *router) start(local localParts) {
 
 // checkUnary is the interceptor that authenticates the caller of a gRPC method, and checks its role.
 func (n *router) checkUnary(ctx context.Context, q any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	if err := cmp.Or(n.guard.checkMethod(ctx, info.FullMethod), n.guard.checkCluster(ctx)); err != nil {
+	if err := cmp.Or(n.guard.CheckMethod(ctx, info.FullMethod), n.guard.CheckCluster(ctx)); err != nil {
 		return nil, err
 	}
 	return handle(ctx, q)
@@ -86,7 +87,7 @@ func (n *router) checkUnary(ctx context.Context, q any, info *grpc.UnaryServerIn
 
 // checkStream is checkUnary for streams.
 func (n *router) checkStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	if err := cmp.Or(n.guard.checkMethod(s.Context(), info.FullMethod), n.guard.checkCluster(s.Context())); err != nil {
+	if err := cmp.Or(n.guard.CheckMethod(s.Context(), info.FullMethod), n.guard.CheckCluster(s.Context())); err != nil {
 		return err
 	}
 	return handle(srv, s)
@@ -127,14 +128,14 @@ func (n *router) receive(g api.Farm_DoServer, s *stream) {
 		if err != nil {
 			return
 		}
-		who, err := n.guard.callerOf(g.Context()) // the farm can be secured while the stream is open
+		who, err := n.guard.CallerOf(g.Context()) // the farm can be secured while the stream is open
 		if err != nil {
 			return // the client learns the reason on its next connection
 		}
 		calls := make([]*call, 0, len(m.Calls))
 		ok := s.countCalls(len(m.Calls))
 		for i, x := range m.Calls {
-			x.By = who.onBehalf(x.Forwarded, x.By)
+			x.By = who.OnBehalf(x.Forwarded, x.By)
 			c := &call{Call: x, stream: s, reply: reply}
 			if i >= ok {
 				c.fail(api.Code_LIMIT, "%d calls of this stream are not answered yet, which is the limit", MaxCallsPerStream)
@@ -150,11 +151,11 @@ func (n *router) receive(g api.Farm_DoServer, s *stream) {
 
 // One implements api.FarmServer. It answers a single call.
 func (n *router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
-	who, err := n.guard.callerOf(ctx)
+	who, err := n.guard.CallerOf(ctx)
 	if err != nil {
 		return nil, err
 	}
-	x.By = who.onBehalf(x.Forwarded, x.By)
+	x.By = who.OnBehalf(x.Forwarded, x.By)
 	s := newStream()
 	defer n.local.Calls.StreamEnded(s)
 	defer s.close()
@@ -203,7 +204,7 @@ func (n *router) authorize(calls []*call, leads bool) []*call {
 	n.store.FSM.View(func(s *scheduler.State) {
 		for i, c := range calls {
 			if leads || c.Stale {
-				c.limited, refusals[i] = checkCall(s, c.Call)
+				c.limited, refusals[i] = security.CheckCall(s, c.Call)
 			}
 		}
 		checked = true
@@ -292,7 +293,7 @@ func (n *router) retry(c *call, err error) {
 
 // Backup implements api.FarmServer. Any node that reaches the leader can send a backup.
 func (n *router) Backup(_ *api.BackupRequest, g api.Farm_BackupServer) error {
-	who, err := n.guard.callerOf(g.Context())
+	who, err := n.guard.CallerOf(g.Context())
 	if err != nil {
 		return err
 	}
@@ -311,11 +312,11 @@ func (n *router) Attach(g api.Workers_AttachServer) error {
 
 // Watch implements api.FarmServer.
 func (n *router) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
-	who, err := n.guard.callerOf(g.Context())
+	who, err := n.guard.CallerOf(g.Context())
 	if err != nil {
 		return err
 	}
-	q.By = who.onBehalf(q.By != "", q.By)
+	q.By = who.OnBehalf(q.By != "", q.By)
 	if !n.store.Leads() {
 		return n.watchLeader(q, g)
 	}

@@ -26,12 +26,12 @@ const securedEvery = 10 * time.Millisecond
 // awaitSecured waits until a node that has a token knows the keys of its farm.
 func (n *members) awaitSecured(ctx context.Context) error {
 	waiting := background.NewReminder(n.log, "the farm is not secured yet: all nodes must run with the same --secret")
-	for n.keys.awaitsTrust() {
-		if max(n.cfg.Level, n.store.Level()) < scheduler.Security && n.keys.newcomer() {
+	for n.keys.AwaitsTrust() {
+		if max(n.cfg.Level, n.store.Level()) < scheduler.Security && n.keys.Newcomer() {
 			return fmt.Errorf("%w: a secured farm needs feature level %d: start this node without --hold-level", errs.ErrConfig, scheduler.Security)
 		}
 		err := errNoLeader
-		if c := n.keys.founding(); n.store.Leads() && c != nil { // the nodes have started with the same secret
+		if c := n.keys.Founding(); n.store.Leads() && c != nil { // the nodes have started with the same secret
 			err = n.LeaveOpenStage(ctx, c)
 		} else if n.store.LeaderAPI() != "" {
 			err = errors.New("the leader waits for another node")
@@ -59,7 +59,7 @@ func (n *members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error
 	for _, s := range n.store.Raft.Servers() {
 		i := n.describeMember(ctx, s)
 		switch {
-		case i == nil && n.keys.newcomer():
+		case i == nil && n.keys.Newcomer():
 			return errs.Conflict("node %s does not answer: start it, or start the others without --secret and remove it", s.ID)
 		case i == nil:
 			return errs.Conflict("node %s does not answer: start it or remove it first", s.ID)
@@ -105,7 +105,7 @@ func (n *members) AwaitSpread(ctx context.Context, all bool) (late string) {
 
 // warnIfOpen tells the operator if the node accepts callers without a token.
 func (n *members) warnIfOpen() {
-	if n.keys.stage() < scheduler.StageSecured {
+	if n.keys.Stage() < scheduler.StageSecured {
 		n.log.Warn(`this farm is open: everybody who reaches this node can run code on it; "farm secure" closes it`, "api", n.store.APIAddr, "raft", n.store.RaftAddr)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"farm/internal/credential"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/security"
 	"farm/scheduler"
 )
 
@@ -37,7 +38,7 @@ func (n *service) offerTokens(c *call) error {
 		if err != nil {
 			return err
 		}
-		if err := n.store.Commit(n.life.Ctx, &scheduler.Secure{Stage: scheduler.StageTokens, Authority: storedAuthority(authority), Admin: admin}); err != nil {
+		if err := n.store.Commit(n.life.Ctx, &scheduler.Secure{Stage: scheduler.StageTokens, Authority: security.StoredAuthority(authority), Admin: admin}); err != nil {
 			return err
 		}
 	}
@@ -58,9 +59,9 @@ func (n *service) rotateAuthority(c *call) error {
 	if c.GetRotateAuthority().GetGeneration() != t.Generation {
 		return nil // the call is a repeated one
 	}
-	next, err := credential.NewAuthority(credential.NewSecret(), authorityOf(t))
+	next, err := credential.NewAuthority(credential.NewSecret(), security.AuthorityOf(t))
 	if err != nil {
 		return err
 	}
-	return n.store.Commit(n.life.Ctx, c.request(&scheduler.Rotate{Generation: t.Generation + 1, Authority: storedAuthority(next)}))
+	return n.store.Commit(n.life.Ctx, c.request(&scheduler.Rotate{Generation: t.Generation + 1, Authority: security.StoredAuthority(next)}))
 }

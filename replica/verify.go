@@ -11,6 +11,7 @@ import (
 
 	"farm/fsm"
 	"farm/replica/consensus"
+	"farm/replica/internal/security"
 	"farm/scheduler"
 )
 
@@ -37,7 +38,7 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	if _, _, err := readKeys(dir); err != nil {
+	if _, _, err := security.ReadKeys(dir); err != nil {
 		return nil, err
 	}
 	quiet := slog.New(slog.DiscardHandler)

@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/security"
 	"farm/scheduler"
 )
 
@@ -14,7 +15,7 @@ func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	var w *watcher
 	var err error
 	n.store.FSM.View(func(s *scheduler.State) {
-		if err = checkWatch(s, q.By, q.Id); err != nil {
+		if err = security.CheckWatch(s, q.By, q.Id); err != nil {
 			return
 		}
 		var state scheduler.TaskState

@@ -15,6 +15,7 @@ import (
 	"farm/internal/gate"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/security"
 )
 
 // Limits of the HTTP listener. gate.MaxWebConnections limits its connections.
@@ -30,7 +31,7 @@ const (
 
 // webServer is the HTTP listener of a node. It starts before the node loads its state.
 type webServer struct {
-	guard  *guard
+	guard  *security.Guard
 	ready  func() bool
 	server *http.Server
 	routes atomic.Pointer[webRoutes] // nil until the state and the log are open
@@ -39,7 +40,7 @@ type webServer struct {
 type webRoutes struct{ metrics, pages http.Handler }
 
 // serveWeb serves probes on a listener. ready reports whether the node can answer calls without delay.
-func serveWeb(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), g *guard, ready func() bool, life *background.Group, log *slog.Logger) *webServer {
+func serveWeb(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), g *security.Guard, ready func() bool, life *background.Group, log *slog.Logger) *webServer {
 	n := &webServer{guard: g, ready: ready}
 	n.server = &http.Server{
 		Handler:        http.MaxBytesHandler(n, MaxHTTPBody),
@@ -70,7 +71,7 @@ func (n *webServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			routes.metrics.ServeHTTP(w, r)
 		}
 	default:
-		if err := n.guard.checkPages(r); err != nil {
+		if err := n.guard.CheckPages(r); err != nil {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
@@ -80,7 +81,7 @@ func (n *webServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // permitMetrics reports whether a request may read the metrics. Otherwise it answers the request.
 func (n *webServer) permitMetrics(w http.ResponseWriter, r *http.Request) bool {
-	err := n.guard.checkBearer(r)
+	err := n.guard.CheckBearer(r)
 	switch status.Code(err) {
 	case codes.OK:
 	case codes.Unauthenticated:

@@ -20,6 +20,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/leases"
@@ -38,7 +39,7 @@ func (d *dispatcher) Attach(g api.Workers_AttachServer) error {
 	if err != nil {
 		return err
 	}
-	token, err := d.guard.workerToken(ctx)
+	token, err := d.guard.WorkerToken(ctx)
 	if err != nil {
 		return err
 	}
@@ -94,7 +95,7 @@ func receiveHello(ctx context.Context, g api.Workers_AttachServer) (*api.Hello, 
 // incarnation of the worker, admitWorker first reports that incarnation as lost.
 func (d *dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
 	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}
-	if denied := d.guard.checkWorker(token, up); denied != nil { // it must not end the session of another worker
+	if denied := d.guard.CheckWorker(token, up); denied != nil { // it must not end the session of another worker
 		return denied
 	}
 	if c := d.endPreviousSession(h); c != nil {
@@ -107,7 +108,7 @@ func (d *dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 	case err != nil:
 		return status.Error(codes.Unavailable, err.Error())
 	case r.Code == scheduler.Denied:
-		return deniedError(r)
+		return security.DeniedError(r)
 	case r.Code == scheduler.Stale:
 		return status.Error(codes.Aborted, r.Detail)
 	case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:

@@ -1,4 +1,4 @@
-package replica
+package security
 
 import (
 	"crypto/x509"
@@ -14,7 +14,7 @@ import (
 )
 
 func TestCertificateIsRenewed(t *testing.T) {
-	k, err := openKeyring(t.TempDir(), "n1", new(credential.NewFounder()))
+	k, err := OpenKeyring(t.TempDir(), "n1", new(credential.NewFounder()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestCertificateIsRenewed(t *testing.T) {
 
 func TestWebCertificateFollowsItsFiles(t *testing.T) {
 	dir := t.TempDir()
-	k, err := openKeyring(dir, "n1", nil)
+	k, err := OpenKeyring(dir, "n1", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package replica
+package security
 
 import (
 	"context"
@@ -20,10 +20,10 @@ import (
 // A node joins a secured farm in three steps. With its token, it enrols its own key. With that key,
 // it fetches the keys of the others. Then it joins like any node.
 
-// enroll enrols this node if one of the probed nodes has refused it. It returns nil if none has.
+// Enroll enrols this node if one of the probed nodes has refused it. It returns nil if none has.
 // Otherwise the caller must probe again, unless the error is ErrJoin. founds is true if this node
 // may found a farm.
-func (n *guard) enroll(ctx context.Context, found []peers.Probe, founds bool) error {
+func (n *Guard) Enroll(ctx context.Context, found []peers.Probe, founds bool) error {
 	at := slices.IndexFunc(found, peers.Probe.UnknownKey)
 	if at < 0 {
 		return n.checkTrusted(found, founds)
@@ -39,7 +39,7 @@ func (n *guard) enroll(ctx context.Context, found []peers.Probe, founds bool) er
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
 	defer cancel()
-	r, err := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Enroll{Enroll: &api.Enroll{Node: n.store.ID, Instance: n.store.Instance, Key: n.keys.key[:]}}})
+	r, err := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Enroll{Enroll: &api.Enroll{Node: n.store.ID, Instance: n.store.Instance, Key: n.keys.Key[:]}}})
 	switch err = c.Explain(err); {
 	case status.Code(err) == codes.Unauthenticated, credential.Untrusted(err):
 		return fmt.Errorf("%w: %s: %s", errs.ErrJoin, addr, errs.Reason(err))
@@ -55,7 +55,7 @@ func (n *guard) enroll(ctx context.Context, found []peers.Probe, founds bool) er
 
 // checkTrusted returns ErrJoin if the token fits none of the probed nodes. Nodes that found a farm
 // together wait instead, because the mistake can be on the other side.
-func (n *guard) checkTrusted(found []peers.Probe, founds bool) error {
+func (n *Guard) checkTrusted(found []peers.Probe, founds bool) error {
 	at := slices.IndexFunc(found, func(p peers.Probe) bool { return credential.Untrusted(p.Err) })
 	if at < 0 || founds || slices.ContainsFunc(found, func(p peers.Probe) bool { return p.Err == nil && p.Info.Instance != n.store.Instance }) {
 		return nil
@@ -63,9 +63,9 @@ func (n *guard) checkTrusted(found []peers.Probe, founds bool) error {
 	return fmt.Errorf("%w: the token is not for the farm at %s", errs.ErrJoin, found[at])
 }
 
-// fetchTrust asks a node for the keys of the farm, if it has newer ones than this node.
-func (n *guard) fetchTrust(ctx context.Context, p peers.Probe) error {
-	if n.keys.open() || p.Info.TrustVersion <= n.keys.trust.Load().Version {
+// FetchTrust asks a node for the keys of the farm, if it has newer ones than this node.
+func (n *Guard) FetchTrust(ctx context.Context, p peers.Probe) error {
+	if n.keys.Open() || p.Info.TrustVersion <= n.keys.trust.Load().Version {
 		return nil
 	}
 	c, err := n.peers.Conn(p.Address)
@@ -80,26 +80,26 @@ func (n *guard) fetchTrust(ctx context.Context, p peers.Probe) error {
 	}
 	t, err := scheduler.DecodeTrust(r.Record)
 	if err == nil {
-		n.keys.learn(t)
+		n.keys.Learn(t)
 	}
 	return err
 }
 
-// shareTrust returns the keys of the farm if the caller is a member.
-func (n *guard) shareTrust(ctx context.Context) (*api.TrustReply, error) {
-	t, chain := n.keys.trust.Load(), peerOf(ctx).Chain
-	if len(chain) == 0 || t.Member(credential.KeyOf(chain[0])) == nil { // the Trust can be newer than at checkMethod
-		return nil, status.Error(codes.PermissionDenied, errNotMember.Error())
+// ShareTrust returns the keys of the farm if the caller is a member.
+func (n *Guard) ShareTrust(ctx context.Context) (*api.TrustReply, error) {
+	t, chain := n.keys.trust.Load(), PeerOf(ctx).Chain
+	if len(chain) == 0 || t.Member(credential.KeyOf(chain[0])) == nil { // the Trust can be newer than at CheckMethod
+		return nil, status.Error(codes.PermissionDenied, ErrNotMember.Error())
 	}
 	return &api.TrustReply{Record: t.Encode()}, nil
 }
 
-// checkNoOtherFarm returns ErrJoin if a node of another farm answers at addr, because both farms would
+// CheckNoOtherFarm returns ErrJoin if a node of another farm answers at addr, because both farms would
 // run the same tasks. It connects like a client: the other farm can have the same authority, and
 // the handshake of nodes would end before its answer.
-func (n *guard) checkNoOtherFarm(ctx context.Context, addr string) error {
+func (n *Guard) CheckNoOtherFarm(ctx context.Context, addr string) error {
 	token := n.keys.token
-	if a := authorityOf(n.store.Trust()); a != nil {
+	if a := AuthorityOf(n.store.Trust()); a != nil {
 		all := a.Fingerprints()
 		token = &credential.Token{Authority: all[len(all)-1], Secret: n.keys.secret}
 	}

@@ -1,4 +1,4 @@
-package replica
+package security
 
 import (
 	"errors"
@@ -22,20 +22,20 @@ func isPrivate(r *http.Request) bool {
 	return r.TLS != nil || err == nil && from.Addr().IsLoopback()
 }
 
-// checkPages returns an error unless a request may reach pages, which get tokens in forms and cookies.
-func (n *guard) checkPages(r *http.Request) error {
-	if !n.keys.open() && !isPrivate(r) {
+// CheckPages returns an error unless a request may reach pages, which get tokens in forms and cookies.
+func (n *Guard) CheckPages(r *http.Request) error {
+	if !n.keys.Open() && !isPrivate(r) {
 		return errors.New(needsTLS)
 	}
 	return nil
 }
 
-// checkBearer returns an error unless the sender of a request may read the whole farm.
-func (n *guard) checkBearer(r *http.Request) error {
+// CheckBearer returns an error unless the sender of a request may read the whole farm.
+func (n *Guard) CheckBearer(r *http.Request) error {
 	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	_, anonymous := n.identify(&gate.Peer{})
 	switch {
-	case n.keys.open(), scheme == "" && anonymous == nil:
+	case n.keys.Open(), scheme == "" && anonymous == nil:
 		return nil
 	case !isPrivate(r):
 		return status.Error(codes.PermissionDenied, needsTLS)
@@ -47,14 +47,14 @@ func (n *guard) checkBearer(r *http.Request) error {
 		return status.Error(codes.Unauthenticated, err.Error())
 	}
 	key := token.Secret.Fingerprint()
-	who, err := n.admit(r.Context(), func() (caller, error) { return n.identifyKey(key) })
+	who, err := n.admit(r.Context(), func() (Caller, error) { return n.identifyKey(key) })
 	if err != nil || who.node {
 		return err
 	}
 	err = errUndecided // stays if the node is stopping
 	n.store.FSM.View(func(s *scheduler.State) {
-		limited, result := rule{right: scheduler.MayRead}.check(s, who.by)
-		if err = deniedError(result); limited != nil {
+		limited, result := rule{Right: scheduler.MayRead}.check(s, who.By)
+		if err = DeniedError(result); limited != nil {
 			err = status.Error(codes.PermissionDenied, "metrics describe the whole farm, so they need a token without patterns")
 		}
 	})

@@ -1,4 +1,4 @@
-package replica
+package security
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 	"farm/scheduler"
 )
 
-// keyring has the key and the certificate of this node, and recognises the other nodes.
+// Keyring has the key and the certificate of this node, and recognises the other nodes.
 //
 // Nodes recognise each other by the keys in scheduler.Trust, and not by certificates. So a removed
 // node gains nothing from its copy of the authority, and dates never lock a member out. Only a node
@@ -26,10 +26,10 @@ import (
 //
 // The keyring can have a newer Trust than the state, because a new or returning node must recognise
 // the leader before it receives the log.
-type keyring struct {
+type Keyring struct {
 	dir, node string
 	secret    credential.Secret
-	key       credential.Fingerprint
+	Key       credential.Fingerprint
 	token     *credential.Token     // Config.Token, or nil
 	founder   *credential.Authority // authority of a token that can found a farm, or nil
 
@@ -45,17 +45,17 @@ type keyring struct {
 	generation uint64 // of the authority that signed cert
 }
 
-// openKeyring reads the keys in a data folder, and creates the node's own key if it has none.
-func openKeyring(dir, node string, token *credential.Token) (*keyring, error) {
-	secret, trust, err := readKeys(dir)
+// OpenKeyring reads the keys in a data folder, and creates the node's own key if it has none.
+func OpenKeyring(dir, node string, token *credential.Token) (*Keyring, error) {
+	secret, trust, err := ReadKeys(dir)
 	if err == nil && secret == nil {
 		secret = new(credential.NewSecret())
-		err = writeChecked(dir, keyFile, secret[:])
+		err = writeChecked(dir, KeyFile, secret[:])
 	}
 	if err != nil {
 		return nil, err
 	}
-	k := &keyring{dir: dir, node: node, secret: *secret, key: secret.Fingerprint(), token: token, changed: make(chan struct{}, 1)}
+	k := &Keyring{dir: dir, node: node, secret: *secret, Key: secret.Fingerprint(), token: token, changed: make(chan struct{}, 1)}
 	k.trust.Store(trust)
 	k.settled.Store(trust.Version)
 	if token != nil && token.Founds() {
@@ -64,46 +64,46 @@ func openKeyring(dir, node string, token *credential.Token) (*keyring, error) {
 	return k, err
 }
 
-// storedAuthority returns an authority in the form for the state.
-func storedAuthority(a *credential.Authority) scheduler.Authority {
+// StoredAuthority returns an authority in the form for the state.
+func StoredAuthority(a *credential.Authority) scheduler.Authority {
 	return scheduler.Authority{Certificate: a.Chain[0], PrivateKey: a.PrivateKey}
 }
 
-// authorityOf returns the authority of a farm, or nil if it has none.
-func authorityOf(t *scheduler.Trust) *credential.Authority {
+// AuthorityOf returns the authority of a farm, or nil if it has none.
+func AuthorityOf(t *scheduler.Trust) *credential.Authority {
 	if t.Generation == 0 {
 		return nil
 	}
 	return &credential.Authority{Chain: t.Chain, PrivateKey: t.PrivateKey}
 }
 
-// stage returns the stage of the newest Trust that the node knows.
-func (k *keyring) stage() scheduler.Stage { return k.trust.Load().Stage }
+// Stage returns the stage of the newest Trust that the node knows.
+func (k *Keyring) Stage() scheduler.Stage { return k.trust.Load().Stage }
 
-// open reports whether the node has nothing by which it could recognise others.
-func (k *keyring) open() bool { return k.token == nil && k.stage() == scheduler.StageOpen }
+// Open reports whether the node has nothing by which it could recognise others.
+func (k *Keyring) Open() bool { return k.token == nil && k.Stage() == scheduler.StageOpen }
 
-// newcomer reports whether the node has a token, but does not know the keys of the farm yet.
-func (k *keyring) newcomer() bool { return k.token != nil && k.stage() == scheduler.StageOpen }
+// Newcomer reports whether the node has a token, but does not know the keys of the farm yet.
+func (k *Keyring) Newcomer() bool { return k.token != nil && k.Stage() == scheduler.StageOpen }
 
-// awaitsTrust reports whether the node has a token, but no Trust on its disk.
-func (k *keyring) awaitsTrust() bool { return k.token != nil && k.settled.Load() == 0 }
+// AwaitsTrust reports whether the node has a token, but no Trust on its disk.
+func (k *Keyring) AwaitsTrust() bool { return k.token != nil && k.settled.Load() == 0 }
 
-// trustVersion returns the version of the Trust that the node uses for all connections.
-func (k *keyring) trustVersion() uint64 { return k.settled.Load() }
+// TrustVersion returns the version of the Trust that the node uses for all connections.
+func (k *Keyring) TrustVersion() uint64 { return k.settled.Load() }
 
-// founding returns the command that secures a new farm with the node's secret, or nil if the node
+// Founding returns the command that secures a new farm with the node's secret, or nil if the node
 // has no such secret.
-func (k *keyring) founding() *scheduler.Secure {
+func (k *Keyring) Founding() *scheduler.Secure {
 	if k.founder == nil {
 		return nil
 	}
-	return &scheduler.Secure{Stage: scheduler.StageSecured, Authority: storedAuthority(k.founder), Admin: k.token.Secret.Fingerprint()}
+	return &scheduler.Secure{Stage: scheduler.StageSecured, Authority: StoredAuthority(k.founder), Admin: k.token.Secret.Fingerprint()}
 }
 
 // Applied follows a log entry that the node has applied. It does not block.
-func (k *keyring) Applied(a fsm.Applied) {
-	k.learn(a.State.Trust())
+func (k *Keyring) Applied(a fsm.Applied) {
+	k.Learn(a.State.Trust())
 	for _, c := range a.Commands {
 		if _, revoked := scheduler.WithoutToken(c).(*scheduler.RemoveToken); revoked {
 			background.Signal(k.changed)
@@ -111,8 +111,8 @@ func (k *keyring) Applied(a fsm.Applied) {
 	}
 }
 
-// learn adopts a Trust if it is newer than the known one. It does not block.
-func (k *keyring) learn(t *scheduler.Trust) {
+// Learn adopts a Trust if it is newer than the known one. It does not block.
+func (k *Keyring) Learn(t *scheduler.Trust) {
 	for old := k.trust.Load(); t.Version > old.Version; old = k.trust.Load() {
 		if k.trust.CompareAndSwap(old, t) {
 			background.Signal(k.changed)
@@ -120,35 +120,35 @@ func (k *keyring) learn(t *scheduler.Trust) {
 	}
 }
 
-// settle closes invalid connections and writes a new Trust to disk. Only one goroutine may call it.
-func (k *keyring) settle() error {
+// Settle closes invalid connections and writes a new Trust to disk. Only one goroutine may call it.
+func (k *Keyring) Settle() error {
 	t := k.trust.Load()
 	k.conns.Recheck()
 	if t.Version == k.settled.Load() {
 		return nil
 	}
-	if err := k.writeTrust(t); err != nil {
+	if err := k.WriteTrust(t); err != nil {
 		return err
 	}
 	k.settled.Store(t.Version)
 	return nil
 }
 
-// writeTrust replaces the Trust on disk.
-func (k *keyring) writeTrust(t *scheduler.Trust) error {
-	return writeChecked(k.dir, trustFile, t.Encode())
+// WriteTrust replaces the Trust on disk.
+func (k *Keyring) WriteTrust(t *scheduler.Trust) error {
+	return writeChecked(k.dir, TrustFile, t.Encode())
 }
 
 // certificate returns the certificate of this node. It issues a new one if the authority has
 // changed, or if the clock has moved by credential.RenewAfter in either direction.
-func (k *keyring) certificate(now time.Time) (*tls.Certificate, error) {
+func (k *Keyring) certificate(now time.Time) (*tls.Certificate, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	t := k.trust.Load()
 	if k.cert != nil && k.generation == t.Generation && now.Sub(k.issued).Abs() < credential.RenewAfter {
 		return k.cert, nil
 	}
-	authority := authorityOf(t)
+	authority := AuthorityOf(t)
 	if authority == nil {
 		authority = k.founder
 	}
@@ -160,12 +160,12 @@ func (k *keyring) certificate(now time.Time) (*tls.Certificate, error) {
 }
 
 var (
-	errNotMember = errors.New("the other node is not a member of this farm, as far as this node knows")
+	ErrNotMember = errors.New("the other node is not a member of this farm, as far as this node knows")
 	errNotJoined = errors.New("this node has not joined its farm yet")
 )
 
 // verifyNode checks that certificates belong to a node of this farm.
-func (k *keyring) verifyNode(chain []*x509.Certificate) error {
+func (k *Keyring) verifyNode(chain []*x509.Certificate) error {
 	t := k.trust.Load()
 	switch {
 	case len(chain) == 0:
@@ -175,18 +175,18 @@ func (k *keyring) verifyNode(chain []*x509.Certificate) error {
 	case t.Stage == scheduler.StageOpen && k.token != nil:
 		return credential.VerifyFarm(chain, k.token.Authority)
 	case t.Generation > 0:
-		authorities := authorityOf(t).Fingerprints()
+		authorities := AuthorityOf(t).Fingerprints()
 		if err := credential.VerifyFarm(chain, authorities[len(authorities)-1]); err != nil {
 			return err // a more helpful reason
 		}
 	}
-	return errNotMember
+	return ErrNotMember
 }
 
 // Handshake secures a new connection to another node. It implements consensus.Guard.
-func (k *keyring) Handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
-	if k.open() {
-		return k.conns.Add(raw, k.open), nil
+func (k *Keyring) Handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
+	if k.Open() {
+		return k.conns.Add(raw, k.Open), nil
 	}
 	own, err := k.certificate(time.Unix(0, clock.Now()))
 	if err != nil {
@@ -204,11 +204,11 @@ func (k *keyring) Handshake(ctx context.Context, raw net.Conn) (net.Conn, error)
 }
 
 // serverTLS returns the settings for both ports of the node.
-func (k *keyring) serverTLS() *tls.Config {
+func (k *Keyring) serverTLS() *tls.Config {
 	c := credential.TLSConfig()
 	c.ClientAuth = tls.RequireAnyClientCert // the gate asks the node about the key
 	c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		if k.newcomer() && k.founder == nil {
+		if k.Newcomer() && k.founder == nil {
 			return nil, errNotJoined // its certificate would look like one of an open farm
 		}
 		return k.certificate(time.Unix(0, clock.Now()))
@@ -216,20 +216,20 @@ func (k *keyring) serverTLS() *tls.Config {
 	return c
 }
 
-// checkReplicator checks that a peer may use the raft port.
-func (k *keyring) checkReplicator(p *gate.Peer) error {
-	if k.open() || p.Chain == nil && k.stage() == scheduler.StageNodes { // the peer may not know of that stage yet
+// CheckReplicator checks that a peer may use the raft port.
+func (k *Keyring) CheckReplicator(p *gate.Peer) error {
+	if k.Open() || p.Chain == nil && k.Stage() == scheduler.StageNodes { // the peer may not know of that stage yet
 		return nil
 	}
 	return k.verifyNode(p.Chain)
 }
 
 // Protect puts a gate before the raft port. It implements consensus.Guard.
-func (k *keyring) Protect(l net.Listener) net.Listener {
+func (k *Keyring) Protect(l net.Listener) net.Listener {
 	return gate.New(l, gate.Settings{
 		TLS:      k.serverTLS(),
-		Admit:    func(_ context.Context, p *gate.Peer) error { return k.checkReplicator(p) },
-		Valid:    func(p *gate.Peer) bool { return k.checkReplicator(p) == nil },
+		Admit:    func(_ context.Context, p *gate.Peer) error { return k.CheckReplicator(p) },
+		Valid:    func(p *gate.Peer) bool { return k.CheckReplicator(p) == nil },
 		Admitted: &k.conns,
 	})
 }
@@ -238,14 +238,14 @@ func (k *keyring) Protect(l net.Listener) net.Listener {
 // changes that arrived in a snapshot. Other changes cause a check at once.
 const recheckEvery = time.Second
 
-// followTrust keeps the keyring and the connections in line with the state until ctx ends.
-func (n *guard) followTrust(ctx context.Context) {
+// FollowTrust keeps the keyring and the connections in line with the state until ctx ends.
+func (n *Guard) FollowTrust(ctx context.Context) {
 	failing := background.NewReminder(n.log, "cannot store the keys of the farm")
 	tick := time.NewTicker(recheckEvery)
 	defer tick.Stop()
 	for {
-		n.keys.learn(n.store.Trust())
-		if err := n.keys.settle(); err != nil {
+		n.keys.Learn(n.store.Trust())
+		if err := n.keys.Settle(); err != nil {
 			failing.Say(err)
 		}
 		select {

@@ -1,4 +1,4 @@
-package replica
+package security
 
 import (
 	"context"
@@ -17,8 +17,8 @@ import (
 // nodes refuse calls for other clusters. Otherwise a worker could run tasks of another farm,
 // and a client could change namespaces of another farm.
 
-// checkCluster returns an error if a call is for another cluster than this node's.
-func (n *guard) checkCluster(ctx context.Context) error {
+// CheckCluster returns an error if a call is for another cluster than this node's.
+func (n *Guard) CheckCluster(ctx context.Context) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	mine := n.store.Cluster()
 	for _, c := range md.Get(api.ClusterKey) {

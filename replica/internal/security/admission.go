@@ -1,4 +1,4 @@
-package replica
+package security
 
 import (
 	"context"
@@ -19,8 +19,8 @@ import (
 	"farm/replica/internal/errs"
 )
 
-// guardAPI returns a gate for the API port.
-func (n *guard) guardAPI(l net.Listener) *gate.Gate {
+// ProtectAPI returns a gate for the API port.
+func (n *Guard) ProtectAPI(l net.Listener) *gate.Gate {
 	var logged atomic.Int64 // clock.Elapsed at which the next refusal may be logged
 	return gate.New(l, gate.Settings{
 		TLS: n.keys.serverTLS(), Admitted: &n.keys.conns, Explain: true,
@@ -29,7 +29,7 @@ func (n *guard) guardAPI(l net.Listener) *gate.Gate {
 			return err == nil
 		},
 		Admit: func(ctx context.Context, p *gate.Peer) error {
-			_, err := n.admit(ctx, func() (caller, error) { return n.identify(p) })
+			_, err := n.admit(ctx, func() (Caller, error) { return n.identify(p) })
 			now, next := clock.Elapsed(), logged.Load()
 			if status.Code(err) == codes.Unauthenticated && now >= next && logged.CompareAndSwap(next, now+int64(refusalLogEvery)) {
 				n.log.Info("refused a connection", "from", p.String(), "because", errs.Reason(err))
@@ -47,13 +47,13 @@ const (
 
 // admit decides on a new connection. A key can be so new that this node does not know it yet. So
 // admit refuses a key for good only when the node has caught up with the leader.
-func (n *guard) admit(ctx context.Context, identify func() (caller, error)) (caller, error) {
+func (n *Guard) admit(ctx context.Context, identify func() (Caller, error)) (Caller, error) {
 	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
 	defer cancel()
 	var goal uint64 // index that the leader has applied; 0 until it answers
 	for {
 		current := goal > 0 && n.store.FSM.Applied() >= goal
-		n.keys.learn(n.store.Trust())
+		n.keys.Learn(n.store.Trust())
 		who, err := identify()
 		switch {
 		case !errors.Is(err, errFounding) && (current || !errors.Is(err, errUnknownKey)):
@@ -62,7 +62,7 @@ func (n *guard) admit(ctx context.Context, identify func() (caller, error)) (cal
 			goal = n.peers.LeaderApplied(ctx, n.store)
 		}
 		if !background.Sleep(ctx, admitPause) {
-			if n.keys.newcomer() {
+			if n.keys.Newcomer() {
 				return who, errFounding
 			}
 			return who, errUndecided
@@ -70,9 +70,9 @@ func (n *guard) admit(ctx context.Context, identify func() (caller, error)) (cal
 	}
 }
 
-// newRefusalServer returns the server for refused connections. It answers each call with the reason,
+// NewRefusalServer returns the server for refused connections. It answers each call with the reason,
 // and never decodes a request.
-func (n *guard) newRefusalServer() *grpc.Server {
+func (n *Guard) NewRefusalServer() *grpc.Server {
 	return grpc.NewServer(
 		grpc.UnknownServiceHandler(n.explainRefusal),
 		grpc.MaxConcurrentStreams(4),
@@ -85,12 +85,12 @@ func (n *guard) newRefusalServer() *grpc.Server {
 // refusedCalls is the number of calls that explainRefusal answers on a stream.
 const refusedCalls = 32
 
-func (n *guard) explainRefusal(_ any, s grpc.ServerStream) error {
-	if n.checkCluster(s.Context()) != nil { // the caller needs another address, and not a token
+func (n *Guard) explainRefusal(_ any, s grpc.ServerStream) error {
+	if n.CheckCluster(s.Context()) != nil { // the caller needs another address, and not a token
 		return status.Error(codes.FailedPrecondition, "this node belongs to another cluster")
 	}
-	refusal := peerOf(s.Context()).Refusal
-	if method, _ := grpc.MethodFromServerStream(s); method == api.Farm_Do_FullMethodName && errors.Is(refusal, errNoToken) {
+	refusal := PeerOf(s.Context()).Refusal
+	if method, _ := grpc.MethodFromServerStream(s); method == api.Farm_Do_FullMethodName && errors.Is(refusal, ErrNoToken) {
 		// After the error of a stream, clients of release bd744d1 try again for half a minute. They
 		// show the error of a call at once, and they number their calls from 1.
 		m := &api.Replies{}

@@ -1,4 +1,4 @@
-package replica
+package security
 
 import (
 	"encoding/binary"
@@ -16,8 +16,8 @@ import (
 
 // Files in the data folder. Each ends with the CRC-32 of its content.
 const (
-	keyFile   = "node.key"           // secret of the node
-	trustFile = credential.TrustFile // newest scheduler.Trust that the node knows; missing in an open farm
+	KeyFile   = "node.key"           // secret of the node
+	TrustFile = credential.TrustFile // newest scheduler.Trust that the node knows; missing in an open farm
 )
 
 func writeChecked(dir, name string, content []byte) error {
@@ -40,11 +40,11 @@ func readChecked(dir, name string) ([]byte, error) {
 	}
 }
 
-// readKeys returns the secret and the trust in a data folder. The secret is nil if the node has
+// ReadKeys returns the secret and the trust in a data folder. The secret is nil if the node has
 // none yet.
-func readKeys(dir string) (*credential.Secret, *scheduler.Trust, error) {
-	key, err1 := readChecked(dir, keyFile)
-	record, err2 := readChecked(dir, trustFile)
+func ReadKeys(dir string) (*credential.Secret, *scheduler.Trust, error) {
+	key, err1 := readChecked(dir, KeyFile)
+	record, err2 := readChecked(dir, TrustFile)
 	trust, err3 := scheduler.DecodeTrust(record)
 	switch err := errors.Join(err1, err2, err3); {
 	case err != nil:
@@ -52,7 +52,7 @@ func readKeys(dir string) (*credential.Secret, *scheduler.Trust, error) {
 	case len(key) == len(credential.Secret{}):
 		return (*credential.Secret)(key), trust, nil
 	case record != nil:
-		return nil, nil, fmt.Errorf("%s is missing: remove the node, and let it join again with an empty folder", filepath.Join(dir, keyFile))
+		return nil, nil, fmt.Errorf("%s is missing: remove the node, and let it join again with an empty folder", filepath.Join(dir, KeyFile))
 	}
 	return nil, trust, nil
 }
@@ -63,12 +63,12 @@ var ErrOpen = errors.New("this is not the data folder of a node of a secured far
 // NodeToken returns a token with the key of the node in a data folder. The token has all rights
 // while the node is a member. The node may be running.
 func NodeToken(dir string) (string, error) {
-	secret, trust, err := readKeys(dir)
+	secret, trust, err := ReadKeys(dir)
 	if err != nil {
 		return "", err
 	}
 	if trust.Stage < scheduler.StageTokens {
 		return "", fmt.Errorf("%s: %w", dir, ErrOpen)
 	}
-	return credential.Token{Role: string(scheduler.RoleAdmin), Authority: authorityOf(trust).Fingerprints()[0], Secret: *secret}.Text(), nil
+	return credential.Token{Role: string(scheduler.RoleAdmin), Authority: AuthorityOf(trust).Fingerprints()[0], Secret: *secret}.Text(), nil
 }

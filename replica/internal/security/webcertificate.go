@@ -1,4 +1,4 @@
-package replica
+package security
 
 import (
 	"cmp"
@@ -17,7 +17,7 @@ const webCertificateAge = time.Minute
 // webCertificate provides the certificate of the HTTP listener. Unlike the certificate of the API,
 // it contains host names, because standard clients need them.
 type webCertificate struct {
-	keys              *keyring
+	keys              *Keyring
 	certFile, keyFile string // replace the certificate from the authority; can be empty
 	hosts             []string
 	log               *slog.Logger
@@ -30,7 +30,7 @@ type webCertificate struct {
 
 // WebCertificate returns the function for tls.Config.GetCertificate of the HTTP listener. hosts are the
 // names of this machine. If the files are given, they replace the certificate from the authority.
-func (k *keyring) WebCertificate(certFile, keyFile string, hosts []string, log *slog.Logger) func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (k *Keyring) WebCertificate(certFile, keyFile string, hosts []string, log *slog.Logger) func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	hosts = append([]string{"farm", "localhost", "127.0.0.1", "::1"}, hosts...)
 	return (&webCertificate{keys: k, certFile: certFile, keyFile: keyFile, hosts: hosts, log: log}).get
 }
@@ -42,7 +42,7 @@ func (c *webCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if c.current != nil && c.generation == trust.Generation && time.Since(c.renewed) < webCertificateAge {
 		return c.current, nil
 	}
-	switch next, err := c.renew(cmp.Or(authorityOf(trust), c.keys.founder)); {
+	switch next, err := c.renew(cmp.Or(AuthorityOf(trust), c.keys.founder)); {
 	case err == nil:
 		c.current = next
 	case c.current == nil:

@@ -1,0 +1,14 @@
+// Package security decides who is on the other side of a connection, and what this caller may do.
+//
+// Type Keyring has the key and the certificates of the node, and recognises the other nodes. Type
+// Guard recognises clients and workers, and checks their rights:
+//
+//   - admission.go decides on new connections to the API.
+//   - authenticate.go finds the caller of a request.
+//   - authorize.go has a rule for each gRPC method and each call.
+//   - workertoken.go decides which token limits a worker.
+//   - bearer.go checks HTTP requests.
+//   - enroll.go makes the key of a new node known to its farm.
+//
+// The package never proposes a command, and never carries out a request.
+package security
