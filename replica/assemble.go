@@ -8,6 +8,7 @@ import (
 	"farm/fsm"
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
@@ -17,7 +18,7 @@ import (
 
 // openData opens the data folder and the state, and creates the parts of the node.
 func (n *Node) openData() (err error) {
-	if n.folder, err = openFolder(n.cfg.Data, n.cfg.ID, n.cfg.fileSystem); err != nil {
+	if n.folder, err = folder.Open(n.cfg.Data, n.cfg.ID, n.cfg.fileSystem); err != nil {
 		return err
 	}
 	n.log = n.cfg.Logger.With("node", n.folder.ID)
@@ -70,7 +71,7 @@ func (n *Node) startParts() {
 	n.dispatch.start()
 	n.service.start()
 	n.members.start()
-	n.life.Run(func(ctx context.Context) { n.folder.shrinkState(ctx, n.store.FSM, n.log) })
+	n.life.Run(func(ctx context.Context) { n.folder.ShrinkState(ctx, n.store.FSM, n.log) })
 }
 
 // applied passes a log entry to the parts. The apply path calls it for each entry, and holds the
@@ -89,12 +90,12 @@ func (n *Node) applied(a fsm.Applied) {
 // OpenRaft opens the log and connects it to the state.
 func (n *Node) openRaft() error {
 	err := n.store.OpenRaft(consensus.Config{
-		Dir:      n.folder.raftDir(),
+		Dir:      n.folder.RaftDir(),
 		Bind:     n.cfg.Raft,
 		Address:  n.cfg.AdvertiseRaft,
 		Guard:    n.keys,
 		LogStore: n.cfg.LogStore,
-		Space:    n.folder.logSpace,
+		Space:    n.folder.LogSpace,
 
 		SnapshotThreshold: uint64(n.cfg.SnapshotEntries),
 		SnapshotInterval:  n.cfg.SnapshotEvery,
@@ -112,9 +113,9 @@ func (n *Node) openRaft() error {
 	if err != nil {
 		return err
 	}
-	if err := n.folder.keepOwner(); err != nil { // closing the folder does it again, but the node may be killed
+	if err := n.folder.KeepOwner(); err != nil { // closing the folder does it again, but the node may be killed
 		n.log.Warn("the owner of the data folder may be unable to start this node", "error", err)
 	}
-	n.log.Info("this node starts", "version", n.cfg.Version, "api", n.store.APIAddr, "raft", n.store.RaftAddr, "data", n.folder.absolute())
+	n.log.Info("this node starts", "version", n.cfg.Version, "api", n.store.APIAddr, "raft", n.store.RaftAddr, "data", n.folder.Absolute())
 	return nil
 }

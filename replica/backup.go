@@ -16,6 +16,7 @@ import (
 	"farm/fsm"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
@@ -42,14 +43,14 @@ const (
 // backups sends the backups of a node.
 type backups struct {
 	store   *store.Store
-	folder  *dataFolder
+	folder  *folder.Folder
 	peers   *peers.Pool
 	version string
 	log     *slog.Logger
 }
 
 // newBackups returns the sender of a node's backups. version is the version of the build.
-func newBackups(st *store.Store, data *dataFolder, others *peers.Pool, version string, log *slog.Logger) *backups {
+func newBackups(st *store.Store, data *folder.Folder, others *peers.Pool, version string, log *slog.Logger) *backups {
 	return &backups{st, data, others, version, log}
 }
 
@@ -116,7 +117,7 @@ func (n *backups) oldLeaderApplied(ctx context.Context) uint64 {
 // backupRoom returns the space that a backup may occupy in the state file, in bytes.
 func (n *backups) backupRoom(h *fsm.BackupHeader) uint64 {
 	room := uint64(max(BackupGrowth, h.Bytes))
-	if free, _, err := n.folder.space(); err == nil {
+	if free, _, err := n.folder.Space(); err == nil {
 		room = min(room, free/2)
 	}
 	return room

@@ -16,6 +16,7 @@ import (
 	"farm/api"
 	"farm/fsm"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
 	"farm/replica/internal/security"
 	"farm/scheduler"
 	"farm/tasks"
@@ -75,7 +76,7 @@ func TestRestoreInPlace(t *testing.T) {
 		c.cfg[i].Data = t.TempDir()
 	}
 	noError(t, Restore(ctx, h, bytes.NewReader(snapshot), RestoreConfig{Data: c.cfg[0].Data, ID: "n1"}))
-	_, err = Verify(ctx, c.cfg[0].Data)
+	_, err = folder.Verify(ctx, c.cfg[0].Data)
 	noError(t, err)
 	c.startAll() // n3 still holds level 1, which must not keep it out
 	fresh := dial(t, c.cfg[1].Listen)
@@ -118,7 +119,7 @@ func TestBackupsOfOneNode(t *testing.T) {
 	}
 	t.Run("stalled readers", func(t *testing.T) { testStalledReaders(t, n) })
 	t.Run("folder of a node", func(t *testing.T) {
-		if err := restore(n.cfg.Data, snapshot); !errors.Is(err, ErrNotEmpty) {
+		if err := restore(n.cfg.Data, snapshot); !errors.Is(err, folder.ErrNotEmpty) {
 			t.Error(err)
 		}
 	})
@@ -133,7 +134,7 @@ func TestBackupsOfOneNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		noError(t, restore(dir, snapshot))
-		_, err := Verify(t.Context(), dir)
+		_, err := folder.Verify(t.Context(), dir)
 		noError(t, err)
 	})
 	t.Run("owner", func(t *testing.T) {

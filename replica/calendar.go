@@ -9,6 +9,7 @@ import (
 	"farm/internal/clock"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/folder"
 	"farm/replica/internal/store"
 	"farm/replica/logtime"
 	"farm/scheduler"
@@ -107,7 +108,7 @@ func (n *members) readClocks(ctx context.Context) map[string]int64 {
 			before := n.store.Clock.CalendarTime()
 			i, err := n.peers.Ask(ctx, addr, &api.InfoRequest{LogTime: n.store.Clock.LogTime(), ClockAhead: n.clockErrors.get(s.ID)})
 			if err == nil && i.Id == s.ID {
-				n.disks.set(s.ID, disk{folder: i.Data, free: i.Room, needed: i.LeastRoom})
+				n.disks.set(s.ID, folder.Disk{Path: i.Data, Free: i.Room, Needed: i.LeastRoom})
 			} else {
 				n.disks.forget(s.ID)
 			}

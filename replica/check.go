@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+
+	"farm/replica/internal/folder"
 )
 
 // Check returns the mistakes that would keep a node from starting or from finding its farm, as
@@ -17,14 +19,14 @@ func Check(cfg Config) (open bool, err error) {
 	if err := cfg.Validate(); err != nil {
 		return false, err
 	}
-	secured, dataErr := checkData(cfg.Data, cfg.ID, cfg.LogStore)
+	secured, dataErr := folder.Check(cfg.Data, cfg.ID, cfg.LogStore)
 	return cfg.Token == nil && !secured, errors.Join(checkLimits(cfg.Data), dataErr, cfg.checkListeners(), cfg.checkPeers())
 }
 
 // checkListeners listens at all addresses at the same time. While the node runs, it is no mistake
 // that they are in use.
 func (c *Config) checkListeners() error {
-	running := folderLocked(c.Data)
+	running := folder.Locked(c.Data)
 	flagOf := map[string]string{}
 	var errs []error
 	for _, a := range []struct{ flag, address string }{{"--listen", c.Listen}, {"--raft", c.Raft}, {"--http", c.HTTP.Address}} {

@@ -14,6 +14,7 @@ import (
 	"farm/internal/label"
 	"farm/internal/names"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -65,7 +66,7 @@ type Config struct {
 	OnListen func()
 
 	level uint64 // highest feature level that the node agrees to, see HoldLevel
-	// fileSystem returns the free space and the size of a folder's file system, in bytes. Tests
+	// FileSystem returns the free space and the size of a folder's file system, in bytes. Tests
 	// replace it.
 	fileSystem func(dir string) (free, size uint64, err error)
 }
@@ -114,7 +115,7 @@ func (c *Config) Validate() error {
 		return bad("a node can have at most %d labels, not %d", scheduler.MaxHas, len(c.Labels))
 	}
 	if c.fileSystem == nil {
-		c.fileSystem = fileSystem
+		c.fileSystem = folder.FileSystem
 	}
 	if c.level == 0 {
 		c.level = scheduler.NewestLevel

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"farm/replica/internal/folder"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -18,17 +19,17 @@ const updateSpaceEvery = 10 * time.Second
 // disks holds the free space of this node and of the other nodes that answer the leader.
 type disks struct {
 	mu     sync.Mutex
-	byNode map[string]disk
+	byNode map[string]folder.Disk
 
 	checking sync.Mutex // held during checkDisks; guards updated
 	updated  time.Time  // when the state last got a reason; only checkDisks uses it
 }
 
-func (d *disks) set(node string, space disk) {
+func (d *disks) set(node string, space folder.Disk) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.byNode == nil {
-		d.byNode = map[string]disk{}
+		d.byNode = map[string]folder.Disk{}
 	}
 	d.byNode[node] = space
 }
@@ -39,7 +40,7 @@ func (d *disks) forget(node string) {
 	delete(d.byNode, node)
 }
 
-func (d *disks) get(node string) (disk, bool) {
+func (d *disks) get(node string) (folder.Disk, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	space, known := d.byNode[node]
@@ -54,7 +55,7 @@ func (n *members) checkDisks(ctx context.Context) {
 	}
 	n.disks.checking.Lock()
 	defer n.disks.checking.Unlock()
-	n.disks.set(n.store.ID, n.folder.readDisk(n.store.FSM, n.log))
+	n.disks.set(n.store.ID, n.folder.ReadDisk(n.store.FSM, n.log))
 	var before string
 	n.store.FSM.View(func(s *scheduler.State) { before = s.Full() })
 	reason := n.describeFullDisks(before != "")
@@ -86,11 +87,11 @@ func (n *members) describeFullDisks(refusing bool) string {
 		voters++
 		d, known := n.disks.get(s.ID)
 		if refusing {
-			d.needed = toResume(d.needed)
+			d.Needed = folder.ToResume(d.Needed)
 		}
 		switch {
 		case !known: // a node that does not answer cannot store anything
-		case d.free < d.needed:
+		case d.Free < d.Needed:
 			descriptions = append(descriptions, fmt.Sprintf("node %s: %s", s.ID, d))
 		default:
 			withSpace++

@@ -56,9 +56,9 @@ func (n *figures) collectRaft(s monitor.Scrape) {
 }
 
 func (n *figures) collectResources(s monitor.Scrape) {
-	if d := n.folder.readDisk(n.store.FSM, n.log); d.needed > 0 {
-		s.Gauge("farm_disk_free_bytes", "Space that the node can still use.", float64(d.free))
-		s.Gauge("farm_disk_needed_bytes", "Free space that the node needs to take new work.", float64(d.needed))
+	if d := n.folder.ReadDisk(n.store.FSM, n.log); d.Needed > 0 {
+		s.Gauge("farm_disk_free_bytes", "Space that the node can still use.", float64(d.Free))
+		s.Gauge("farm_disk_needed_bytes", "Free space that the node needs to take new work.", float64(d.Needed))
 	}
 	s.Limits(n.limitUsages()...)
 }

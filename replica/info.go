@@ -34,8 +34,8 @@ func (n *members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 		Goroutines: uint64(runtime.NumGoroutine())}
 	v.Key, v.TrustVersion = n.keys.Key[:], n.keys.TrustVersion()
 	n.cfg.Describe(v)
-	d := n.folder.readDisk(n.store.FSM, n.log)
-	v.Data, v.Room, v.LeastRoom = d.folder, d.free, d.needed
+	d := n.folder.ReadDisk(n.store.FSM, n.log)
+	v.Data, v.Room, v.LeastRoom = d.Path, d.Free, d.Needed
 	n.store.FSM.View(func(s *scheduler.State) {
 		v.Cluster = s.Cluster()
 		if q.Node != "" {

@@ -18,6 +18,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/gate"
 	"farm/replica/consensus"
+	"farm/replica/internal/folder"
 	"farm/replica/internal/security"
 	"farm/tasks"
 )
@@ -108,7 +109,7 @@ func TestRecoverSecuredFarm(t *testing.T) {
 		path := filepath.Join(c.cfg[1].Data, name)
 		b, _ := os.ReadFile(path)
 		os.WriteFile(path, append([]byte{^b[0]}, b[1:]...), 0o600)
-		if _, err := Verify(ctx, c.cfg[1].Data); err == nil || !strings.Contains(err.Error(), path+" is damaged") {
+		if _, err := folder.Verify(ctx, c.cfg[1].Data); err == nil || !strings.Contains(err.Error(), path+" is damaged") {
 			t.Errorf("verify with a damaged %s: %v", name, err)
 		}
 	}

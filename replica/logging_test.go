@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"farm/replica/internal/folder"
 )
 
 // Nodes log their setup and warn before a disk is full. The restart of a node needs no action, so
@@ -22,7 +24,9 @@ func TestLogOfAFarm(t *testing.T) {
 	for i := range c.cfg {
 		c.cfg[i].Logger, c.cfg[i].Version = slog.New(slog.NewTextHandler(file, nil)), "v1.2.3"
 	}
-	c.cfg[1].fileSystem = func(string) (uint64, uint64, error) { return neededSpace * 3 / 2, neededShare * neededSpace, nil }
+	c.cfg[1].fileSystem = func(string) (uint64, uint64, error) {
+		return folder.NeededSpace * 3 / 2, folder.NeededShare * folder.NeededSpace, nil
+	}
 	c.startAll()
 	c.stop(0)
 	for _, text := range []string{"failed to heartbeat", `level=WARN msg="the disk is getting full" node=n2`} {

@@ -14,6 +14,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
@@ -40,7 +41,7 @@ type members struct {
 	api.UnimplementedPeersServer
 	cfg    memberConfig
 	store  *store.Store
-	folder *dataFolder
+	folder *folder.Folder
 	keys   *security.Keyring
 	guard  *security.Guard
 	peers  *peers.Pool
@@ -66,7 +67,7 @@ type memberConfig struct {
 
 // newMembers returns the membership of a node. checkOutdated works at once, and the other methods
 // need the log of the store.
-func newMembers(cfg memberConfig, st *store.Store, data *dataFolder, keys *security.Keyring, g *security.Guard, others *peers.Pool, life *background.Group, log *slog.Logger) *members {
+func newMembers(cfg memberConfig, st *store.Store, data *folder.Folder, keys *security.Keyring, g *security.Guard, others *peers.Pool, life *background.Group, log *slog.Logger) *members {
 	return &members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, life: life, log: log}
 }
 

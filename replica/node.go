@@ -24,6 +24,7 @@ import (
 	"farm/internal/text"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
@@ -42,7 +43,7 @@ type Node struct {
 
 	// The parts, in the order of their creation. Each knows only earlier ones. After a failed start,
 	// the later ones are nil.
-	folder   *dataFolder
+	folder   *folder.Folder
 	keys     *security.Keyring
 	store    *store.Store
 	peers    *peers.Pool

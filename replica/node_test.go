@@ -17,6 +17,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
 	"farm/worker"
 )
 
@@ -172,7 +173,7 @@ func TestConcurrentIncrements(t *testing.T) {
 func TestDataFolderInUse(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
-	if _, err := Start(testContext(t), Config{Data: dir}); !errors.Is(err, ErrDataInUse) {
+	if _, err := Start(testContext(t), Config{Data: dir}); !errors.Is(err, folder.ErrDataInUse) {
 		t.Fatalf("a second node on the folder: %v", err)
 	}
 }
@@ -181,7 +182,7 @@ func TestContradictingID(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, dir)
 	stopNode(t, n)
-	if _, err := Start(testContext(t), Config{Data: dir, ID: "other"}); !errors.Is(err, ErrNodeID) {
+	if _, err := Start(testContext(t), Config{Data: dir, ID: "other"}); !errors.Is(err, folder.ErrNodeID) {
 		t.Fatalf("another id: %v", err)
 	}
 }

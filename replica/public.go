@@ -1,7 +1,10 @@
 package replica
 
 import (
+	"context"
+
 	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
@@ -29,8 +32,30 @@ var (
 	ErrJoin = errs.ErrJoin
 	// ErrOpen means that a data folder does not belong to a secured farm.
 	ErrOpen = security.ErrOpen
+	// ErrDataInUse means that another process uses the data folder.
+	ErrDataInUse = folder.ErrDataInUse
+	// ErrNodeID means that Config.ID differs from the ID in the data folder.
+	ErrNodeID = folder.ErrNodeID
+	// ErrNoNode means that no node has used the folder.
+	ErrNoNode = folder.ErrNoNode
+	// ErrReplay means that replaying the log leads to a different state.
+	ErrReplay = folder.ErrReplay
+	// ErrNotEmpty means that Restore has changed nothing, because the folder contains data.
+	ErrNotEmpty = folder.ErrNotEmpty
 )
 
 // NodeToken returns a token with the key of the node in a data folder. The token has all rights
 // while the node is a member. The node may be running.
 func NodeToken(dir string) (string, error) { return security.NodeToken(dir) }
+
+// Verified is the result of Verify. Applied and Hash are the index of the last log entry in the
+// state, and the state hash. First and Last are the indexes of the first and last entry in the log.
+// Replayed is true if Verify has replayed the log.
+type Verified = folder.Verified
+
+// Verify checks the data folder of a node that is not running. It opens everything that Start
+// opens, and returns an error for every folder that Start would refuse. It also reads every
+// record of the state and every entry of the log. If the log still has its first entry, Verify
+// replays it and compares the states. The error can be ErrNoNode, ErrReplay, ErrDataInUse,
+// ErrNewerFormat, fsm.ErrCorrupt, consensus.ErrCorrupt, or the error of ctx.
+func Verify(ctx context.Context, dir string) (*Verified, error) { return folder.Verify(ctx, dir) }

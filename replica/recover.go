@@ -11,6 +11,7 @@ import (
 	"farm/fsm"
 	"farm/internal/hosts"
 	"farm/replica/consensus"
+	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/scheduler"
@@ -22,7 +23,7 @@ var ErrRecover = errors.New("the farm was not recovered")
 
 // Recover makes the node in a data folder the only member of its farm, as replica.Recover describes.
 func Recover(ctx context.Context, dir string, lost []string) (err error) {
-	f, err := openUsed(dir)
+	f, err := folder.OpenUsed(dir)
 	if err != nil {
 		return err
 	}
@@ -35,8 +36,8 @@ func Recover(ctx context.Context, dir string, lost []string) (err error) {
 	return errors.Join(recoverWith(ctx, m, f, lost), m.Close())
 }
 
-func recoverWith(ctx context.Context, m *fsm.Machine, me *dataFolder, lost []string) error {
-	raft := me.raftDir()
+func recoverWith(ctx context.Context, m *fsm.Machine, me *folder.Folder, lost []string) error {
+	raft := me.RaftDir()
 	members, err := consensus.Members(raft, m.Snapshots())
 	if err != nil {
 		return err
@@ -49,7 +50,7 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me *dataFolder, lost []str
 	if err := allLost(others, lost); err != nil {
 		return err
 	}
-	keys, err := security.OpenKeyring(me.dir, me.ID, nil)
+	keys, err := security.OpenKeyring(me.Dir, me.ID, nil)
 	if err != nil {
 		return err
 	}
@@ -69,7 +70,7 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me *dataFolder, lost []str
 		return err
 	}
 	address, api, _ := consensus.SplitAddress(members[at].Address)
-	if err := me.renewInstance(); err != nil { // comes first, because the lost members know the old instance
+	if err := me.RenewInstance(); err != nil { // comes first, because the lost members know the old instance
 		return err
 	}
 	return consensus.MakeOnlyMember(consensus.Config{ID: me.ID, Dir: raft, Address: address, API: api, Instance: me.Instance, FSM: m, Snapshots: m.Snapshots()})

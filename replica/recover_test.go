@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"farm/replica/internal/folder"
 )
 
 // Two of three nodes are lost. The third continues alone and accepts new members.
@@ -43,7 +45,7 @@ func TestRecover(t *testing.T) {
 	c.cfg[1].Data = t.TempDir()
 	c.start(1)
 	eventually(t, "a new node votes", func() bool { s := c.member("n2"); return s != nil && s.Voter })
-	if err := Recover(testContext(t), c.cfg[0].Data, []string{"n2"}); !errors.Is(err, ErrDataInUse) {
+	if err := Recover(testContext(t), c.cfg[0].Data, []string{"n2"}); !errors.Is(err, folder.ErrDataInUse) {
 		t.Errorf("while the node runs: %v", err)
 	}
 }

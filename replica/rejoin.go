@@ -58,7 +58,7 @@ func (n *members) keepContact(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if d := n.folder.readDisk(n.store.FSM, n.log); d.free < 2*d.needed {
+		if d := n.folder.ReadDisk(n.store.FSM, n.log); d.Free < 2*d.Needed {
 			disk.Say(fmt.Errorf("%s to take new work", d))
 		} else {
 			disk.Over()
@@ -260,7 +260,7 @@ func (n *members) checkJoin(ctx context.Context) error {
 	}
 	if foreign != nil {
 		return fmt.Errorf("%w: the data folder %s holds node %s of farm %s, but --join leads to another farm: %s. To join that one, start with an empty data folder",
-			errs.ErrJoin, n.folder.dir, n.store.ID, n.store.Cluster(), foreign)
+			errs.ErrJoin, n.folder.Dir, n.store.ID, n.store.Cluster(), foreign)
 	}
 	if len(silent) > 0 && len(members) == 0 {
 		n.log.Warn("no other node of --join answers: this node continues as the only member of its farm", "farm", n.store.Cluster(), "join", strings.Join(silent, ", "))

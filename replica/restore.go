@@ -9,6 +9,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/names"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
 	"farm/scheduler"
 )
 
@@ -53,5 +54,5 @@ func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Res
 	if err := c.validate(h); err != nil {
 		return err
 	}
-	return restoreInto(ctx, h, snapshot, restoration(c))
+	return folder.Restore(ctx, h, snapshot, folder.Restoration(c))
 }

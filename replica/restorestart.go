@@ -9,11 +9,12 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
 )
 
 // justRestored reports whether Restore has created this node, and no start has succeeded since.
 func (n *members) justRestored() bool {
-	return n.isConfigured(consensus.Server{ID: n.store.ID, Address: unknownAddress(n.store.Instance)})
+	return n.isConfigured(consensus.Server{ID: n.store.ID, Address: folder.UnknownAddress(n.store.Instance)})
 }
 
 // startRestored waits until a restored node leads and has recorded its address, as a moved node does.

@@ -36,7 +36,7 @@ func (n *members) outdatedError(running string) error {
 		running = " and runs at " + running
 	}
 	return fmt.Errorf("%w: node %s has started from another copy of %s since this one was made%s. Delete this folder; to add this machine to the farm, start it with an empty data folder and --join",
-		ErrOutdated, n.store.ID, n.folder.dir, running)
+		ErrOutdated, n.store.ID, n.folder.Dir, running)
 }
 
 // checkOutdated asks the nodes of Config.Join whether the data folder is an outdated copy,
@@ -100,14 +100,14 @@ func (n *members) tryRecordStart(ctx context.Context) (done bool, err error) {
 	for again := true; again; {
 		again = n.folder.Starts.Pending != (scheduler.Start{})
 		if !again {
-			if err := n.folder.beginStart(); err != nil {
+			if err := n.folder.BeginStart(); err != nil {
 				return false, err
 			}
 		}
 		if done, err := n.askToRecordStart(ctx); !done {
 			return false, err
 		}
-		if err := n.folder.confirmStart(); err != nil {
+		if err := n.folder.ConfirmStart(); err != nil {
 			return false, err
 		}
 	}

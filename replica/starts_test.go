@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"farm/replica/internal/folder"
 	"farm/scheduler"
 )
 
@@ -31,12 +32,12 @@ func TestDeathBetweenTheRecordsOfAStart(t *testing.T) {
 	c := startCluster(t)
 	for range 2 {
 		c.stop(2)
-		me, err := openUsed(c.cfg[2].Data)
+		me, err := folder.OpenUsed(c.cfg[2].Data)
 		if err != nil || me.Starts.Recorded.Number == 0 {
 			t.Fatalf("%+v, %v", me, err)
 		}
-		me.Starts = starts{Recorded: scheduler.Start{Number: me.Starts.Recorded.Number - 1, Mark: "earlier"}, Pending: me.Starts.Recorded}
-		if err := errors.Join(me.save(), me.Close()); err != nil {
+		me.Starts = folder.Starts{Recorded: scheduler.Start{Number: me.Starts.Recorded.Number - 1, Mark: "earlier"}, Pending: me.Starts.Recorded}
+		if err := errors.Join(me.Save(), me.Close()); err != nil {
 			t.Fatal(err)
 		}
 		c.start(2)

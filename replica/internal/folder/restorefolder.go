@@ -1,4 +1,4 @@
-package replica
+package folder
 
 import (
 	"errors"
@@ -53,7 +53,7 @@ func fillFolder(dir string, fill func() error) error {
 	if failure != nil {
 		err = removeRestored(dir)
 	}
-	if err := errors.Join(err, lock.keepOwner(), durable.SyncFolder(dir)); err != nil {
+	if err := errors.Join(err, lock.KeepOwner(), durable.SyncFolder(dir)); err != nil {
 		return errors.Join(failure, err)
 	}
 	return errors.Join(failure, os.Remove(mark), durable.SyncFolder(dir))

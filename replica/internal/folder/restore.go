@@ -1,4 +1,4 @@
-package replica
+package folder
 
 import (
 	"cmp"
@@ -19,8 +19,8 @@ import (
 	"farm/scheduler"
 )
 
-// restoration has the fields of replica.RestoreConfig, with valid values.
-type restoration struct {
+// Restoration has the fields of replica.RestoreConfig, with valid values.
+type Restoration struct {
 	Data, ID    string
 	FailRunning bool
 	Secret      *credential.Token
@@ -28,8 +28,8 @@ type restoration struct {
 	Inspect     func(*scheduler.State)
 }
 
-// restoreInto fills a data folder from the snapshot of a backup. After an error the folder has no data.
-func restoreInto(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c restoration) error {
+// Restore fills a data folder from the snapshot of a backup. After an error the folder has no data.
+func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Restoration) error {
 	return fillFolder(c.Data, func() error {
 		m, err := fsm.LoadBackup(ctx, c.Data, h, snapshot)
 		if err != nil {
@@ -40,7 +40,7 @@ func restoreInto(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c
 }
 
 // refound gives a loaded backup a new identity, and writes the other files of its node.
-func (c *restoration) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
+func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
 	if c.Inspect != nil {
 		m.View(c.Inspect)
 	}
@@ -58,7 +58,7 @@ func (c *restoration) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
 		founding := keys.Founding()
 		farm.Authority, farm.Admin = &founding.Authority, founding.Admin
 	}
-	if err := m.Refound(farm, unknownAddress(me.Instance)); err != nil {
+	if err := m.Refound(farm, UnknownAddress(me.Instance)); err != nil {
 		return err
 	}
 	m.View(func(s *scheduler.State) { keys.Learn(s.Trust()) })
@@ -76,5 +76,5 @@ func knowsSecret(m *fsm.Machine, secret *credential.Token) (known bool) {
 	return known
 }
 
-// unknownAddress returns the address that a restored node has until its first start.
-func unknownAddress(instance string) string { return consensus.JoinAddress("", "", instance) }
+// UnknownAddress returns the address that a restored node has until its first start.
+func UnknownAddress(instance string) string { return consensus.JoinAddress("", "", instance) }

@@ -1,4 +1,4 @@
-package replica
+package folder
 
 import (
 	"errors"
@@ -25,16 +25,16 @@ var (
 // ErrNoNode means that no node has used the folder.
 var ErrNoNode = errors.New("this is not the data folder of a node")
 
-// dataFolder is a data folder that this process has locked. Its Starts are not safe for concurrent use.
-type dataFolder struct {
+// Folder is a data folder that this process has locked. Its Starts are not safe for concurrent use.
+type Folder struct {
 	identity
 	*folderLock
 	fileSystem func(dir string) (free, size uint64, err error)
 }
 
-// openFolder locks a data folder for a node. If the folder or its identity is missing, openFolder
-// creates it, with the given ID or with a random one. Only tests pass another function than fileSystem.
-func openFolder(dir, id string, fileSystem func(dir string) (free, size uint64, err error)) (*dataFolder, error) {
+// Open locks a data folder for a node. If the folder or its identity is missing, Open
+// creates it, with the given ID or with a random one. Only tests pass another function than FileSystem.
+func Open(dir, id string, fileSystem func(dir string) (free, size uint64, err error)) (*Folder, error) {
 	if err := durable.MkdirAll(dir); err != nil {
 		return nil, err
 	}
@@ -46,11 +46,11 @@ func openFolder(dir, id string, fileSystem func(dir string) (free, size uint64, 
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	return &dataFolder{me, lock, fileSystem}, nil
+	return &Folder{me, lock, fileSystem}, nil
 }
 
-// openUsed locks the data folder of a node that does not run. The error can be ErrNoNode.
-func openUsed(dir string) (*dataFolder, error) {
+// OpenUsed locks the data folder of a node that does not run. The error can be ErrNoNode.
+func OpenUsed(dir string) (*Folder, error) {
 	me, err := readIdentity(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %w", ErrNoNode, err)
@@ -62,46 +62,46 @@ func openUsed(dir string) (*dataFolder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &dataFolder{me, lock, fileSystem}, nil
+	return &Folder{me, lock, FileSystem}, nil
 }
 
-// save writes the identity to disk.
-func (f *dataFolder) save() error { return writeIdentity(identityPath(f.dir), f.identity) }
+// Save writes the identity to disk.
+func (f *Folder) Save() error { return writeIdentity(identityPath(f.Dir), f.identity) }
 
-// beginStart saves a new pending start.
-func (f *dataFolder) beginStart() error {
+// BeginStart saves a new pending start.
+func (f *Folder) BeginStart() error {
 	f.Starts.Pending = scheduler.Start{Number: f.Starts.Recorded.Number + 1, Mark: randomHex(startMark)}
-	return f.save()
+	return f.Save()
 }
 
 // startMark is the size of the random part of a start, in bytes.
 const startMark = 8
 
-// confirmStart saves that the state has recorded the pending start.
-func (f *dataFolder) confirmStart() error {
-	f.Starts = starts{Recorded: f.Starts.Pending}
-	return f.save()
+// ConfirmStart saves that the state has recorded the pending start.
+func (f *Folder) ConfirmStart() error {
+	f.Starts = Starts{Recorded: f.Starts.Pending}
+	return f.Save()
 }
 
-// renewInstance saves a new instance, so that the farm takes the folder for another one.
-func (f *dataFolder) renewInstance() error {
+// RenewInstance saves a new instance, so that the farm takes the folder for another one.
+func (f *Folder) RenewInstance() error {
 	f.Instance = randomHex(instanceSize)
-	return f.save()
+	return f.Save()
 }
 
-// raftDir returns the folder of the log.
-func (f *dataFolder) raftDir() string { return filepath.Join(f.dir, "raft") }
+// RaftDir returns the folder of the log.
+func (f *Folder) RaftDir() string { return filepath.Join(f.Dir, "raft") }
 
-// absolute returns the path of the folder for messages.
-func (f *dataFolder) absolute() string {
-	if path, err := filepath.Abs(f.dir); err == nil {
+// Absolute returns the path of the folder for messages.
+func (f *Folder) Absolute() string {
+	if path, err := filepath.Abs(f.Dir); err == nil {
 		return path
 	}
-	return f.dir
+	return f.Dir
 }
 
-// checkData checks that a data folder fits the settings of a node, and reports whether its farm is secured.
-func checkData(dir, id, logStore string) (secured bool, err error) {
+// Check checks that a data folder fits the settings of a node, and reports whether its farm is secured.
+func Check(dir, id, logStore string) (secured bool, err error) {
 	if err := checkWritable(dir); err != nil {
 		return false, fmt.Errorf("--data: %w", err)
 	}

@@ -1,4 +1,4 @@
-package replica
+package folder
 
 import (
 	"crypto/rand"
@@ -20,11 +20,11 @@ type identity struct {
 	Format   int    `json:"format"`
 	ID       string `json:"id"`
 	Instance string `json:"instance"` // random number of the data folder
-	Starts   starts `json:"starts,omitzero"`
+	Starts   Starts `json:"starts,omitzero"`
 }
 
-// starts holds the newest starts of the node. See starts.go in package membership.
-type starts struct {
+// Starts holds the newest starts of the node. See starts.go in package membership.
+type Starts struct {
 	Recorded scheduler.Start `json:"recorded"`
 	Pending  scheduler.Start `json:"pending,omitzero"` // start that the state may not have recorded yet
 }

@@ -1,4 +1,4 @@
-package replica
+package folder
 
 import (
 	"errors"
@@ -24,13 +24,13 @@ const (
 // folderLock is the right to change a data folder.
 type folderLock struct {
 	file  *os.File
-	dir   string
+	Dir   string
 	owner owner.User
 }
 
 // lockDir locks a data folder for this process.
 func lockDir(dir string) (*folderLock, error) {
-	l := &folderLock{dir: dir, owner: owner.Of(dir, identityPath(dir))} // a mount point can belong to root
+	l := &folderLock{Dir: dir, owner: owner.Of(dir, identityPath(dir))} // a mount point can belong to root
 	var err error
 	if l.file, err = os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR|syscall.O_CLOEXEC, 0o600); err != nil {
 		return nil, err
@@ -44,18 +44,18 @@ func lockDir(dir string) (*folderLock, error) {
 	return l, nil
 }
 
-// keepOwner gives the files that root has written to the owner of the folder, who runs the node.
-func (l *folderLock) keepOwner() error {
-	return l.owner.Give(l.dir, func(name string) bool {
+// KeepOwner gives the files that root has written to the owner of the folder, who runs the node.
+func (l *folderLock) KeepOwner() error {
+	return l.owner.Give(l.Dir, func(name string) bool {
 		return isRestored(name) || name == lockFile || name == restoringFile || name == "raft"
 	})
 }
 
-// Close calls keepOwner, and unlocks the folder.
-func (l *folderLock) Close() error { return errors.Join(l.keepOwner(), l.file.Close()) }
+// Close calls KeepOwner, and unlocks the folder.
+func (l *folderLock) Close() error { return errors.Join(l.KeepOwner(), l.file.Close()) }
 
-// folderLocked reports whether a process holds the lock of a data folder.
-func folderLocked(dir string) bool {
+// Locked reports whether a process holds the lock of a data folder.
+func Locked(dir string) bool {
 	f, err := os.Open(filepath.Join(dir, lockFile))
 	if err != nil {
 		return false

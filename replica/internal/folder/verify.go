@@ -1,4 +1,4 @@
-package replica
+package folder
 
 import (
 	"context"
@@ -33,7 +33,7 @@ const replayBatch = 64
 
 // Verify checks the data folder of a node that is not running, as replica.Verify describes.
 func Verify(ctx context.Context, dir string) (v *Verified, err error) {
-	f, err := openUsed(dir)
+	f, err := OpenUsed(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, again.Close()) }()
-	err = v.read(ctx, f.raftDir(), m.Snapshots(), again)
+	err = v.read(ctx, f.RaftDir(), m.Snapshots(), again)
 	if chained, _ := m.Chain(); errors.Is(err, consensus.ErrNoLog) && (v.Applied == 0 || chained == 0 && wasRestored(m)) {
 		return v, nil // the node died during its first start, or has not started since a restore
 	}

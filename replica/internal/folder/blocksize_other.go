@@ -1,6 +1,6 @@
 //go:build !linux
 
-package replica
+package folder
 
 import "golang.org/x/sys/unix"
 

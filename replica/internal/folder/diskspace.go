@@ -1,4 +1,4 @@
-package replica
+package folder
 
 import (
 	"context"
@@ -20,13 +20,13 @@ import (
 // because all of that needs log entries. The farm therefore refuses new work earlier, while
 // some space is left.
 const (
-	// neededSpace is the free space in bytes that a node needs to accept new data. The largest
+	// NeededSpace is the free space in bytes that a node needs to accept new data. The largest
 	// changes of the running attempts fit into it, in the log and in the state.
-	neededSpace = 512 << 20
-	// On small file systems, a node needs only 1/neededShare of their size, but at least
+	NeededSpace = 512 << 20
+	// On small file systems, a node needs only 1/NeededShare of their size, but at least
 	// neededOnSmallDisk bytes. A short log and the growth of the state file fit into
 	// neededOnSmallDisk.
-	neededShare       = 4
+	NeededShare       = 4
 	neededOnSmallDisk = 160 << 20
 	// At least 1/neededLogShare of the needed space must be free outside the state file, for
 	// the log.
@@ -40,57 +40,57 @@ const (
 	shrinkPause = 5 * time.Second
 )
 
-// disk describes the space for the data of one node.
-type disk struct {
-	folder string
-	free   uint64 // bytes that the node can still store
-	needed uint64 // bytes that the node needs to accept new data; 0: unknown
+// Disk describes the space for the data of one node.
+type Disk struct {
+	Path   string
+	Free   uint64 // bytes that the node can still store
+	Needed uint64 // bytes that the node needs to accept new data; 0: unknown
 }
 
 // String describes a nearly full disk for messages.
-func (d disk) String() string {
-	return fmt.Sprintf("%s has %d MiB left, and needs %d MiB", d.folder, d.free>>20, d.needed>>20)
+func (d Disk) String() string {
+	return fmt.Sprintf("%s has %d MiB left, and needs %d MiB", d.Path, d.Free>>20, d.Needed>>20)
 }
 
-// readDisk returns the space for the data of this node. Unused pages inside the state file
+// ReadDisk returns the space for the data of this node. Unused pages inside the state file
 // count as free space, provided that the log has enough space outside the file.
-func (f *dataFolder) readDisk(state *fsm.Machine, log *slog.Logger) disk {
-	folder := f.absolute()
-	free, size, err := f.space()
+func (f *Folder) ReadDisk(state *fsm.Machine, log *slog.Logger) Disk {
+	folder := f.Absolute()
+	free, size, err := f.Space()
 	if err != nil {
 		log.Debug("the free space is not known", "folder", folder, "error", err)
-		return disk{folder: folder}
+		return Disk{Path: folder}
 	}
-	d := disk{folder, free, neededOn(size)}
-	if free >= d.needed/neededLogShare {
-		d.free += state.FreeBytes()
+	d := Disk{folder, free, neededOn(size)}
+	if free >= d.Needed/neededLogShare {
+		d.Free += state.FreeBytes()
 	}
 	return d
 }
 
 // neededOn returns the free space that a node needs on a file system of a size.
-func neededOn(size uint64) uint64 { return min(neededSpace, max(neededOnSmallDisk, size/neededShare)) }
+func neededOn(size uint64) uint64 { return min(NeededSpace, max(neededOnSmallDisk, size/NeededShare)) }
 
-// toResume returns the free space from which a node that has refused work accepts it again.
-func toResume(needed uint64) uint64 { return needed * resumeEighths / 8 }
+// ToResume returns the free space from which a node that has refused work accepts it again.
+func ToResume(needed uint64) uint64 { return needed * resumeEighths / 8 }
 
-// space returns the free space and the size of the folder's file system, in bytes.
-func (f *dataFolder) space() (free, size uint64, err error) { return f.fileSystem(f.dir) }
+// Space returns the free space and the size of the folder's file system, in bytes.
+func (f *Folder) Space() (free, size uint64, err error) { return f.fileSystem(f.Dir) }
 
-// logSpace returns the free space of the file system, and the part of it that the log should leave
+// LogSpace returns the free space of the file system, and the part of it that the log should leave
 // free so that the farm takes work. If the space is unknown, it does not limit the log.
-func (f *dataFolder) logSpace() (free, reserve uint64) {
-	free, size, err := f.space()
+func (f *Folder) LogSpace() (free, reserve uint64) {
+	free, size, err := f.Space()
 	if err != nil {
 		return math.MaxInt64, 0
 	}
-	return free, toResume(neededOn(size))
+	return free, ToResume(neededOn(size))
 }
 
-// shrinkState returns the space of removed data to the file system, until ctx ends.
-func (f *dataFolder) shrinkState(ctx context.Context, state *fsm.Machine, log *slog.Logger) {
+// ShrinkState returns the space of removed data to the file system, until ctx ends.
+func (f *Folder) ShrinkState(ctx context.Context, state *fsm.Machine, log *slog.Logger) {
 	for wait := shrinkEvery; background.Sleep(ctx, wait); {
-		free, _ := f.logSpace()
+		free, _ := f.LogSpace()
 		freed, err := state.Shrink(ctx, free/2)
 		switch wait = shrinkPause; {
 		case err != nil && ctx.Err() == nil:
@@ -103,10 +103,10 @@ func (f *dataFolder) shrinkState(ctx context.Context, state *fsm.Machine, log *s
 	}
 }
 
-// fileSystem returns the free space and the size of a folder's file system, in bytes.
-func fileSystem(dir string) (free, size uint64, err error) {
+// FileSystem returns the free space and the size of a folder's file system, in bytes.
+func FileSystem(dir string) (free, size uint64, err error) {
 	if errors.Is(failpoint.Err("disk.free"), syscall.ENOSPC) {
-		return 0, neededShare * neededSpace, nil
+		return 0, NeededShare * NeededSpace, nil
 	}
 	var s unix.Statfs_t
 	err = unix.Statfs(dir, &s)
