@@ -9,6 +9,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
@@ -51,9 +52,9 @@ func (n *Node) openData() (err error) {
 
 // createParts creates the parts that need the state. Nothing applies entries before OpenRaft.
 func (n *Node) createParts() {
-	settings := memberConfig{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
+	settings := membership.Config{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
 		Stop: n.stopFor, Describe: n.describe}
-	n.members = newMembers(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.life, n.log)
+	n.members = membership.New(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.life, n.log)
 	kit := newValues(n.life.Ctx, n.store)
 	n.hub = newHub(func(id string) (live bool) {
 		n.store.FSM.View(func(s *scheduler.State) { live = s.IsLive(id) })
@@ -70,7 +71,7 @@ func (n *Node) startParts() {
 	n.router.start(localParts{Calls: n.service, Backup: n.backups.Backup, Attach: n.dispatch.Attach})
 	n.dispatch.start()
 	n.service.start()
-	n.members.start()
+	n.members.Start()
 	n.life.Run(func(ctx context.Context) { n.folder.ShrinkState(ctx, n.store.FSM, n.log) })
 }
 

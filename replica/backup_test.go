@@ -103,7 +103,7 @@ func TestRestoreInPlace(t *testing.T) {
 	c.stop(2)
 	c.cfg[2] = survivor
 	c.start(2)
-	if _, err := c.nodes[2].members.checkContact(ctx); err == nil || c.nodes[2].store.Cluster() != h.Cluster {
+	if _, err := c.nodes[2].members.CheckContact(ctx); err == nil || c.nodes[2].store.Cluster() != h.Cluster {
 		t.Error("a node of the original has contact with the new farm")
 	}
 	eventually(t, "the value of the backup", func() bool { return fresh.get("a", "x") == "2" })

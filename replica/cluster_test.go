@@ -234,7 +234,7 @@ func TestEqualNodesAgree(t *testing.T) {
 		return len(c.nodes[0].store.FSM.Marks()) > 0 && len(c.nodes[1].store.FSM.Marks()) > 0 && len(c.nodes[2].store.FSM.Marks()) > 0
 	})
 	for _, n := range c.nodes {
-		if err := n.members.compareMarks(t.Context()); err != nil {
+		if err := n.members.CompareMarks(t.Context()); err != nil {
 			t.Fatalf("%s: %v", n.ID(), err)
 		}
 	}

@@ -89,7 +89,7 @@ func TestFullFarmRecoversAfterARemoval(t *testing.T) {
 			cl, id := dial(t, n.API()), 0
 			set := func(ns string, bytes int) *api.Error {
 				id++
-				n.members.checkDisks(t.Context()) // more often than the node does
+				n.members.CheckDisks(t.Context()) // more often than the node does
 				return cl.set(fmt.Sprint("s", id), ns, fmt.Sprint("x", id), `"`+strings.Repeat(fmt.Sprintf("%08d", id), bytes/8)+`"`).Error
 			}
 			for round := range 2 {

@@ -12,6 +12,7 @@ import (
 	"farm/api"
 	"farm/internal/trouble"
 	"farm/replica/consensus"
+	"farm/replica/internal/membership"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -87,7 +88,7 @@ func (n *Node) limitUsages() []scheduler.LimitUsage {
 
 // collectMembers adds the leader's view of the members. A silent member keeps its last known index.
 func (n *figures) collectMembers(s monitor.Scrape) {
-	ctx, cancel := context.WithTimeout(n.life.Ctx, ownViewTimeout)
+	ctx, cancel := context.WithTimeout(n.life.Ctx, membership.OwnViewTimeout)
 	defer cancel()
 	own := n.store.FSM.Applied()
 	var wg sync.WaitGroup
@@ -98,7 +99,7 @@ func (n *figures) collectMembers(s monitor.Scrape) {
 			if member.ID == n.store.ID {
 				n.reported.Store(n.store.ID, own)
 			} else if up {
-				if info := n.members.memberInfo(ctx, member); info != nil {
+				if info := n.members.MemberInfo(ctx, member); info != nil {
 					n.reported.Store(member.ID, info.Applied)
 				}
 			}

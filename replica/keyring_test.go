@@ -19,6 +19,7 @@ import (
 	"farm/internal/gate"
 	"farm/replica/consensus"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/membership"
 	"farm/replica/internal/security"
 	"farm/tasks"
 )
@@ -92,12 +93,12 @@ func TestReturningNodeLearnsNewKeys(t *testing.T) {
 func TestRecoverSecuredFarm(t *testing.T) {
 	c, ctx := startSecured(t), testContext(t)
 	c.stop(0)
-	if err := Recover(ctx, c.cfg[0].Data, []string{"n2", "n3"}); err == nil || !strings.Contains(err.Error(), "answers") {
+	if err := membership.Recover(ctx, c.cfg[0].Data, []string{"n2", "n3"}); err == nil || !strings.Contains(err.Error(), "answers") {
 		t.Fatalf("while the others run: %v", err)
 	}
 	c.stop(1)
 	c.stop(2)
-	c.must(Recover(ctx, c.cfg[0].Data, []string{"n2", "n3"}))
+	c.must(membership.Recover(ctx, c.cfg[0].Data, []string{"n2", "n3"}))
 	c.start(0)
 	c.must(c.admin.Namespace("a").Set(ctx, "x", 1))
 	eventually(t, "the keys of the lost nodes are removed", func() bool {

@@ -21,7 +21,7 @@ func TestLevelWaitsForEveryMember(t *testing.T) {
 	ctx := testContext(t)
 	check := func(when string) {
 		t.Helper()
-		if leader.members.raiseLevel(ctx); leader.store.Level() != scheduler.FirstLevel {
+		if leader.members.RaiseLevel(ctx); leader.store.Level() != scheduler.FirstLevel {
 			t.Fatalf("the level is %d %s", leader.store.Level(), when)
 		}
 	}

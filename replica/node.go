@@ -25,6 +25,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
@@ -50,7 +51,7 @@ type Node struct {
 	guard    *security.Guard
 	web      *webServer // nil without an HTTP listener
 	observer monitor.Observer
-	members  *members
+	members  *membership.Members
 	hub      *hub
 	dispatch *dispatcher
 	router   *router
@@ -116,7 +117,7 @@ func (n *Node) becomeMember(ctx context.Context) error {
 		return err
 	}
 	// Before the node listens, so that nodes which start together do not wait for each other.
-	if err := n.members.checkOutdated(ctx); err != nil {
+	if err := n.members.CheckOutdated(ctx); err != nil {
 		return err
 	}
 	if err := n.listen(); err != nil {
@@ -131,7 +132,7 @@ func (n *Node) becomeMember(ctx context.Context) error {
 	if n.cfg.OnListen != nil {
 		n.cfg.OnListen()
 	}
-	return n.members.enter(ctx)
+	return n.members.Enter(ctx)
 }
 
 func (n *Node) listen() error {

@@ -5,6 +5,7 @@ import (
 
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/membership"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
@@ -42,6 +43,14 @@ var (
 	ErrReplay = folder.ErrReplay
 	// ErrNotEmpty means that Restore has changed nothing, because the folder contains data.
 	ErrNotEmpty = folder.ErrNotEmpty
+	// ErrRemoved means that the farm has removed the node of this data folder.
+	ErrRemoved = membership.ErrRemoved
+	// ErrOutdated means that the node has started from another copy of the data folder since
+	// this copy was made.
+	ErrOutdated = membership.ErrOutdated
+	// ErrRecover means that Recover has changed nothing, for example because another member still
+	// answers.
+	ErrRecover = membership.ErrRecover
 )
 
 // NodeToken returns a token with the key of the node in a data folder. The token has all rights
@@ -59,3 +68,17 @@ type Verified = folder.Verified
 // replays it and compares the states. The error can be ErrNoNode, ErrReplay, ErrDataInUse,
 // ErrNewerFormat, fsm.ErrCorrupt, consensus.ErrCorrupt, or the error of ctx.
 func Verify(ctx context.Context, dir string) (*Verified, error) { return folder.Verify(ctx, dir) }
+
+// Recover makes the node in a data folder the only member of its farm, after all other members
+// were lost for good. The node must not run. lost must name every other member, and none of
+// them may answer. Log entries that only this node had are kept. Entries that it never received
+// are lost.
+//
+// The node gets a new instance, which the lost members do not know. If they return, they cannot
+// reach the node as a member, and they stop when they ask it for the list of members.
+func Recover(ctx context.Context, dir string, lost []string) error {
+	return membership.Recover(ctx, dir, lost)
+}
+
+// DivergedExit is the exit code of a node whose state differs from the state of most members.
+const DivergedExit = membership.DivergedExit

@@ -15,6 +15,7 @@ import (
 	"farm/api"
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/membership"
 )
 
 // messages collects log messages for a test.
@@ -90,7 +91,7 @@ func TestAllNodesMove(t *testing.T) {
 	}
 	eventually(t, "the new addresses in the configuration", func() bool {
 		for _, n := range c.nodes {
-			if !c.nodes[c.leader()].members.isConfigured(consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}) {
+			if !c.nodes[c.leader()].members.IsConfigured(consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}) {
 				return false
 			}
 		}
@@ -112,11 +113,11 @@ func TestRemovedNodesStop(t *testing.T) {
 		}
 	}
 	remove(c.cfg[down].ID)
-	wantRefused(t, c.cfg[down], ErrRemoved, c.cfg[down].ID, leader.ID(), leader.API())
+	wantRefused(t, c.cfg[down], membership.ErrRemoved, c.cfg[down].ID, leader.ID(), leader.API())
 	remove(c.cfg[up].ID)
 	select {
 	case <-c.nodes[up].Done():
-		if err := c.nodes[up].Err(); !errors.Is(err, ErrRemoved) {
+		if err := c.nodes[up].Err(); !errors.Is(err, membership.ErrRemoved) {
 			t.Errorf("a node that is removed while it runs ends with %v", err)
 		}
 		c.nodes[up] = nil
@@ -153,8 +154,8 @@ func TestCopiedFolder(t *testing.T) {
 	cfg := c.cfg[at]
 	cfg.Data, cfg.Listen, cfg.Raft = copyFolder(t, cfg.Data), freeAddr(t), freeAddr(t)
 	c.start(at)
-	eventually(t, "the node takes part again", func() bool { done, _ := c.nodes[at].members.checkContact(testContext(t)); return done })
-	wantRefused(t, cfg, ErrOutdated, cfg.ID, cfg.Data, c.cfg[at].Listen)
+	eventually(t, "the node takes part again", func() bool { done, _ := c.nodes[at].members.CheckContact(testContext(t)); return done })
+	wantRefused(t, cfg, membership.ErrOutdated, cfg.ID, cfg.Data, c.cfg[at].Listen)
 	if r := dial(t, c.nodes[at].API()).set("s", "c0", "x", "1"); r.Error != nil {
 		t.Errorf("a set through the original: %v", r.Error)
 	}

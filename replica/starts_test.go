@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"farm/replica/internal/folder"
+	"farm/replica/internal/membership"
 	"farm/scheduler"
 )
 
@@ -18,12 +19,12 @@ func TestOutdatedCopy(t *testing.T) {
 	outdated.Data = copyFolder(t, original.Data)
 	c.start(2)
 	c.stop(2)
-	wantRefused(t, outdated, ErrOutdated, outdated.Data, "n3", "--join")
+	wantRefused(t, outdated, membership.ErrOutdated, outdated.Data, "n3", "--join")
 	current.Data = copyFolder(t, original.Data) // the folder moves to another machine
 	c.cfg[2] = current
 	c.start(2)
 	c.stop(2)
-	wantRefused(t, original, ErrOutdated, original.Data)
+	wantRefused(t, original, membership.ErrOutdated, original.Data)
 }
 
 // A node dies when the state has recorded its start, but its folder has not.
@@ -44,7 +45,7 @@ func TestDeathBetweenTheRecordsOfAStart(t *testing.T) {
 	}
 }
 
-// checkOutdated detects an outdated copy before the node takes part in elections.
+// CheckOutdated detects an outdated copy before the node takes part in elections.
 func TestOutdatedCopyDoesNotVote(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t)
@@ -54,11 +55,11 @@ func TestOutdatedCopyDoesNotVote(t *testing.T) {
 	if err := n.openData(); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.members.checkOutdated(t.Context()); err != nil {
+	if err := n.members.CheckOutdated(t.Context()); err != nil {
 		t.Errorf("the newest folder: %v", err)
 	}
 	n.folder.Starts.Recorded.Mark = "another"
-	if err := n.members.checkOutdated(t.Context()); !errors.Is(err, ErrOutdated) {
+	if err := n.members.CheckOutdated(t.Context()); !errors.Is(err, membership.ErrOutdated) {
 		t.Errorf("another copy: %v", err)
 	}
 }

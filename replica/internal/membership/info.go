@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 )
 
 // Info implements api.PeersServer. It describes this node.
-func (n *members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, error) {
+func (n *Members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, error) {
 	if q.Barrier {
 		if err := n.store.Raft.ReadBarrier(ctx); err != nil {
 			return nil, err
@@ -55,16 +55,16 @@ func (n *members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 	return v, nil
 }
 
-// ownViewTimeout limits the wait for other members when a node reports its own view.
-const ownViewTimeout = 500 * time.Millisecond
+// OwnViewTimeout limits the wait for other members when a node reports its own view.
+const OwnViewTimeout = 500 * time.Millisecond
 
 // Nodes returns the members' descriptions of themselves. If stale is true, they contain only the
 // addresses. If own is true, this node asks the members, but not for their hashes, and waits for less time.
-func (n *members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
+func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
 	ask := func(s consensus.Server) *api.NodeInfo { return n.askMember(ctx, s, true) }
 	switch {
 	case own:
-		limited, cancel := context.WithTimeout(ctx, ownViewTimeout)
+		limited, cancel := context.WithTimeout(ctx, OwnViewTimeout)
 		defer cancel()
 		ask = func(s consensus.Server) *api.NodeInfo { return n.describeMember(limited, s) }
 	case stale:

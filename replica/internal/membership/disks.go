@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -21,8 +21,8 @@ type disks struct {
 	mu     sync.Mutex
 	byNode map[string]folder.Disk
 
-	checking sync.Mutex // held during checkDisks; guards updated
-	updated  time.Time  // when the state last got a reason; only checkDisks uses it
+	checking sync.Mutex // held during CheckDisks; guards updated
+	updated  time.Time  // when the state last got a reason; only CheckDisks uses it
 }
 
 func (d *disks) set(node string, space folder.Disk) {
@@ -47,9 +47,9 @@ func (d *disks) get(node string) (folder.Disk, bool) {
 	return space, known
 }
 
-// checkDisks makes the farm refuse new work when the nodes with enough free space are no longer
+// CheckDisks makes the farm refuse new work when the nodes with enough free space are no longer
 // a majority, and accept it again when they are.
-func (n *members) checkDisks(ctx context.Context) {
+func (n *Members) CheckDisks(ctx context.Context) {
 	if n.store.Level() < scheduler.FullDisks {
 		return
 	}
@@ -77,7 +77,7 @@ func (n *members) checkDisks(ctx context.Context) {
 // describeFullDisks returns a description of the nodes without space if the remaining voters
 // are not a majority, and "" otherwise. If only one disk of three is full, the farm continues
 // without that node, as after a crash. full reports whether the farm refuses new work now.
-func (n *members) describeFullDisks(refusing bool) string {
+func (n *Members) describeFullDisks(refusing bool) string {
 	var descriptions []string
 	voters, withSpace := 0, 0
 	for _, s := range n.store.Raft.Servers() {

@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -24,7 +24,7 @@ const spreadTimeout = 5 * time.Second
 const securedEvery = 10 * time.Millisecond
 
 // awaitSecured waits until a node that has a token knows the keys of its farm.
-func (n *members) awaitSecured(ctx context.Context) error {
+func (n *Members) awaitSecured(ctx context.Context) error {
 	waiting := background.NewReminder(n.log, "the farm is not secured yet: all nodes must run with the same --secret")
 	for n.keys.AwaitsTrust() {
 		if max(n.cfg.Level, n.store.Level()) < scheduler.Security && n.keys.Newcomer() {
@@ -47,9 +47,9 @@ func (n *members) awaitSecured(ctx context.Context) error {
 }
 
 // LeaveOpenStage adds the keys of all members to a command and applies it, if the farm is open.
-func (n *members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error {
+func (n *Members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error {
 	if n.store.Level() < scheduler.Security {
-		n.raiseLevel(ctx) // the last node may have been upgraded a moment ago
+		n.RaiseLevel(ctx) // the last node may have been upgraded a moment ago
 	}
 	n.joining.Lock() // a node that joins meanwhile would have no key in the state
 	defer n.joining.Unlock()
@@ -74,10 +74,10 @@ func (n *members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error
 	return n.store.Commit(ctx, c)
 }
 
-// describeMember is like memberInfo, but this node need not reach its own advertised address.
-func (n *members) describeMember(ctx context.Context, s consensus.Server) *api.NodeInfo {
+// describeMember is like MemberInfo, but this node need not reach its own advertised address.
+func (n *Members) describeMember(ctx context.Context, s consensus.Server) *api.NodeInfo {
 	if s.ID != n.store.ID {
-		return n.memberInfo(ctx, s)
+		return n.MemberInfo(ctx, s)
 	}
 	info, _ := n.Info(ctx, &api.InfoRequest{}) // this request cannot fail
 	return info
@@ -85,7 +85,7 @@ func (n *members) describeMember(ctx context.Context, s consensus.Server) *api.N
 
 // AwaitSpread waits until the members use this node's Trust. It returns the ID of a member that
 // does not within spreadTimeout, or "". Unless all is true, it skips members that do not answer.
-func (n *members) AwaitSpread(ctx context.Context, all bool) (late string) {
+func (n *Members) AwaitSpread(ctx context.Context, all bool) (late string) {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	version := n.store.Trust().Version
@@ -104,7 +104,7 @@ func (n *members) AwaitSpread(ctx context.Context, all bool) (late string) {
 }
 
 // warnIfOpen tells the operator if the node accepts callers without a token.
-func (n *members) warnIfOpen() {
+func (n *Members) warnIfOpen() {
 	if n.keys.Stage() < scheduler.StageSecured {
 		n.log.Warn(`this farm is open: everybody who reaches this node can run code on it; "farm secure" closes it`, "api", n.store.APIAddr, "raft", n.store.RaftAddr)
 	}

@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -35,11 +35,11 @@ var (
 // method, with rounds, in section 4.2.1 of "Consensus: Bridging Theory and Practice" (2014).
 const promoteEvery = 200 * time.Millisecond
 
-// members keeps this node in contact with the other members of its cluster. The leader also checks
+// Members keeps this node in contact with the other members of its cluster. The leader also checks
 // their versions, clocks and disks.
-type members struct {
+type Members struct {
 	api.UnimplementedPeersServer
-	cfg    memberConfig
+	cfg    Config
 	store  *store.Store
 	folder *folder.Folder
 	keys   *security.Keyring
@@ -54,8 +54,8 @@ type members struct {
 	disks       disks
 }
 
-// memberConfig has the settings of a member.
-type memberConfig struct {
+// Config has the settings of a member.
+type Config struct {
 	Join            []string // API addresses of nodes of the cluster
 	BootstrapExpect int      // number of nodes that found a new cluster together
 	Level           uint64   // highest feature level that the node agrees to
@@ -65,20 +65,20 @@ type memberConfig struct {
 	Describe func(*api.NodeInfo)                           // adds the figures of the node's other parts
 }
 
-// newMembers returns the membership of a node. checkOutdated works at once, and the other methods
+// New returns the membership of a node. CheckOutdated works at once, and the other methods
 // need the log of the store.
-func newMembers(cfg memberConfig, st *store.Store, data *folder.Folder, keys *security.Keyring, g *security.Guard, others *peers.Pool, life *background.Group, log *slog.Logger) *members {
-	return &members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, life: life, log: log}
+func New(cfg Config, st *store.Store, data *folder.Folder, keys *security.Keyring, g *security.Guard, others *peers.Pool, life *background.Group, log *slog.Logger) *Members {
+	return &Members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, life: life, log: log}
 }
 
-// start starts the goroutines that run from the beginning.
-func (n *members) start() {
+// Start starts the goroutines that run from the beginning.
+func (n *Members) Start() {
 	n.life.Run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkClocksAndDisks)
 }
 
-// enter waits until this node is a member of a cluster that has a leader, and knows its keys. The
+// Enter waits until this node is a member of a cluster that has a leader, and knows its keys. The
 // node must already serve calls.
-func (n *members) enter(ctx context.Context) error {
+func (n *Members) Enter(ctx context.Context) error {
 	if err := n.joinOrFound(ctx); err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (n *members) enter(ctx context.Context) error {
 // address. Other nodes forward the request to the leader. A new member votes only after it has
 // caught up (see promoteMembers). Before that, it would count for the majority but could not
 // help to reach it.
-func (n *members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
+func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
 	if !n.store.Leads() {
 		n.store.Raft.RecordAddress(q.Address) // this node may need the address to elect a leader
 		return n.forwardJoin(ctx, q)
@@ -158,18 +158,18 @@ func otherFolder(a, b string) bool {
 // runsElsewhere reports whether member s runs at its address, in another process than the node
 // that joins. The address can also lead to the joining node itself, if it got a new instance or
 // listens at both addresses.
-func (n *members) runsElsewhere(ctx context.Context, s consensus.Server, joining string) bool {
-	i := n.memberInfo(ctx, s)
+func (n *Members) runsElsewhere(ctx context.Context, s consensus.Server, joining string) bool {
+	i := n.MemberInfo(ctx, s)
 	return i != nil && consensus.JoinAddress(i.Raft, i.Api, i.Instance) != joining
 }
 
-// memberInfo asks a member to describe itself. It returns nil if the member does not answer.
-func (n *members) memberInfo(ctx context.Context, s consensus.Server) *api.NodeInfo {
+// MemberInfo asks a member to describe itself. It returns nil if the member does not answer.
+func (n *Members) MemberInfo(ctx context.Context, s consensus.Server) *api.NodeInfo {
 	return n.askMember(ctx, s, false)
 }
 
-// askMember is memberInfo that also asks for the hash of the state if hash is true.
-func (n *members) askMember(ctx context.Context, s consensus.Server, hash bool) *api.NodeInfo {
+// askMember is MemberInfo that also asks for the hash of the state if hash is true.
+func (n *Members) askMember(ctx context.Context, s consensus.Server, hash bool) *api.NodeInfo {
 	_, addr, _ := consensus.SplitAddress(s.Address)
 	i, err := n.peers.Info(ctx, addr, hash)
 	if err != nil || i.Id != s.ID {
@@ -178,7 +178,7 @@ func (n *members) askMember(ctx context.Context, s consensus.Server, hash bool) 
 	return i
 }
 
-func (n *members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
+func (n *Members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
 	addr := n.store.LeaderAPI()
 	if addr == "" || addr == n.store.APIAddr {
 		return refuseMember(api.Code_UNAVAILABLE, "there is no leader")
@@ -194,7 +194,7 @@ func (n *members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.Joi
 
 // promoteMembers makes members voters when they have caught up, while this node leads. It also
 // keeps their keys up to date. It returns when ctx ends.
-func (n *members) promoteMembers(ctx context.Context) {
+func (n *Members) promoteMembers(ctx context.Context) {
 	tick := time.NewTicker(promoteEvery)
 	defer tick.Stop()
 	silent := background.NewReminder(n.log, "a new node does not answer, so it cannot become a voter: check its --advertise")
@@ -223,8 +223,8 @@ func (n *members) promoteMembers(ctx context.Context) {
 }
 
 // promoteMember makes a member a voter if it has applied entry goal.
-func (n *members) promoteMember(ctx context.Context, s consensus.Server, goal uint64, silent *background.Reminder) {
-	i := n.memberInfo(ctx, s)
+func (n *Members) promoteMember(ctx context.Context, s consensus.Server, goal uint64, silent *background.Reminder) {
+	i := n.MemberInfo(ctx, s)
 	_, address, instance := consensus.SplitAddress(s.Address)
 	if i == nil {
 		silent.Say(fmt.Errorf("no answer from node %s at %s", s.ID, address))
@@ -242,7 +242,7 @@ func (n *members) promoteMember(ctx context.Context, s consensus.Server, goal ui
 }
 
 // Remove implements api.PeersServer. The leader removes a node from the cluster.
-func (n *members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinReply, error) {
+func (n *Members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinReply, error) {
 	if !n.store.Leads() {
 		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.LeaderAPI())
 	}
@@ -261,12 +261,12 @@ func (n *members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinRe
 
 // votersWithout returns the number of voters that would remain without a member (rest), and how
 // many of them answer (there).
-func (n *members) votersWithout(ctx context.Context, id string) (answering, rest int) {
+func (n *Members) votersWithout(ctx context.Context, id string) (answering, rest int) {
 	answers := make(chan bool)
 	for _, s := range n.store.Raft.Servers() {
 		if s.Voter && s.ID != id {
 			rest++
-			n.life.Go(func() { answers <- s.ID == n.store.ID || n.memberInfo(ctx, s) != nil })
+			n.life.Go(func() { answers <- s.ID == n.store.ID || n.MemberInfo(ctx, s) != nil })
 		}
 	}
 	for range rest {
@@ -278,7 +278,7 @@ func (n *members) votersWithout(ctx context.Context, id string) (answering, rest
 }
 
 // HandOver implements api.PeersServer. The leader transfers the leadership to another node.
-func (n *members) HandOver(ctx context.Context, _ *api.HandOverRequest) (*api.JoinReply, error) {
+func (n *Members) HandOver(ctx context.Context, _ *api.HandOverRequest) (*api.JoinReply, error) {
 	if !n.store.Leads() {
 		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.LeaderAPI())
 	}

@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -13,12 +13,12 @@ import (
 )
 
 // justRestored reports whether Restore has created this node, and no start has succeeded since.
-func (n *members) justRestored() bool {
-	return n.isConfigured(consensus.Server{ID: n.store.ID, Address: folder.UnknownAddress(n.store.Instance)})
+func (n *Members) justRestored() bool {
+	return n.IsConfigured(consensus.Server{ID: n.store.ID, Address: folder.UnknownAddress(n.store.Instance)})
 }
 
 // startRestored waits until a restored node leads and has recorded its address, as a moved node does.
-func (n *members) startRestored(ctx context.Context) error {
+func (n *Members) startRestored(ctx context.Context) error {
 	var checks errgroup.Group
 	for _, addr := range n.cfg.Join {
 		checks.Go(func() error { return n.guard.CheckNoOtherFarm(ctx, addr) })
@@ -28,7 +28,7 @@ func (n *members) startRestored(ctx context.Context) error {
 	}
 	for n.justRestored() {
 		if n.store.LeaderAPI() != "" {
-			if done, err := n.checkContact(ctx); done || isLasting(err) {
+			if done, err := n.CheckContact(ctx); done || isLasting(err) {
 				return err
 			}
 		}

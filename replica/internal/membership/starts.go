@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -31,7 +31,7 @@ func readStart(x *api.NodeStart) scheduler.Start {
 
 // outdatedError returns the error for an outdated copy of the data folder. running is the
 // address at which the node already runs, or "" if that is unknown.
-func (n *members) outdatedError(running string) error {
+func (n *Members) outdatedError(running string) error {
 	if running != "" {
 		running = " and runs at " + running
 	}
@@ -39,10 +39,10 @@ func (n *members) outdatedError(running string) error {
 		ErrOutdated, n.store.ID, n.folder.Dir, running)
 }
 
-// checkOutdated asks the nodes of Config.Join whether the data folder is an outdated copy,
+// CheckOutdated asks the nodes of Config.Join whether the data folder is an outdated copy,
 // before this node votes. It does not detect all copies, because some nodes may not answer or
 // be behind. recordStart detects the rest.
-func (n *members) checkOutdated(ctx context.Context) error {
+func (n *Members) CheckOutdated(ctx context.Context) error {
 	known := max(n.folder.Starts.Recorded.Number, n.folder.Starts.Pending.Number)
 	if known == 0 {
 		return nil
@@ -67,7 +67,7 @@ func (n *members) checkOutdated(ctx context.Context) error {
 // recordStart records this start in the state. If there is no leader, or the feature level is
 // too low, it continues in the background. It returns ErrOutdated if the data folder is an
 // outdated copy.
-func (n *members) recordStart(ctx context.Context) error {
+func (n *Members) recordStart(ctx context.Context) error {
 	done, err := n.tryRecordStart(ctx)
 	if done || errors.Is(err, ErrOutdated) {
 		return err
@@ -93,7 +93,7 @@ func (n *members) recordStart(ctx context.Context) error {
 // tryRecordStart makes one attempt to record the start. It writes the start to the folder
 // before it asks the leader. If the node dies in between, the next start finds this one in the
 // folder and records it first.
-func (n *members) tryRecordStart(ctx context.Context) (done bool, err error) {
+func (n *Members) tryRecordStart(ctx context.Context) (done bool, err error) {
 	if n.store.Level() < scheduler.NodeStarts {
 		return false, nil
 	}
@@ -115,7 +115,7 @@ func (n *members) tryRecordStart(ctx context.Context) (done bool, err error) {
 }
 
 // askToRecordStart asks the leader to record the pending start.
-func (n *members) askToRecordStart(ctx context.Context) (done bool, err error) {
+func (n *Members) askToRecordStart(ctx context.Context) (done bool, err error) {
 	q := &api.JoinRequest{Id: n.store.ID, Address: n.store.Raft.Address(), Cluster: n.store.Cluster(), Level: scheduler.NewestLevel, Last: startView(n.folder.Starts.Recorded), Start: startView(n.folder.Starts.Pending)}
 	var r *api.JoinReply
 	if addr := n.store.LeaderAPI(); n.store.Leads() {
@@ -141,7 +141,7 @@ func (n *members) askToRecordStart(ctx context.Context) (done bool, err error) {
 }
 
 // recordMemberStart records the start of a member in the state. Only the leader calls it.
-func (n *members) recordMemberStart(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
+func (n *Members) recordMemberStart(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
 	if n.store.Level() < scheduler.NodeStarts {
 		return &api.JoinReply{Cluster: n.store.Cluster()}, nil
 	}

@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -59,18 +59,18 @@ func (c *clockErrors) set(ahead map[string]int64) {
 
 // checkClocksAndDisks checks the calendar and the disks every second while this node leads. It
 // returns when ctx ends.
-func (n *members) checkClocksAndDisks(ctx context.Context) {
+func (n *Members) checkClocksAndDisks(ctx context.Context) {
 	for background.Sleep(ctx, checkClocksEvery) {
 		if n.store.Leads() {
 			n.checkCalendar(ctx)
-			n.checkDisks(ctx)
+			n.CheckDisks(ctx)
 		}
 	}
 }
 
 // checkCalendar compares the wall clocks of all nodes with the calendar, and corrects the
 // calendar if most of them differ from it.
-func (n *members) checkCalendar(ctx context.Context) {
+func (n *Members) checkCalendar(ctx context.Context) {
 	ahead := n.readClocks(ctx)
 	var list []int64
 	for _, d := range ahead {
@@ -94,7 +94,7 @@ func (n *members) checkCalendar(ctx context.Context) {
 
 // readClocks returns how many nanoseconds the wall clock of each node is ahead of the calendar,
 // for all nodes that answer. It also records the free disk space of the other nodes.
-func (n *members) readClocks(ctx context.Context) map[string]int64 {
+func (n *Members) readClocks(ctx context.Context) map[string]int64 {
 	now := n.store.Clock.CalendarTime()
 	ahead := map[string]int64{n.store.ID: logtime.Difference(clock.Now(), now, n.store.Clock.CalendarTime())}
 	var mu sync.Mutex
@@ -125,7 +125,7 @@ func (n *members) readClocks(ctx context.Context) map[string]int64 {
 }
 
 // reportClock logs when this node's wall clock becomes wrong, and when it is right again.
-func (n *members) reportClock(ahead int64) {
+func (n *Members) reportClock(ahead int64) {
 	wrong := isWrong(ahead)
 	switch {
 	case wrong == n.clockWrong.Swap(wrong):

@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -24,11 +24,11 @@ const (
 
 // followLevel raises the feature level as soon as every member supports a higher one, while
 // this node leads.
-func (n *members) followLevel(ctx context.Context) {
+func (n *Members) followLevel(ctx context.Context) {
 	for n.store.Level() < n.cfg.Level {
 		pause := levelEvery
 		if n.store.Leads() && n.store.Cluster() != "" {
-			n.raiseLevel(ctx)
+			n.RaiseLevel(ctx)
 			pause = levelRetryPause
 		}
 		if n.store.Level() == n.cfg.Level || !background.Sleep(ctx, pause) {
@@ -39,7 +39,7 @@ func (n *members) followLevel(ctx context.Context) {
 
 // awaitLevel waits until the feature level is the highest one that this node supports, but not
 // longer than levelWait, because another member can prevent that.
-func (n *members) awaitLevel(ctx context.Context) {
+func (n *Members) awaitLevel(ctx context.Context) {
 	for end := time.Now().Add(levelWait); n.store.Level() < n.cfg.Level && time.Now().Before(end); {
 		if !background.Sleep(ctx, levelEvery) {
 			return
@@ -47,9 +47,9 @@ func (n *members) awaitLevel(ctx context.Context) {
 	}
 }
 
-// raiseLevel raises the feature level to the highest one that all members support. A member
+// RaiseLevel raises the feature level to the highest one that all members support. A member
 // that does not answer prevents the change, because it may return with an older build.
-func (n *members) raiseLevel(ctx context.Context) {
+func (n *Members) RaiseLevel(ctx context.Context) {
 	n.joining.Lock() // a node that joins meanwhile may support only a lower level
 	defer n.joining.Unlock()
 	level := n.commonLevel(ctx)
@@ -66,7 +66,7 @@ func (n *members) raiseLevel(ctx context.Context) {
 
 // commonLevel returns the highest level that all members support, or 0 if a member does not
 // answer.
-func (n *members) commonLevel(ctx context.Context) uint64 {
+func (n *Members) commonLevel(ctx context.Context) uint64 {
 	var mu sync.Mutex
 	common := n.cfg.Level
 	var wg sync.WaitGroup
@@ -86,8 +86,8 @@ func (n *members) commonLevel(ctx context.Context) uint64 {
 }
 
 // levelOf returns the highest level that a member supports, or 0 if it does not answer.
-func (n *members) levelOf(ctx context.Context, s consensus.Server) uint64 {
-	i := n.memberInfo(ctx, s)
+func (n *Members) levelOf(ctx context.Context, s consensus.Server) uint64 {
+	i := n.MemberInfo(ctx, s)
 	if i == nil {
 		return 0
 	}

@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -22,7 +22,7 @@ const joinRetryPause = 100 * time.Millisecond
 // joinOrFound makes the node a member of a cluster. A node that is already a member only
 // contacts the others. A new node founds a cluster with the nodes of Config.Join, or joins
 // their cluster. joinOrFound returns when that is done, or when ctx ends.
-func (n *members) joinOrFound(ctx context.Context) error {
+func (n *Members) joinOrFound(ctx context.Context) error {
 	if n.justRestored() {
 		return n.startRestored(ctx)
 	}
@@ -49,7 +49,7 @@ func (n *members) joinOrFound(ctx context.Context) error {
 
 // tryJoinOrFound makes one attempt to become a member. The error explains why the node is not a
 // member yet.
-func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
+func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	if n.store.Raft.Bootstrapped() {
 		return true, nil // another node founded the cluster, or a leader added this one
 	}
@@ -94,11 +94,11 @@ func (n *members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 
 // awaitCluster waits until this node knows the ID of its cluster. The first leader chooses the
 // ID.
-func (n *members) awaitCluster(ctx context.Context) error {
+func (n *Members) awaitCluster(ctx context.Context) error {
 	waiting := background.NewReminder(n.log, "this node is a member, but has no state yet")
 	for n.store.Cluster() == "" {
 		if waiting.Due() {
-			_, err := n.checkContact(ctx)
+			_, err := n.CheckContact(ctx)
 			waiting.Say(err)
 		}
 		select {
@@ -111,7 +111,7 @@ func (n *members) awaitCluster(ctx context.Context) error {
 }
 
 // checkAdvertised logs a warning if the advertised API address does not lead to this node.
-func (n *members) checkAdvertised(ctx context.Context) {
+func (n *Members) checkAdvertised(ctx context.Context) {
 	p := n.peers.Probe(ctx, []string{n.store.APIAddr})[0]
 	if p.Err != nil && background.Sleep(ctx, 2*peers.ReconnectParams.Backoff.MaxDelay) { // the error can be from before the node served
 		p = n.peers.Probe(ctx, []string{n.store.APIAddr})[0]
@@ -133,7 +133,7 @@ func noAnswer(nodes []string) string {
 	return "; no answer from " + strings.Join(nodes, ", ")
 }
 
-func (n *members) bootstrap(servers []consensus.Server) (bool, error) {
+func (n *Members) bootstrap(servers []consensus.Server) (bool, error) {
 	err := n.store.Raft.Bootstrap(servers)
 	if errors.Is(err, consensus.ErrAlreadyBootstrapped) {
 		return false, err // another node has founded the cluster; the next attempt notices that
@@ -144,7 +144,7 @@ func (n *members) bootstrap(servers []consensus.Server) (bool, error) {
 // askToJoin asks the node at addr to add this node to the cluster, or to record its new
 // address. If the error is ErrJoin, the cluster refuses this node. After other errors, a later
 // attempt can succeed.
-func (n *members) askToJoin(ctx context.Context, addr string, me consensus.Server) (bool, error) {
+func (n *Members) askToJoin(ctx context.Context, addr string, me consensus.Server) (bool, error) {
 	c, err := n.peers.Conn(addr)
 	if err != nil {
 		return false, err

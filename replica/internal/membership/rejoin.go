@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 // rejoin waits until a restarted member hears from the leader. It stops waiting after
 // RemindAfter, or when no reachable node knows a leader. It returns an error if the farm has
 // removed this node, or if Config.Join leads to another farm.
-func (n *members) rejoin(ctx context.Context) error {
+func (n *Members) rejoin(ctx context.Context) error {
 	if err := n.checkJoin(ctx); err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (n *members) rejoin(ctx context.Context) error {
 	}
 	patience := time.After(background.RemindAfter)
 	for {
-		done, err := n.checkContact(ctx)
+		done, err := n.CheckContact(ctx)
 		if done || isLasting(err) {
 			return err
 		}
@@ -47,7 +47,7 @@ func (n *members) rejoin(ctx context.Context) error {
 
 // keepContact keeps this member in contact with the others until ctx ends. It stops the node if
 // the farm has removed it. It also warns when the disk is nearly full.
-func (n *members) keepContact(ctx context.Context) {
+func (n *Members) keepContact(ctx context.Context) {
 	alone := background.NewReminder(n.log, "this node has no contact with its farm")
 	disk := background.NewReminder(n.log, "the disk is getting full")
 	tick := time.NewTicker(contactEvery)
@@ -63,7 +63,7 @@ func (n *members) keepContact(ctx context.Context) {
 		} else {
 			disk.Over()
 		}
-		done, err := n.checkContact(ctx)
+		done, err := n.CheckContact(ctx)
 		switch {
 		case done:
 			alone.Over()
@@ -85,7 +85,7 @@ func (n *members) keepContact(ctx context.Context) {
 const contactEvery = time.Second
 
 // stopRefused stops the node because its farm refuses it.
-func (n *members) stopRefused(why error) {
+func (n *Members) stopRefused(why error) {
 	n.log.Error("this node stops", "error", why)
 	go func() { // stopFor waits for the caller's goroutine
 		limit, cancel := context.WithTimeout(context.Background(), 5*peers.Timeout)
@@ -97,12 +97,12 @@ func (n *members) stopRefused(why error) {
 // errNoLeader means that no reachable node knows a leader.
 var errNoLeader = errors.New("there is no leader")
 
-// isLasting reports whether checkContact would return the error again and again.
+// isLasting reports whether CheckContact would return the error again and again.
 func isLasting(err error) bool { return errors.Is(err, ErrRemoved) || errors.Is(err, errs.ErrJoin) }
 
-// checkContact reports whether this member hears from the leader and the cluster knows the
+// CheckContact reports whether this member hears from the leader and the cluster knows the
 // member's address. If not, it tries to correct that and returns the problem.
-func (n *members) checkContact(ctx context.Context) (bool, error) {
+func (n *Members) CheckContact(ctx context.Context) (bool, error) {
 	me := consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}
 	leader, _, _ := n.store.Raft.Leader()
 	servers := n.store.Raft.Servers()
@@ -135,7 +135,7 @@ func explainRunning(running consensus.Server, joining string) string {
 
 // findLeader asks other nodes why this one does not hear from a leader. It also exchanges
 // addresses with them, because all nodes may have moved to other machines.
-func (n *members) findLeader(ctx context.Context, me consensus.Server) error {
+func (n *Members) findLeader(ctx context.Context, me consensus.Server) error {
 	found := n.peers.Probe(ctx, n.otherAddresses())
 	var silent []string
 	for _, p := range found {
@@ -154,7 +154,7 @@ func (n *members) findLeader(ctx context.Context, me consensus.Server) error {
 	leader, members := n.askLeader(ctx, found)
 	if leader == nil {
 		for _, p := range found {
-			if p.Err == nil && !n.isConfigured(me) {
+			if p.Err == nil && !n.IsConfigured(me) {
 				_, _ = n.askToJoin(ctx, p.Address, me) // without a leader, the node only records the address
 			}
 		}
@@ -173,15 +173,15 @@ func (n *members) findLeader(ctx context.Context, me consensus.Server) error {
 	return fmt.Errorf("the leader %s at %s does not reach this node at %s: check that other machines can use this address, or set --advertise-raft", leader.Id, leader.Raft, n.store.RaftAddr)
 }
 
-// isConfigured reports whether the cluster's configuration contains a server with this ID and
+// IsConfigured reports whether the cluster's configuration contains a server with this ID and
 // address.
-func (n *members) isConfigured(s consensus.Server) bool {
+func (n *Members) IsConfigured(s consensus.Server) bool {
 	return slices.ContainsFunc(n.store.Raft.Servers(), func(m consensus.Server) bool { return m.ID == s.ID && m.Address == s.Address })
 }
 
 // memberAddresses returns the API addresses of the other members, from the cluster's
 // configuration.
-func (n *members) memberAddresses() []string {
+func (n *Members) memberAddresses() []string {
 	var out []string
 	for _, s := range n.store.Raft.Servers() {
 		if _, address, _ := consensus.SplitAddress(s.Address); s.ID != n.store.ID && address != "" {
@@ -193,7 +193,7 @@ func (n *members) memberAddresses() []string {
 
 // otherAddresses returns the API addresses of the other members, and the addresses of
 // Config.Join.
-func (n *members) otherAddresses() []string {
+func (n *Members) otherAddresses() []string {
 	out := n.memberAddresses()
 	for _, a := range n.cfg.Join {
 		if a != n.store.APIAddr && !slices.Contains(out, a) {
@@ -204,7 +204,7 @@ func (n *members) otherAddresses() []string {
 }
 
 // askLeader finds the leader through the nodes that answered, and asks it for the members.
-func (n *members) askLeader(ctx context.Context, found []peers.Probe) (leader *api.NodeInfo, members []*api.NodeInfo) {
+func (n *Members) askLeader(ctx context.Context, found []peers.Probe) (leader *api.NodeInfo, members []*api.NodeInfo) {
 	for _, p := range found {
 		if p.Err != nil || p.Info.Leader == "" || p.Info.Leader == n.store.ID {
 			continue
@@ -227,7 +227,7 @@ func (n *members) askLeader(ctx context.Context, found []peers.Probe) (leader *a
 }
 
 // askMembers asks a node for the list of members. The list contains only their addresses.
-func (n *members) askMembers(ctx context.Context, address string) []*api.NodeInfo {
+func (n *Members) askMembers(ctx context.Context, address string) []*api.NodeInfo {
 	c, err := n.peers.Conn(address)
 	if err != nil {
 		return nil
@@ -243,7 +243,7 @@ func (n *members) askMembers(ctx context.Context, address string) []*api.NodeInf
 
 // checkJoin returns an error if Config.Join leads to another farm than the one in the data
 // folder.
-func (n *members) checkJoin(ctx context.Context) error {
+func (n *Members) checkJoin(ctx context.Context) error {
 	members := n.memberAddresses()
 	var silent []string
 	var foreign *peers.Probe

@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"context"
@@ -15,13 +15,13 @@ import (
 const enrolmentTime = 10 * time.Minute
 
 // GetTrust implements api.PeersServer.
-func (n *members) GetTrust(ctx context.Context, _ *api.TrustRequest) (*api.TrustReply, error) {
+func (n *Members) GetTrust(ctx context.Context, _ *api.TrustRequest) (*api.TrustReply, error) {
 	return n.guard.ShareTrust(ctx)
 }
 
 // reconcileKeys makes the keys in the state follow the configuration of raft. Only the leader
 // calls it. If a change fails, the next call repeats it.
-func (n *members) reconcileKeys(ctx context.Context) {
+func (n *Members) reconcileKeys(ctx context.Context) {
 	n.joining.Lock()
 	defer n.joining.Unlock()
 	known := n.store.Trust().Members
@@ -52,7 +52,7 @@ func instanceOf(s consensus.Server) string {
 
 // recordRemoval lets the scheduler check and record the request to remove a node. It comes before
 // the removal, because a leader cannot write to the log after it has removed itself.
-func (n *members) recordRemoval(ctx context.Context, node string) *api.Error {
+func (n *Members) recordRemoval(ctx context.Context, node string) *api.Error {
 	who, err := n.guard.CallerOf(ctx)
 	if err != nil {
 		return errs.API(api.Code_DENIED, "%s", errs.Reason(err))

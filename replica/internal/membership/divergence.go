@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"bytes"
@@ -22,7 +22,7 @@ const DivergedExit = 72
 // ends. A node that disagrees with a majority ends its process. All members apply the same log,
 // so a broken disk, a memory fault or a bug has changed its state, and nobody can trust its
 // answers.
-func (n *members) watchDivergence(ctx context.Context) {
+func (n *Members) watchDivergence(ctx context.Context) {
 	tick := time.NewTicker(compareEvery)
 	defer tick.Stop()
 	for {
@@ -31,22 +31,22 @@ func (n *members) watchDivergence(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if err := n.compareMarks(ctx); err != nil {
+		if err := n.CompareMarks(ctx); err != nil {
 			n.exitDiverged(err)
 		}
 	}
 }
 
 // exitDiverged logs the divergence and exits.
-func (n *members) exitDiverged(err error) {
+func (n *Members) exitDiverged(err error) {
 	n.log.Error("this node ends, because its state differs from the other nodes. Remove its data folder and start it again: it then gets the state from them", "error", err)
 	os.Exit(DivergedExit)
 }
 
-// compareMarks asks the other members for their marks. It returns an error if a majority of all
+// CompareMarks asks the other members for their marks. It returns an error if a majority of all
 // members contradicts this node's marks. If fewer members do, it only logs the contradiction,
 // because it does not know which side is right.
-func (n *members) compareMarks(ctx context.Context) error {
+func (n *Members) CompareMarks(ctx context.Context) error {
 	servers := n.store.Raft.Servers()
 	marks := make([][]*api.Mark, len(servers))
 	var wg sync.WaitGroup
@@ -54,7 +54,7 @@ func (n *members) compareMarks(ctx context.Context) error {
 		if s.ID == n.store.ID {
 			continue
 		}
-		wg.Go(func() { marks[i] = n.memberInfo(ctx, s).GetMarks() })
+		wg.Go(func() { marks[i] = n.MemberInfo(ctx, s).GetMarks() })
 	}
 	wg.Wait()
 	index, against := contradiction(n.store.FSM.Marks(), marks)

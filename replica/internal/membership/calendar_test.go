@@ -1,4 +1,4 @@
-package replica
+package membership
 
 import (
 	"log/slog"
@@ -10,7 +10,7 @@ import (
 // A node logs once that its clock is wrong, and once that it is right again.
 func TestWrongClockIsReportedOnce(t *testing.T) {
 	var out strings.Builder
-	n := &members{log: slog.New(slog.NewTextHandler(&out, nil))}
+	n := &Members{log: slog.New(slog.NewTextHandler(&out, nil))}
 	for _, ahead := range []time.Duration{0, time.Second / 2, -5 * time.Hour, -5 * time.Hour, -4 * time.Hour, 0, 0} {
 		n.reportClock(int64(ahead))
 	}
