@@ -63,7 +63,7 @@ func (n *service) inlineResult(t *api.Task) {
 	}
 	var b []byte
 	if err == nil {
-		b, err = n.values.loadItem(scheduler.Item{Manifest: m})
+		b, err = n.values.LoadItem(scheduler.Item{Manifest: m})
 	}
 	var o api.Outcome
 	if err == nil {

@@ -13,6 +13,7 @@ import (
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
+	"farm/replica/internal/values"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -55,7 +56,7 @@ func (n *Node) createParts() {
 	settings := membership.Config{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
 		Stop: n.stopFor, Describe: n.describe}
 	n.members = membership.New(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.life, n.log)
-	kit := newValues(n.life.Ctx, n.store)
+	kit := values.New(n.life.Ctx, n.store)
 	n.hub = newHub(func(id string) (live bool) {
 		n.store.FSM.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live

@@ -11,6 +11,7 @@ import (
 	"farm/namespace"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
@@ -113,7 +114,7 @@ func (x *change) finish(t *scheduler.TaskRecord) {
 
 // refuse returns the final error for a change that package namespace does not allow.
 func (x *change) refuse(err error) error {
-	return &transfer.RefusedError{Err: namespaceError(x.q.Namespace, x.q.Key, err)}
+	return &transfer.RefusedError{Err: values.NamespaceError(x.q.Namespace, x.q.Key, err)}
 }
 
 // patchTask returns a task that applies a change to a namespace. It commits the large values of the
@@ -124,7 +125,7 @@ func (n *service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, e
 			return nil, errs.Final(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, scheduler.MaxValueBytes)
 		}
 	}
-	if err := n.values.moveToChunks(n.life.Ctx, ns, d); err != nil {
+	if err := n.values.MoveToChunks(n.life.Ctx, ns, d); err != nil {
 		return nil, err
 	}
 	if !d.HasChunks() {
@@ -137,7 +138,7 @@ func (n *service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, e
 // planRemoval plans the removal of a variable or declaration, unless something else uses it.
 func (x *change) planRemoval() (*scheduler.Submit, error) {
 	n := x.n
-	var list itemList
+	var list values.ItemList
 	var version uint64
 	n.store.FSM.View(func(s *scheduler.State) {
 		s.StoredItems(x.q.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
@@ -146,18 +147,18 @@ func (x *change) planRemoval() (*scheduler.Submit, error) {
 	items := namespace.Items{}
 	for _, it := range list {
 		var err error
-		if items[it.Key], err = n.values.loadHead(it); err != nil {
+		if items[it.Key], err = n.values.LoadHead(it); err != nil {
 			return nil, err
 		}
 	}
-	d, err := namespace.DeleteFrom(items, x.q.Key, n.values.loaderOf(list))
+	d, err := namespace.DeleteFrom(items, x.q.Key, n.values.LoaderOf(list))
 	switch {
-	case err != nil && (errors.Is(err, errChanged) || n.life.Ctx.Err() != nil):
+	case err != nil && (errors.Is(err, values.ErrChanged) || n.life.Ctx.Err() != nil):
 		return nil, err
 	case err != nil:
 		return nil, x.refuse(err)
 	}
-	delta := deltaOf(d)
+	delta := values.DeltaOf(d)
 	delta.At = version + 1
 	return n.patchTask(x.q.Namespace, &delta)
 }

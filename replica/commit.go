@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
@@ -31,7 +32,7 @@ func (n *service) commitSets(c *call, q *api.Commit) {
 	switch {
 	case repeated:
 		n.wait(c, &api.Wait{Id: q.Id})
-	case errors.Is(err, errChanged):
+	case errors.Is(err, values.ErrChanged):
 		c.fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
 	case err != nil:
 		n.router.retry(c, err)
@@ -47,7 +48,7 @@ func (n *service) commitSets(c *call, q *api.Commit) {
 }
 
 func (n *service) planCommit(by string, q *api.Commit) (*scheduler.Submit, error) {
-	planned, err := n.values.planAccess(q.GetAccess(), by)
+	planned, err := n.values.PlanAccess(q.GetAccess(), by)
 	if err != nil {
 		return nil, err
 	}

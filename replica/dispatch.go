@@ -16,6 +16,7 @@ import (
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
+	"farm/replica/internal/values"
 	"farm/replica/leases"
 	"farm/replica/monitor"
 	"farm/scheduler"
@@ -33,7 +34,7 @@ const (
 type dispatcher struct {
 	store     *store.Store
 	guard     *security.Guard
-	values    *valueKit
+	values    *values.Values
 	hub       *hub
 	tracer    *monitor.Tracer // can be nil
 	life      *background.Group
@@ -58,7 +59,7 @@ type dispatcher struct {
 }
 
 // newDispatcher returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
-func newDispatcher(st *store.Store, g *security.Guard, kit *valueKit, h *hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *dispatcher {
+func newDispatcher(st *store.Store, g *security.Guard, kit *values.Values, h *hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *dispatcher {
 	d := &dispatcher{store: st, guard: g, values: kit, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)

@@ -5,6 +5,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
 	"farm/replica/apiconv"
+	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
@@ -56,7 +57,7 @@ func (n *service) importItems(c *call, q *api.ImportNamespace) {
 func (n *service) checkImport(c *call, q *api.ImportNamespace, change *scheduler.Delta) bool {
 	items := namespace.Items{}
 	for _, it := range change.Put {
-		b, err := n.values.loadHead(it)
+		b, err := n.values.LoadHead(it)
 		if err != nil {
 			if t := n.finishedTask(q.GetId()); t != nil { // the call is a repeated one
 				n.answerTask(c, apiconv.Task(t))
@@ -68,7 +69,7 @@ func (n *service) checkImport(c *call, q *api.ImportNamespace, change *scheduler
 		items[it.Key] = b
 	}
 	if err := namespace.Validate(items); err != nil {
-		c.failWith(namespaceError(q.GetNamespace(), "", err))
+		c.failWith(values.NamespaceError(q.GetNamespace(), "", err))
 		return false
 	}
 	if len(items) != len(change.Put) || len(items) == 0 {

@@ -7,6 +7,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
+	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
@@ -44,7 +45,7 @@ func (n *service) listNamespaces(c *call, q *api.ListNamespaces) {
 
 func (n *service) getNamespace(c *call, q *api.GetNamespace) {
 	var v *api.Namespace
-	var list itemList
+	var list values.ItemList
 	var versions []uint64
 	inlineBytes := uint64(0)
 	n.store.FSM.View(func(s *scheduler.State) {
@@ -63,7 +64,7 @@ func (n *service) getNamespace(c *call, q *api.GetNamespace) {
 		c.fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Name)
 	case q.Items && inlineBytes > MaxStoredBytes:
 		c.fail(api.Code_LIMIT, "namespace %s has %d bytes besides its large values, the limit for reading it at once is %d", q.Name, inlineBytes, MaxStoredBytes)
-	case list.chunkedBytes() > 0:
+	case list.ChunkedBytes() > 0:
 		n.life.Go(func() { n.showNamespace(c, q, v, list, versions) })
 	default:
 		n.showNamespace(c, q, v, list, versions)
@@ -72,11 +73,11 @@ func (n *service) getNamespace(c *call, q *api.GetNamespace) {
 
 // showNamespace answers with the stored items of a namespace, or with a description of its
 // variables and declarations. It reads only the beginning of large variables.
-func (n *service) showNamespace(c *call, q *api.GetNamespace, v *api.Namespace, list itemList, versions []uint64) {
+func (n *service) showNamespace(c *call, q *api.GetNamespace, v *api.Namespace, list values.ItemList, versions []uint64) {
 	items, version := namespace.Items{}, map[string]uint64{}
 	inParts := map[string]uint64{}
 	for i, it := range list {
-		b, err := n.values.loadHead(it)
+		b, err := n.values.LoadHead(it)
 		if err != nil {
 			n.router.retry(c, err) // a value changed meanwhile
 			return
@@ -97,7 +98,7 @@ func (n *service) showNamespace(c *call, q *api.GetNamespace, v *api.Namespace, 
 	decls, err2 := namespace.Declarations(items)
 	engine, err3 := namespace.EngineOf(items)
 	if err := errors.Join(err1, err2, err3); err != nil {
-		c.failWith(namespaceError(q.Name, "", err))
+		c.failWith(values.NamespaceError(q.Name, "", err))
 		return
 	}
 	v.Engine = engine
@@ -136,8 +137,8 @@ func historyView(versions []scheduler.Version) *api.History {
 
 // functionHolders returns the variables of a namespace that may hold functions, without the
 // variable but. It never returns nil.
-func functionHolders(s *scheduler.State, ns, but string) itemList {
-	list := itemList{}
+func functionHolders(s *scheduler.State, ns, but string) values.ItemList {
+	list := values.ItemList{}
 	s.StoredItems(ns, 0, func(it scheduler.Item, _ uint64) {
 		if namespace.IsVariable(it.Key) && it.Key != "v/"+but && (it.Manifest != nil || namespace.HoldsFunctions(it.Value)) {
 			list = append(list, it)
@@ -147,7 +148,7 @@ func functionHolders(s *scheduler.State, ns, but string) itemList {
 }
 
 // declarations returns the items of a namespace that are not variables.
-func declarations(s *scheduler.State, ns string) (list itemList) {
+func declarations(s *scheduler.State, ns string) (list values.ItemList) {
 	s.StoredItems(ns, 0, func(it scheduler.Item, _ uint64) {
 		if !namespace.IsVariable(it.Key) {
 			list = append(list, it)

@@ -50,7 +50,7 @@ func (p workerChunks) Put(ctx context.Context, owner string, parts []chunk.Chunk
 // Get implements worker.Parts. It asks the leader only for chunks that this node lacks.
 func (p workerChunks) Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	var missing []chunk.Hash
-	p.n.values.readChunks(hashes, func(h chunk.Hash, b []byte) {
+	p.n.values.ReadChunks(hashes, func(h chunk.Hash, b []byte) {
 		if b == nil {
 			missing = append(missing, h)
 		} else {

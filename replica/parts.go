@@ -23,7 +23,7 @@ func (n *router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded
 		}
 		return c.Offer(ctx, &api.OfferParts{Hashes: q.Hashes, Forwarded: true})
 	}
-	return &api.PartsNeeded{Hashes: chunk.Hashes(n.values.needed(hashes))}, nil
+	return &api.PartsNeeded{Hashes: chunk.Hashes(n.values.Needed(hashes))}, nil
 }
 
 // Put implements api.PartsServer. It commits chunks to the log.
@@ -42,7 +42,7 @@ func (n *router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, erro
 	for i, b := range q.Parts {
 		parts[i] = chunk.Chunk{Hash: chunk.HashOf(b), Bytes: b}
 	}
-	return &api.PartsKept{Error: toAPIError(n.values.commitChunks(ctx, q.Owner, parts))}, nil
+	return &api.PartsKept{Error: toAPIError(n.values.CommitChunks(ctx, q.Owner, parts))}, nil
 }
 
 // Get implements api.PartsServer. It returns chunks from this node, or from the leader if this
@@ -52,7 +52,7 @@ func (n *router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, err
 	if fault != nil {
 		return &api.PartsFound{Error: fault}, nil
 	}
-	found, missing := n.values.findChunks(hashes)
+	found, missing := n.values.FindChunks(hashes)
 	if !missing || n.store.Leads() || q.Forwarded {
 		return &api.PartsFound{Parts: found}, nil
 	}
@@ -63,7 +63,7 @@ func (n *router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, err
 	return c.Get(ctx, &api.GetParts{Hashes: q.Hashes, Forwarded: true})
 }
 
-// toAPIError converts an error of commitChunks for a reply.
+// toAPIError converts an error of CommitChunks for a reply.
 func toAPIError(err error) *api.Error {
 	var r *transfer.RefusedError
 	switch {

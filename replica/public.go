@@ -9,12 +9,15 @@ import (
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
+	"farm/replica/internal/values"
 )
 
 // Limits of a node. A request beyond a limit is refused with an error that names the limit.
 // Acknowledged data is never lost because of a limit.
 const (
-	UploadWindow = store.UploadWindow // bytes of chunks that are committed at the same time; further ones wait
+	MaxCommitSets = values.MaxCommitSets // variables that one transaction of a client or handler can set
+	BulkBytes     = values.BulkBytes     // bytes of large values in memory; further reads and changes wait
+	UploadWindow  = store.UploadWindow   // bytes of chunks that are committed at the same time; further ones wait
 )
 
 // Times after which a worker counts as lost. The leader gives up a worker that was silent for

@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
@@ -35,20 +36,20 @@ func (n *service) readVariables(c *call, q *api.ReadVariables) {
 		if out.Index = index; pinned != 0 {
 			s, out.Index, out.Pinned = n.store.FSM.Pinned(pinned, namesOf(q)), pinned, true
 		}
-		if err = checkRights(now, q.GetUnchanged(), c.By); err != nil {
+		if err = values.CheckRights(now, q.GetUnchanged(), c.By); err != nil {
 			return
 		}
 		if (s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "") && q.GetAt() != 0 {
 			s, out.Index, out.Pinned = n.store.FSM.Pinned(q.At, namesOf(q)), q.At, true
 		}
 		if s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "" {
-			err = errChanged
+			err = values.ErrChanged
 			return
 		}
-		addVariables(out, s, q.GetKeys(), func(name string) *api.Error { return checkNamespace(now, name, c.By) })
+		addVariables(out, s, q.GetKeys(), func(name string) *api.Error { return values.CheckNamespace(now, name, c.By) })
 	})
 	switch {
-	case errors.Is(err, errChanged):
+	case errors.Is(err, values.ErrChanged):
 		c.fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
 	case err != nil:
 		n.router.retry(c, err)

@@ -7,6 +7,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
+	"farm/replica/internal/values"
 	"farm/replica/leases"
 	"farm/scheduler"
 )
@@ -42,12 +43,12 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	if c.Access == nil || !x.HasHandlers() {
 		return c, nil
 	}
-	planned, err := x.d.values.planAccess(c.Access, owner, x.token)
+	planned, err := x.d.values.PlanAccess(c.Access, owner, x.token)
 	if refused, ok := errors.AsType[*transfer.RefusedError](err); ok {
 		kind := cmp.Or(map[api.Code]string{api.Code_DENIED: "denied", api.Code_LIMIT: "limit"}[refused.Err.Code], "invalid")
 		return leases.FailedReport(c, kind, errors.New(refused.Err.Message)), nil
 	}
-	if c.Access = planned; errors.Is(err, errChanged) {
+	if c.Access = planned; errors.Is(err, values.ErrChanged) {
 		c.Ending = api.Ending_INCOMPLETE
 		return c, nil
 	}

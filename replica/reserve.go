@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
@@ -24,7 +25,7 @@ func (n *service) reserve(c *call, q *api.Commit) {
 		return
 	}
 	for _, name := range q.Reserve {
-		if e := checkNamespace(nil, name); e != nil {
+		if e := values.CheckNamespace(nil, name); e != nil {
 			c.failWith(e)
 			return
 		}

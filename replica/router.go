@@ -22,6 +22,7 @@ import (
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
+	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
@@ -56,7 +57,7 @@ type router struct {
 	store  *store.Store
 	guard  *security.Guard
 	peers  *peers.Pool
-	values *valueKit
+	values *values.Values
 	life   *background.Group
 	local  localParts
 
@@ -65,7 +66,7 @@ type router struct {
 }
 
 // newRouter returns the router of a node.
-func newRouter(st *store.Store, g *security.Guard, others *peers.Pool, kit *valueKit, life *background.Group) *router {
+func newRouter(st *store.Store, g *security.Guard, others *peers.Pool, kit *values.Values, life *background.Group) *router {
 	n := &router{store: st, guard: g, peers: others, values: kit, life: life}
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	return n

@@ -9,6 +9,7 @@ import (
 	"farm/fsm"
 	"farm/replica/internal/background"
 	"farm/replica/internal/store"
+	"farm/replica/internal/values"
 	"farm/replica/taskindex"
 	"farm/scheduler"
 )
@@ -31,7 +32,7 @@ type Members interface {
 type service struct {
 	store    *store.Store
 	router   *router // gets the calls that must start again
-	values   *valueKit
+	values   *values.Values
 	hub      *hub
 	members  Members
 	dispatch *dispatcher
@@ -47,7 +48,7 @@ type service struct {
 }
 
 // newService returns the service of a node. traces is true if the node sends traces.
-func newService(st *store.Store, r *router, kit *valueKit, h *hub, m Members, d *dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
+func newService(st *store.Store, r *router, kit *values.Values, h *hub, m Members, d *dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
 	return &service{store: st, router: r, values: kit, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
 		index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }

@@ -10,6 +10,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
@@ -24,7 +25,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	if err != nil {
 		return nil, err
 	}
-	var list, holders itemList
+	var list, holders values.ItemList
 	now := content{items: namespace.Items{}}
 	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, x.q.Namespace)
@@ -34,21 +35,21 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 		}
 		list = append(list, declarations(s, x.q.Namespace)...)
 	})
-	release, err := n.values.reserveMemory(list.chunkedBytes() + itemList{text}.chunkedBytes())
+	release, err := n.values.ReserveMemory(list.ChunkedBytes() + values.ItemList{text}.ChunkedBytes())
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	if text.Value, err = n.values.loadItem(text); err != nil {
+	if text.Value, err = n.values.LoadItem(text); err != nil {
 		return nil, x.refuse(fmt.Errorf("the JSON text was not sent, or has expired: %w", err))
 	}
 	for _, it := range list {
-		if now.items[it.Key], err = n.values.loadItem(it); err != nil {
+		if now.items[it.Key], err = n.values.LoadItem(it); err != nil {
 			return nil, err
 		}
 	}
 	for _, it := range holders {
-		if now.items[it.Key], err = n.values.loadHead(it); err != nil {
+		if now.items[it.Key], err = n.values.LoadHead(it); err != nil {
 			return nil, err
 		}
 	}
@@ -87,7 +88,7 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 	if err != nil {
 		return nil, x.refuse(err)
 	}
-	delta := deltaOf(d)
+	delta := values.DeltaOf(d)
 	old := now.items["v/"+x.q.Key]
 	if old != nil {
 		// The change also fits if the variable gets another value of the same type first.

@@ -72,10 +72,10 @@ func (n *service) setTogether(ns string, list []*change) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, ns)
 		needed := declarations(s, ns)
-		large := needed.chunkedBytes() > 0
+		large := needed.ChunkedBytes() > 0
 		for _, x := range list {
 			found, _ := variableItems(s, ns, x.q.Key)
-			alone[x.q.Key] = large || found.chunkedBytes() > 0 || len(found) > 0 && namespace.HoldsFunctions(found[0].Value)
+			alone[x.q.Key] = large || found.ChunkedBytes() > 0 || len(found) > 0 && namespace.HoldsFunctions(found[0].Value)
 			needed = append(needed, found...)
 		}
 		for _, it := range needed {

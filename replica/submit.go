@@ -22,7 +22,7 @@ func (n *service) submit(c *call, s *api.Submit) {
 	if s.Job != "" {
 		n.store.FSM.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })
 	}
-	n.values.addWritingCalls(cmd)
+	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
 	if s.Wait {
 		n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })

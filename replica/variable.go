@@ -7,6 +7,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
+	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
@@ -26,10 +27,10 @@ func (n *service) getVariable(c *call, q *api.GetKey) {
 		})
 		return
 	}
-	var list itemList
+	var list values.ItemList
 	var version uint64
 	n.store.FSM.View(func(s *scheduler.State) { list, version = variableItems(s, q.Namespace, q.Key) })
-	if list.chunkedBytes() == 0 {
+	if list.ChunkedBytes() == 0 {
 		n.sendJSON(c, q, list, version)
 		return
 	}
@@ -47,7 +48,7 @@ func encodedVariable(s *scheduler.State, q *api.GetKey) (*api.Variable, *api.Err
 	}
 	u, err := namespace.LocateValue(items, q.Key)
 	if err != nil {
-		return nil, namespaceError(q.Namespace, q.Key, err)
+		return nil, values.NamespaceError(q.Namespace, q.Key, err)
 	}
 	v := &api.Variable{Type: u.Type, Version: version, Unit: u.Data, Root: uint64(u.Root)}
 	for _, it := range list {
@@ -88,10 +89,10 @@ func jsonMethods(s *scheduler.State, ns string) (names []string) {
 }
 
 // sendJSON answers with the value as JSON.
-func (n *service) sendJSON(c *call, q *api.GetKey, list itemList, version uint64) {
-	items, release, err := n.values.loadItems(list)
-	if errors.Is(err, errChanged) {
-		items, release, err = n.values.findAndLoad(func(s *scheduler.State) itemList {
+func (n *service) sendJSON(c *call, q *api.GetKey, list values.ItemList, version uint64) {
+	items, release, err := n.values.LoadItems(list)
+	if errors.Is(err, values.ErrChanged) {
+		items, release, err = n.values.FindAndLoad(func(s *scheduler.State) values.ItemList {
 			list, version = variableItems(s, q.Namespace, q.Key)
 			return list
 		})
@@ -103,7 +104,7 @@ func (n *service) sendJSON(c *call, q *api.GetKey, list itemList, version uint64
 	defer release()
 	j, typ, err := namespace.GetJSONWithin(items, q.Key, maxAnswer)
 	if err != nil {
-		c.failWith(namespaceError(q.Namespace, q.Key, err))
+		c.failWith(values.NamespaceError(q.Namespace, q.Key, err))
 		return
 	}
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Json: j, Type: typ, Version: version}}})
@@ -111,7 +112,7 @@ func (n *service) sendJSON(c *call, q *api.GetKey, list itemList, version uint64
 
 // variableItems returns the items that are needed to read a variable: its own item and, if it
 // shares memory, the item of the variable that holds the value.
-func variableItems(s *scheduler.State, ns, key string) (list itemList, version uint64) {
+func variableItems(s *scheduler.State, ns, key string) (list values.ItemList, version uint64) {
 	it, version, there := s.Stored(ns, "v/"+key)
 	if !there {
 		return nil, 0

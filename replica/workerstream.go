@@ -173,7 +173,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		if c, ok := cmd.(*scheduler.Complete); ok {
 			done = func(r scheduler.Result, err error) { x.handleRefusal(c, r, err) }
 			if len(c.Submits) > 0 {
-				d.values.addWritingCalls(c.Submits...)
+				d.values.AddWritingCalls(c.Submits...)
 				d.store.FSM.View(func(s *scheduler.State) {
 					if apiconv.OnlyAccessesVariable(s.Task(c.Task)) {
 						c.Submits = nil

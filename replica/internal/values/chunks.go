@@ -1,4 +1,4 @@
-package replica
+package values
 
 import (
 	"context"
@@ -16,10 +16,10 @@ import (
 // chunksPerRead is the number of chunks that are read before the state is unlocked.
 const chunksPerRead = 8
 
-// commitChunks commits chunks to the log, at most UploadWindow bytes at a time, and waits until
+// CommitChunks commits chunks to the log, at most UploadWindow bytes at a time, and waits until
 // all are committed. This node leads, or led a moment ago. A *transfer.RefusedError is final.
 // After other errors, some of the chunks may be committed.
-func (n *valueKit) commitChunks(ctx context.Context, owner string, parts []chunk.Chunk) error {
+func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.Chunk) error {
 	g, each := errgroup.WithContext(ctx)
 	for _, p := range parts {
 		if err := n.uploadWindow.Acquire(each, int64(len(p.Bytes))); err != nil {
@@ -47,9 +47,9 @@ func (n *valueKit) commitChunks(ctx context.Context, owner string, parts []chunk
 	return ctx.Err()
 }
 
-// readChunks passes chunks of this node's state to have, or nil for a missing chunk. It reads
+// ReadChunks passes chunks of this node's state to have, or nil for a missing chunk. It reads
 // only a few at a time, so that log entries need not wait long.
-func (n *valueKit) readChunks(hashes []chunk.Hash, have func(chunk.Hash, []byte)) {
+func (n *Values) ReadChunks(hashes []chunk.Hash, have func(chunk.Hash, []byte)) {
 	for len(hashes) > 0 {
 		k := min(len(hashes), chunksPerRead)
 		n.store.FSM.View(func(*scheduler.State) {
@@ -61,8 +61,8 @@ func (n *valueKit) readChunks(hashes []chunk.Hash, have func(chunk.Hash, []byte)
 	}
 }
 
-// needed returns the hashes whose chunks the farm needs.
-func (n *valueKit) needed(hashes []chunk.Hash) (needed []chunk.Hash) {
+// Needed returns the hashes whose chunks the farm needs.
+func (n *Values) Needed(hashes []chunk.Hash) (needed []chunk.Hash) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range hashes {
 			if s.Needed(h) {
@@ -73,11 +73,11 @@ func (n *valueKit) needed(hashes []chunk.Hash) (needed []chunk.Hash) {
 	return needed
 }
 
-// findChunks returns the first chunks, about as many as fit into a message. A missing chunk is nil.
-func (n *valueKit) findChunks(hashes []chunk.Hash) (found [][]byte, missing bool) {
+// FindChunks returns the first chunks, about as many as fit into a message. A missing chunk is nil.
+func (n *Values) FindChunks(hashes []chunk.Hash) (found [][]byte, missing bool) {
 	for size := 0; len(hashes) > 0 && size < transfer.MessageBytes; {
 		k := min(len(hashes), chunksPerRead)
-		n.readChunks(hashes[:k], func(_ chunk.Hash, b []byte) {
+		n.ReadChunks(hashes[:k], func(_ chunk.Hash, b []byte) {
 			missing = missing || b == nil
 			size += len(b)
 			found = append(found, b)

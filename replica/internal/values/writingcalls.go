@@ -1,4 +1,4 @@
-package replica
+package values
 
 import (
 	"slices"
@@ -10,9 +10,9 @@ import (
 	"farm/scheduler"
 )
 
-// addWritingCalls marks the imports of submissions as written in which they call code that seems to
+// AddWritingCalls marks the imports of submissions as written in which they call code that seems to
 // change them. The log carries the result, so other nodes need not come to the same one.
-func (n *valueKit) addWritingCalls(submits ...*scheduler.Submit) {
+func (n *Values) AddWritingCalls(submits ...*scheduler.Submit) {
 	var known map[string]*nsimport.Members
 	members := func(name string) *nsimport.Members {
 		if known == nil {
@@ -43,7 +43,7 @@ func (n *valueKit) addWritingCalls(submits ...*scheduler.Submit) {
 }
 
 // membersOf describes the current content of a namespace.
-func (n *valueKit) membersOf(name string) *nsimport.Members {
+func (n *Values) membersOf(name string) *nsimport.Members {
 	m, items := &nsimport.Members{Variables: map[string]bool{}, Sources: map[string][]string{}}, namespace.Items{}
 	n.store.FSM.View(func(s *scheduler.State) {
 		s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {

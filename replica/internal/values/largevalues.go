@@ -1,4 +1,4 @@
-package replica
+package values
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 	"farm/scheduler"
 )
 
-// valueKit reads and stores the values of namespaces, and plans changes of them.
-type valueKit struct {
+// Values reads and stores the values of namespaces, and plans changes of them.
+type Values struct {
 	store *store.Store
 	ctx   context.Context // ends when the node stops
 
@@ -24,9 +24,9 @@ type valueKit struct {
 	largeValues  *semaphore.Weighted // limits the bytes of large values in memory
 }
 
-// newValues returns the values of a store. When ctx ends, nobody waits for memory any longer.
-func newValues(ctx context.Context, st *store.Store) *valueKit {
-	return &valueKit{st, ctx, semaphore.NewWeighted(store.UploadWindow), semaphore.NewWeighted(BulkBytes)}
+// New returns the values of a store. When ctx ends, nobody waits for memory any longer.
+func New(ctx context.Context, st *store.Store) *Values {
+	return &Values{st, ctx, semaphore.NewWeighted(store.UploadWindow), semaphore.NewWeighted(BulkBytes)}
 }
 
 const (
@@ -38,14 +38,14 @@ const (
 	maxReadAttempts = 10
 )
 
-// errChanged means that a chunk of a value was removed while the value was being read.
-var errChanged = errors.New("the value changed while it was read")
+// ErrChanged means that a chunk of a value was removed while the value was being read.
+var ErrChanged = errors.New("the value changed while it was read")
 
-// itemList is a list of items. Large values are stored as chunks.
-type itemList []scheduler.Item
+// ItemList is a list of items. Large values are stored as chunks.
+type ItemList []scheduler.Item
 
-// chunkedBytes returns the size of the large values.
-func (list itemList) chunkedBytes() (size int64) {
+// ChunkedBytes returns the size of the large values.
+func (list ItemList) ChunkedBytes() (size int64) {
 	for _, it := range list {
 		if it.Manifest != nil {
 			size += int64(it.Manifest.Size)
@@ -54,9 +54,9 @@ func (list itemList) chunkedBytes() (size int64) {
 	return size
 }
 
-// reserveMemory reserves size bytes of memory for large values, and waits until they are
+// ReserveMemory reserves size bytes of memory for large values, and waits until they are
 // available.
-func (n *valueKit) reserveMemory(size int64) (release func(), err error) {
+func (n *Values) ReserveMemory(size int64) (release func(), err error) {
 	if size == 0 {
 		return func() {}, nil
 	}
@@ -67,15 +67,15 @@ func (n *valueKit) reserveMemory(size int64) (release func(), err error) {
 	return func() { n.largeValues.Release(size) }, nil
 }
 
-// loadItems returns items with their complete values. It reserves memory for large values until
-// release is called. The error can be errChanged, or mean that the node is stopping.
-func (n *valueKit) loadItems(list itemList) (items namespace.Items, release func(), err error) {
-	if release, err = n.reserveMemory(list.chunkedBytes()); err != nil {
+// LoadItems returns items with their complete values. It reserves memory for large values until
+// release is called. The error can be ErrChanged, or mean that the node is stopping.
+func (n *Values) LoadItems(list ItemList) (items namespace.Items, release func(), err error) {
+	if release, err = n.ReserveMemory(list.ChunkedBytes()); err != nil {
 		return nil, nil, err
 	}
 	items = namespace.Items{}
 	for _, it := range list {
-		if items[it.Key], err = n.loadItem(it); err != nil {
+		if items[it.Key], err = n.LoadItem(it); err != nil {
 			release()
 			return nil, nil, err
 		}
@@ -83,47 +83,47 @@ func (n *valueKit) loadItems(list itemList) (items namespace.Items, release func
 	return items, release, nil
 }
 
-// loadItem returns the complete value of an item.
-func (n *valueKit) loadItem(it scheduler.Item) ([]byte, error) {
+// LoadItem returns the complete value of an item.
+func (n *Values) LoadItem(it scheduler.Item) ([]byte, error) {
 	if it.Manifest == nil {
 		return it.Value, nil
 	}
 	b, err := transfer.Assemble(*it.Manifest, scheduler.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-		n.readChunks(hashes, have)
+		n.ReadChunks(hashes, have)
 		return nil
 	})
 	if errors.Is(err, chunk.ErrMismatch) {
-		return nil, fmt.Errorf("%w: %w", errChanged, err)
+		return nil, fmt.Errorf("%w: %w", ErrChanged, err)
 	}
 	return b, err
 }
 
-// loadHead returns the part of a large variable before its data. It returns other items
+// LoadHead returns the part of a large variable before its data. It returns other items
 // completely.
-func (n *valueKit) loadHead(it scheduler.Item) ([]byte, error) {
+func (n *Values) LoadHead(it scheduler.Item) ([]byte, error) {
 	if it.Manifest == nil || !namespace.IsVariable(it.Key) {
-		return n.loadItem(it)
+		return n.LoadItem(it)
 	}
 	var head []byte
-	n.readChunks(it.Manifest.Chunks[:1], func(_ chunk.Hash, b []byte) {
+	n.ReadChunks(it.Manifest.Chunks[:1], func(_ chunk.Hash, b []byte) {
 		if b != nil {
 			head = append([]byte{}, namespace.VariableHead(b)...)
 		}
 	})
 	if head == nil {
-		return nil, errChanged
+		return nil, ErrChanged
 	}
 	return head, nil
 }
 
-// loaderOf returns a function that loads the large variables of list.
-func (n *valueKit) loaderOf(list itemList) namespace.Loader {
+// LoaderOf returns a function that loads the large variables of list.
+func (n *Values) LoaderOf(list ItemList) namespace.Loader {
 	return func(key string) (b []byte, release func(), err error) {
 		i := slices.IndexFunc(list, func(it scheduler.Item) bool { return it.Key == key })
-		if release, err = n.reserveMemory(list[i : i+1].chunkedBytes()); err != nil {
+		if release, err = n.ReserveMemory(list[i : i+1].ChunkedBytes()); err != nil {
 			return nil, nil, err
 		}
-		if b, err = n.loadItem(list[i]); err != nil {
+		if b, err = n.LoadItem(list[i]); err != nil {
 			release()
 			return nil, nil, err
 		}
@@ -131,21 +131,21 @@ func (n *valueKit) loaderOf(list itemList) namespace.Loader {
 	}
 }
 
-// findAndLoad returns the complete values of the items that find returns. If they change
+// FindAndLoad returns the complete values of the items that find returns. If they change
 // meanwhile, it tries again.
-func (n *valueKit) findAndLoad(find func(s *scheduler.State) itemList) (items namespace.Items, release func(), err error) {
+func (n *Values) FindAndLoad(find func(s *scheduler.State) ItemList) (items namespace.Items, release func(), err error) {
 	for range maxReadAttempts {
-		var list itemList
+		var list ItemList
 		n.store.FSM.View(func(s *scheduler.State) { list = find(s) })
-		if items, release, err = n.loadItems(list); !errors.Is(err, errChanged) {
+		if items, release, err = n.LoadItems(list); !errors.Is(err, ErrChanged) {
 			return items, release, err
 		}
 	}
 	return nil, nil, err
 }
 
-// moveToChunks commits the large values of a change as chunks, and replaces them by manifests.
-func (n *valueKit) moveToChunks(ctx context.Context, ns string, c *scheduler.Delta) error {
+// MoveToChunks commits the large values of a change as chunks, and replaces them by manifests.
+func (n *Values) MoveToChunks(ctx context.Context, ns string, c *scheduler.Delta) error {
 	inlineBytes := uint64(0) // bytes of the namespace that are not in chunks
 	n.store.FSM.View(func(s *scheduler.State) {
 		if x := s.Namespace(ns); x != nil {
@@ -169,7 +169,7 @@ func (n *valueKit) moveToChunks(ctx context.Context, ns string, c *scheduler.Del
 				}
 			}
 		})
-		if err := n.commitChunks(ctx, "", needed); err != nil {
+		if err := n.CommitChunks(ctx, "", needed); err != nil {
 			return err
 		}
 		c.Put[i].Value, c.Put[i].Manifest = nil, &m

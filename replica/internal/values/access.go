@@ -1,4 +1,4 @@
-package replica
+package values
 
 import (
 	"errors"
@@ -21,9 +21,9 @@ import (
 // MaxCommitSets is the number of variables that one transaction of a client or handler can set.
 const MaxCommitSets = 4_096
 
-// planAccess turns the sets of a transaction into writes. All tokens must apply to its namespaces.
-// The error is errChanged if a read is outdated, and a *transfer.RefusedError if it is final.
-func (n *valueKit) planAccess(a *api.Access, tokens ...string) (*api.Access, error) {
+// PlanAccess turns the sets of a transaction into writes. All tokens must apply to its namespaces.
+// The error is ErrChanged if a read is outdated, and a *transfer.RefusedError if it is final.
+func (n *Values) PlanAccess(a *api.Access, tokens ...string) (*api.Access, error) {
 	if len(a.GetSets()) > MaxCommitSets || len(a.GetReads()) > scheduler.MaxImports {
 		return nil, errs.Final(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", scheduler.MaxImports, MaxCommitSets)
 	}
@@ -52,29 +52,29 @@ func (n *valueKit) planAccess(a *api.Access, tokens ...string) (*api.Access, err
 	return out, err
 }
 
-// checkStamps returns errChanged if a stamp is outdated, and a refusal if a token does not apply to it.
+// checkStamps returns ErrChanged if a stamp is outdated, and a refusal if a token does not apply to it.
 func checkStamps(s *scheduler.State, stamps []*api.Stamp, tokens ...string) error {
-	if err := checkRights(s, stamps, tokens...); err != nil {
+	if err := CheckRights(s, stamps, tokens...); err != nil {
 		return err
 	}
 	if s.Outdated(apiconv.Stamps(stamps)) != "" {
-		return errChanged
+		return ErrChanged
 	}
 	return nil
 }
 
-// checkRights returns a refusal if a token does not apply to the namespace of a stamp.
-func checkRights(s *scheduler.State, stamps []*api.Stamp, tokens ...string) error {
+// CheckRights returns a refusal if a token does not apply to the namespace of a stamp.
+func CheckRights(s *scheduler.State, stamps []*api.Stamp, tokens ...string) error {
 	for _, x := range stamps {
-		if e := checkNamespace(s, x.Namespace, tokens...); e != nil {
+		if e := CheckNamespace(s, x.Namespace, tokens...); e != nil {
 			return &transfer.RefusedError{Err: e}
 		}
 	}
 	return nil
 }
 
-// checkNamespace returns an error unless name is valid and all tokens apply to that namespace.
-func checkNamespace(s *scheduler.State, name string, tokens ...string) *api.Error {
+// CheckNamespace returns an error unless name is valid and all tokens apply to that namespace.
+func CheckNamespace(s *scheduler.State, name string, tokens ...string) *api.Error {
 	if err := names.Name.Check("namespace name", name); err != nil {
 		return errs.API(api.Code_INVALID, "%v", err)
 	}
@@ -87,8 +87,8 @@ func checkNamespace(s *scheduler.State, name string, tokens ...string) *api.Erro
 }
 
 // planWrite fills w with the items that the sets change, and adds their bytes to size.
-func (n *valueKit) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int) error {
-	var list itemList
+func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int) error {
+	var list ItemList
 	n.store.FSM.View(func(s *scheduler.State) {
 		s.StoredItems(w.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
 	})
@@ -97,14 +97,14 @@ func (n *valueKit) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *in
 		assigned["v/"+q.Key] = true
 	}
 	onlyHead := func(it scheduler.Item) bool { return namespace.IsVariable(it.Key) && !assigned[it.Key] }
-	before, release, err := n.loadItems(slices.DeleteFunc(slices.Clone(list), onlyHead))
+	before, release, err := n.LoadItems(slices.DeleteFunc(slices.Clone(list), onlyHead))
 	if err != nil {
 		return err
 	}
 	defer release()
 	for _, it := range list {
 		if onlyHead(it) {
-			if before[it.Key], err = n.loadHead(it); err != nil {
+			if before[it.Key], err = n.LoadHead(it); err != nil {
 				return err
 			}
 		}
@@ -113,14 +113,14 @@ func (n *valueKit) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *in
 	for _, q := range sets {
 		d, err := namespace.Given{Value: q.Json, Unit: q.Unit, Strict: q.Strict}.Set(after, q.Key)
 		if err != nil { // not a conflict, because another try would fail too
-			return errs.Final(api.Code_INVALID, "%s", namespaceError(w.Namespace, q.Key, err).Message)
+			return errs.Final(api.Code_INVALID, "%s", NamespaceError(w.Namespace, q.Key, err).Message)
 		}
 		if *size += d.Size(); *size > scheduler.MaxChangeBytes {
 			return errs.Final(api.Code_LIMIT, "the values of the transaction have more than %d bytes", scheduler.MaxChangeBytes)
 		}
 		d.Apply(after)
 	}
-	d := deltaOf(namespace.Diff(before, after))
+	d := DeltaOf(namespace.Diff(before, after))
 	for _, it := range d.Put {
 		w.Put = append(w.Put, &api.Item{Key: it.Key, Value: it.Value})
 	}
@@ -128,8 +128,8 @@ func (n *valueKit) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *in
 	return nil
 }
 
-// namespaceError converts an error of package namespace for a reply.
-func namespaceError(ns, key string, err error) *api.Error {
+// NamespaceError converts an error of package namespace for a reply.
+func NamespaceError(ns, key string, err error) *api.Error {
 	var inUse *namespace.InUseError
 	var limit *namespace.LimitError
 	switch {
@@ -143,8 +143,8 @@ func namespaceError(ns, key string, err error) *api.Error {
 	return errs.API(api.Code_INVALID, "%s.%s: %v", ns, key, err)
 }
 
-// deltaOf converts a change of package namespace for the scheduler.
-func deltaOf(d namespace.Delta) scheduler.Delta {
+// DeltaOf converts a change of package namespace for the scheduler.
+func DeltaOf(d namespace.Delta) scheduler.Delta {
 	c := scheduler.Delta{Delete: d.Delete}
 	for k, v := range d.Put {
 		c.Put = append(c.Put, scheduler.Item{Key: k, Value: v})
