@@ -47,7 +47,7 @@ func (n *service) show(c *call, view apiconv.View) {
 	r := apiconv.Failure(api.Code_UNAVAILABLE, "the node is stopping")
 	n.store.FSM.View(func(s *scheduler.State) { r = view(s) })
 	if t := r.GetTask(); t.GetState() == scheduler.Running.String() {
-		t.Progress = n.hub.lastProgress(t.Id)
+		t.Progress = n.hub.LastProgress(t.Id)
 	}
 	r.Seq = c.Seq
 	n.answer(c, r)

@@ -14,6 +14,7 @@ import (
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/values"
+	"farm/replica/internal/watch"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -57,7 +58,7 @@ func (n *Node) createParts() {
 		Stop: n.stopFor, Describe: n.describe}
 	n.members = membership.New(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.life, n.log)
 	kit := values.New(n.life.Ctx, n.store)
-	n.hub = newHub(func(id string) (live bool) {
+	n.hub = watch.NewHub(func(id string) (live bool) {
 		n.store.FSM.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	})

@@ -15,6 +15,7 @@ import (
 	"farm/internal/names"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/watch"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -22,9 +23,9 @@ import (
 // Limits of a node. A request beyond a limit is refused with an error that names the limit.
 // Acknowledged data is never lost because of a limit.
 const (
-	MaxConnections = 10_000              // open connections to the API; further ones wait
-	MaxStreams     = MaxWatchers + 1_000 // streams of one connection; a client uses one connection for all its watches
-	ConnectionIdle = 10 * time.Minute    // time after which an unused connection is closed
+	MaxConnections = 10_000                    // open connections to the API; further ones wait
+	MaxStreams     = watch.MaxWatchers + 1_000 // streams of one connection; a client uses one connection for all its watches
+	ConnectionIdle = 10 * time.Minute          // time after which an unused connection is closed
 )
 
 // Config is the configuration of a node. The same configuration works for the first start, for

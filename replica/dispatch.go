@@ -17,6 +17,7 @@ import (
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/internal/values"
+	"farm/replica/internal/watch"
 	"farm/replica/leases"
 	"farm/replica/monitor"
 	"farm/scheduler"
@@ -35,7 +36,7 @@ type dispatcher struct {
 	store     *store.Store
 	guard     *security.Guard
 	values    *values.Values
-	hub       *hub
+	hub       *watch.Hub
 	tracer    *monitor.Tracer // can be nil
 	life      *background.Group
 	log       *slog.Logger
@@ -59,7 +60,7 @@ type dispatcher struct {
 }
 
 // newDispatcher returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
-func newDispatcher(st *store.Store, g *security.Guard, kit *values.Values, h *hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *dispatcher {
+func newDispatcher(st *store.Store, g *security.Guard, kit *values.Values, h *watch.Hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *dispatcher {
 	d := &dispatcher{store: st, guard: g, values: kit, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)

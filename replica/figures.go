@@ -13,6 +13,7 @@ import (
 	"farm/internal/trouble"
 	"farm/replica/consensus"
 	"farm/replica/internal/membership"
+	"farm/replica/internal/watch"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -78,7 +79,7 @@ func (n *Node) limitUsages() []scheduler.LimitUsage {
 		scheduler.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes),
 		scheduler.Usage("held_calls", n.router.held(), MaxHeld),
 		scheduler.Usage("connections", n.connections.Load(), int64(n.granted.Connections)),
-		scheduler.Usage("watches", n.hub.openWatches.Load(), MaxWatchers),
+		scheduler.Usage("watches", n.hub.OpenWatches.Load(), watch.MaxWatchers),
 	}
 	if file, err := os.Stat(filepath.Join(n.cfg.Data, "state.db")); err == nil {
 		list = append(list, scheduler.Usage("state_bytes", file.Size(), n.store.FSM.MaxBytes()))

@@ -30,6 +30,7 @@ import (
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
+	"farm/replica/internal/watch"
 	"farm/replica/monitor"
 	"farm/scheduler"
 	"farm/worker"
@@ -52,7 +53,7 @@ type Node struct {
 	web      *webServer // nil without an HTTP listener
 	observer monitor.Observer
 	members  *membership.Members
-	hub      *hub
+	hub      *watch.Hub
 	dispatch *dispatcher
 	router   *router
 	service  *service

@@ -10,11 +10,14 @@ import (
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/internal/values"
+	"farm/replica/internal/watch"
 )
 
 // Limits of a node. A request beyond a limit is refused with an error that names the limit.
 // Acknowledged data is never lost because of a limit.
 const (
+	MaxWatchers   = watch.MaxWatchers    // watches on one node
+	MaxLiveOutput = watch.MaxLiveOutput  // bytes of a running task's output that late watchers get
 	MaxCommitSets = values.MaxCommitSets // variables that one transaction of a client or handler can set
 	BulkBytes     = values.BulkBytes     // bytes of large values in memory; further reads and changes wait
 	UploadWindow  = store.UploadWindow   // bytes of chunks that are committed at the same time; further ones wait

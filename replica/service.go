@@ -10,6 +10,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/store"
 	"farm/replica/internal/values"
+	"farm/replica/internal/watch"
 	"farm/replica/taskindex"
 	"farm/scheduler"
 )
@@ -33,7 +34,7 @@ type service struct {
 	store    *store.Store
 	router   *router // gets the calls that must start again
 	values   *values.Values
-	hub      *hub
+	hub      *watch.Hub
 	members  Members
 	dispatch *dispatcher
 	traces   bool // the node sends traces
@@ -48,7 +49,7 @@ type service struct {
 }
 
 // newService returns the service of a node. traces is true if the node sends traces.
-func newService(st *store.Store, r *router, kit *values.Values, h *hub, m Members, d *dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
+func newService(st *store.Store, r *router, kit *values.Values, h *watch.Hub, m Members, d *dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
 	return &service{store: st, router: r, values: kit, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
 		index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }
@@ -74,7 +75,7 @@ func (n *service) StreamEnded(s *stream) { n.waiters.removeStream(s) }
 // entry and holds the lock of the state.
 func (n *service) applied(a fsm.Applied) {
 	n.index.Applied(a.State)
-	n.hub.sendStates(a)
+	n.hub.SendStates(a)
 	if len(a.Effects) == 0 {
 		return
 	}
@@ -82,7 +83,7 @@ func (n *service) applied(a fsm.Applied) {
 		switch e := &a.Effects[i]; e.Kind {
 		case scheduler.TaskEnded:
 			n.waiters.ended(e.Task.ID, ending{task: e.Task})
-			n.hub.ended(e.Task)
+			n.hub.Ended(e.Task)
 		case scheduler.JobEnded:
 			n.waiters.ended(jobKey(e.Job.ID), ending{job: e.Job})
 		}

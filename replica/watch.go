@@ -7,12 +7,13 @@ import (
 	"farm/api"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/security"
+	"farm/replica/internal/watch"
 	"farm/scheduler"
 )
 
 // Watch sends the events of a task until it has finished. This node leads, or led a moment ago.
 func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
-	var w *watcher
+	var w *watch.Watcher
 	var err error
 	n.store.FSM.View(func(s *scheduler.State) {
 		if err = security.CheckWatch(s, q.By, q.Id); err != nil {
@@ -22,12 +23,12 @@ func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 		if t := s.Task(q.Id); t != nil {
 			state = t.State
 		}
-		w, err = n.hub.watch(q.Id, state)
+		w, err = n.hub.Watch(q.Id, state)
 	})
 	if err != nil {
 		return err
 	}
-	defer n.hub.unwatch(q.Id, w)
+	defer n.hub.Unwatch(q.Id, w)
 	final := make(chan *api.Task, 1)
 	s := newStream()
 	defer n.waiters.removeStream(s)
@@ -43,7 +44,7 @@ func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	n.router.handle([]*call{wait})
 	for {
 		select {
-		case e := <-w.events:
+		case e := <-w.Events:
 			if err := g.Send(e); err != nil {
 				return err
 			}
@@ -63,10 +64,10 @@ func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 }
 
 // lastEvents sends the remaining events and then the finished task.
-func (n *service) lastEvents(w *watcher, t *api.Task, g api.Farm_WatchServer) error {
+func (n *service) lastEvents(w *watch.Watcher, t *api.Task, g api.Farm_WatchServer) error {
 	for {
 		select {
-		case e := <-w.events:
+		case e := <-w.Events:
 			if err := g.Send(e); err != nil {
 				return err
 			}

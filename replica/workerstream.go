@@ -152,10 +152,10 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 	d.mu.Unlock()
 	x.dropForeignOutput(m)
 	for _, o := range m.Outputs {
-		d.hub.addOutput(o)
+		d.hub.AddOutput(o)
 	}
 	for _, p := range m.Progress {
-		d.hub.addProgress(p)
+		d.hub.AddProgress(p)
 	}
 	for i, c := range m.Completes {
 		prepared, err := x.prepareReport(c)

@@ -1,4 +1,4 @@
-package replica
+package watch
 
 import (
 	"slices"
@@ -20,12 +20,12 @@ const (
 	MaxLiveOutput = 64 << 10 // bytes of a running task's output that late watchers get
 )
 
-// hub sends the output, progress and states of tasks to the clients that watch them. It works
+// Hub sends the output, progress and states of tasks to the clients that watch them. It works
 // outside the log. If a watcher misses output, it still gets the output with the finished task.
-type hub struct {
+type Hub struct {
 	isUnfinished func(task string) bool // reports whether a task is unfinished; locks the state
 
-	openWatches atomic.Int64 // number of open watches; readable without mu
+	OpenWatches atomic.Int64 // number of open watches; readable without mu
 
 	mu       sync.Mutex
 	tasks    map[string]*watchedTask
@@ -38,36 +38,36 @@ type watchedTask struct {
 	outputs  []*api.Output // output of the attempt, up to MaxLiveOutput bytes
 	size     int
 	progress *api.Progress
-	watchers map[*watcher]bool
+	watchers map[*Watcher]bool
 	state    scheduler.TaskState // newest state that the watchers know
 	finished bool
 }
 
-// watcher is an open Watch call. If its channel is full, further events are dropped. The
+// Watcher is an open Watch call. If its channel is full, further events are dropped. The
 // finished task contains its whole output, up to a limit.
-type watcher struct{ events chan *api.Event }
+type Watcher struct{ Events chan *api.Event }
 
 const watcherBuffer = 256
 
 // maxProgressText is the limit of a progress message in bytes. Longer messages are cut.
 const maxProgressText = 256
 
-// newHub returns an empty hub. isUnfinished reports whether a task is unfinished.
-func newHub(isUnfinished func(task string) bool) *hub {
-	return &hub{isUnfinished: isUnfinished, tasks: map[string]*watchedTask{}}
+// NewHub returns an empty hub. isUnfinished reports whether a task is unfinished.
+func NewHub(isUnfinished func(task string) bool) *Hub {
+	return &Hub{isUnfinished: isUnfinished, tasks: map[string]*watchedTask{}}
 }
 
-func (h *hub) task(id string) *watchedTask {
+func (h *Hub) task(id string) *watchedTask {
 	t := h.tasks[id]
 	if t == nil {
-		t = &watchedTask{watchers: map[*watcher]bool{}}
+		t = &watchedTask{watchers: map[*Watcher]bool{}}
 		h.tasks[id] = t
 	}
 	return t
 }
 
-// addOutput passes the output of an attempt to its watchers.
-func (h *hub) addOutput(o *api.Output) {
+// AddOutput passes the output of an attempt to its watchers.
+func (h *Hub) AddOutput(o *api.Output) {
 	if h.storeOutput(o) {
 		h.dropIfFinished(o.Task)
 	}
@@ -75,7 +75,7 @@ func (h *hub) addOutput(o *api.Output) {
 
 // storeOutput stores output and sends it to the watchers. It reports whether the task had no
 // stored output before.
-func (h *hub) storeOutput(o *api.Output) (first bool) {
+func (h *Hub) storeOutput(o *api.Output) (first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t := h.task(o.Task)
@@ -95,7 +95,7 @@ func (h *hub) storeOutput(o *api.Output) (first bool) {
 // arrive after the end of the task, when ended has run and nothing else would remove them. The
 // caller must not hold mu, because isUnfinished locks the state, and the apply path locks first
 // the state and then mu.
-func (h *hub) dropIfFinished(task string) {
+func (h *Hub) dropIfFinished(task string) {
 	if h.isUnfinished(task) {
 		return // ended will remove them
 	}
@@ -108,15 +108,15 @@ func (h *hub) dropIfFinished(task string) {
 
 // finish marks a task as finished, and removes it unless somebody watches it. The caller must
 // hold mu.
-func (h *hub) finish(task string, x *watchedTask) {
+func (h *Hub) finish(task string, x *watchedTask) {
 	x.finished = true
 	if len(x.watchers) == 0 {
 		delete(h.tasks, task)
 	}
 }
 
-// addProgress passes the progress of an attempt to its watchers.
-func (h *hub) addProgress(p *api.Progress) {
+// AddProgress passes the progress of an attempt to its watchers.
+func (h *Hub) AddProgress(p *api.Progress) {
 	if h.storeProgress(p) {
 		h.dropIfFinished(p.Task)
 	}
@@ -124,7 +124,7 @@ func (h *hub) addProgress(p *api.Progress) {
 
 // storeProgress stores progress and sends it to the watchers. It reports whether the task had
 // no stored progress before.
-func (h *hub) storeProgress(p *api.Progress) (first bool) {
+func (h *Hub) storeProgress(p *api.Progress) (first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t := h.task(p.Task)
@@ -135,8 +135,8 @@ func (h *hub) storeProgress(p *api.Progress) (first bool) {
 	return first
 }
 
-// lastProgress returns the newest progress of a running task, or nil.
-func (h *hub) lastProgress(id string) *api.Progress {
+// LastProgress returns the newest progress of a running task, or nil.
+func (h *Hub) LastProgress(id string) *api.Progress {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if t := h.tasks[id]; t != nil {
@@ -148,16 +148,16 @@ func (h *hub) lastProgress(id string) *api.Progress {
 func (t *watchedTask) send(e *api.Event) {
 	for w := range t.watchers {
 		select {
-		case w.events <- e:
+		case w.Events <- e:
 		default:
 		}
 	}
 }
 
-// sendStates sends watchers the new states of their tasks after a log entry. The apply path
+// SendStates sends watchers the new states of their tasks after a log entry. The apply path
 // calls it.
-func (h *hub) sendStates(a fsm.Applied) {
-	if h.openWatches.Load() == 0 {
+func (h *Hub) SendStates(a fsm.Applied) {
+	if h.OpenWatches.Load() == 0 {
 		return
 	}
 	h.mu.Lock()
@@ -196,8 +196,8 @@ func (t *watchedTask) sendState(state scheduler.TaskState) {
 	}
 }
 
-// ended records that a task has finished. The apply path calls it.
-func (h *hub) ended(t *scheduler.TaskRecord) {
+// Ended records that a task has finished. The apply path calls it.
+func (h *Hub) Ended(t *scheduler.TaskRecord) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if x := h.tasks[t.ID]; x != nil {
@@ -205,39 +205,39 @@ func (h *hub) ended(t *scheduler.TaskRecord) {
 	}
 }
 
-// watch registers a watcher of a task. state is the current state of the task. The new
+// Watch registers a watcher of a task. state is the current state of the task. The new
 // watcher's channel contains this state and the output so far. The caller must hold the lock of
 // the scheduler's state, so that the task cannot change meanwhile.
-func (h *hub) watch(id string, state scheduler.TaskState) (*watcher, error) {
+func (h *Hub) Watch(id string, state scheduler.TaskState) (*Watcher, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.watchers >= MaxWatchers {
 		return nil, status.Errorf(codes.ResourceExhausted, "%d watches are open on this node, which is the limit", MaxWatchers)
 	}
 	h.watchers++
-	h.openWatches.Add(1)
+	h.OpenWatches.Add(1)
 	t := h.task(id)
 	t.state = state
-	w := &watcher{events: make(chan *api.Event, watcherBuffer+len(t.outputs)+2)}
+	w := &Watcher{Events: make(chan *api.Event, watcherBuffer+len(t.outputs)+2)}
 	if state != 0 && !state.Final() {
-		w.events <- &api.Event{Event: &api.Event_State{State: state.String()}}
+		w.Events <- &api.Event{Event: &api.Event_State{State: state.String()}}
 	}
 	for _, o := range t.outputs {
-		w.events <- &api.Event{Event: &api.Event_Output{Output: o}}
+		w.Events <- &api.Event{Event: &api.Event_Output{Output: o}}
 	}
 	if t.progress != nil {
-		w.events <- &api.Event{Event: &api.Event_Progress{Progress: t.progress}}
+		w.Events <- &api.Event{Event: &api.Event_Progress{Progress: t.progress}}
 	}
 	t.watchers[w] = true
 	return w, nil
 }
 
-// unwatch removes a watcher.
-func (h *hub) unwatch(id string, w *watcher) {
+// Unwatch removes a watcher.
+func (h *Hub) Unwatch(id string, w *Watcher) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.watchers--
-	h.openWatches.Add(-1)
+	h.OpenWatches.Add(-1)
 	if t := h.tasks[id]; t != nil {
 		delete(t.watchers, w)
 		if len(t.watchers) == 0 && (t.finished || len(t.outputs) == 0 && t.progress == nil) {

@@ -1,4 +1,4 @@
-package replica
+package watch
 
 import (
 	"testing"
@@ -11,15 +11,15 @@ import (
 // hub does not keep them.
 func TestLateOutput(t *testing.T) {
 	live := map[string]bool{}
-	h := newHub(func(id string) bool { return live[id] })
-	say := func(id string) { h.addOutput(&api.Output{Task: id, Attempt: 1, Data: []byte("x")}) }
-	far := func(id string) { h.addProgress(&api.Progress{Task: id, Attempt: 1, Done: 1}) }
+	h := NewHub(func(id string) bool { return live[id] })
+	say := func(id string) { h.AddOutput(&api.Output{Task: id, Attempt: 1, Data: []byte("x")}) }
+	far := func(id string) { h.AddProgress(&api.Progress{Task: id, Attempt: 1, Done: 1}) }
 	end := func(id string) {
 		delete(live, id)
-		h.ended(&scheduler.TaskRecord{ID: id})
+		h.Ended(&scheduler.TaskRecord{ID: id})
 	}
-	watch := func(id string) *watcher {
-		w, err := h.watch(id, 0)
+	watch := func(id string) *Watcher {
+		w, err := h.Watch(id, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +39,7 @@ func TestLateOutput(t *testing.T) {
 	say("a")
 	far("a")
 	kept("live", 1)
-	if h.lastProgress("a").GetDone() != 1 {
+	if h.LastProgress("a").GetDone() != 1 {
 		t.Error("its progress is not known")
 	}
 	end("a")
@@ -52,22 +52,22 @@ func TestLateOutput(t *testing.T) {
 	end("b")
 	say("b")
 	kept("late and watched", 1)
-	if len(w.events) != 1 {
-		t.Errorf("%d events", len(w.events))
+	if len(w.Events) != 1 {
+		t.Errorf("%d events", len(w.Events))
 	}
-	h.unwatch("b", w)
+	h.Unwatch("b", w)
 	kept("left", 0)
 
 	w = watch("c") // this task ended long ago
 	say("c")
 	far("c")
-	h.unwatch("c", w)
+	h.Unwatch("c", w)
 	kept("watched after its end", 0)
 
 	live["d"] = true
 	w = watch("d")
 	far("d")
-	h.unwatch("d", w)
+	h.Unwatch("d", w)
 	kept("live, with progress", 1)
 	end("d")
 	kept("ended", 0)
