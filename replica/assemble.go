@@ -7,6 +7,7 @@ import (
 
 	"farm/fsm"
 	"farm/replica/consensus"
+	"farm/replica/internal/dispatch"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
@@ -62,7 +63,7 @@ func (n *Node) createParts() {
 		n.store.FSM.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	})
-	n.dispatch = newDispatcher(n.store, n.guard, kit, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
+	n.dispatch = dispatch.New(n.store, n.guard, kit, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
 	n.router = newRouter(n.store, n.guard, n.peers, kit, n.life)
 	n.service = newService(n.store, n.router, kit, n.hub, n.members, n.dispatch, n.observer.Tracer != nil, n.life, n.log)
 	n.backups = newBackups(n.store, n.folder, n.peers, n.cfg.Version, n.log)
@@ -71,7 +72,7 @@ func (n *Node) createParts() {
 // startParts starts the goroutines of the parts, which need the log. They end with n.life.
 func (n *Node) startParts() {
 	n.router.start(localParts{Calls: n.service, Backup: n.backups.Backup, Attach: n.dispatch.Attach})
-	n.dispatch.start()
+	n.dispatch.Start()
 	n.service.start()
 	n.members.Start()
 	n.life.Run(func(ctx context.Context) { n.folder.ShrinkState(ctx, n.store.FSM, n.log) })
@@ -84,7 +85,7 @@ func (n *Node) applied(a fsm.Applied) {
 	n.keys.Applied(a)
 	n.service.applied(a)
 	if len(a.Effects) > 0 && n.store.Leads() {
-		n.dispatch.sendEffects(a.State, a.Effects)
+		n.dispatch.SendEffects(a.State, a.Effects)
 	}
 	n.commits.Add(1)
 	n.observer.Observe(a, n.store.Leads())

@@ -20,7 +20,7 @@ func TestWaitingSetsNeedNoGoroutines(t *testing.T) {
 			t.Fatal(r.Error)
 		}
 	}
-	eventually(t, "the node's worker connects", func() bool { return n.dispatch.attached()[n.ID()].Up })
+	eventually(t, "the node's worker connects", func() bool { return n.dispatch.Attached()[n.ID()].Up })
 	drain(false)
 	cl.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "first", Namespace: "c0", Work: &api.Work{Source: "x++"}}}})
 	g, err := cl.Do(testContext(t))

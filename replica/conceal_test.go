@@ -102,7 +102,7 @@ func (f *tenantFarm) serve(t *testing.T, name string) {
 	tasks.Handle(mux, name, func(context.Context, int) (int, error) { return 0, nil })
 	go func() { done <- f.admin.Serve(t.Context(), mux, tasks.WorkerOptions{Name: name}) }()
 	t.Cleanup(func() { <-done })
-	eventually(t, "a worker", func() bool { return f.node.dispatch.attached()[name].Up })
+	eventually(t, "a worker", func() bool { return f.node.dispatch.Attached()[name].Up })
 }
 
 // clearVarying removes the fields that differ between any two farms: times, positions in the log, nodes, and

@@ -12,6 +12,7 @@ import (
 	"farm/api"
 	"farm/internal/trouble"
 	"farm/replica/consensus"
+	"farm/replica/internal/dispatch"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/watch"
 	"farm/replica/monitor"
@@ -95,7 +96,7 @@ func (n *figures) collectMembers(s monitor.Scrape) {
 	var wg sync.WaitGroup
 	for _, member := range n.store.Raft.Servers() {
 		wg.Go(func() {
-			up := member.ID == n.store.ID || time.Since(n.store.Raft.LastAnswer(member.ID)) < LeaseTime
+			up := member.ID == n.store.ID || time.Since(n.store.Raft.LastAnswer(member.ID)) < dispatch.LeaseTime
 			s.Flag("farm_raft_member_up", "1 if the member answers the heartbeats of the leader.", up, "member", member.ID)
 			if member.ID == n.store.ID {
 				n.reported.Store(n.store.ID, own)

@@ -24,6 +24,7 @@ import (
 	"farm/internal/text"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/dispatch"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
@@ -54,7 +55,7 @@ type Node struct {
 	observer monitor.Observer
 	members  *membership.Members
 	hub      *watch.Hub
-	dispatch *dispatcher
+	dispatch *dispatch.Dispatcher
 	router   *router
 	service  *service
 	backups  *backups

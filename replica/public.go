@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 
+	"farm/replica/internal/dispatch"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
@@ -28,7 +29,10 @@ const (
 // after DeadTime if the worker's node does not answer heartbeats either. Workers send a message
 // every BeatTime.
 const (
-	BeatTime = streams.BeatTime
+	DeadTime  = dispatch.DeadTime
+	LeaseTime = dispatch.LeaseTime
+	BeatTime  = streams.BeatTime
+	Grace     = dispatch.Grace
 )
 
 // Errors of the functions of this package.

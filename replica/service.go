@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/fsm"
 	"farm/replica/internal/background"
+	"farm/replica/internal/dispatch"
 	"farm/replica/internal/store"
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
@@ -36,7 +37,7 @@ type service struct {
 	values   *values.Values
 	hub      *watch.Hub
 	members  Members
-	dispatch *dispatcher
+	dispatch *dispatch.Dispatcher
 	traces   bool // the node sends traces
 	life     *background.Group
 	log      *slog.Logger
@@ -49,7 +50,7 @@ type service struct {
 }
 
 // newService returns the service of a node. traces is true if the node sends traces.
-func newService(st *store.Store, r *router, kit *values.Values, h *watch.Hub, m Members, d *dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
+func newService(st *store.Store, r *router, kit *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
 	return &service{store: st, router: r, values: kit, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
 		index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }

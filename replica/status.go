@@ -5,6 +5,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/dispatch"
 	"farm/scheduler"
 )
 
@@ -35,14 +36,14 @@ func (n *service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	if own {
 		v.Asked = n.store.ID
 	}
-	attached := n.dispatch.attached()
+	attached := n.dispatch.Attached()
 	n.store.FSM.View(func(s *scheduler.State) {
 		v.Level, v.Full, v.RestoredFrom = s.Level, s.Full(), s.RestoredFrom()
 		c := s.Counts()
 		v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = c.Queued, c.Running, c.Succeeded, c.Failed, c.Cancelled
 		v.Queues = apiconv.Queues(s, "")
 		for _, w := range s.Workers() {
-			v.Workers = append(v.Workers, workerView(w, attached[w.ID]))
+			v.Workers = append(v.Workers, dispatch.WorkerView(w, attached[w.ID]))
 		}
 	})
 	limitLabels(v.Workers)

@@ -3,6 +3,7 @@ package replica
 import (
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/dispatch"
 	"farm/scheduler"
 )
 
@@ -13,6 +14,6 @@ func (n *service) showWorker(id string) apiconv.View {
 		if w == nil {
 			return apiconv.Failure(api.Code_NOT_FOUND, "there is no worker %s", id)
 		}
-		return &api.Reply{Result: &api.Reply_Worker{Worker: workerView(w, n.dispatch.attached()[id])}}
+		return &api.Reply{Result: &api.Reply_Worker{Worker: dispatch.WorkerView(w, n.dispatch.Attached()[id])}}
 	}
 }

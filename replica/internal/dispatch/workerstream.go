@@ -1,4 +1,4 @@
-package replica
+package dispatch
 
 import (
 	"context"
@@ -32,7 +32,7 @@ const helloTimeout = 5 * time.Second
 
 // Attach serves the stream of one worker, from its Hello to its end. This node leads, or led a
 // moment ago.
-func (d *dispatcher) Attach(g api.Workers_AttachServer) error {
+func (d *Dispatcher) Attach(g api.Workers_AttachServer) error {
 	ctx, cancel := context.WithCancelCause(g.Context())
 	defer cancel(nil)
 	hello, err := receiveHello(ctx, g)
@@ -93,7 +93,7 @@ func receiveHello(ctx context.Context, g api.Workers_AttachServer) (*api.Hello, 
 
 // admitWorker adds the worker to the state. If the leader still has a session with an older
 // incarnation of the worker, admitWorker first reports that incarnation as lost.
-func (d *dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
+func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
 	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}
 	if denied := d.guard.CheckWorker(token, up); denied != nil { // it must not end the session of another worker
 		return denied
@@ -121,7 +121,7 @@ func (d *dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 // outMu protects out.
 type session struct {
 	*leases.Session
-	d      *dispatcher
+	d      *Dispatcher
 	token  string // token of a handler worker, or empty
 	cancel context.CancelCauseFunc
 
@@ -253,14 +253,14 @@ func (x *session) handleRefusal(c *scheduler.Complete, r scheduler.Result, err e
 
 // endPreviousSession ends the worker's previous session. If that session belonged to an older
 // incarnation, endPreviousSession returns the command that reports the incarnation as lost.
-func (d *dispatcher) endPreviousSession(h *api.Hello) *scheduler.WorkerLost {
+func (d *Dispatcher) endPreviousSession(h *api.Hello) *scheduler.WorkerLost {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.roster.EndPreviousSession(h)
 }
 
 // openSession creates the worker's session, and queues the instructions that the worker has missed.
-func (d *dispatcher) openSession(h *api.Hello, token string, cancel context.CancelCauseFunc) (*session, error) {
+func (d *Dispatcher) openSession(h *api.Hello, token string, cancel context.CancelCauseFunc) (*session, error) {
 	x := &session{d: d, token: token, cancel: cancel, lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
 	var err error
 	// The state cannot change before the session exists, so the session misses no effect.
@@ -276,7 +276,7 @@ func (d *dispatcher) openSession(h *api.Hello, token string, cancel context.Canc
 
 // streamBroke records that the stream of a session has ended. The worker keeps its tasks if it
 // connects again within Grace.
-func (d *dispatcher) streamBroke(x *session) {
+func (d *Dispatcher) streamBroke(x *session) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	x.StreamBroke(time.Now())

@@ -1,4 +1,4 @@
-package replica
+package dispatch
 
 import (
 	"farm/replica/apiconv"
@@ -7,7 +7,7 @@ import (
 
 // runSchedules fires the schedules that are due. now is the calendar time. It does nothing
 // while commands of an earlier call have no result.
-func (d *dispatcher) runSchedules(now int64) {
+func (d *Dispatcher) runSchedules(now int64) {
 	if d.proposedSchedules.Load() > 0 {
 		return
 	}
@@ -22,7 +22,7 @@ func (d *dispatcher) runSchedules(now int64) {
 
 // rewindSchedules corrects the next times of schedules after the calendar was set back. While
 // the calendar was ahead, these times may have moved far into the future.
-func (d *dispatcher) rewindSchedules(now int64) {
+func (d *Dispatcher) rewindSchedules(now int64) {
 	var list []scheduler.Schedule
 	d.store.FSM.View(func(s *scheduler.State) {
 		if s.Level < scheduler.Calendar {
@@ -50,7 +50,7 @@ func (d *dispatcher) rewindSchedules(now int64) {
 }
 
 // fireDue proposes the due times of each schedule.
-func (d *dispatcher) fireDue(now int64) {
+func (d *Dispatcher) fireDue(now int64) {
 	var due []scheduler.Schedule
 	d.store.FSM.View(func(s *scheduler.State) {
 		for _, x := range s.Schedules() {
@@ -77,7 +77,7 @@ func (d *dispatcher) fireDue(now int64) {
 
 // logUnreadable logs that this build cannot read a schedule, once for each revision. Only run
 // may call it.
-func (d *dispatcher) logUnreadable(x *scheduler.Schedule, err error) {
+func (d *Dispatcher) logUnreadable(x *scheduler.Schedule, err error) {
 	if d.loggedRevisions == nil {
 		d.loggedRevisions = map[uint64]bool{}
 	}

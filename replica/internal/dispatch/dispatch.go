@@ -1,4 +1,4 @@
-package replica
+package dispatch
 
 import (
 	"cmp"
@@ -30,9 +30,9 @@ const (
 	Grace     = time.Second
 )
 
-// dispatcher does the work of the leader. It sends instructions to workers, gives up silent
+// Dispatcher does the work of the leader. It sends instructions to workers, gives up silent
 // workers, fires schedules, and proposes a Tick when a delay of the state ends.
-type dispatcher struct {
+type Dispatcher struct {
 	store     *store.Store
 	guard     *security.Guard
 	values    *values.Values
@@ -59,9 +59,9 @@ type dispatcher struct {
 	leadingSince time.Time // start of this leadership
 }
 
-// newDispatcher returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
-func newDispatcher(st *store.Store, g *security.Guard, kit *values.Values, h *watch.Hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *dispatcher {
-	d := &dispatcher{store: st, guard: g, values: kit, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
+// New returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
+func New(st *store.Store, g *security.Guard, kit *values.Values, h *watch.Hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
+	d := &Dispatcher{store: st, guard: g, values: kit, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)
 	d.roster.TraceOf = tracer.RunSpan
@@ -69,12 +69,12 @@ func newDispatcher(st *store.Store, g *security.Guard, kit *values.Values, h *wa
 	return d
 }
 
-// start starts the goroutines of the dispatcher.
-func (d *dispatcher) start() { d.life.Run(d.run, d.followLeadership) }
+// Start starts the goroutines of the dispatcher.
+func (d *Dispatcher) Start() { d.life.Run(d.run, d.followLeadership) }
 
 // followLeadership tells the dispatcher when this node begins or ceases to lead. The first
 // leader of a new cluster also chooses the cluster's ID.
-func (d *dispatcher) followLeadership(ctx context.Context) {
+func (d *Dispatcher) followLeadership(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -91,7 +91,7 @@ func (d *dispatcher) followLeadership(ctx context.Context) {
 
 // Applied follows a log entry: it updates the clock of the store and the next deadlines. The apply
 // path calls it, and holds the lock of the state.
-func (d *dispatcher) Applied(a fsm.Applied) {
+func (d *Dispatcher) Applied(a fsm.Applied) {
 	if a.State.Shift != d.store.Clock.Shift() {
 		d.calendarMoved.Store(true)
 	}
@@ -107,19 +107,19 @@ func (d *dispatcher) Applied(a fsm.Applied) {
 }
 
 // LateWork returns the numbers of refused reports and of withdrawn attempts since the process started.
-func (d *dispatcher) LateWork() (refused, withdrawn uint64) {
+func (d *Dispatcher) LateWork() (refused, withdrawn uint64) {
 	return d.refused.Load(), d.withdrawn.Load()
 }
 
-// sendEffects sends workers the instructions that follow from the effects of a log entry.
-func (d *dispatcher) sendEffects(s *scheduler.State, effects []scheduler.Effect) {
+// SendEffects sends workers the instructions that follow from the effects of a log entry.
+func (d *Dispatcher) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.roster.SendEffects(s, effects)
 }
 
 // SetLeading tells the dispatcher whether this node leads.
-func (d *dispatcher) setLeading(leader bool) {
+func (d *Dispatcher) setLeading(leader bool) {
 	d.store.FSM.View(func(s *scheduler.State) { // the state cannot change meanwhile
 		d.nextDeadline.Store(s.NextDeadline())
 		d.nextSchedule.Store(s.NextSchedule())
@@ -142,7 +142,7 @@ const (
 )
 
 // run checks deadlines, schedules and leases until ctx ends.
-func (d *dispatcher) run(ctx context.Context) {
+func (d *Dispatcher) run(ctx context.Context) {
 	tick := time.NewTicker(tickEvery)
 	defer tick.Stop()
 	var ticking atomic.Bool
@@ -178,7 +178,7 @@ func (d *dispatcher) run(ctx context.Context) {
 
 // addSuspension records that this machine was suspended. That time does not count as silence of
 // the workers.
-func (d *dispatcher) addSuspension(by time.Duration) {
+func (d *Dispatcher) addSuspension(by time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.leadingSince = time.Now()
@@ -188,7 +188,7 @@ func (d *dispatcher) addSuspension(by time.Duration) {
 // nodeSilent reports whether a node has not answered this leader for DeadTime. After an
 // election, the silence counts from one heartbeat timeout before the election, because the
 // previous leader was already silent then.
-func (d *dispatcher) nodeSilent(node string) bool {
+func (d *Dispatcher) nodeSilent(node string) bool {
 	if node == d.store.ID {
 		return false
 	}
@@ -200,7 +200,7 @@ func (d *dispatcher) nodeSilent(node string) bool {
 }
 
 // lostWorkers returns commands that report workers with an expired lease as lost.
-func (d *dispatcher) lostWorkers() (out []*scheduler.WorkerLost) {
+func (d *Dispatcher) lostWorkers() (out []*scheduler.WorkerLost) {
 	d.store.FSM.View(func(s *scheduler.State) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -211,7 +211,7 @@ func (d *dispatcher) lostWorkers() (out []*scheduler.WorkerLost) {
 
 // giveUp proposes to report a worker as lost. If the proposal fails, the next round of run
 // repeats it.
-func (d *dispatcher) giveUp(c *scheduler.WorkerLost) {
+func (d *Dispatcher) giveUp(c *scheduler.WorkerLost) {
 	d.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
 	d.store.Propose(c, func(_ scheduler.Result, err error) {
 		d.mu.Lock()
@@ -220,15 +220,15 @@ func (d *dispatcher) giveUp(c *scheduler.WorkerLost) {
 	})
 }
 
-// attached returns the workers that have a session.
-func (d *dispatcher) attached() map[string]leases.Connection {
+// Attached returns the workers that have a session.
+func (d *Dispatcher) Attached() map[string]leases.Connection {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.roster.Connections()
 }
 
-// workerView describes a worker and its connection.
-func workerView(w *scheduler.Worker, a leases.Connection) *api.WorkerInfo {
+// WorkerView describes a worker and its connection.
+func WorkerView(w *scheduler.Worker, a leases.Connection) *api.WorkerInfo {
 	v := apiconv.Worker(w, a.Up, a.Isolation)
 	if x, ok := a.Link.(*session); ok {
 		v.By = x.token

@@ -1,4 +1,4 @@
-package replica
+package dispatch
 
 import (
 	"cmp"
@@ -56,7 +56,7 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 }
 
 // traceChildren lets the tasks that an attempt submits continue its trace.
-func (d *dispatcher) traceChildren(s *scheduler.State, c *scheduler.Complete) {
+func (d *Dispatcher) traceChildren(s *scheduler.State, c *scheduler.Complete) {
 	if d.tracer == nil {
 		return
 	}

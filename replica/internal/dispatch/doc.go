@@ -1,0 +1,10 @@
+// Package dispatch is the leader's side of the worker streams. It admits workers, sends them their
+// instructions, proposes their reports and gives up silent ones. It also proposes the commands that
+// follow from time: ticks and schedules.
+//
+// Which workers are connected, and which instructions they have received, is not in the log. A new
+// leader rebuilds that from the state and from the messages of the workers that connect to it.
+//
+// The package never decides which worker gets a task, because the scheduler does. Package leases has
+// the rules for sessions and leases.
+package dispatch
