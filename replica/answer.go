@@ -8,13 +8,14 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
 // answer sends a result from this node's state, and converts its times to calendar time. Results
 // from other nodes are converted already, so they go to reply directly.
-func (n *service) answer(c *call, r *api.Reply) {
-	if c.limited != nil {
+func (n *service) answer(c *route.Call, r *api.Reply) {
+	if c.Limited != nil {
 		n.answerLimited(c, r)
 		return
 	}
@@ -22,7 +23,7 @@ func (n *service) answer(c *call, r *api.Reply) {
 }
 
 // send is answer for a result that the token may see completely.
-func (n *service) send(c *call, r *api.Reply) {
+func (n *service) send(c *route.Call, r *api.Reply) {
 	if t := r.GetTask(); t.GetLargeResult() != nil && !c.LargeResults {
 		n.life.Go(func() {
 			n.inlineResult(t)
@@ -31,19 +32,19 @@ func (n *service) send(c *call, r *api.Reply) {
 		return
 	}
 	apiconv.ShiftTimes(r, n.store.Clock.Shift())
-	c.reply(r)
+	c.Reply(r)
 }
 
-func (n *service) answerJob(c *call, j *api.Job) {
+func (n *service) answerJob(c *route.Call, j *api.Job) {
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Job{Job: j}})
 }
 
-func (n *service) answerTask(c *call, t *api.Task) {
+func (n *service) answerTask(c *route.Call, t *api.Task) {
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Task{Task: t}})
 }
 
 // show answers a call from the state of this node.
-func (n *service) show(c *call, view apiconv.View) {
+func (n *service) show(c *route.Call, view apiconv.View) {
 	r := apiconv.Failure(api.Code_UNAVAILABLE, "the node is stopping")
 	n.store.FSM.View(func(s *scheduler.State) { r = view(s) })
 	if t := r.GetTask(); t.GetState() == scheduler.Running.String() {

@@ -12,6 +12,7 @@ import (
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/values"
@@ -64,14 +65,14 @@ func (n *Node) createParts() {
 		return live
 	})
 	n.dispatch = dispatch.New(n.store, n.guard, kit, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
-	n.router = newRouter(n.store, n.guard, n.peers, kit, n.life)
+	n.router = route.New(n.store, n.guard, n.peers, kit, n.life)
 	n.service = newService(n.store, n.router, kit, n.hub, n.members, n.dispatch, n.observer.Tracer != nil, n.life, n.log)
 	n.backups = newBackups(n.store, n.folder, n.peers, n.cfg.Version, n.log)
 }
 
 // startParts starts the goroutines of the parts, which need the log. They end with n.life.
 func (n *Node) startParts() {
-	n.router.start(localParts{Calls: n.service, Backup: n.backups.Backup, Attach: n.dispatch.Attach})
+	n.router.Start(route.Local{Calls: n.service, Backup: n.backups.Backup, Attach: n.dispatch.Attach})
 	n.dispatch.Start()
 	n.service.start()
 	n.members.Start()

@@ -18,6 +18,7 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/scheduler"
@@ -84,7 +85,7 @@ func (n *backups) Backup(who security.Caller, s api.Farm_BackupServer) error {
 
 // catchUp waits until the state of this node contains all changes that were acknowledged before.
 func (n *backups) catchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, HoldTime)
+	ctx, cancel := context.WithTimeout(ctx, route.HoldTime)
 	defer cancel()
 	confirmed := func(ctx context.Context) uint64 { return n.peers.LeaderApplied(ctx, n.store) }
 	if n.store.Level() == scheduler.FirstLevel && !n.store.Leads() {

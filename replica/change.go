@@ -11,6 +11,7 @@ import (
 	"farm/namespace"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
 )
@@ -28,14 +29,14 @@ const maxChangeTries = 100
 //   - finish answers the call. If another change came first, it starts again.
 type change struct {
 	n      *service
-	c      *call
+	c      *route.Call
 	q      *api.SetKey // a removal uses only ID, namespace and key
 	remove bool
 	try    int    // number of tries that came too late
 	again  func() // starts the next try
 }
 
-func (n *service) changeItem(c *call, q *api.SetKey, remove bool) {
+func (n *service) changeItem(c *route.Call, q *api.SetKey, remove bool) {
 	x := &change{n: n, c: c, q: q, remove: remove}
 	x.again = x.start
 	x.start()
@@ -46,7 +47,7 @@ func (n *service) changeItem(c *call, q *api.SetKey, remove bool) {
 func (x *change) start() {
 	n := x.n
 	if !n.store.Leads() {
-		n.router.forward(x.c)
+		n.router.Forward(x.c)
 		return
 	}
 	largeRequest := x.q.Parts != nil || len(x.q.Json) >= chunk.LargeBytes
@@ -93,7 +94,7 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 		x.finish(t)
 		return
 	}
-	n.router.retry(x.c, err)
+	n.router.Retry(x.c, err)
 }
 
 // finish answers the call with the finished task, or starts the next try if another change came
@@ -105,7 +106,7 @@ func (x *change) finish(t *scheduler.TaskRecord) {
 		v.Id = x.q.Id
 		x.n.answerTask(x.c, v)
 	case x.try+1 == maxChangeTries:
-		x.c.fail(api.Code_CONFLICT, "namespace %s changed %d times before the change could be applied: try again", t.Namespace, maxChangeTries)
+		x.c.Fail(api.Code_CONFLICT, "namespace %s changed %d times before the change could be applied: try again", t.Namespace, maxChangeTries)
 	default:
 		x.try++
 		x.n.life.Go(x.again)

@@ -3,24 +3,25 @@ package replica
 import (
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
 // changeTasks changes many tasks, and answers when every change is accepted or refused. If the
 // leader changes meanwhile, the whole call is repeated. Changes that were made already stay as
 // they are.
-func (n *service) changeTasks(c *call, q *api.ChangeTasks) {
+func (n *service) changeTasks(c *route.Call, q *api.ChangeTasks) {
 	cmds, err := apiconv.TaskCommands(q)
 	if err != nil {
-		c.fail(api.Code_INVALID, "%v", err)
+		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
 	for i, cmd := range cmds {
-		cmds[i] = c.request(cmd)
+		cmds[i] = c.Request(cmd)
 	}
 	n.store.ProposeAll(n.life.Ctx, cmds, func(results []scheduler.Result, err error) {
 		if err != nil {
-			n.router.retry(c, err)
+			n.router.Retry(c, err)
 			return
 		}
 		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Refusals{Refusals: apiconv.Refusals(q, results)}})

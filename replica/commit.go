@@ -6,19 +6,20 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
 // commitSets answers the call that ends a client's transaction.
-func (n *service) commitSets(c *call, q *api.Commit) {
+func (n *service) commitSets(c *route.Call, q *api.Commit) {
 	if len(q.GetReserve()) > 0 {
 		n.reserve(c, q)
 		return
 	}
 	task, err := n.planCommit(c.By, q)
 	if err != nil { // a refusal is final only if an earlier try of this call has not reached the log
-		ctx, cancel := context.WithTimeout(n.life.Ctx, HoldTime)
+		ctx, cancel := context.WithTimeout(n.life.Ctx, route.HoldTime)
 		defer cancel()
 		if err = n.store.Raft.ReadBarrier(ctx); err == nil {
 			task, err = n.planCommit(c.By, q)
@@ -33,13 +34,13 @@ func (n *service) commitSets(c *call, q *api.Commit) {
 	case repeated:
 		n.wait(c, &api.Wait{Id: q.Id})
 	case errors.Is(err, values.ErrChanged):
-		c.fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
+		c.Fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
 	case err != nil:
-		n.router.retry(c, err)
+		n.router.Retry(c, err)
 	default:
 		n.submitAndWait(c, task, func(t *scheduler.TaskRecord) {
 			if t.Reserves() {
-				c.fail(api.Code_CONFLICT, "the reservation ended before the commit arrived")
+				c.Fail(api.Code_CONFLICT, "the reservation ended before the commit arrived")
 				return
 			}
 			n.answerTask(c, apiconv.Task(t))

@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/scheduler"
 )
@@ -15,8 +16,8 @@ import (
 
 // concealed reports whether an answer describes an object to which the token does not apply. The object
 // can have changed since the router checked it.
-func concealed(c *call, r *api.Reply) bool {
-	t := c.limited
+func concealed(c *route.Call, r *api.Reply) bool {
+	t := c.Limited
 	switch x := r.Result.(type) {
 	case *api.Reply_Task: // acknowledgements have no time, and contain nothing that the caller has not sent
 		v := x.Task
@@ -32,10 +33,10 @@ func concealed(c *call, r *api.Reply) bool {
 }
 
 // answerLimited is answer for a token with patterns.
-func (n *service) answerLimited(c *call, r *api.Reply) {
+func (n *service) answerLimited(c *route.Call, r *api.Reply) {
 	switch {
 	case concealed(c, r):
-		c.fail(api.Code_DENIED, "token %s does not apply to the requested object", c.By)
+		c.Fail(api.Code_DENIED, "token %s does not apply to the requested object", c.By)
 	case r.GetTasks() != nil: // an administrator can add tasks to the job of the token
 		r.GetTasks().Tasks = slices.DeleteFunc(r.GetTasks().Tasks, func(t *api.Task) bool { return concealed(c, &api.Reply{Result: &api.Reply_Task{Task: t}}) })
 		n.send(c, r)
@@ -45,7 +46,7 @@ func (n *service) answerLimited(c *call, r *api.Reply) {
 		n.life.Go(func() { // counting reads the state
 			v := &api.Status{Queues: r.GetQueues().Queues}
 			if err := n.limitStatus(c, v); err != nil {
-				c.fail(api.Code_UNAVAILABLE, "%v", err)
+				c.Fail(api.Code_UNAVAILABLE, "%v", err)
 				return
 			}
 			r.GetQueues().Queues = v.Queues
@@ -55,8 +56,8 @@ func (n *service) answerLimited(c *call, r *api.Reply) {
 }
 
 // limitStatus removes foreign handlers, queues, keys and tasks from a status.
-func (n *service) limitStatus(c *call, v *api.Status) error {
-	t := c.limited
+func (n *service) limitStatus(c *route.Call, v *api.Status) error {
+	t := c.Limited
 	v.Workers = slices.DeleteFunc(v.Workers, func(w *api.WorkerInfo) bool {
 		var seen bool
 		w.Has, seen = t.SeesWorker(w.Has)
@@ -72,9 +73,9 @@ func (n *service) limitStatus(c *call, v *api.Status) error {
 
 // listVisibleTasks answers ListTasks from the index, because the position in a plain list can be the ID of
 // a foreign task.
-func (n *service) listVisibleTasks(c *call) {
+func (n *service) listVisibleTasks(c *route.Call) {
 	search := &api.Call{Op: &api.Call_SearchTasks{SearchTasks: &api.SearchTasks{List: c.GetListTasks()}}}
-	r := n.index.Answer(n.life.Ctx, search, c.limited, n.indexTime())
+	r := n.index.Answer(n.life.Ctx, search, c.Limited, n.indexTime())
 	if r.GetTasks().GetIndexing() {
 		r = apiconv.Failure(api.Code_UNAVAILABLE, "the node is still reading its finished tasks")
 	}

@@ -165,7 +165,7 @@ func TestEveryFieldOfReports(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, t.TempDir())
 	c := dial(t, n.API())
-	stream, err := n.router.dialLeader(t.Context())
+	stream, err := n.router.DialLeader(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/membership"
+	"farm/replica/internal/route"
 	"farm/replica/internal/watch"
 	"farm/replica/monitor"
 	"farm/scheduler"
@@ -78,7 +79,7 @@ func (n *Node) limitUsages() []scheduler.LimitUsage {
 	list := []scheduler.LimitUsage{
 		scheduler.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting),
 		scheduler.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes),
-		scheduler.Usage("held_calls", n.router.held(), MaxHeld),
+		scheduler.Usage("held_calls", n.router.Held(), route.MaxHeld),
 		scheduler.Usage("connections", n.connections.Load(), int64(n.granted.Connections)),
 		scheduler.Usage("watches", n.hub.OpenWatches.Load(), watch.MaxWatchers),
 	}

@@ -5,13 +5,14 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
 // submitNamespaceTask submits a task that changes a whole namespace, and answers the call with
 // the finished task. The scheduler carries out such tasks without a worker.
-func (n *service) submitNamespaceTask(c *call, q interface {
+func (n *service) submitNamespaceTask(c *route.Call, q interface {
 	GetId() string
 	GetNamespace() string
 }, kind scheduler.Kind, body []byte) {
@@ -20,12 +21,12 @@ func (n *service) submitNamespaceTask(c *call, q interface {
 
 // importItems creates a namespace with the given items. The change fits only a namespace that
 // does not exist. Clients send the chunks of large items before the request.
-func (n *service) importItems(c *call, q *api.ImportNamespace) {
+func (n *service) importItems(c *route.Call, q *api.ImportNamespace) {
 	change := scheduler.Delta{At: 1}
 	for _, it := range q.GetItems() {
 		m, err := transfer.DecodeManifest(it.GetParts())
 		if err != nil {
-			c.fail(api.Code_INVALID, "item %s: %v", it.GetKey(), err)
+			c.Fail(api.Code_INVALID, "item %s: %v", it.GetKey(), err)
 			return
 		}
 		x := scheduler.Item{Key: it.GetKey(), Manifest: m}
@@ -36,7 +37,7 @@ func (n *service) importItems(c *call, q *api.ImportNamespace) {
 	}
 	change.Sort()
 	if total := change.Total(); total > scheduler.MaxImportBytes {
-		c.fail(api.Code_LIMIT, "the items have %d bytes, the limit of an import is %d", total, scheduler.MaxImportBytes)
+		c.Fail(api.Code_LIMIT, "the items have %d bytes, the limit of an import is %d", total, scheduler.MaxImportBytes)
 		return
 	}
 	n.life.Go(func() {
@@ -45,7 +46,7 @@ func (n *service) importItems(c *call, q *api.ImportNamespace) {
 		}
 		task, err := n.patchTask(q.GetNamespace(), &change)
 		if err != nil {
-			n.router.retry(c, err)
+			n.router.Retry(c, err)
 			return
 		}
 		n.submitNamespaceTask(c, q, task.Kind, task.Body)
@@ -54,7 +55,7 @@ func (n *service) importItems(c *call, q *api.ImportNamespace) {
 
 // checkImport reports whether the items are valid and can form a namespace. If not, it answers
 // the call.
-func (n *service) checkImport(c *call, q *api.ImportNamespace, change *scheduler.Delta) bool {
+func (n *service) checkImport(c *route.Call, q *api.ImportNamespace, change *scheduler.Delta) bool {
 	items := namespace.Items{}
 	for _, it := range change.Put {
 		b, err := n.values.LoadHead(it)
@@ -63,17 +64,17 @@ func (n *service) checkImport(c *call, q *api.ImportNamespace, change *scheduler
 				n.answerTask(c, apiconv.Task(t))
 				return false
 			}
-			c.fail(api.Code_INVALID, "item %s: its chunks were not sent, or have expired", it.Key)
+			c.Fail(api.Code_INVALID, "item %s: its chunks were not sent, or have expired", it.Key)
 			return false
 		}
 		items[it.Key] = b
 	}
 	if err := namespace.Validate(items); err != nil {
-		c.failWith(values.NamespaceError(q.GetNamespace(), "", err))
+		c.FailWith(values.NamespaceError(q.GetNamespace(), "", err))
 		return false
 	}
 	if len(items) != len(change.Put) || len(items) == 0 {
-		c.fail(api.Code_INVALID, "an import needs at least one item, and must not contain an item twice")
+		c.Fail(api.Code_INVALID, "an import needs at least one item, and must not contain an item twice")
 		return false
 	}
 	return true

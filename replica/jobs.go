@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
@@ -14,18 +15,18 @@ const jobsPerRead = 1_000
 
 // listJobs answers with the newest jobs. It reads all jobs of the state, which takes time, so
 // it must not run on a goroutine that handles other calls.
-func (n *service) listJobs(c *call, q *api.ListJobs) {
+func (n *service) listJobs(c *route.Call, q *api.ListJobs) {
 	limit := int(q.Limit)
 	if limit == 0 {
 		limit = 100
 	}
 	if limit > MaxListed {
-		c.fail(api.Code_LIMIT, "the request asks for %d jobs, but a list can have at most %d", q.Limit, MaxListed)
+		c.Fail(api.Code_LIMIT, "the request asks for %d jobs, but a list can have at most %d", q.Limit, MaxListed)
 		return
 	}
 	l := apiconv.NewJobs(q.State, limit)
 	add := func(jobs []*scheduler.Job) {
-		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *scheduler.Job) bool { return c.limited != nil && !c.limited.SeesJob(j.By) }))
+		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *scheduler.Job) bool { return c.Limited != nil && !c.Limited.SeesJob(j.By) }))
 	}
 	n.store.FSM.View(func(s *scheduler.State) { add(s.OpenJobs()) })
 	from := ""
@@ -44,19 +45,19 @@ func (n *service) listJobs(c *call, q *api.ListJobs) {
 // retryJob replaces the failed tasks of a job one after the other, and answers with the job.
 // This node leads, or led a moment ago. If the leader changes, the next leader repeats the call
 // and continues with the remaining tasks.
-func (n *service) retryJob(c *call, q *api.RetryJob) {
+func (n *service) retryJob(c *route.Call, q *api.RetryJob) {
 	// The state removes replaced tasks from its list of failed tasks, so each pass finds others.
 	for over := false; !over; {
 		var steps []*scheduler.Replace
 		var refusal *api.Error
 		n.store.FSM.View(func(s *scheduler.State) { steps, over, refusal = apiconv.NextRetrySteps(s, q) })
 		if refusal != nil {
-			c.failWith(refusal)
+			c.FailWith(refusal)
 			return
 		}
 		for _, cmd := range steps {
-			if err := n.store.Commit(n.life.Ctx, c.request(cmd)); err != nil {
-				n.router.retry(c, err)
+			if err := n.store.Commit(n.life.Ctx, c.Request(cmd)); err != nil {
+				n.router.Retry(c, err)
 				return
 			}
 		}
@@ -75,7 +76,7 @@ const (
 
 // cancelJob cancels a job. If the job has many unfinished tasks, it first cancels most of them
 // one by one, until about maxCancelled are left.
-func (n *service) cancelJob(c *call, id string) {
+func (n *service) cancelJob(c *route.Call, id string) {
 	for before, more := uint64(math.MaxUint64), true; more; {
 		var cmds []scheduler.Command
 		n.store.FSM.View(func(s *scheduler.State) {
@@ -85,7 +86,7 @@ func (n *service) cancelJob(c *call, id string) {
 			}
 			before, more = s.LiveBefore(before, cancelBatch, func(t *scheduler.TaskRecord) bool {
 				if t.Job == id && t.State == scheduler.Queued {
-					cmds = append(cmds, c.request(&scheduler.Cancel{ID: t.ID}))
+					cmds = append(cmds, c.Request(&scheduler.Cancel{ID: t.ID}))
 				}
 				return len(cmds) < apiconv.MaxChanged
 			})

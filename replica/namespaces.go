@@ -7,21 +7,22 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
+	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
-func (n *service) listNamespaces(c *call, q *api.ListNamespaces) {
+func (n *service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 	limit := int(q.Limit)
 	if limit == 0 {
 		limit = 1000
 	}
 	if limit > MaxNamespacesList {
-		c.fail(api.Code_LIMIT, "the request asks for %d namespaces, but a list can have at most %d", q.Limit, MaxNamespacesList)
+		c.Fail(api.Code_LIMIT, "the request asks for %d namespaces, but a list can have at most %d", q.Limit, MaxNamespacesList)
 		return
 	}
 	if _, err := path.Match(q.Pattern, ""); err != nil {
-		c.fail(api.Code_INVALID, "%q is not a valid pattern", q.Pattern)
+		c.Fail(api.Code_INVALID, "%q is not a valid pattern", q.Pattern)
 		return
 	}
 	list := &api.NamespaceList{}
@@ -30,7 +31,7 @@ func (n *service) listNamespaces(c *call, q *api.ListNamespaces) {
 			if ok, _ := path.Match(q.Pattern, found.Name); q.Pattern != "" && !ok {
 				continue
 			}
-			if c.limited != nil && c.limited.CoversNamespace(found.Name).Code != scheduler.OK {
+			if c.Limited != nil && c.Limited.CoversNamespace(found.Name).Code != scheduler.OK {
 				continue
 			}
 			if len(list.Namespaces) == limit {
@@ -43,7 +44,7 @@ func (n *service) listNamespaces(c *call, q *api.ListNamespaces) {
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespaces{Namespaces: list}})
 }
 
-func (n *service) getNamespace(c *call, q *api.GetNamespace) {
+func (n *service) getNamespace(c *route.Call, q *api.GetNamespace) {
 	var v *api.Namespace
 	var list values.ItemList
 	var versions []uint64
@@ -61,9 +62,9 @@ func (n *service) getNamespace(c *call, q *api.GetNamespace) {
 	})
 	switch {
 	case v == nil:
-		c.fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Name)
+		c.Fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Name)
 	case q.Items && inlineBytes > MaxStoredBytes:
-		c.fail(api.Code_LIMIT, "namespace %s has %d bytes besides its large values, the limit for reading it at once is %d", q.Name, inlineBytes, MaxStoredBytes)
+		c.Fail(api.Code_LIMIT, "namespace %s has %d bytes besides its large values, the limit for reading it at once is %d", q.Name, inlineBytes, MaxStoredBytes)
 	case list.ChunkedBytes() > 0:
 		n.life.Go(func() { n.showNamespace(c, q, v, list, versions) })
 	default:
@@ -73,13 +74,13 @@ func (n *service) getNamespace(c *call, q *api.GetNamespace) {
 
 // showNamespace answers with the stored items of a namespace, or with a description of its
 // variables and declarations. It reads only the beginning of large variables.
-func (n *service) showNamespace(c *call, q *api.GetNamespace, v *api.Namespace, list values.ItemList, versions []uint64) {
+func (n *service) showNamespace(c *route.Call, q *api.GetNamespace, v *api.Namespace, list values.ItemList, versions []uint64) {
 	items, version := namespace.Items{}, map[string]uint64{}
 	inParts := map[string]uint64{}
 	for i, it := range list {
 		b, err := n.values.LoadHead(it)
 		if err != nil {
-			n.router.retry(c, err) // a value changed meanwhile
+			n.router.Retry(c, err) // a value changed meanwhile
 			return
 		}
 		items[it.Key], version[it.Key] = b, versions[i]
@@ -98,7 +99,7 @@ func (n *service) showNamespace(c *call, q *api.GetNamespace, v *api.Namespace, 
 	decls, err2 := namespace.Declarations(items)
 	engine, err3 := namespace.EngineOf(items)
 	if err := errors.Join(err1, err2, err3); err != nil {
-		c.failWith(values.NamespaceError(q.Name, "", err))
+		c.FailWith(values.NamespaceError(q.Name, "", err))
 		return
 	}
 	v.Engine = engine
@@ -112,11 +113,11 @@ func (n *service) showNamespace(c *call, q *api.GetNamespace, v *api.Namespace, 
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespace{Namespace: v}})
 }
 
-func (n *service) getHistory(c *call, q *api.GetHistory) {
+func (n *service) getHistory(c *route.Call, q *api.GetHistory) {
 	var versions []scheduler.Version
 	n.store.FSM.View(func(s *scheduler.State) { versions = s.History(q.Namespace) })
 	if len(versions) == 0 {
-		c.fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Namespace)
+		c.Fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Namespace)
 		return
 	}
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_History{History: historyView(versions)}})

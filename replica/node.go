@@ -28,6 +28,7 @@ import (
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
@@ -56,7 +57,7 @@ type Node struct {
 	members  *membership.Members
 	hub      *watch.Hub
 	dispatch *dispatch.Dispatcher
-	router   *router
+	router   *route.Router
 	service  *service
 	backups  *backups
 
@@ -157,8 +158,8 @@ func (n *Node) serve() {
 		grpc.MaxRecvMsgSize(api.MaxMessage),
 		grpc.MaxSendMsgSize(api.MaxWorkerMessage),
 		grpc.MaxConcurrentStreams(MaxStreams),
-		grpc.ChainUnaryInterceptor(n.router.checkUnary),
-		grpc.ChainStreamInterceptor(n.router.checkStream),
+		grpc.ChainUnaryInterceptor(n.router.CheckUnary),
+		grpc.ChainStreamInterceptor(n.router.CheckStream),
 		grpc.StaticStreamWindowSize(streams.Window), grpc.StaticConnWindowSize(streams.ConnectionWindow),
 		grpc.ConnectionTimeout(5*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: ConnectionIdle, Time: 10 * time.Second, Timeout: 5 * time.Second}),
@@ -193,7 +194,7 @@ func (n *Node) startWorker() error {
 	})
 	var err error
 	n.worker, err = worker.New(worker.Setup{ID: n.store.ID, Node: n.store.ID, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
-		Has: label.Capabilities(n.cfg.Labels), Dial: n.router.dialLeader, Parts: n.router.OwnChunks(),
+		Has: label.Capabilities(n.cfg.Labels), Dial: n.router.DialLeader, Parts: n.router.OwnChunks(),
 		Messages:     func() bool { return n.store.Level() >= scheduler.Transactions },
 		LargeResults: func() bool { return n.store.Level() >= scheduler.LargeResults }, Logger: n.log})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
+	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
@@ -17,11 +18,14 @@ import (
 // Limits of a node. A request beyond a limit is refused with an error that names the limit.
 // Acknowledged data is never lost because of a limit.
 const (
-	MaxWatchers   = watch.MaxWatchers    // watches on one node
-	MaxLiveOutput = watch.MaxLiveOutput  // bytes of a running task's output that late watchers get
-	MaxCommitSets = values.MaxCommitSets // variables that one transaction of a client or handler can set
-	BulkBytes     = values.BulkBytes     // bytes of large values in memory; further reads and changes wait
-	UploadWindow  = store.UploadWindow   // bytes of chunks that are committed at the same time; further ones wait
+	MaxCallsPerStream = route.MaxCallsPerStream // unanswered calls of one client stream
+	MaxHeld           = route.MaxHeld           // calls that wait for a leader
+	HoldTime          = route.HoldTime          // longest wait of a call for a leader; longer than an election
+	MaxWatchers       = watch.MaxWatchers       // watches on one node
+	MaxLiveOutput     = watch.MaxLiveOutput     // bytes of a running task's output that late watchers get
+	MaxCommitSets     = values.MaxCommitSets    // variables that one transaction of a client or handler can set
+	BulkBytes         = values.BulkBytes        // bytes of large values in memory; further reads and changes wait
+	UploadWindow      = store.UploadWindow      // bytes of chunks that are committed at the same time; further ones wait
 )
 
 // Times after which a worker counts as lost. The leader gives up a worker that was silent for

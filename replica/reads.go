@@ -5,12 +5,13 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
 // Read carries out a read on this node's state. The caller has made sure that the state
 // is as new as the client requires.
-func (n *service) Read(c *call) {
+func (n *service) Read(c *route.Call) {
 	switch op := c.Op.(type) {
 	case *api.Call_Wait:
 		n.wait(c, op.Wait)
@@ -29,7 +30,7 @@ func (n *service) Read(c *call) {
 	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts:
 		n.life.Go(func() { n.askIndex(c) })
 	case *api.Call_ListTasks:
-		if c.limited != nil {
+		if c.Limited != nil {
 			n.life.Go(func() { n.listVisibleTasks(c) })
 			return
 		}
@@ -54,37 +55,37 @@ func (n *service) indexTime() int64 {
 }
 
 // askIndex answers a call from the index of tasks.
-func (n *service) askIndex(c *call) {
-	r := n.index.Answer(n.life.Ctx, c.Call, c.limited, n.indexTime())
+func (n *service) askIndex(c *route.Call) {
+	r := n.index.Answer(n.life.Ctx, c.Call, c.Limited, n.indexTime())
 	r.Seq = c.Seq
 	n.answer(c, r)
 }
 
-func (n *service) wait(c *call, q *api.Wait) {
+func (n *service) wait(c *route.Call, q *api.Wait) {
 	done := func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) }
-	w := n.waiters.add(q.Id, c.stream, func(e ending) { done(e.task) })
+	w := n.waiters.add(q.Id, c.Stream, func(e ending) { done(e.task) })
 	known := false
 	n.store.FSM.View(func(s *scheduler.State) { known = s.Task(q.Id) != nil })
 	if !known {
 		if n.waiters.remove(w) {
-			c.fail(api.Code_NOT_FOUND, "there is no task %s", q.Id)
+			c.Fail(api.Code_NOT_FOUND, "there is no task %s", q.Id)
 		}
 		return
 	}
 	n.thenIfFinished(q.Id, w, done)
 	if q.Timeout > 0 {
 		n.waiters.setTimeout(w, time.Duration(q.Timeout), func() {
-			c.fail(api.Code_TIMEOUT, "task %s is not finished after %v", q.Id, time.Duration(q.Timeout))
+			c.Fail(api.Code_TIMEOUT, "task %s is not finished after %v", q.Id, time.Duration(q.Timeout))
 		})
 	}
 }
 
-func (n *service) getJob(c *call, q *api.GetJob) {
+func (n *service) getJob(c *route.Call, q *api.GetJob) {
 	if !q.Wait {
 		n.show(c, apiconv.ShowJob(q.Id))
 		return
 	}
-	w := n.waiters.add(jobKey(q.Id), c.stream, func(e ending) { n.answerJob(c, apiconv.Job(e.job)) })
+	w := n.waiters.add(jobKey(q.Id), c.Stream, func(e ending) { n.answerJob(c, apiconv.Job(e.job)) })
 	open := false
 	n.store.FSM.View(func(s *scheduler.State) {
 		j := s.Job(q.Id)

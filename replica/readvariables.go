@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
 )
@@ -21,9 +22,9 @@ const largeValueCost = 16 << 10
 const pinnedReads = 3
 
 // readVariables answers with variables of one log index.
-func (n *service) readVariables(c *call, q *api.ReadVariables) {
+func (n *service) readVariables(c *route.Call, q *api.ReadVariables) {
 	if len(q.GetKeys()) > api.MaxReadVariables || len(q.GetUnchanged()) > scheduler.MaxNamespaces {
-		c.fail(api.Code_LIMIT, "one request can read %d variables and check %d namespaces", api.MaxReadVariables, scheduler.MaxNamespaces)
+		c.Fail(api.Code_LIMIT, "one request can read %d variables and check %d namespaces", api.MaxReadVariables, scheduler.MaxNamespaces)
 		return
 	}
 	var pinned uint64
@@ -50,9 +51,9 @@ func (n *service) readVariables(c *call, q *api.ReadVariables) {
 	})
 	switch {
 	case errors.Is(err, values.ErrChanged):
-		c.fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
+		c.Fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
 	case err != nil:
-		n.router.retry(c, err)
+		n.router.Retry(c, err)
 	default:
 		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variables{Variables: out}})
 	}

@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
 )
@@ -15,29 +16,29 @@ import (
 const maxGrantWait = time.Duration(scheduler.ReservationLease / 5)
 
 // reserve creates or renews a reservation, and answers when it is granted.
-func (n *service) reserve(c *call, q *api.Commit) {
+func (n *service) reserve(c *route.Call, q *api.Commit) {
 	switch {
 	case n.store.Level() < scheduler.Reservations:
-		c.fail(api.Code_INVALID, "reservations need feature level %d: upgrade all nodes", scheduler.Reservations)
+		c.Fail(api.Code_INVALID, "reservations need feature level %d: upgrade all nodes", scheduler.Reservations)
 		return
 	case len(q.Reserve) > scheduler.MaxImports:
-		c.fail(api.Code_LIMIT, "the transaction uses %d namespaces; the limit is %d", len(q.Reserve), scheduler.MaxImports)
+		c.Fail(api.Code_LIMIT, "the transaction uses %d namespaces; the limit is %d", len(q.Reserve), scheduler.MaxImports)
 		return
 	}
 	for _, name := range q.Reserve {
 		if e := values.CheckNamespace(nil, name); e != nil {
-			c.failWith(e)
+			c.FailWith(e)
 			return
 		}
 	}
-	n.store.Propose(c.request(scheduler.Reserve(q.Id, q.Reserve)), func(r scheduler.Result, err error) {
+	n.store.Propose(c.Request(scheduler.Reserve(q.Id, q.Reserve)), func(r scheduler.Result, err error) {
 		switch {
 		case err != nil:
-			n.router.retry(c, err)
+			n.router.Retry(c, err)
 		case r.Code == scheduler.OK:
 			n.life.Go(func() { n.awaitGrant(c, q.Id) })
 		case r.Code == scheduler.Duplicate:
-			c.fail(api.Code_CONFLICT, "task %s is no reservation that can be renewed: use another ID", q.Id)
+			c.Fail(api.Code_CONFLICT, "task %s is no reservation that can be renewed: use another ID", q.Id)
 		default:
 			n.refusedSubmit(c, r)
 		}
@@ -45,7 +46,7 @@ func (n *service) reserve(c *call, q *api.Commit) {
 }
 
 // awaitGrant answers with a reservation when it no longer waits, or after maxGrantWait.
-func (n *service) awaitGrant(c *call, id string) {
+func (n *service) awaitGrant(c *route.Call, id string) {
 	ctx, cancel := context.WithTimeout(n.life.Ctx, maxGrantWait)
 	defer cancel()
 	task := &api.Task{Id: id, State: scheduler.Queued.String()}

@@ -9,6 +9,7 @@ import (
 	"farm/fsm"
 	"farm/replica/internal/background"
 	"farm/replica/internal/dispatch"
+	"farm/replica/internal/route"
 	"farm/replica/internal/store"
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
@@ -33,7 +34,7 @@ type Members interface {
 // service carries out the calls of clients. It implements route.CallServer.
 type service struct {
 	store    *store.Store
-	router   *router // gets the calls that must start again
+	router   *route.Router // gets the calls that must start again
 	values   *values.Values
 	hub      *watch.Hub
 	members  Members
@@ -50,7 +51,7 @@ type service struct {
 }
 
 // newService returns the service of a node. traces is true if the node sends traces.
-func newService(st *store.Store, r *router, kit *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
+func newService(st *store.Store, r *route.Router, kit *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
 	return &service{store: st, router: r, values: kit, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
 		index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }
@@ -70,7 +71,7 @@ func (n *service) sweepWaiters(ctx context.Context) {
 }
 
 // StreamEnded implements route.CallServer.
-func (n *service) StreamEnded(s *stream) { n.waiters.removeStream(s) }
+func (n *service) StreamEnded(s *route.Stream) { n.waiters.removeStream(s) }
 
 // applied handles the results and effects of a log entry. The apply path calls it for each
 // entry and holds the lock of the state.

@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/namespace"
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
@@ -91,11 +92,11 @@ func (n *service) setTogether(ns string, list []*change) {
 		}
 		end := sync.OnceFunc(func() { ended <- struct{}{} })
 		x.again = func() { end(); x.start() }
-		reply := x.c.reply
-		x.c.reply = func(r *api.Reply) { reply(r); end() }
+		reply := x.c.Reply
+		x.c.Reply = func(r *api.Reply) { reply(r); end() }
 		x.submit(x.planWith(&now, x.q.Json))
 	}
-	timeout := time.After(HoldTime) // some requests may wait for a new leader
+	timeout := time.After(route.HoldTime) // some requests may wait for a new leader
 	for range list {
 		select {
 		case <-ended:

@@ -6,21 +6,22 @@ import (
 	"farm/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/dispatch"
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
-func (n *service) answerStatus(c *call) {
+func (n *service) answerStatus(c *route.Call) {
 	v := n.statusFor(n.life.Ctx, c.Stale, c.GetStatus().GetOwn())
 	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
 	var err error
-	if c.limited != nil {
+	if c.Limited != nil {
 		err = n.limitStatus(c, v)
 	}
 	if err == nil && !c.Stale {
-		err = n.addProblems(v, c.By, c.limited)
+		err = n.addProblems(v, c.By, c.Limited)
 	}
 	if err != nil {
-		c.fail(api.Code_UNAVAILABLE, "%v", err)
+		c.Fail(api.Code_UNAVAILABLE, "%v", err)
 		return
 	}
 	n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})

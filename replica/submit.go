@@ -4,17 +4,18 @@ import (
 	"farm/api"
 	"farm/internal/traceparent"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
-func (n *service) submit(c *call, s *api.Submit) {
+func (n *service) submit(c *route.Call, s *api.Submit) {
 	cmd, err := apiconv.Submit(s)
 	if err != nil {
-		c.fail(api.Code_INVALID, "%v", err)
+		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	if s.RoomWait > 0 && c.roomWait == nil {
-		if c.roomWait = newRoomWait(s); n.waitingRoom.mustWait(s) {
+	if s.RoomWait > 0 && c.RoomWait == nil {
+		if c.RoomWait = newRoomWait(s); n.waitingRoom.mustWait(s) {
 			n.waitingRoom.add(c, "")
 			return
 		}
@@ -28,17 +29,17 @@ func (n *service) submit(c *call, s *api.Submit) {
 		n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })
 		return
 	}
-	n.store.Propose(c.request(cmd), func(r scheduler.Result, err error) {
+	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
 		switch {
 		case err != nil:
-			n.router.retry(c, err)
+			n.router.Retry(c, err)
 		case r.Code == scheduler.OK:
 			n.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, Job: s.Job, State: scheduler.Queued.String(), Order: r.Order})
 		case r.Code == scheduler.Duplicate && r.Detail != "":
 			n.show(c, apiconv.ShowKeyHolder(r.Detail))
 		case r.Code == scheduler.Duplicate:
 			if other := n.otherWork(cmd); other != "" {
-				c.fail(api.Code_CONFLICT, "%s", other)
+				c.Fail(api.Code_CONFLICT, "%s", other)
 				return
 			}
 			n.show(c, apiconv.ShowTask(s.Id))
@@ -49,25 +50,25 @@ func (n *service) submit(c *call, s *api.Submit) {
 }
 
 // submitAndWait submits a task and passes it to then when it has finished.
-func (n *service) submitAndWait(c *call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
-	w := n.waiters.add(cmd.ID, c.stream, func(e ending) { then(e.task) })
-	n.store.Propose(c.request(cmd), func(r scheduler.Result, err error) {
+func (n *service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
+	w := n.waiters.add(cmd.ID, c.Stream, func(e ending) { then(e.task) })
+	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
 		switch {
 		case r.Code == scheduler.OK && err == nil:
 			return // the waiter will call then
 		case r.Code == scheduler.Duplicate && r.Detail == "" && err == nil:
 			if other := n.otherWork(cmd); other != "" && n.waiters.remove(w) {
-				c.fail(api.Code_CONFLICT, "%s", other)
+				c.Fail(api.Code_CONFLICT, "%s", other)
 				return
 			}
 			n.thenIfFinished(cmd.ID, w, then)
 		case !n.waiters.remove(w):
 		case err != nil:
-			n.router.retry(c, err)
+			n.router.Retry(c, err)
 		case r.Code == scheduler.Duplicate: // another task holds the unique key
 			n.wait(c, &api.Wait{Id: r.Detail})
 		case r.Code == scheduler.Missing:
-			n.router.forward(c) // the task's chunks have expired: start again
+			n.router.Forward(c) // the task's chunks have expired: start again
 		default:
 			n.refusedSubmit(c, r)
 		}

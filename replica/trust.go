@@ -5,14 +5,15 @@ import (
 	"farm/internal/credential"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/scheduler"
 )
 
 // changeTrust carries out a call that changes the Trust, and answers when the nodes use the new one.
-func (n *service) changeTrust(c *call, change func(*call) error) {
+func (n *service) changeTrust(c *route.Call, change func(*route.Call) error) {
 	if err := change(c); err != nil {
-		n.router.retry(c, err)
+		n.router.Retry(c, err)
 		return
 	}
 	n.members.AwaitSpread(n.life.Ctx, false) // a late node learns it from the log
@@ -22,7 +23,7 @@ func (n *service) changeTrust(c *call, change func(*call) error) {
 }
 
 // offerTokens takes an open farm to scheduler.StageTokens.
-func (n *service) offerTokens(c *call) error {
+func (n *service) offerTokens(c *route.Call) error {
 	admin, err := apiconv.Fingerprint(c.GetSecure().GetKey())
 	if err != nil {
 		return errs.Final(api.Code_INVALID, "%v", err)
@@ -50,11 +51,11 @@ func (n *service) offerTokens(c *call) error {
 	return err
 }
 
-func (n *service) requireTokens(c *call) error {
-	return n.store.Commit(n.life.Ctx, c.request(&scheduler.Secure{Stage: scheduler.StageSecured}))
+func (n *service) requireTokens(c *route.Call) error {
+	return n.store.Commit(n.life.Ctx, c.Request(&scheduler.Secure{Stage: scheduler.StageSecured}))
 }
 
-func (n *service) rotateAuthority(c *call) error {
+func (n *service) rotateAuthority(c *route.Call) error {
 	t := n.store.Trust()
 	if c.GetRotateAuthority().GetGeneration() != t.Generation {
 		return nil // the call is a repeated one
@@ -63,5 +64,5 @@ func (n *service) rotateAuthority(c *call) error {
 	if err != nil {
 		return err
 	}
-	return n.store.Commit(n.life.Ctx, c.request(&scheduler.Rotate{Generation: t.Generation + 1, Authority: security.StoredAuthority(next)}))
+	return n.store.Commit(n.life.Ctx, c.Request(&scheduler.Rotate{Generation: t.Generation + 1, Authority: security.StoredAuthority(next)}))
 }

@@ -7,6 +7,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/namespace"
+	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
 )
@@ -16,7 +17,7 @@ const maxAnswer = api.MaxMessage - 64<<10
 
 // getVariable answers with an encoded variable, which the client converts to JSON or Go values.
 // Old clients do not know the encoding and get JSON.
-func (n *service) getVariable(c *call, q *api.GetKey) {
+func (n *service) getVariable(c *route.Call, q *api.GetKey) {
 	if q.Encoded {
 		n.show(c, func(s *scheduler.State) *api.Reply {
 			v, e := encodedVariable(s, q)
@@ -89,7 +90,7 @@ func jsonMethods(s *scheduler.State, ns string) (names []string) {
 }
 
 // sendJSON answers with the value as JSON.
-func (n *service) sendJSON(c *call, q *api.GetKey, list values.ItemList, version uint64) {
+func (n *service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, version uint64) {
 	items, release, err := n.values.LoadItems(list)
 	if errors.Is(err, values.ErrChanged) {
 		items, release, err = n.values.FindAndLoad(func(s *scheduler.State) values.ItemList {
@@ -98,13 +99,13 @@ func (n *service) sendJSON(c *call, q *api.GetKey, list values.ItemList, version
 		})
 	}
 	if err != nil {
-		c.fail(api.Code_UNAVAILABLE, "%s.%s: %v", q.Namespace, q.Key, err)
+		c.Fail(api.Code_UNAVAILABLE, "%s.%s: %v", q.Namespace, q.Key, err)
 		return
 	}
 	defer release()
 	j, typ, err := namespace.GetJSONWithin(items, q.Key, maxAnswer)
 	if err != nil {
-		c.failWith(values.NamespaceError(q.Namespace, q.Key, err))
+		c.FailWith(values.NamespaceError(q.Namespace, q.Key, err))
 		return
 	}
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Json: j, Type: typ, Version: version}}})

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
@@ -17,7 +18,7 @@ type waiters struct {
 
 type waiter struct {
 	key    string
-	stream *stream
+	stream *route.Stream
 	then   func(ending)
 	timer  *time.Timer // set by limit; otherwise nil
 	gone   bool
@@ -39,7 +40,7 @@ func jobKey(id string) string { return "\xff" + id }
 
 // add registers then for the end of the task or job with this key. then is called once, on the
 // apply path and while the state is locked, so it must neither block nor read the state.
-func (ws *waiters) add(key string, s *stream, then func(ending)) *waiter {
+func (ws *waiters) add(key string, s *route.Stream, then func(ending)) *waiter {
 	w := &waiter{key: key, stream: s, then: then}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -109,7 +110,7 @@ func (ws *waiters) ended(key string, e ending) {
 }
 
 // removeStream removes the waiters of a client's stream that has ended.
-func (ws *waiters) removeStream(s *stream) {
+func (ws *waiters) removeStream(s *route.Stream) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for key, list := range ws.byKey {

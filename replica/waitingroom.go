@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
@@ -25,12 +26,12 @@ type waitingRoom struct {
 	releasing sync.Mutex
 
 	mu            sync.Mutex
-	queues        map[place][]*call
+	queues        map[place][]*route.Call
 	cancellations map[string][]*cancellation // by task ID; they are in the log, but not yet applied
 }
 
 func newWaitingRoom() *waitingRoom {
-	return &waitingRoom{recheck: make(chan struct{}, 1), queues: map[place][]*call{}, cancellations: map[string][]*cancellation{}}
+	return &waitingRoom{recheck: make(chan struct{}, 1), queues: map[place][]*route.Call{}, cancellations: map[string][]*cancellation{}}
 }
 
 // place is the queue and namespace in which a submission needs room.
@@ -41,9 +42,9 @@ func placeOf(s *api.Submit) place {
 }
 
 // newRoomWait returns the wait of a submission that arrives now.
-func newRoomWait(s *api.Submit) *roomWait {
+func newRoomWait(s *api.Submit) *route.RoomWait {
 	now := time.Now()
-	return &roomWait{since: now.Add(-time.Duration(s.RoomWaited)), until: now.Add(time.Duration(s.RoomWait))}
+	return &route.RoomWait{Since: now.Add(-time.Duration(s.RoomWaited)), Until: now.Add(time.Duration(s.RoomWait))}
 }
 
 // mustWait reports whether other submissions wait for the same queue and namespace. A new one
@@ -58,7 +59,7 @@ func (r *waitingRoom) mustWait(s *api.Submit) bool {
 }
 
 // add lets a submission wait. A submission that has waited before returns to its old position.
-func (r *waitingRoom) add(c *call, why string) {
+func (r *waitingRoom) add(c *route.Call, why string) {
 	s := c.GetSubmit()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,15 +68,15 @@ func (r *waitingRoom) add(c *call, why string) {
 			return
 		}
 	}
-	if c.roomWait.timer == nil {
-		c.roomWait.timer = time.AfterFunc(time.Until(c.roomWait.until), func() { background.Signal(r.recheck) })
+	if c.RoomWait.Timer == nil {
+		c.RoomWait.Timer = time.AfterFunc(time.Until(c.RoomWait.Until), func() { background.Signal(r.recheck) })
 	}
 	line := r.queues[placeOf(s)]
-	if c.roomWait.why = cmp.Or(why, c.roomWait.why); c.roomWait.why == "" && len(line) > 0 {
-		c.roomWait.why = line[0].roomWait.why
+	if c.RoomWait.Why = cmp.Or(why, c.RoomWait.Why); c.RoomWait.Why == "" && len(line) > 0 {
+		c.RoomWait.Why = line[0].RoomWait.Why
 	}
-	at, _ := slices.BinarySearchFunc(line, c.roomWait.since, func(o *call, since time.Time) int {
-		if o.roomWait.since.After(since) {
+	at, _ := slices.BinarySearchFunc(line, c.RoomWait.Since, func(o *route.Call, since time.Time) int {
+		if o.RoomWait.Since.After(since) {
 			return 1
 		}
 		return -1 // behind submissions with the same time
@@ -88,7 +89,7 @@ func (r *waitingRoom) add(c *call, why string) {
 // takeFinished removes and returns the submissions whose wait is over: ready ones have room
 // now, and late ones have waited as long as their clients allow. free returns the room of a
 // place.
-func (r *waitingRoom) takeFinished(free func(place) int, now time.Time) (ready, late []*call) {
+func (r *waitingRoom) takeFinished(free func(place) int, now time.Time) (ready, late []*route.Call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for p, line := range r.queues {
@@ -96,8 +97,8 @@ func (r *waitingRoom) takeFinished(free func(place) int, now time.Time) (ready, 
 		kept := line[:0]
 		for _, c := range line {
 			switch {
-			case c.stream.isClosed():
-			case !now.Before(c.roomWait.until): // the client may have given up
+			case c.Stream.IsClosed():
+			case !now.Before(c.RoomWait.Until): // the client may have given up
 				late = append(late, c)
 			case n > 0:
 				n--
@@ -123,11 +124,11 @@ type cancellation struct {
 }
 
 // withdraw refuses a submission if the cancellation applies to it. The caller must hold the room's mu.
-func (x *cancellation) withdraw(c *call) bool {
+func (x *cancellation) withdraw(c *route.Call) bool {
 	if c.GetSubmit().GetId() != x.id || x.limited != nil && x.limited.ID != c.By {
 		return false
 	}
-	c.fail(api.Code_CONFLICT, "task %s was cancelled while it waited for room", x.id)
+	c.Fail(api.Code_CONFLICT, "task %s was cancelled while it waited for room", x.id)
 	x.withdrew = true
 	return true
 }
@@ -178,10 +179,10 @@ func (r *waitingRoom) run(ctx context.Context, n *service) {
 		r.releasing.Lock()
 		ready, late := r.takeFinished(free, time.Now())
 		for _, c := range late {
-			c.fail(api.Code_TIMEOUT, "%s", c.roomWait.why)
+			c.Fail(api.Code_TIMEOUT, "%s", c.RoomWait.Why)
 		}
 		if len(ready) > 0 {
-			n.router.handle(ready)
+			n.router.Handle(ready)
 		}
 		r.releasing.Unlock()
 	}
@@ -189,21 +190,21 @@ func (r *waitingRoom) run(ctx context.Context, n *service) {
 
 // refusedSubmit answers a submission that was refused. If the submission only lacks room and
 // its client is willing to wait, it waits instead.
-func (n *service) refusedSubmit(c *call, r scheduler.Result) {
-	if r.Full && c.roomWait != nil {
+func (n *service) refusedSubmit(c *route.Call, r scheduler.Result) {
+	if r.Full && c.RoomWait != nil {
 		n.waitingRoom.add(c, r.Detail)
 		return
 	}
-	c.refuse(r)
+	c.Refuse(r)
 }
 
 // cancelTask cancels a task and its earlier submissions. Each of them is either in the room, or in the
 // log before the cancellation. There it creates the task, or it is refused and returns to the room
 // before the cancellation ends, because results arrive in the order of the log.
-func (n *service) cancelTask(c *call, id string) {
-	x := &cancellation{id: id, limited: c.limited}
+func (n *service) cancelTask(c *route.Call, id string) {
+	x := &cancellation{id: id, limited: c.Limited}
 	n.waitingRoom.beginCancel(x)
-	n.store.Propose(c.request(&scheduler.Cancel{ID: id}), func(r scheduler.Result, err error) {
+	n.store.Propose(c.Request(&scheduler.Cancel{ID: id}), func(r scheduler.Result, err error) {
 		if withdrew := n.waitingRoom.endCancel(x); withdrew && err == nil && r.Code == scheduler.NotFound {
 			n.answerTask(c, &api.Task{Id: id, State: scheduler.Cancelled.String()})
 			return

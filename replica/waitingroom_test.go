@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
@@ -20,12 +21,12 @@ func TestCancelWhileWaitingForRoom(t *testing.T) {
 	cancel := func(id string) *api.Call { return &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: id}}} }
 	// send passes calls to the node in one message, so that they are in the log at the same time.
 	send := func(message ...*api.Call) (replies []chan *api.Reply) {
-		var calls []*call
+		var calls []*route.Call
 		for _, x := range message {
 			reply := make(chan *api.Reply, 1)
-			calls, replies = append(calls, &call{Call: x, reply: func(r *api.Reply) { reply <- r }}), append(replies, reply)
+			calls, replies = append(calls, &route.Call{Call: x, Reply: func(r *api.Reply) { reply <- r }}), append(replies, reply)
 		}
-		n.router.handle(calls)
+		n.router.Handle(calls)
 		return replies
 	}
 	expect := func(t *testing.T, reply chan *api.Reply, want string) {

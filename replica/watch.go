@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/replica/internal/watch"
 	"farm/scheduler"
@@ -30,18 +31,18 @@ func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	}
 	defer n.hub.Unwatch(q.Id, w)
 	final := make(chan *api.Task, 1)
-	s := newStream()
+	s := route.NewStream()
 	defer n.waiters.removeStream(s)
-	wait := &call{Call: &api.Call{By: q.By, LargeResults: q.LargeResults, Op: &api.Call_Wait{Wait: &api.Wait{Id: q.Id}}}, stream: s}
+	wait := &route.Call{Call: &api.Call{By: q.By, LargeResults: q.LargeResults, Op: &api.Call_Wait{Wait: &api.Wait{Id: q.Id}}}, Stream: s}
 	failed := make(chan *api.Error, 1)
-	wait.reply = func(r *api.Reply) {
+	wait.Reply = func(r *api.Reply) {
 		if r.Error != nil {
 			failed <- r.Error
 			return
 		}
 		final <- r.GetTask()
 	}
-	n.router.handle([]*call{wait})
+	n.router.Handle([]*route.Call{wait})
 	for {
 		select {
 		case e := <-w.Events:

@@ -3,11 +3,12 @@ package replica
 import (
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/route"
 	"farm/scheduler"
 )
 
 // Write carries out a call that changes the state. This node leads, or led a moment ago.
-func (n *service) Write(c *call) {
+func (n *service) Write(c *route.Call) {
 	switch op := c.Op.(type) {
 	case *api.Call_Submit:
 		n.submit(c, op.Submit)
@@ -48,30 +49,30 @@ func (n *service) Write(c *call) {
 }
 
 // operate applies the command of an operation, and answers the call with the result.
-func (n *service) operate(c *call, o *apiconv.Operation) {
+func (n *service) operate(c *route.Call, o *apiconv.Operation) {
 	var cmd scheduler.Command
 	var err error
 	now := n.store.Clock.CalendarTime()
 	n.store.FSM.View(func(s *scheduler.State) { cmd, err = o.Command(s, now) })
 	switch {
 	case err != nil:
-		c.fail(api.Code_INVALID, "%v", err)
+		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	case cmd == nil: // the node is stopping
-		n.router.forward(c)
+		n.router.Forward(c)
 		return
 	}
-	n.store.Propose(c.request(cmd), func(r scheduler.Result, err error) { n.answerOperation(c, o, r, err) })
+	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) { n.answerOperation(c, o, r, err) })
 }
 
 // answerOperation answers a call with the result of its operation's command.
-func (n *service) answerOperation(c *call, o *apiconv.Operation, r scheduler.Result, err error) {
+func (n *service) answerOperation(c *route.Call, o *apiconv.Operation, r scheduler.Result, err error) {
 	switch {
 	case err != nil:
-		n.router.retry(c, err)
+		n.router.Retry(c, err)
 	case o.Accepted(r):
 		n.show(c, o.Reply)
 	default:
-		c.refuse(o.Explain(r))
+		c.Refuse(o.Explain(r))
 	}
 }

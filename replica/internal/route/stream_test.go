@@ -1,4 +1,4 @@
-package replica
+package route
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 
 // A reply that is too large for clients becomes an error, and the other replies arrive.
 func TestLargeReplies(t *testing.T) {
-	s := newStream()
+	s := NewStream()
 	for seq, size := range []int{10, api.MaxMessage, 10, maxReply - 100} {
 		s.reply(&api.Reply{Seq: uint64(seq), Result: &api.Reply_Task{Task: &api.Task{Value: make([]byte, size)}}})
 	}

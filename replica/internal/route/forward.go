@@ -1,4 +1,4 @@
-package replica
+package route
 
 import (
 	"context"
@@ -19,9 +19,9 @@ const MaxHeld = 32_768
 // changes, forwarder takes the unanswered calls back. No other code lets calls wait for a
 // leader.
 type forwarder struct {
-	n        *router
+	n        *Router
 	mu       sync.Mutex
-	calls    []*call
+	calls    []*Call
 	arrived  chan struct{} // holds a token when a new call has arrived
 	returned chan struct{} // holds a token when a call has found no leader
 	leader   *leaderLink
@@ -32,7 +32,7 @@ const forwardRetryPause = 20 * time.Millisecond
 
 // add accepts a call. New calls are forwarded at once, and returned calls after
 // forwardRetryPause.
-func (h *forwarder) add(c *call) {
+func (h *forwarder) add(c *Call) {
 	first := c.waitsUntil.IsZero()
 	if first {
 		c.waitsUntil = time.Now().Add(HoldTime)
@@ -44,7 +44,7 @@ func (h *forwarder) add(c *call) {
 	}
 	h.mu.Unlock()
 	if full {
-		c.fail(api.Code_LIMIT, "%d calls wait for a leader, which is the limit", MaxHeld)
+		c.Fail(api.Code_LIMIT, "%d calls wait for a leader, which is the limit", MaxHeld)
 		return
 	}
 	if first {
@@ -80,16 +80,16 @@ func (h *forwarder) run(ctx context.Context) {
 
 // unexpired returns the calls that still need a leader. It answers calls that have waited too
 // long, and drops calls whose client is gone.
-func (h *forwarder) unexpired(calls []*call) []*call {
+func (h *forwarder) unexpired(calls []*Call) []*Call {
 	now := time.Now()
 	kept := calls[:0]
 	for _, c := range calls {
 		switch {
-		case c.stream.isClosed():
+		case c.Stream.IsClosed():
 		case now.After(c.waitsUntil):
-			c.fail(api.Code_UNAVAILABLE, "found no leader within %v", HoldTime)
+			c.Fail(api.Code_UNAVAILABLE, "found no leader within %v", HoldTime)
 		case h.n.store.IsRemoved():
-			c.fail(api.Code_UNAVAILABLE, "node %s is no longer a member of its farm", h.n.store.ID)
+			c.Fail(api.Code_UNAVAILABLE, "node %s is no longer a member of its farm", h.n.store.ID)
 		default:
 			kept = append(kept, c)
 		}
@@ -97,9 +97,9 @@ func (h *forwarder) unexpired(calls []*call) []*call {
 	return kept
 }
 
-func (h *forwarder) forward(ctx context.Context, calls []*call) {
+func (h *forwarder) forward(ctx context.Context, calls []*Call) {
 	if h.n.store.Leads() {
-		h.n.handle(calls)
+		h.n.Handle(calls)
 		return
 	}
 	addr := h.n.store.LeaderAPI()
@@ -119,7 +119,7 @@ func (h *forwarder) forward(ctx context.Context, calls []*call) {
 	h.leader.send(calls)
 }
 
-func (h *forwarder) putBack(calls []*call) {
+func (h *forwarder) putBack(calls []*Call) {
 	h.mu.Lock()
 	h.calls = append(h.calls, calls...)
 	h.mu.Unlock()
@@ -143,7 +143,7 @@ type leaderLink struct {
 
 	mu      sync.Mutex
 	seq     uint64
-	pending map[uint64]*call
+	pending map[uint64]*Call
 	closed  bool
 }
 
@@ -152,7 +152,7 @@ func (h *forwarder) openLink(ctx context.Context, addr string) (*leaderLink, err
 	if err != nil {
 		return nil, err
 	}
-	l := &leaderLink{h: h, addr: addr, pending: map[uint64]*call{}}
+	l := &leaderLink{h: h, addr: addr, pending: map[uint64]*Call{}}
 	l.ctx, l.cancel = h.n.leaderStreams.add(ctx, addr)
 	if l.g, err = api.NewFarmClient(conn).Do(l.ctx); err != nil {
 		l.cancel()
@@ -163,7 +163,7 @@ func (h *forwarder) openLink(ctx context.Context, addr string) (*leaderLink, err
 }
 
 // send forwards calls. Calls that cannot be sent return to the forwarder through receive.
-func (l *leaderLink) send(calls []*call) {
+func (l *leaderLink) send(calls []*Call) {
 	batch := make([]*api.Call, 0, len(calls))
 	l.mu.Lock()
 	if l.closed {
@@ -223,12 +223,12 @@ func (l *leaderLink) answer(r *api.Reply) {
 		l.h.add(c)
 	default:
 		r.Seq = c.Seq
-		c.reply(r)
+		c.Reply(r)
 	}
 }
 
-// held returns the number of calls that wait for a leader.
-func (n *router) held() int {
+// Held returns the number of calls that wait for a leader.
+func (n *Router) Held() int {
 	n.forwarder.mu.Lock()
 	defer n.forwarder.mu.Unlock()
 	return len(n.forwarder.calls)

@@ -1,4 +1,4 @@
-package replica
+package route
 
 import (
 	"context"
@@ -16,8 +16,8 @@ import (
 // MaxCallsPerStream is the number of unanswered calls that the stream of a client can have.
 const MaxCallsPerStream = 16_384
 
-// stream is the Do stream of one client. It collects replies to send several in one message.
-type stream struct {
+// Stream is the Do stream of one client. It collects replies to send several in one message.
+type Stream struct {
 	mu         sync.Mutex
 	out        []*api.Reply
 	pending    int // number of unanswered calls
@@ -28,14 +28,14 @@ type stream struct {
 	handling    atomic.Bool   // the node handles calls of the stream, and reads no further ones
 }
 
-// newStream returns an open stream.
-func newStream() *stream {
-	return &stream{hasReplies: make(chan struct{}, 1), acknowledge: make(chan struct{}, 1)}
+// NewStream returns an open stream.
+func NewStream() *Stream {
+	return &Stream{hasReplies: make(chan struct{}, 1), acknowledge: make(chan struct{}, 1)}
 }
 
 // reply queues a reply and never blocks. A slow client cannot fill the queue without limit,
 // because the number of its unanswered calls is limited.
-func (s *stream) reply(r *api.Reply) {
+func (s *Stream) reply(r *api.Reply) {
 	s.mu.Lock()
 	s.out = append(s.out, r)
 	s.pending--
@@ -44,7 +44,7 @@ func (s *stream) reply(r *api.Reply) {
 }
 
 // countCalls counts n new calls, and returns how many of them are within the limit.
-func (s *stream) countCalls(n int) int {
+func (s *Stream) countCalls(n int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ok := min(n, max(MaxCallsPerStream-s.pending, 0))
@@ -52,15 +52,15 @@ func (s *stream) countCalls(n int) int {
 	return ok
 }
 
-func (s *stream) close() {
+func (s *Stream) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
 }
 
-// isClosed reports whether the client no longer reads replies. It returns false for a nil
+// IsClosed reports whether the client no longer reads replies. It returns false for a nil
 // stream.
-func (s *stream) isClosed() bool {
+func (s *Stream) IsClosed() bool {
 	if s == nil {
 		return false
 	}
@@ -70,7 +70,7 @@ func (s *stream) isClosed() bool {
 }
 
 // write sends the queued replies until ctx ends or a send fails.
-func (s *stream) write(ctx context.Context, send func(*api.Replies) error) error {
+func (s *Stream) write(ctx context.Context, send func(*api.Replies) error) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -113,7 +113,7 @@ func orTooLarge(r *api.Reply) *api.Reply {
 
 // acknowledgeBytes requests an empty message, which tells the client that its bytes arrive. A node
 // that hangs in a call sends none, so that the client leaves it.
-func (s *stream) acknowledgeBytes() {
+func (s *Stream) acknowledgeBytes() {
 	if !s.handling.Load() {
 		background.Signal(s.acknowledge)
 	}

@@ -1,4 +1,4 @@
-package replica
+package route
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 )
 
 // Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs.
-func (n *router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
+func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
 	hashes, fault := parseHashes(q.GetHashes())
 	if fault != nil {
 		return &api.PartsNeeded{Error: fault}, nil
@@ -27,7 +27,7 @@ func (n *router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded
 }
 
 // Put implements api.PartsServer. It commits chunks to the log.
-func (n *router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, error) {
+func (n *Router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, error) {
 	if !n.store.Leads() {
 		c, fault := n.leaderChunks(q.Forwarded)
 		if fault != nil {
@@ -47,7 +47,7 @@ func (n *router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, erro
 
 // Get implements api.PartsServer. It returns chunks from this node, or from the leader if this
 // node lacks one.
-func (n *router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, error) {
+func (n *Router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, error) {
 	hashes, fault := parseHashes(q.GetHashes())
 	if fault != nil {
 		return &api.PartsFound{Error: fault}, nil
@@ -88,7 +88,7 @@ func parseHashes(b []byte) ([]chunk.Hash, *api.Error) {
 
 // leaderChunks returns a client for the chunks of the leader. It fails if another node has
 // already forwarded the request, so that no request travels in circles.
-func (n *router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
+func (n *Router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
 	addr := n.store.LeaderAPI()
 	if forwarded || addr == "" || addr == n.store.APIAddr && !n.store.Leads() {
 		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.ID)

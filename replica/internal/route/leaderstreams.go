@@ -1,4 +1,4 @@
-package replica
+package route
 
 import (
 	"context"
@@ -49,7 +49,7 @@ func (l *leaderStreams) keepOnly(addr string) {
 }
 
 // FollowLeader ends the streams to former leaders as soon as this node knows the new leader.
-func (n *router) followLeader(ctx context.Context) {
+func (n *Router) followLeader(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():

@@ -1,4 +1,4 @@
-package replica
+package route
 
 import (
 	"cmp"
@@ -29,28 +29,28 @@ import (
 // HoldTime is the longest wait of a call for a leader. It is longer than an election.
 const HoldTime = 3 * time.Second
 
-// callServer carries out the calls that the router has authorized and assigned to this node.
-type callServer interface {
+// CallServer carries out the calls that the router has authorized and assigned to this node.
+type CallServer interface {
 	// Read answers a call from the state, which is as new as the client requires.
-	Read(*call)
+	Read(*Call)
 	// Write carries out a call that changes the state. This node leads, or led a moment ago.
-	Write(*call)
+	Write(*Call)
 	// StreamEnded forgets the calls of a stream that still wait.
-	StreamEnded(*stream)
+	StreamEnded(*Stream)
 	// Watch serves a watch. This node leads, or led a moment ago.
 	Watch(*api.WatchRequest, api.Farm_WatchServer) error
 }
 
-// localParts has the parts that do the work on this node.
-type localParts struct {
-	Calls  callServer
+// Local has the parts that do the work on this node.
+type Local struct {
+	Calls  CallServer
 	Backup func(security.Caller, api.Farm_BackupServer) error
 	Attach func(api.Workers_AttachServer) error // only the leader accepts workers
 }
 
-// router receives all requests of clients and workers. It implements api.FarmServer,
+// Router receives all requests of clients and workers. It implements api.FarmServer,
 // api.WorkersServer and api.PartsServer.
-type router struct {
+type Router struct {
 	api.UnimplementedFarmServer
 	api.UnimplementedWorkersServer
 	api.UnimplementedPartsServer
@@ -59,35 +59,35 @@ type router struct {
 	peers  *peers.Pool
 	values *values.Values
 	life   *background.Group
-	local  localParts
+	local  Local
 
 	forwarder     *forwarder
 	leaderStreams leaderStreams
 }
 
-// newRouter returns the router of a node.
-func newRouter(st *store.Store, g *security.Guard, others *peers.Pool, kit *values.Values, life *background.Group) *router {
-	n := &router{store: st, guard: g, peers: others, values: kit, life: life}
+// New returns the router of a node.
+func New(st *store.Store, g *security.Guard, others *peers.Pool, kit *values.Values, life *background.Group) *Router {
+	n := &Router{store: st, guard: g, peers: others, values: kit, life: life}
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	return n
 }
 
-// start starts the goroutines of the router. It must come before the first request.
-func (n *router) start(local localParts) {
+// Start starts the goroutines of the router. It must come before the first request.
+func (n *Router) Start(local Local) {
 	n.local = local
 	n.life.Run(n.forwarder.run, n.followLeader)
 }
 
-// checkUnary is the interceptor that authenticates the caller of a gRPC method, and checks its role.
-func (n *router) checkUnary(ctx context.Context, q any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+// CheckUnary is the interceptor that authenticates the caller of a gRPC method, and checks its role.
+func (n *Router) CheckUnary(ctx context.Context, q any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	if err := cmp.Or(n.guard.CheckMethod(ctx, info.FullMethod), n.guard.CheckCluster(ctx)); err != nil {
 		return nil, err
 	}
 	return handle(ctx, q)
 }
 
-// checkStream is checkUnary for streams.
-func (n *router) checkStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+// CheckStream is CheckUnary for streams.
+func (n *Router) CheckStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	if err := cmp.Or(n.guard.CheckMethod(s.Context(), info.FullMethod), n.guard.CheckCluster(s.Context())); err != nil {
 		return err
 	}
@@ -95,8 +95,8 @@ func (n *router) checkStream(srv any, s grpc.ServerStream, info *grpc.StreamServ
 }
 
 // Do implements api.FarmServer. It answers the calls of a stream.
-func (n *router) Do(g api.Farm_DoServer) error {
-	s := newStream()
+func (n *Router) Do(g api.Farm_DoServer) error {
+	s := NewStream()
 	ctx, cancel := context.WithCancel(g.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -122,7 +122,7 @@ func (n *router) Do(g api.Farm_DoServer) error {
 }
 
 // receive handles calls until the client disconnects or closes its side.
-func (n *router) receive(g api.Farm_DoServer, s *stream) {
+func (n *Router) receive(g api.Farm_DoServer, s *Stream) {
 	reply := s.reply // one closure for all calls
 	for {
 		m, err := g.Recv()
@@ -133,35 +133,35 @@ func (n *router) receive(g api.Farm_DoServer, s *stream) {
 		if err != nil {
 			return // the client learns the reason on its next connection
 		}
-		calls := make([]*call, 0, len(m.Calls))
+		calls := make([]*Call, 0, len(m.Calls))
 		ok := s.countCalls(len(m.Calls))
 		for i, x := range m.Calls {
 			x.By = who.OnBehalf(x.Forwarded, x.By)
-			c := &call{Call: x, stream: s, reply: reply}
+			c := &Call{Call: x, Stream: s, Reply: reply}
 			if i >= ok {
-				c.fail(api.Code_LIMIT, "%d calls of this stream are not answered yet, which is the limit", MaxCallsPerStream)
+				c.Fail(api.Code_LIMIT, "%d calls of this stream are not answered yet, which is the limit", MaxCallsPerStream)
 				continue
 			}
 			calls = append(calls, c)
 		}
 		s.handling.Store(true)
-		n.handle(calls)
+		n.Handle(calls)
 		s.handling.Store(false)
 	}
 }
 
 // One implements api.FarmServer. It answers a single call.
-func (n *router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
+func (n *Router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
 	who, err := n.guard.CallerOf(ctx)
 	if err != nil {
 		return nil, err
 	}
 	x.By = who.OnBehalf(x.Forwarded, x.By)
-	s := newStream()
+	s := NewStream()
 	defer n.local.Calls.StreamEnded(s)
 	defer s.close()
 	answer := make(chan *api.Reply, 1)
-	n.handle([]*call{{Call: x, stream: s, reply: func(r *api.Reply) { answer <- r }}})
+	n.Handle([]*Call{{Call: x, Stream: s, Reply: func(r *api.Reply) { answer <- r }}})
 	select {
 	case r := <-answer:
 		return r, nil
@@ -172,10 +172,10 @@ func (n *router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
 	}
 }
 
-// handle answers the calls of one message. The leader answers all of them itself. Other nodes
+// Handle answers the calls of one message. The leader answers all of them itself. Other nodes
 // answer only stale reads and forward the rest to the leader.
-func (n *router) handle(calls []*call) {
-	var reads []*call
+func (n *Router) Handle(calls []*Call) {
+	var reads []*Call
 	leads := n.store.Leads()
 	outdated := leads && n.store.Level() < scheduler.Transactions
 	for _, c := range n.authorize(calls, leads) {
@@ -183,11 +183,11 @@ func (n *router) handle(calls []*call) {
 		case c.Stale && isRead(c.Call):
 			n.answerStale(c)
 		case !leads:
-			n.forward(c)
+			n.Forward(c)
 		case isRead(c.Call):
 			reads = append(reads, c)
 		case outdated && apiconv.Communicates(c.Call):
-			c.fail(api.Code_CONFLICT, "%v", apiconv.ErrNoTransactions)
+			c.Fail(api.Code_CONFLICT, "%v", apiconv.ErrNoTransactions)
 		default:
 			n.local.Calls.Write(c)
 		}
@@ -199,13 +199,13 @@ func (n *router) handle(calls []*call) {
 
 // authorize answers the calls that their tokens do not permit, and returns the others. It skips
 // calls that another node answers, because that node checks them.
-func (n *router) authorize(calls []*call, leads bool) []*call {
+func (n *Router) authorize(calls []*Call, leads bool) []*Call {
 	refusals := make([]*api.Error, len(calls))
 	checked := false
 	n.store.FSM.View(func(s *scheduler.State) {
 		for i, c := range calls {
 			if leads || c.Stale {
-				c.limited, refusals[i] = security.CheckCall(s, c.Call)
+				c.Limited, refusals[i] = security.CheckCall(s, c.Call)
 			}
 		}
 		checked = true
@@ -214,9 +214,9 @@ func (n *router) authorize(calls []*call, leads bool) []*call {
 	for i, c := range calls {
 		switch {
 		case !checked:
-			c.fail(api.Code_UNAVAILABLE, "the node is stopping")
+			c.Fail(api.Code_UNAVAILABLE, "the node is stopping")
 		case refusals[i] != nil:
-			c.failWith(refusals[i])
+			c.FailWith(refusals[i])
 		default:
 			permitted = append(permitted, c)
 		}
@@ -237,12 +237,12 @@ func isRead(c *api.Call) bool {
 }
 
 // answerReads answers several reads after one read barrier, which makes them linearizable.
-func (n *router) answerReads(calls []*call) {
+func (n *Router) answerReads(calls []*Call) {
 	ctx, cancel := context.WithTimeout(n.life.Ctx, HoldTime)
 	defer cancel()
 	if err := n.store.Raft.ReadBarrier(ctx); err != nil {
 		for _, c := range calls {
-			n.forward(c)
+			n.Forward(c)
 		}
 		return
 	}
@@ -253,47 +253,47 @@ func (n *router) answerReads(calls []*call) {
 
 // answerStale answers a read from this node's state without a barrier. It adds the possible age
 // of the state to the reply.
-func (n *router) answerStale(c *call) {
+func (n *Router) answerStale(c *Call) {
 	age := time.Since(n.store.Raft.LastContact())
 	if n.store.Leads() {
 		age = 0
 	}
-	reply := c.reply
+	reply := c.Reply
 	fresh := *c
-	fresh.reply = func(r *api.Reply) {
+	fresh.Reply = func(r *api.Reply) {
 		r.Age = int64(age)
 		reply(r)
 	}
 	n.local.Calls.Read(&fresh)
 }
 
-// forward forwards a call to the leader. If another node has already forwarded it to this one,
+// Forward forwards a call to the leader. If another node has already forwarded it to this one,
 // forward refuses it, and the other node looks for the leader again.
-func (n *router) forward(c *call) {
+func (n *Router) Forward(c *Call) {
 	if c.Forwarded {
-		c.fail(api.Code_NOT_LEADER, "node %s is not the leader", n.store.ID)
+		c.Fail(api.Code_NOT_LEADER, "node %s is not the leader", n.store.ID)
 		return
 	}
 	n.forwarder.add(c)
 }
 
-// retry retries a call after an error, for example after a proposal without a result. All proposals
+// Retry retries a call after an error, for example after a proposal without a result. All proposals
 // can be repeated without harm. The wait before the retry also slows down clients while the log is
 // overloaded. If the error is final, retry answers the call with it.
-func (n *router) retry(c *call, err error) {
+func (n *Router) Retry(c *Call, err error) {
 	var refused *transfer.RefusedError
 	switch {
 	case errors.As(err, &refused):
-		c.failWith(refused.Err)
+		c.FailWith(refused.Err)
 	case errors.Is(err, consensus.ErrTooLarge):
-		c.fail(api.Code_LIMIT, "%v", err)
+		c.Fail(api.Code_LIMIT, "%v", err)
 	default:
-		n.forward(c)
+		n.Forward(c)
 	}
 }
 
 // Backup implements api.FarmServer. Any node that reaches the leader can send a backup.
-func (n *router) Backup(_ *api.BackupRequest, g api.Farm_BackupServer) error {
+func (n *Router) Backup(_ *api.BackupRequest, g api.Farm_BackupServer) error {
 	who, err := n.guard.CallerOf(g.Context())
 	if err != nil {
 		return err
@@ -302,7 +302,7 @@ func (n *router) Backup(_ *api.BackupRequest, g api.Farm_BackupServer) error {
 }
 
 // Attach implements api.WorkersServer. A follower sends the worker to the leader.
-func (n *router) Attach(g api.Workers_AttachServer) error {
+func (n *Router) Attach(g api.Workers_AttachServer) error {
 	if !n.store.Leads() {
 		addr := n.store.LeaderAPI()
 		g.SetTrailer(metadata.Pairs(api.LeaderKey, addr))
@@ -312,7 +312,7 @@ func (n *router) Attach(g api.Workers_AttachServer) error {
 }
 
 // Watch implements api.FarmServer.
-func (n *router) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
+func (n *Router) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	who, err := n.guard.CallerOf(g.Context())
 	if err != nil {
 		return err
@@ -328,7 +328,7 @@ func (n *router) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 const forwardedKey = "farm-passed-on"
 
 // watchLeader forwards a watch to the leader and sends the leader's events to the client.
-func (n *router) watchLeader(q *api.WatchRequest, g api.Farm_WatchServer) error {
+func (n *Router) watchLeader(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	md, _ := metadata.FromIncomingContext(g.Context())
 	addr := n.store.LeaderAPI()
 	if addr == "" || addr == n.store.APIAddr || len(md.Get(forwardedKey)) > 0 {

@@ -1,4 +1,4 @@
-package replica
+package route
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 	"farm/worker"
 )
 
-// dialLeader opens a stream on which the node's own worker receives tasks.
-func (n *router) dialLeader(ctx context.Context) (worker.Stream, error) {
+// DialLeader opens a stream on which the node's own worker receives tasks.
+func (n *Router) DialLeader(ctx context.Context) (worker.Stream, error) {
 	addr := n.store.LeaderAPI()
 	if addr == "" {
 		return nil, errors.New("there is no leader")
@@ -33,10 +33,10 @@ func (n *router) dialLeader(ctx context.Context) (worker.Stream, error) {
 }
 
 // OwnChunks returns the access of the node's own worker to the chunks of the farm.
-func (n *router) OwnChunks() worker.Parts { return workerChunks{n} }
+func (n *Router) OwnChunks() worker.Parts { return workerChunks{n} }
 
 // workerChunks gives the node's worker access to the chunks of the farm.
-type workerChunks struct{ n *router }
+type workerChunks struct{ n *Router }
 
 // Put implements worker.Parts.
 func (p workerChunks) Put(ctx context.Context, owner string, parts []chunk.Chunk) error {

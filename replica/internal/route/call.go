@@ -1,0 +1,47 @@
+package route
+
+import (
+	"time"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/replica/internal/errs"
+	"farm/scheduler"
+)
+
+// Call is the request of a client, with the function that sends the answer. reply must be
+// called exactly once and must not block. Any goroutine may call it. If the client's stream has
+// ended, the call needs no answer.
+type Call struct {
+	*api.Call
+	Stream     *Stream          // the client's stream; nil if the call does not depend on one
+	Limited    *scheduler.Token // token of the call if it has patterns; set by authorize
+	Reply      func(*api.Reply)
+	waitsUntil time.Time // end of the wait for a leader; zero before that wait
+	RoomWait   *RoomWait // of a submission that may wait for room; set by the leader
+}
+
+// Fail answers a call with an error.
+func (c *Call) Fail(code api.Code, format string, args ...any) {
+	c.FailWith(errs.API(code, format, args...))
+}
+
+// FailWith is fail for an error that exists.
+func (c *Call) FailWith(e *api.Error) { c.Reply(&api.Reply{Seq: c.Seq, Error: e}) }
+
+// Refuse answers a call with the reason why the scheduler refused its command.
+func (c *Call) Refuse(r scheduler.Result) {
+	c.Fail(apiconv.Code(r.Code), "%s", r.Detail)
+}
+
+// Request returns a command as the request of the call's token.
+func (c *Call) Request(cmd scheduler.Command) scheduler.Command {
+	return scheduler.WithToken(c.By, cmd)
+}
+
+// RoomWait describes the wait of a submission for room.
+type RoomWait struct {
+	Since, Until time.Time
+	Why          string      // message of the scheduler that refused the submission
+	Timer        *time.Timer // fires at until; nil until the submission enters the room
+}

@@ -1,0 +1,13 @@
+// Package route is the one place that routes the requests of clients and workers. For each request,
+// a Router does this:
+//
+//  1. It authenticates the caller, and checks that the caller may use the gRPC method.
+//  2. It authorizes each call that this node will answer. Package security has the rules.
+//  3. It passes the request to a part of this node, or forwards it to the leader.
+//
+// router.go has these decisions, and parts.go those for chunks. While there is no leader, forward.go
+// keeps a limited number of calls for a limited time. Every call has an ID from its client, so it
+// can be forwarded twice without harm.
+//
+// The package never carries out a call.
+package route
