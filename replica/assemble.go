@@ -14,6 +14,7 @@ import (
 	"farm/replica/internal/peers"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
+	"farm/replica/internal/service"
 	"farm/replica/internal/store"
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
@@ -66,15 +67,15 @@ func (n *Node) createParts() {
 	})
 	n.dispatch = dispatch.New(n.store, n.guard, kit, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
 	n.router = route.New(n.store, n.guard, n.peers, kit, n.life)
-	n.service = newService(n.store, n.router, kit, n.hub, n.members, n.dispatch, n.observer.Tracer != nil, n.life, n.log)
-	n.backups = newBackups(n.store, n.folder, n.peers, n.cfg.Version, n.log)
+	n.service = service.New(n.store, n.router, kit, n.hub, n.members, n.dispatch, n.observer.Tracer != nil, n.life, n.log)
+	n.backups = service.NewBackups(n.store, n.folder, n.peers, n.cfg.Version, n.log)
 }
 
 // startParts starts the goroutines of the parts, which need the log. They end with n.life.
 func (n *Node) startParts() {
 	n.router.Start(route.Local{Calls: n.service, Backup: n.backups.Backup, Attach: n.dispatch.Attach})
 	n.dispatch.Start()
-	n.service.start()
+	n.service.Start()
 	n.members.Start()
 	n.life.Run(func(ctx context.Context) { n.folder.ShrinkState(ctx, n.store.FSM, n.log) })
 }
@@ -84,7 +85,7 @@ func (n *Node) startParts() {
 func (n *Node) applied(a fsm.Applied) {
 	n.dispatch.Applied(a)
 	n.keys.Applied(a)
-	n.service.applied(a)
+	n.service.Applied(a)
 	if len(a.Effects) > 0 && n.store.Leads() {
 		n.dispatch.SendEffects(a.State, a.Effects)
 	}

@@ -18,6 +18,7 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/security"
+	"farm/replica/internal/service"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -168,7 +169,7 @@ func testStalledReaders(t *testing.T, n *Node) {
 	ctx, c := testContext(t), dial(t, n.API())
 	stalled := func(*api.BackupData) error { <-ctx.Done(); return ctx.Err() }
 	var open []io.ReadCloser
-	for range MaxBackups {
+	for range service.MaxBackups {
 		_, r, err := n.store.FSM.OpenBackup(ctx)
 		noError(t, err)
 		open = append(open, r)
@@ -176,11 +177,11 @@ func testStalledReaders(t *testing.T, n *Node) {
 	if _, _, err := fetchBackup(t, n); !strings.Contains(errs.Reason(err), "which is the limit") {
 		t.Errorf("one backup too many: %v", err)
 	}
-	if err := n.backups.sendBackup(ctx, open[0], stalled, 100*time.Millisecond, BackupGrowth); !strings.Contains(errs.Reason(err), "took no data") {
+	if err := n.backups.SendBackup(ctx, open[0], stalled, 100*time.Millisecond, service.BackupGrowth); !strings.Contains(errs.Reason(err), "took no data") {
 		t.Errorf("an idle farm: %v", err)
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- n.backups.sendBackup(ctx, open[1], stalled, time.Hour, 64<<10) }()
+	go func() { ended <- n.backups.SendBackup(ctx, open[1], stalled, time.Hour, 64<<10) }()
 	for i := 0; len(ended) == 0; i++ {
 		if r := c.set(fmt.Sprint("s", i), "a", "x", fmt.Sprint(i)); r.Error != nil {
 			t.Fatal(r.Error)

@@ -15,6 +15,7 @@ import (
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/route"
+	"farm/replica/internal/service"
 	"farm/replica/internal/watch"
 	"farm/replica/monitor"
 	"farm/scheduler"
@@ -43,7 +44,7 @@ func (n *figures) collect(s monitor.Scrape) {
 		s.Farm(n.store.FSM.View, n.store.Clock.LogTime())
 		n.collectMembers(s)
 		for _, kind := range trouble.Kinds {
-			s.Gauge("farm_problems", "Problems that farm status lists.", float64(n.service.problems.count(kind)), "kind", string(kind))
+			s.Gauge("farm_problems", "Problems that farm status lists.", float64(n.service.Problems.Count(kind)), "kind", string(kind))
 		}
 	}
 }
@@ -70,7 +71,7 @@ func (n *figures) collectResources(s monitor.Scrape) {
 // describe adds figures to the node's description of itself.
 func (n *Node) describe(v *api.NodeInfo) {
 	v.Refused, v.Withdrawn = n.dispatch.LateWork()
-	v.NearLimits = nearLimits(n.limitUsages())
+	v.NearLimits = service.NearLimits(n.limitUsages())
 }
 
 // limitUsages returns the usage of the limits that are in force for this node.

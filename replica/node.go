@@ -30,6 +30,7 @@ import (
 	"farm/replica/internal/peers"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
+	"farm/replica/internal/service"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/internal/watch"
@@ -58,8 +59,8 @@ type Node struct {
 	hub      *watch.Hub
 	dispatch *dispatch.Dispatcher
 	router   *route.Router
-	service  *service
-	backups  *backups
+	service  *service.Service
+	backups  *service.Backups
 
 	webAddr string
 	serving atomic.Bool   // the node has started, and is not stopping

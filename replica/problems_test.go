@@ -76,9 +76,9 @@ func TestStoppedWorkIsAProblem(t *testing.T) {
 	for _, n := range c.nodes { // each node has first seen the job a minute ago
 		eventually(t, "an old job", func() (old bool) {
 			n.store.FSM.View(func(s *scheduler.State) {
-				w, then := &n.service.problems, s.Clock-int64(trouble.MaxJobIdle)
-				w.idleJobs(&scheduler.State{}, nil, then) // forgets the job
-				idle := w.idleJobs(s, nil, then)
+				w, then := &n.service.Problems, s.Clock-int64(trouble.MaxJobIdle)
+				w.IdleJobs(&scheduler.State{}, nil, then) // forgets the job
+				idle := w.IdleJobs(s, nil, then)
 				old = len(idle) == 1 && idle[0].For == 0
 			})
 			return old

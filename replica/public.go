@@ -9,6 +9,7 @@ import (
 	"farm/replica/internal/membership"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
+	"farm/replica/internal/service"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/internal/values"
@@ -18,14 +19,26 @@ import (
 // Limits of a node. A request beyond a limit is refused with an error that names the limit.
 // Acknowledged data is never lost because of a limit.
 const (
-	MaxCallsPerStream = route.MaxCallsPerStream // unanswered calls of one client stream
-	MaxHeld           = route.MaxHeld           // calls that wait for a leader
-	HoldTime          = route.HoldTime          // longest wait of a call for a leader; longer than an election
-	MaxWatchers       = watch.MaxWatchers       // watches on one node
-	MaxLiveOutput     = watch.MaxLiveOutput     // bytes of a running task's output that late watchers get
-	MaxCommitSets     = values.MaxCommitSets    // variables that one transaction of a client or handler can set
-	BulkBytes         = values.BulkBytes        // bytes of large values in memory; further reads and changes wait
-	UploadWindow      = store.UploadWindow      // bytes of chunks that are committed at the same time; further ones wait
+	MaxCallsPerStream = route.MaxCallsPerStream   // unanswered calls of one client stream
+	MaxHeld           = route.MaxHeld             // calls that wait for a leader
+	HoldTime          = route.HoldTime            // longest wait of a call for a leader; longer than an election
+	MaxWatchers       = watch.MaxWatchers         // watches on one node
+	MaxLiveOutput     = watch.MaxLiveOutput       // bytes of a running task's output that late watchers get
+	MaxStoredBytes    = service.MaxStoredBytes    // bytes of keys and values when a client reads a whole namespace
+	MaxListed         = service.MaxListed         // tasks in one list
+	MaxNamespacesList = service.MaxNamespacesList // namespaces in one list
+	MaxListedChanges  = service.MaxListedChanges  // changed items that an answer names for one version
+	MaxSetBytes       = service.MaxSetBytes       // JSON text that a client can assign to a variable
+	MaxCommitSets     = values.MaxCommitSets      // variables that one transaction of a client or handler can set
+	BulkBytes         = values.BulkBytes          // bytes of large values in memory; further reads and changes wait
+	UploadWindow      = store.UploadWindow        // bytes of chunks that are committed at the same time; further ones wait
+)
+
+// Limits of backups.
+const (
+	MaxBackups   = service.MaxBackups   // backups that a node sends at the same time
+	BackupStall  = service.BackupStall  // time after which a node gives up a reader that takes no data
+	BackupGrowth = service.BackupGrowth // bytes that a backup of a small state may occupy in the state file
 )
 
 // Times after which a worker counts as lost. The leader gives up a worker that was silent for

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"farm/api"
@@ -10,7 +10,7 @@ import (
 // changeTasks changes many tasks, and answers when every change is accepted or refused. If the
 // leader changes meanwhile, the whole call is repeated. Changes that were made already stay as
 // they are.
-func (n *service) changeTasks(c *route.Call, q *api.ChangeTasks) {
+func (n *Service) changeTasks(c *route.Call, q *api.ChangeTasks) {
 	cmds, err := apiconv.TaskCommands(q)
 	if err != nil {
 		c.Fail(api.Code_INVALID, "%v", err)

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"farm/api"
@@ -12,7 +12,7 @@ import (
 
 // submitNamespaceTask submits a task that changes a whole namespace, and answers the call with
 // the finished task. The scheduler carries out such tasks without a worker.
-func (n *service) submitNamespaceTask(c *route.Call, q interface {
+func (n *Service) submitNamespaceTask(c *route.Call, q interface {
 	GetId() string
 	GetNamespace() string
 }, kind scheduler.Kind, body []byte) {
@@ -21,7 +21,7 @@ func (n *service) submitNamespaceTask(c *route.Call, q interface {
 
 // importItems creates a namespace with the given items. The change fits only a namespace that
 // does not exist. Clients send the chunks of large items before the request.
-func (n *service) importItems(c *route.Call, q *api.ImportNamespace) {
+func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 	change := scheduler.Delta{At: 1}
 	for _, it := range q.GetItems() {
 		m, err := transfer.DecodeManifest(it.GetParts())
@@ -55,7 +55,7 @@ func (n *service) importItems(c *route.Call, q *api.ImportNamespace) {
 
 // checkImport reports whether the items are valid and can form a namespace. If not, it answers
 // the call.
-func (n *service) checkImport(c *route.Call, q *api.ImportNamespace, change *scheduler.Delta) bool {
+func (n *Service) checkImport(c *route.Call, q *api.ImportNamespace, change *scheduler.Delta) bool {
 	items := namespace.Items{}
 	for _, it := range change.Put {
 		b, err := n.values.LoadHead(it)

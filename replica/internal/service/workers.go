@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"farm/api"
@@ -8,7 +8,7 @@ import (
 )
 
 // showWorker returns a view of a worker.
-func (n *service) showWorker(id string) apiconv.View {
+func (n *Service) showWorker(id string) apiconv.View {
 	return func(s *scheduler.State) *api.Reply {
 		w := s.Worker(id)
 		if w == nil {

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"farm/api"
@@ -8,7 +8,7 @@ import (
 )
 
 // Write carries out a call that changes the state. This node leads, or led a moment ago.
-func (n *service) Write(c *route.Call) {
+func (n *Service) Write(c *route.Call) {
 	switch op := c.Op.(type) {
 	case *api.Call_Submit:
 		n.submit(c, op.Submit)
@@ -49,7 +49,7 @@ func (n *service) Write(c *route.Call) {
 }
 
 // operate applies the command of an operation, and answers the call with the result.
-func (n *service) operate(c *route.Call, o *apiconv.Operation) {
+func (n *Service) operate(c *route.Call, o *apiconv.Operation) {
 	var cmd scheduler.Command
 	var err error
 	now := n.store.Clock.CalendarTime()
@@ -66,7 +66,7 @@ func (n *service) operate(c *route.Call, o *apiconv.Operation) {
 }
 
 // answerOperation answers a call with the result of its operation's command.
-func (n *service) answerOperation(c *route.Call, o *apiconv.Operation, r scheduler.Result, err error) {
+func (n *Service) answerOperation(c *route.Call, o *apiconv.Operation, r scheduler.Result, err error) {
 	switch {
 	case err != nil:
 		n.router.Retry(c, err)

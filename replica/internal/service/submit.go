@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"farm/api"
@@ -8,7 +8,7 @@ import (
 	"farm/scheduler"
 )
 
-func (n *service) submit(c *route.Call, s *api.Submit) {
+func (n *Service) submit(c *route.Call, s *api.Submit) {
 	cmd, err := apiconv.Submit(s)
 	if err != nil {
 		c.Fail(api.Code_INVALID, "%v", err)
@@ -50,7 +50,7 @@ func (n *service) submit(c *route.Call, s *api.Submit) {
 }
 
 // submitAndWait submits a task and passes it to then when it has finished.
-func (n *service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
+func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
 	w := n.waiters.add(cmd.ID, c.Stream, func(e ending) { then(e.task) })
 	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
 		switch {
@@ -76,7 +76,7 @@ func (n *service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 }
 
 // otherWork returns an error message if the task with the command's ID does different work.
-func (n *service) otherWork(cmd *scheduler.Submit) (message string) {
+func (n *Service) otherWork(cmd *scheduler.Submit) (message string) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		if t := s.Task(cmd.ID); t != nil {
 			message = apiconv.OtherTask(t, cmd)
@@ -87,14 +87,14 @@ func (n *service) otherWork(cmd *scheduler.Submit) (message string) {
 
 // thenIfFinished passes the task to then if it has already finished and its waiter was not
 // called.
-func (n *service) thenIfFinished(id string, w *waiter, then func(*scheduler.TaskRecord)) {
+func (n *Service) thenIfFinished(id string, w *waiter, then func(*scheduler.TaskRecord)) {
 	if t := n.finishedTask(id); t != nil && n.waiters.remove(w) {
 		then(t)
 	}
 }
 
 // finishedTask returns a task if it exists and has finished, and nil otherwise.
-func (n *service) finishedTask(id string) (t *scheduler.TaskRecord) {
+func (n *Service) finishedTask(id string) (t *scheduler.TaskRecord) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		if x := s.Task(id); x != nil && x.State.Final() {
 			t = x
@@ -104,7 +104,7 @@ func (n *service) finishedTask(id string) (t *scheduler.TaskRecord) {
 }
 
 // traceSubmit lets a task continue the trace of its client. A malformed trace is ignored.
-func (n *service) traceSubmit(c *scheduler.Submit, header string) {
+func (n *Service) traceSubmit(c *scheduler.Submit, header string) {
 	if n.traces && traceparent.Parse(header).IsValid() {
 		n.store.FSM.View(func(s *scheduler.State) { s.SetTrace(c, header) })
 	}

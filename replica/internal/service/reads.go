@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"time"
@@ -11,7 +11,7 @@ import (
 
 // Read carries out a read on this node's state. The caller has made sure that the state
 // is as new as the client requires.
-func (n *service) Read(c *route.Call) {
+func (n *Service) Read(c *route.Call) {
 	switch op := c.Op.(type) {
 	case *api.Call_Wait:
 		n.wait(c, op.Wait)
@@ -47,7 +47,7 @@ func (n *service) Read(c *route.Call) {
 }
 
 // indexTime returns the log time for a query of the index. Only the leader knows it between two entries.
-func (n *service) indexTime() int64 {
+func (n *Service) indexTime() int64 {
 	if !n.store.Leads() {
 		return 0
 	}
@@ -55,13 +55,13 @@ func (n *service) indexTime() int64 {
 }
 
 // askIndex answers a call from the index of tasks.
-func (n *service) askIndex(c *route.Call) {
+func (n *Service) askIndex(c *route.Call) {
 	r := n.index.Answer(n.life.Ctx, c.Call, c.Limited, n.indexTime())
 	r.Seq = c.Seq
 	n.answer(c, r)
 }
 
-func (n *service) wait(c *route.Call, q *api.Wait) {
+func (n *Service) wait(c *route.Call, q *api.Wait) {
 	done := func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) }
 	w := n.waiters.add(q.Id, c.Stream, func(e ending) { done(e.task) })
 	known := false
@@ -80,7 +80,7 @@ func (n *service) wait(c *route.Call, q *api.Wait) {
 	}
 }
 
-func (n *service) getJob(c *route.Call, q *api.GetJob) {
+func (n *Service) getJob(c *route.Call, q *api.GetJob) {
 	if !q.Wait {
 		n.show(c, apiconv.ShowJob(q.Id))
 		return

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"cmp"
@@ -33,7 +33,7 @@ func concealed(c *route.Call, r *api.Reply) bool {
 }
 
 // answerLimited is answer for a token with patterns.
-func (n *service) answerLimited(c *route.Call, r *api.Reply) {
+func (n *Service) answerLimited(c *route.Call, r *api.Reply) {
 	switch {
 	case concealed(c, r):
 		c.Fail(api.Code_DENIED, "token %s does not apply to the requested object", c.By)
@@ -56,7 +56,7 @@ func (n *service) answerLimited(c *route.Call, r *api.Reply) {
 }
 
 // limitStatus removes foreign handlers, queues, keys and tasks from a status.
-func (n *service) limitStatus(c *route.Call, v *api.Status) error {
+func (n *Service) limitStatus(c *route.Call, v *api.Status) error {
 	t := c.Limited
 	v.Workers = slices.DeleteFunc(v.Workers, func(w *api.WorkerInfo) bool {
 		var seen bool
@@ -73,7 +73,7 @@ func (n *service) limitStatus(c *route.Call, v *api.Status) error {
 
 // listVisibleTasks answers ListTasks from the index, because the position in a plain list can be the ID of
 // a foreign task.
-func (n *service) listVisibleTasks(c *route.Call) {
+func (n *Service) listVisibleTasks(c *route.Call) {
 	search := &api.Call{Op: &api.Call_SearchTasks{SearchTasks: &api.SearchTasks{List: c.GetListTasks()}}}
 	r := n.index.Answer(n.life.Ctx, search, c.Limited, n.indexTime())
 	if r.GetTasks().GetIndexing() {

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"google.golang.org/grpc/codes"
@@ -13,7 +13,7 @@ import (
 )
 
 // Watch sends the events of a task until it has finished. This node leads, or led a moment ago.
-func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
+func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	var w *watch.Watcher
 	var err error
 	n.store.FSM.View(func(s *scheduler.State) {
@@ -65,7 +65,7 @@ func (n *service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 }
 
 // lastEvents sends the remaining events and then the finished task.
-func (n *service) lastEvents(w *watch.Watcher, t *api.Task, g api.Farm_WatchServer) error {
+func (n *Service) lastEvents(w *watch.Watcher, t *api.Task, g api.Farm_WatchServer) error {
 	for {
 		select {
 		case e := <-w.Events:

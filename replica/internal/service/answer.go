@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"fmt"
@@ -14,7 +14,7 @@ import (
 
 // answer sends a result from this node's state, and converts its times to calendar time. Results
 // from other nodes are converted already, so they go to reply directly.
-func (n *service) answer(c *route.Call, r *api.Reply) {
+func (n *Service) answer(c *route.Call, r *api.Reply) {
 	if c.Limited != nil {
 		n.answerLimited(c, r)
 		return
@@ -23,7 +23,7 @@ func (n *service) answer(c *route.Call, r *api.Reply) {
 }
 
 // send is answer for a result that the token may see completely.
-func (n *service) send(c *route.Call, r *api.Reply) {
+func (n *Service) send(c *route.Call, r *api.Reply) {
 	if t := r.GetTask(); t.GetLargeResult() != nil && !c.LargeResults {
 		n.life.Go(func() {
 			n.inlineResult(t)
@@ -35,16 +35,16 @@ func (n *service) send(c *route.Call, r *api.Reply) {
 	c.Reply(r)
 }
 
-func (n *service) answerJob(c *route.Call, j *api.Job) {
+func (n *Service) answerJob(c *route.Call, j *api.Job) {
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Job{Job: j}})
 }
 
-func (n *service) answerTask(c *route.Call, t *api.Task) {
+func (n *Service) answerTask(c *route.Call, t *api.Task) {
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Task{Task: t}})
 }
 
 // show answers a call from the state of this node.
-func (n *service) show(c *route.Call, view apiconv.View) {
+func (n *Service) show(c *route.Call, view apiconv.View) {
 	r := apiconv.Failure(api.Code_UNAVAILABLE, "the node is stopping")
 	n.store.FSM.View(func(s *scheduler.State) { r = view(s) })
 	if t := r.GetTask(); t.GetState() == scheduler.Running.String() {
@@ -56,7 +56,7 @@ func (n *service) show(c *route.Call, view apiconv.View) {
 
 // inlineResult replaces the reference to a task's large result by the result itself, for
 // clients that cannot read chunks. It omits a result that is too large for an answer.
-func (n *service) inlineResult(t *api.Task) {
+func (n *Service) inlineResult(t *api.Task) {
 	m, err := transfer.DecodeManifest(t.LargeResult)
 	t.LargeResult = nil
 	if err == nil && m.Size > maxAnswer-api.MaxMessage/8 { // the rest of the answer is for output and errors

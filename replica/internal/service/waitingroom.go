@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"cmp"
@@ -162,7 +162,7 @@ func (r *waitingRoom) endCancel(x *cancellation) bool {
 }
 
 // run submits the waiting submissions as soon as they have room. It returns when ctx ends.
-func (r *waitingRoom) run(ctx context.Context, n *service) {
+func (r *waitingRoom) run(ctx context.Context, n *Service) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -190,7 +190,7 @@ func (r *waitingRoom) run(ctx context.Context, n *service) {
 
 // refusedSubmit answers a submission that was refused. If the submission only lacks room and
 // its client is willing to wait, it waits instead.
-func (n *service) refusedSubmit(c *route.Call, r scheduler.Result) {
+func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
 	if r.Full && c.RoomWait != nil {
 		n.waitingRoom.add(c, r.Detail)
 		return
@@ -201,7 +201,7 @@ func (n *service) refusedSubmit(c *route.Call, r scheduler.Result) {
 // cancelTask cancels a task and its earlier submissions. Each of them is either in the room, or in the
 // log before the cancellation. There it creates the task, or it is refused and returns to the room
 // before the cancellation ends, because results arrive in the order of the log.
-func (n *service) cancelTask(c *route.Call, id string) {
+func (n *Service) cancelTask(c *route.Call, id string) {
 	x := &cancellation{id: id, limited: c.Limited}
 	n.waitingRoom.beginCancel(x)
 	n.store.Propose(c.Request(&scheduler.Cancel{ID: id}), func(r scheduler.Result, err error) {
@@ -214,4 +214,4 @@ func (n *service) cancelTask(c *route.Call, id string) {
 }
 
 // Waiting returns the number of submissions that wait for room.
-func (n *service) Waiting() int64 { return n.waitingRoom.waiting.Load() }
+func (n *Service) Waiting() int64 { return n.waitingRoom.waiting.Load() }

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 // commitSets answers the call that ends a client's transaction.
-func (n *service) commitSets(c *route.Call, q *api.Commit) {
+func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 	if len(q.GetReserve()) > 0 {
 		n.reserve(c, q)
 		return
@@ -48,7 +48,7 @@ func (n *service) commitSets(c *route.Call, q *api.Commit) {
 	}
 }
 
-func (n *service) planCommit(by string, q *api.Commit) (*scheduler.Submit, error) {
+func (n *Service) planCommit(by string, q *api.Commit) (*scheduler.Submit, error) {
 	planned, err := n.values.PlanAccess(q.GetAccess(), by)
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"errors"
@@ -17,7 +17,7 @@ const maxAnswer = api.MaxMessage - 64<<10
 
 // getVariable answers with an encoded variable, which the client converts to JSON or Go values.
 // Old clients do not know the encoding and get JSON.
-func (n *service) getVariable(c *route.Call, q *api.GetKey) {
+func (n *Service) getVariable(c *route.Call, q *api.GetKey) {
 	if q.Encoded {
 		n.show(c, func(s *scheduler.State) *api.Reply {
 			v, e := encodedVariable(s, q)
@@ -90,7 +90,7 @@ func jsonMethods(s *scheduler.State, ns string) (names []string) {
 }
 
 // sendJSON answers with the value as JSON.
-func (n *service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, version uint64) {
+func (n *Service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, version uint64) {
 	items, release, err := n.values.LoadItems(list)
 	if errors.Is(err, values.ErrChanged) {
 		items, release, err = n.values.FindAndLoad(func(s *scheduler.State) values.ItemList {

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"sync"
@@ -48,7 +48,7 @@ func (qs *setQueues) join(x *change, open bool) bool {
 }
 
 // run plans and submits the requests in a queue until it is empty.
-func (qs *setQueues) run(n *service, ns string) {
+func (qs *setQueues) run(n *Service, ns string) {
 	for {
 		qs.mu.Lock()
 		list := qs.queues[ns]
@@ -67,7 +67,7 @@ func (qs *setQueues) run(n *service, ns string) {
 // setTogether plans several set requests of a namespace, each for the version that the previous
 // one creates, and submits them in this order. It returns when each request is answered or
 // starts again.
-func (n *service) setTogether(ns string, list []*change) {
+func (n *Service) setTogether(ns string, list []*change) {
 	now := content{items: namespace.Items{}}
 	alone := map[string]bool{} // variables whose change needs large values or functions
 	n.store.FSM.View(func(s *scheduler.State) {

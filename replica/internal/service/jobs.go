@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"math"
@@ -15,7 +15,7 @@ const jobsPerRead = 1_000
 
 // listJobs answers with the newest jobs. It reads all jobs of the state, which takes time, so
 // it must not run on a goroutine that handles other calls.
-func (n *service) listJobs(c *route.Call, q *api.ListJobs) {
+func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 	limit := int(q.Limit)
 	if limit == 0 {
 		limit = 100
@@ -45,7 +45,7 @@ func (n *service) listJobs(c *route.Call, q *api.ListJobs) {
 // retryJob replaces the failed tasks of a job one after the other, and answers with the job.
 // This node leads, or led a moment ago. If the leader changes, the next leader repeats the call
 // and continues with the remaining tasks.
-func (n *service) retryJob(c *route.Call, q *api.RetryJob) {
+func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
 	// The state removes replaced tasks from its list of failed tasks, so each pass finds others.
 	for over := false; !over; {
 		var steps []*scheduler.Replace
@@ -76,7 +76,7 @@ const (
 
 // cancelJob cancels a job. If the job has many unfinished tasks, it first cancels most of them
 // one by one, until about maxCancelled are left.
-func (n *service) cancelJob(c *route.Call, id string) {
+func (n *Service) cancelJob(c *route.Call, id string) {
 	for before, more := uint64(math.MaxUint64), true; more; {
 		var cmds []scheduler.Command
 		n.store.FSM.View(func(s *scheduler.State) {

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"farm/scheduler"
 )
 
-func (n *service) answerStatus(c *route.Call) {
+func (n *Service) answerStatus(c *route.Call) {
 	v := n.statusFor(n.life.Ctx, c.Stale, c.GetStatus().GetOwn())
 	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
 	var err error
@@ -30,7 +30,7 @@ func (n *service) answerStatus(c *route.Call) {
 // statusFor returns the status of the cluster. If stale is true, it contains only the addresses
 // of the members. If own is true, this node asks the members, but not for their hashes, and reports which of
 // them answer.
-func (n *service) statusFor(ctx context.Context, stale, own bool) *api.Status {
+func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	v := &api.Status{Cluster: n.store.Cluster()}
 	v.Leader, _, v.Term = n.store.Raft.Leader()
 	v.Nodes = n.members.Nodes(ctx, stale, own)

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"errors"
@@ -22,7 +22,7 @@ const largeValueCost = 16 << 10
 const pinnedReads = 3
 
 // readVariables answers with variables of one log index.
-func (n *service) readVariables(c *route.Call, q *api.ReadVariables) {
+func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 	if len(q.GetKeys()) > api.MaxReadVariables || len(q.GetUnchanged()) > scheduler.MaxNamespaces {
 		c.Fail(api.Code_LIMIT, "one request can read %d variables and check %d namespaces", api.MaxReadVariables, scheduler.MaxNamespaces)
 		return

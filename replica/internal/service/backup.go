@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"bytes"
@@ -41,8 +41,8 @@ const (
 	backupCheckEvery = 100 * time.Millisecond
 )
 
-// backups sends the backups of a node.
-type backups struct {
+// Backups sends the backups of a node.
+type Backups struct {
 	store   *store.Store
 	folder  *folder.Folder
 	peers   *peers.Pool
@@ -50,13 +50,13 @@ type backups struct {
 	log     *slog.Logger
 }
 
-// newBackups returns the sender of a node's backups. version is the version of the build.
-func newBackups(st *store.Store, data *folder.Folder, others *peers.Pool, version string, log *slog.Logger) *backups {
-	return &backups{st, data, others, version, log}
+// NewBackups returns the sender of a node's backups. version is the version of the build.
+func NewBackups(st *store.Store, data *folder.Folder, others *peers.Pool, version string, log *slog.Logger) *Backups {
+	return &Backups{st, data, others, version, log}
 }
 
 // Backup sends a caller a backup that contains all acknowledged changes.
-func (n *backups) Backup(who security.Caller, s api.Farm_BackupServer) error {
+func (n *Backups) Backup(who security.Caller, s api.Farm_BackupServer) error {
 	ctx := s.Context()
 	if err := n.catchUp(ctx); err != nil {
 		return err
@@ -75,7 +75,7 @@ func (n *backups) Backup(who security.Caller, s api.Farm_BackupServer) error {
 	log := n.log.With("by", who.By, "to", security.PeerOf(ctx).String(), "index", h.Index)
 	log.Info("a backup begins", "bytes", h.Bytes)
 	data := io.MultiReader(bytes.NewReader(h.Encode()), snapshot)
-	if err := n.sendBackup(ctx, data, s.Send, BackupStall, n.backupRoom(h)); err != nil {
+	if err := n.SendBackup(ctx, data, s.Send, BackupStall, n.backupRoom(h)); err != nil {
 		log.Warn("a backup was not completed", "because", errs.Reason(err))
 		return err
 	}
@@ -84,7 +84,7 @@ func (n *backups) Backup(who security.Caller, s api.Farm_BackupServer) error {
 }
 
 // catchUp waits until the state of this node contains all changes that were acknowledged before.
-func (n *backups) catchUp(ctx context.Context) error {
+func (n *Backups) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, route.HoldTime)
 	defer cancel()
 	confirmed := func(ctx context.Context) uint64 { return n.peers.LeaderApplied(ctx, n.store) }
@@ -99,7 +99,7 @@ func (n *backups) catchUp(ctx context.Context) error {
 
 // oldLeaderApplied is LeaderApplied for a leader that may run release bd744d1, which confirms its
 // index only as part of a status.
-func (n *backups) oldLeaderApplied(ctx context.Context) uint64 {
+func (n *Backups) oldLeaderApplied(ctx context.Context) uint64 {
 	c, err := n.peers.Conn(n.store.LeaderAPI())
 	if err != nil {
 		return 0
@@ -116,7 +116,7 @@ func (n *backups) oldLeaderApplied(ctx context.Context) uint64 {
 }
 
 // backupRoom returns the space that a backup may occupy in the state file, in bytes.
-func (n *backups) backupRoom(h *fsm.BackupHeader) uint64 {
+func (n *Backups) backupRoom(h *fsm.BackupHeader) uint64 {
 	room := uint64(max(BackupGrowth, h.Bytes))
 	if free, _, err := n.folder.Space(); err == nil {
 		room = min(room, free/2)
@@ -124,9 +124,9 @@ func (n *backups) backupRoom(h *fsm.BackupHeader) uint64 {
 	return room
 }
 
-// sendBackup sends data in pieces. It gives up if one piece takes longer than stall, or if the backup
+// SendBackup sends data in pieces. It gives up if one piece takes longer than stall, or if the backup
 // occupies more than room bytes of the state file. send must return when the stream ends.
-func (n *backups) sendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, room uint64) error {
+func (n *Backups) SendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, room uint64) error {
 	limit := n.store.FSM.PinnedBytes() + room
 	var idleChecks atomic.Int64
 	done := make(chan error, 1)

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"context"
@@ -18,7 +18,7 @@ const problemsEvery = 5 * time.Second
 
 // addProblems adds the problems that the token of a call sees to a status. The status must have only
 // workers that the token sees.
-func (n *service) addProblems(v *api.Status, by string, limited *scheduler.Token) error {
+func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token) error {
 	overview := n.index.Answer(n.life.Ctx, &api.Call{Op: &api.Call_GetOverview{}}, limited, n.indexTime())
 	if overview.Error != nil {
 		return errors.New(overview.Error.Message)
@@ -26,8 +26,8 @@ func (n *service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	apiconv.ShiftTimes(overview, n.store.Clock.Shift())
 	f := trouble.Facts{Now: overview.GetOverview().Time, Status: v, Overview: overview.GetOverview(), Expiry: map[string]int64{}}
 	n.store.FSM.View(func(s *scheduler.State) {
-		f.Limits = nearLimits(s.LimitUsagesSeenBy(limited))
-		f.IdleJobs = n.problems.idleJobs(s, limited, f.Now-s.Shift)
+		f.Limits = NearLimits(s.LimitUsagesSeenBy(limited))
+		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
 		addToken := func(id string) {
 			if t := s.Token(id); t != nil && t.Expires != 0 {
@@ -47,8 +47,8 @@ func (n *service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	return nil
 }
 
-// nearLimits returns the limits at which the farm will soon refuse requests.
-func nearLimits(all []scheduler.LimitUsage) (near []*api.LimitUsage) {
+// NearLimits returns the limits at which the farm will soon refuse requests.
+func NearLimits(all []scheduler.LimitUsage) (near []*api.LimitUsage) {
 	for _, l := range all {
 		if !l.Expires && trouble.Near(l.Used, l.Max) {
 			near = append(near, &api.LimitUsage{Name: l.Name, Object: l.Object, Used: l.Used, Max: l.Max})
@@ -57,8 +57,8 @@ func nearLimits(all []scheduler.LimitUsage) (near []*api.LimitUsage) {
 	return near
 }
 
-// problemWatch is the leader's memory of problems.
-type problemWatch struct {
+// ProblemWatch is the leader's memory of problems.
+type ProblemWatch struct {
 	mu        sync.Mutex
 	current   map[problemKey]bool
 	idleSince map[jobProgress]int64 // log time
@@ -74,8 +74,8 @@ type jobProgress struct {
 	failed  uint64
 }
 
-// idleJobs returns the jobs that only wait for more input, or for the rest of their retry. now is the log time.
-func (w *problemWatch) idleJobs(s *scheduler.State, limited *scheduler.Token, now int64) (idle []trouble.IdleJob) {
+// IdleJobs returns the jobs that only wait for more input, or for the rest of their retry. now is the log time.
+func (w *ProblemWatch) IdleJobs(s *scheduler.State, limited *scheduler.Token, now int64) (idle []trouble.IdleJob) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.idleSince
@@ -96,8 +96,8 @@ func (w *problemWatch) idleJobs(s *scheduler.State, limited *scheduler.Token, no
 	return idle
 }
 
-// count returns the number of problems of a kind at the last search.
-func (w *problemWatch) count(kind trouble.Kind) (n int) {
+// Count returns the number of problems of a kind at the last search.
+func (w *ProblemWatch) Count(kind trouble.Kind) (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for key := range w.current {
@@ -109,7 +109,7 @@ func (w *problemWatch) count(kind trouble.Kind) (n int) {
 }
 
 // replace stores the result of a search, and returns the previous one.
-func (w *problemWatch) replace(current map[problemKey]bool) (before map[problemKey]bool) {
+func (w *ProblemWatch) replace(current map[problemKey]bool) (before map[problemKey]bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before, w.current = w.current, current
@@ -117,10 +117,10 @@ func (w *problemWatch) replace(current map[problemKey]bool) (before map[problemK
 }
 
 // watchProblems logs the beginning and the end of each problem while this node leads.
-func (n *service) watchProblems(ctx context.Context) {
+func (n *Service) watchProblems(ctx context.Context) {
 	for background.Sleep(ctx, problemsEvery) {
 		if !n.store.Leads() {
-			n.problems.replace(nil)
+			n.Problems.replace(nil)
 			continue
 		}
 		v := n.statusFor(ctx, false, true)
@@ -131,7 +131,7 @@ func (n *service) watchProblems(ctx context.Context) {
 		for _, p := range v.Problems {
 			current[problemKey{p.Kind, p.Subject}] = true
 		}
-		before := n.problems.replace(current)
+		before := n.Problems.replace(current)
 		for _, p := range v.Problems {
 			if !before[problemKey{p.Kind, p.Subject}] { // without p.Error, which can contain the data of users
 				n.log.Warn("a problem has begun", "kind", p.Kind, "subject", p.Subject, "problem", p.Message, "remedy", p.Remedy)

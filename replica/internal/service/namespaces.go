@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 	"farm/scheduler"
 )
 
-func (n *service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
+func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 	limit := int(q.Limit)
 	if limit == 0 {
 		limit = 1000
@@ -44,7 +44,7 @@ func (n *service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespaces{Namespaces: list}})
 }
 
-func (n *service) getNamespace(c *route.Call, q *api.GetNamespace) {
+func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 	var v *api.Namespace
 	var list values.ItemList
 	var versions []uint64
@@ -74,7 +74,7 @@ func (n *service) getNamespace(c *route.Call, q *api.GetNamespace) {
 
 // showNamespace answers with the stored items of a namespace, or with a description of its
 // variables and declarations. It reads only the beginning of large variables.
-func (n *service) showNamespace(c *route.Call, q *api.GetNamespace, v *api.Namespace, list values.ItemList, versions []uint64) {
+func (n *Service) showNamespace(c *route.Call, q *api.GetNamespace, v *api.Namespace, list values.ItemList, versions []uint64) {
 	items, version := namespace.Items{}, map[string]uint64{}
 	inParts := map[string]uint64{}
 	for i, it := range list {
@@ -113,7 +113,7 @@ func (n *service) showNamespace(c *route.Call, q *api.GetNamespace, v *api.Names
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespace{Namespace: v}})
 }
 
-func (n *service) getHistory(c *route.Call, q *api.GetHistory) {
+func (n *Service) getHistory(c *route.Call, q *api.GetHistory) {
 	var versions []scheduler.Version
 	n.store.FSM.View(func(s *scheduler.State) { versions = s.History(q.Namespace) })
 	if len(versions) == 0 {

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"farm/api"
@@ -11,7 +11,7 @@ import (
 )
 
 // changeTrust carries out a call that changes the Trust, and answers when the nodes use the new one.
-func (n *service) changeTrust(c *route.Call, change func(*route.Call) error) {
+func (n *Service) changeTrust(c *route.Call, change func(*route.Call) error) {
 	if err := change(c); err != nil {
 		n.router.Retry(c, err)
 		return
@@ -23,7 +23,7 @@ func (n *service) changeTrust(c *route.Call, change func(*route.Call) error) {
 }
 
 // offerTokens takes an open farm to scheduler.StageTokens.
-func (n *service) offerTokens(c *route.Call) error {
+func (n *Service) offerTokens(c *route.Call) error {
 	admin, err := apiconv.Fingerprint(c.GetSecure().GetKey())
 	if err != nil {
 		return errs.Final(api.Code_INVALID, "%v", err)
@@ -51,11 +51,11 @@ func (n *service) offerTokens(c *route.Call) error {
 	return err
 }
 
-func (n *service) requireTokens(c *route.Call) error {
+func (n *Service) requireTokens(c *route.Call) error {
 	return n.store.Commit(n.life.Ctx, c.Request(&scheduler.Secure{Stage: scheduler.StageSecured}))
 }
 
-func (n *service) rotateAuthority(c *route.Call) error {
+func (n *Service) rotateAuthority(c *route.Call) error {
 	t := n.store.Trust()
 	if c.GetRotateAuthority().GetGeneration() != t.Generation {
 		return nil // the call is a repeated one

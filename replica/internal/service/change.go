@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"errors"
@@ -28,7 +28,7 @@ const maxChangeTries = 100
 //   - The task waits for its turn. No goroutine waits with it.
 //   - finish answers the call. If another change came first, it starts again.
 type change struct {
-	n      *service
+	n      *Service
 	c      *route.Call
 	q      *api.SetKey // a removal uses only ID, namespace and key
 	remove bool
@@ -36,7 +36,7 @@ type change struct {
 	again  func() // starts the next try
 }
 
-func (n *service) changeItem(c *route.Call, q *api.SetKey, remove bool) {
+func (n *Service) changeItem(c *route.Call, q *api.SetKey, remove bool) {
 	x := &change{n: n, c: c, q: q, remove: remove}
 	x.again = x.start
 	x.start()
@@ -120,7 +120,7 @@ func (x *change) refuse(err error) error {
 
 // patchTask returns a task that applies a change to a namespace. It commits the large values of the
 // change as chunks, and replaces them by manifests. It has the errors of change.plan.
-func (n *service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, error) {
+func (n *Service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, error) {
 	for _, it := range d.Put {
 		if size := len(it.Value); size > scheduler.MaxValueBytes {
 			return nil, errs.Final(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, scheduler.MaxValueBytes)

@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 const maxGrantWait = time.Duration(scheduler.ReservationLease / 5)
 
 // reserve creates or renews a reservation, and answers when it is granted.
-func (n *service) reserve(c *route.Call, q *api.Commit) {
+func (n *Service) reserve(c *route.Call, q *api.Commit) {
 	switch {
 	case n.store.Level() < scheduler.Reservations:
 		c.Fail(api.Code_INVALID, "reservations need feature level %d: upgrade all nodes", scheduler.Reservations)
@@ -46,7 +46,7 @@ func (n *service) reserve(c *route.Call, q *api.Commit) {
 }
 
 // awaitGrant answers with a reservation when it no longer waits, or after maxGrantWait.
-func (n *service) awaitGrant(c *route.Call, id string) {
+func (n *Service) awaitGrant(c *route.Call, id string) {
 	ctx, cancel := context.WithTimeout(n.life.Ctx, maxGrantWait)
 	defer cancel()
 	task := &api.Task{Id: id, State: scheduler.Queued.String()}

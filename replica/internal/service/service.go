@@ -1,4 +1,4 @@
-package replica
+package service
 
 import (
 	"context"
@@ -31,8 +31,8 @@ type Members interface {
 	AwaitSpread(ctx context.Context, all bool) (late string)
 }
 
-// service carries out the calls of clients. It implements route.CallServer.
-type service struct {
+// Service carries out the calls of clients. It implements route.CallServer.
+type Service struct {
 	store    *store.Store
 	router   *route.Router // gets the calls that must start again
 	values   *values.Values
@@ -47,35 +47,35 @@ type service struct {
 	index       *taskindex.Index
 	setQueues   setQueues
 	waitingRoom *waitingRoom
-	problems    problemWatch
+	Problems    ProblemWatch
 }
 
-// newService returns the service of a node. traces is true if the node sends traces.
-func newService(st *store.Store, r *route.Router, kit *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *service {
-	return &service{store: st, router: r, values: kit, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
+// New returns the service of a node. traces is true if the node sends traces.
+func New(st *store.Store, r *route.Router, kit *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *Service {
+	return &Service{store: st, router: r, values: kit, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
 		index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }
 
-// start starts the goroutines of the service.
-func (n *service) start() {
+// Start starts the goroutines of the service.
+func (n *Service) Start() {
 	n.life.Run(func(ctx context.Context) { n.waitingRoom.run(ctx, n) }, n.index.Run, n.watchProblems, n.sweepWaiters)
 }
 
 // sweepEvery is the time between two sweeps of the waiters.
 const sweepEvery = 2 * time.Second
 
-func (n *service) sweepWaiters(ctx context.Context) {
+func (n *Service) sweepWaiters(ctx context.Context) {
 	for background.Sleep(ctx, sweepEvery) {
 		n.waiters.sweep(n.store.FSM.View)
 	}
 }
 
 // StreamEnded implements route.CallServer.
-func (n *service) StreamEnded(s *route.Stream) { n.waiters.removeStream(s) }
+func (n *Service) StreamEnded(s *route.Stream) { n.waiters.removeStream(s) }
 
-// applied handles the results and effects of a log entry. The apply path calls it for each
+// Applied handles the results and effects of a log entry. The apply path calls it for each
 // entry and holds the lock of the state.
-func (n *service) applied(a fsm.Applied) {
+func (n *Service) Applied(a fsm.Applied) {
 	n.index.Applied(a.State)
 	n.hub.SendStates(a)
 	if len(a.Effects) == 0 {
