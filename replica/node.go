@@ -34,6 +34,7 @@ import (
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/internal/watch"
+	"farm/replica/internal/web"
 	"farm/replica/monitor"
 	"farm/scheduler"
 	"farm/worker"
@@ -53,7 +54,7 @@ type Node struct {
 	store    *store.Store
 	peers    *peers.Pool
 	guard    *security.Guard
-	web      *webServer // nil without an HTTP listener
+	web      *web.Server // nil without an HTTP listener
 	observer monitor.Observer
 	members  *membership.Members
 	hub      *watch.Hub
@@ -284,7 +285,7 @@ func (n *Node) stop(ctx context.Context) error {
 // caller must first cancel the context and stop the API.
 func (n *Node) close() error {
 	if n.web != nil {
-		n.web.stop()
+		n.web.Stop()
 	}
 	var err error
 	if n.store != nil {

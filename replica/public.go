@@ -14,6 +14,7 @@ import (
 	"farm/replica/internal/streams"
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
+	"farm/replica/internal/web"
 )
 
 // Limits of a node. A request beyond a limit is refused with an error that names the limit.
@@ -39,6 +40,15 @@ const (
 	MaxBackups   = service.MaxBackups   // backups that a node sends at the same time
 	BackupStall  = service.BackupStall  // time after which a node gives up a reader that takes no data
 	BackupGrowth = service.BackupGrowth // bytes that a backup of a small state may occupy in the state file
+)
+
+// Limits of the HTTP listener.
+const (
+	MaxHTTPHeader   = web.MaxHTTPHeader   // bytes
+	MaxHTTPBody     = web.MaxHTTPBody     // bytes of a request
+	HTTPHeaderTime  = web.HTTPHeaderTime  // for the TLS handshake, and for the header of a request
+	HTTPRequestTime = web.HTTPRequestTime // to read and answer a request; pages that stream extend it
+	HTTPIdleTime    = web.HTTPIdleTime    // after which an unused connection is closed
 )
 
 // Times after which a worker counts as lost. The leader gives up a worker that was silent for

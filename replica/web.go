@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"farm/internal/credential"
+	"farm/replica/internal/web"
 )
 
 // MaxReadyLag is the number of committed entries that a ready node may still have to apply.
@@ -66,7 +67,7 @@ func (n *Node) listenWeb() error {
 		return fmt.Errorf(`%w: choose another address with --http, or "off"`, err)
 	}
 	n.webAddr = l.Addr().String()
-	n.web = serveWeb(l, n.keys.WebCertificate(c.CertFile, c.KeyFile, n.cfg.webHosts(), n.log), n.guard, n.ready, n.life, n.log)
+	n.web = web.Serve(l, n.keys.WebCertificate(c.CertFile, c.KeyFile, n.cfg.webHosts(), n.log), n.guard, n.ready, n.life, n.log)
 	n.log.Info("this node serves probes, metrics and the dashboard", "http", n.webAddr)
 	return nil
 }
@@ -80,5 +81,5 @@ func (n *Node) openWeb() {
 	if n.cfg.Pages != nil {
 		pages = n.cfg.Pages(n.life.Ctx, n.store.APIAddr)
 	}
-	n.web.open(metrics, pages)
+	n.web.Open(metrics, pages)
 }

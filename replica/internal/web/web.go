@@ -1,4 +1,4 @@
-package replica
+package web
 
 import (
 	"crypto/tls"
@@ -29,8 +29,8 @@ const (
 	HTTPIdleTime    = 2 * time.Minute
 )
 
-// webServer is the HTTP listener of a node. It starts before the node loads its state.
-type webServer struct {
+// Server is the HTTP listener of a node. It starts before the node loads its state.
+type Server struct {
 	guard  *security.Guard
 	ready  func() bool
 	server *http.Server
@@ -39,9 +39,9 @@ type webServer struct {
 
 type webRoutes struct{ metrics, pages http.Handler }
 
-// serveWeb serves probes on a listener. ready reports whether the node can answer calls without delay.
-func serveWeb(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), g *security.Guard, ready func() bool, life *background.Group, log *slog.Logger) *webServer {
-	n := &webServer{guard: g, ready: ready}
+// Serve serves probes on a listener. ready reports whether the node can answer calls without delay.
+func Serve(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), g *security.Guard, ready func() bool, life *background.Group, log *slog.Logger) *Server {
+	n := &Server{guard: g, ready: ready}
 	n.server = &http.Server{
 		Handler:        http.MaxBytesHandler(n, MaxHTTPBody),
 		MaxHeaderBytes: MaxHTTPHeader, ReadHeaderTimeout: HTTPHeaderTime,
@@ -53,13 +53,13 @@ func serveWeb(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certi
 	return n
 }
 
-// open begins to serve metrics and pages.
-func (n *webServer) open(metrics, pages http.Handler) { n.routes.Store(&webRoutes{metrics, pages}) }
+// Open begins to serve metrics and pages.
+func (n *Server) Open(metrics, pages http.Handler) { n.routes.Store(&webRoutes{metrics, pages}) }
 
-// stop closes the listener and its connections.
-func (n *webServer) stop() { _ = n.server.Close() }
+// Stop closes the listener and its connections.
+func (n *Server) Stop() { _ = n.server.Close() }
 
-func (n *webServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (n *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	routes := n.routes.Load()
 	switch path := r.URL.Path; {
 	case path == "/livez", path == "/readyz" && n.ready():
@@ -80,7 +80,7 @@ func (n *webServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // permitMetrics reports whether a request may read the metrics. Otherwise it answers the request.
-func (n *webServer) permitMetrics(w http.ResponseWriter, r *http.Request) bool {
+func (n *Server) permitMetrics(w http.ResponseWriter, r *http.Request) bool {
 	err := n.guard.CheckBearer(r)
 	switch status.Code(err) {
 	case codes.OK:
