@@ -3,8 +3,6 @@ package replica
 import (
 	"errors"
 	"testing"
-
-	"farm/replica/internal/errs"
 )
 
 func TestAdvertisedAddresses(t *testing.T) {
@@ -25,7 +23,7 @@ func TestAdvertisedAddresses(t *testing.T) {
 		{Listen: "10.0.0.1:1", Raft: "10.0.0.1:2", Advertise: "0.0.0.0:1"},
 	} {
 		cfg.Data = "d"
-		if err := cfg.Validate(); !errors.Is(err, errs.ErrConfig) {
+		if err := cfg.Validate(); !errors.Is(err, ErrConfig) {
 			t.Errorf("%+v: %v", cfg, err)
 		}
 	}

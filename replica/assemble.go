@@ -8,7 +8,6 @@ import (
 	"farm/fsm"
 	"farm/replica/consensus"
 	"farm/replica/internal/dispatch"
-	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
@@ -48,26 +47,26 @@ func (n *Node) openData() (err error) {
 	n.store.FSM.View(n.store.Clock.FollowState)
 	n.keys.Learn(n.store.Trust())
 	if n.keys.Newcomer() && n.keys.Founding() == nil && len(n.cfg.Join) == 0 {
-		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, errs.ErrConfig)
+		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, ErrConfig)
 	}
 	n.life.Run(n.guard.FollowTrust)
 	n.createParts()
 	return nil
 }
 
-// createParts creates the parts that need the state. Nothing applies entries before OpenRaft.
+// createParts creates the parts that need the state. Nothing applies entries before openRaft.
 func (n *Node) createParts() {
 	settings := membership.Config{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
 		Stop: n.stopFor, Describe: n.describe}
 	n.members = membership.New(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.life, n.log)
-	kit := values.New(n.life.Ctx, n.store)
+	vals := values.New(n.life.Ctx, n.store)
 	n.hub = watch.NewHub(func(id string) (live bool) {
 		n.store.FSM.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	})
-	n.dispatch = dispatch.New(n.store, n.guard, kit, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
-	n.router = route.New(n.store, n.guard, n.peers, kit, n.life)
-	n.service = service.New(n.store, n.router, kit, n.hub, n.members, n.dispatch, n.observer.Tracer != nil, n.life, n.log)
+	n.dispatch = dispatch.New(n.store, n.guard, vals, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
+	n.router = route.New(n.store, n.guard, n.peers, vals, n.life)
+	n.service = service.New(n.store, n.router, vals, n.hub, n.members, n.dispatch, n.observer.Tracer != nil, n.life, n.log)
 	n.backups = service.NewBackups(n.store, n.folder, n.peers, n.cfg.Version, n.log)
 }
 
@@ -93,7 +92,7 @@ func (n *Node) applied(a fsm.Applied) {
 	n.observer.Observe(a, n.store.Leads())
 }
 
-// OpenRaft opens the log and connects it to the state.
+// openRaft opens the log and connects it to the state.
 func (n *Node) openRaft() error {
 	err := n.store.OpenRaft(consensus.Config{
 		Dir:      n.folder.RaftDir(),
@@ -114,7 +113,7 @@ func (n *Node) openRaft() error {
 		Logger:  n.log,
 	})
 	if errors.Is(err, consensus.ErrLogStore) {
-		return fmt.Errorf("%w: %w", errs.ErrConfig, err)
+		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	if err != nil {
 		return err

@@ -16,9 +16,7 @@ import (
 	"farm/api"
 	"farm/fsm"
 	"farm/replica/internal/errs"
-	"farm/replica/internal/folder"
 	"farm/replica/internal/security"
-	"farm/replica/internal/service"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -77,7 +75,7 @@ func TestRestoreInPlace(t *testing.T) {
 		c.cfg[i].Data = t.TempDir()
 	}
 	noError(t, Restore(ctx, h, bytes.NewReader(snapshot), RestoreConfig{Data: c.cfg[0].Data, ID: "n1"}))
-	_, err = folder.Verify(ctx, c.cfg[0].Data)
+	_, err = Verify(ctx, c.cfg[0].Data)
 	noError(t, err)
 	c.startAll() // n3 still holds level 1, which must not keep it out
 	fresh := dial(t, c.cfg[1].Listen)
@@ -120,7 +118,7 @@ func TestBackupsOfOneNode(t *testing.T) {
 	}
 	t.Run("stalled readers", func(t *testing.T) { testStalledReaders(t, n) })
 	t.Run("folder of a node", func(t *testing.T) {
-		if err := restore(n.cfg.Data, snapshot); !errors.Is(err, folder.ErrNotEmpty) {
+		if err := restore(n.cfg.Data, snapshot); !errors.Is(err, ErrNotEmpty) {
 			t.Error(err)
 		}
 	})
@@ -135,7 +133,7 @@ func TestBackupsOfOneNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		noError(t, restore(dir, snapshot))
-		_, err := folder.Verify(t.Context(), dir)
+		_, err := Verify(t.Context(), dir)
 		noError(t, err)
 	})
 	t.Run("owner", func(t *testing.T) {
@@ -169,7 +167,7 @@ func testStalledReaders(t *testing.T, n *Node) {
 	ctx, c := testContext(t), dial(t, n.API())
 	stalled := func(*api.BackupData) error { <-ctx.Done(); return ctx.Err() }
 	var open []io.ReadCloser
-	for range service.MaxBackups {
+	for range MaxBackups {
 		_, r, err := n.store.FSM.OpenBackup(ctx)
 		noError(t, err)
 		open = append(open, r)
@@ -177,7 +175,7 @@ func testStalledReaders(t *testing.T, n *Node) {
 	if _, _, err := fetchBackup(t, n); !strings.Contains(errs.Reason(err), "which is the limit") {
 		t.Errorf("one backup too many: %v", err)
 	}
-	if err := n.backups.SendBackup(ctx, open[0], stalled, 100*time.Millisecond, service.BackupGrowth); !strings.Contains(errs.Reason(err), "took no data") {
+	if err := n.backups.SendBackup(ctx, open[0], stalled, 100*time.Millisecond, BackupGrowth); !strings.Contains(errs.Reason(err), "took no data") {
 		t.Errorf("an idle farm: %v", err)
 	}
 	ended := make(chan error, 1)

@@ -14,7 +14,6 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/replica/internal/service"
 	"farm/scheduler"
 )
 
@@ -149,7 +148,7 @@ func TestSetAndImportLarge(t *testing.T) {
 		t.Errorf("%v", task)
 	}
 	huge := m
-	huge.Size = service.MaxSetBytes + 1
+	huge.Size = MaxSetBytes + 1
 	if r := c.call(&api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: "s2", Namespace: "a", Key: "s", Parts: transfer.EncodeManifest(&huge)}}}); r.Error.GetCode() != api.Code_LIMIT {
 		t.Errorf("a set over the limit: %v", r)
 	}

@@ -16,7 +16,6 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/replica/apiconv"
-	"farm/replica/internal/security"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -144,7 +143,7 @@ func TestForeignDataMakesNoDifference(t *testing.T) {
 			operations := (&api.Call{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 			for i := range operations.Len() {
 				call := &api.Call{}
-				if call.ProtoReflect().Mutable(operations.Get(i)); security.RuleOf(call).Right == scheduler.MayRead {
+				if call.ProtoReflect().Mutable(operations.Get(i)); isPermitted(t, "read", string(operations.Get(i).Name())) {
 					calls = append(calls, call)
 				}
 			}

@@ -9,23 +9,19 @@ import (
 	"runtime"
 	"time"
 
-	"farm/fsm"
 	"farm/internal/credential"
 	"farm/internal/label"
 	"farm/internal/names"
-	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
-	"farm/replica/internal/watch"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
 
-// Limits of a node. A request beyond a limit is refused with an error that names the limit.
-// Acknowledged data is never lost because of a limit.
+// Limits of the connections to the API.
 const (
-	MaxConnections = 10_000                    // open connections to the API; further ones wait
-	MaxStreams     = watch.MaxWatchers + 1_000 // streams of one connection; a client uses one connection for all its watches
-	ConnectionIdle = 10 * time.Minute          // time after which an unused connection is closed
+	MaxConnections = 10_000              // open connections to the API; further ones wait
+	MaxStreams     = MaxWatchers + 1_000 // streams of one connection; a client uses one connection for all its watches
+	ConnectionIdle = 10 * time.Minute    // time after which an unused connection is closed
 )
 
 // Config is the configuration of a node. The same configuration works for the first start, for
@@ -75,7 +71,7 @@ type Config struct {
 // Validate fills in defaults and returns an error if a setting is invalid.
 func (c *Config) Validate() error {
 	bad := func(format string, args ...any) error {
-		return fmt.Errorf("%w: %s", errs.ErrConfig, fmt.Sprintf(format, args...))
+		return fmt.Errorf("%w: %s", ErrConfig, fmt.Sprintf(format, args...))
 	}
 	if c.Data == "" {
 		return bad("the path of the data folder is missing")
@@ -126,6 +122,3 @@ func (c *Config) Validate() error {
 	}
 	return nil
 }
-
-// ErrNewerFormat means that a newer version of farm wrote the data folder.
-var ErrNewerFormat = fsm.ErrNewerFormat

@@ -1,22 +1,22 @@
 // Package replica implements a node of a farm. A node stores a copy of the log and the state,
-// and answers clients. The leader also gives tasks to workers.
-//
-// Clients can call any node. A follower forwards calls to the leader. While there is no leader,
-// it keeps a limited number of calls for a limited time. Every call has an ID from its client,
-// so it can be forwarded twice without harm.
+// and answers clients. The leader also gives tasks to workers. Clients can call any node: a
+// follower forwards their calls to the leader.
 //
 // The leader remembers some facts that are not in the log: which workers are connected, which
 // instructions it has sent them, and which clients wait for which results. These facts can be
 // lost at any time. A new leader rebuilds them from the state and from the messages of the
 // workers that connect to it.
 //
-// Type Node starts and stops the parts of a node. Type replica has the log, the state and the data
-// folder, type members keeps contact with the other nodes, and type service answers clients and
-// workers.
+// Type Node creates the parts of a node, and starts and stops them in order. The parts are the
+// packages below replica/internal:
 //
-// Type keyring recognises the other nodes. authenticate.go recognises clients, and authorize.go
-// checks their rights.
+//   - folder is the data folder, and store has the log and the state.
+//   - peers connects to the other nodes, and membership keeps the cluster together.
+//   - security recognises callers and checks their rights.
+//   - route receives each request, and passes it to a part of this node or to the leader.
+//   - service carries out the calls of clients, and dispatch serves the streams of workers. Both
+//     use values for the content of namespaces, and watch for live output.
+//   - web is the HTTP listener.
 //
-// A node never runs user source. It parses and checks source only when a client deletes a
-// variable or declaration (farm remove), to find out whether something else uses it.
+// A node never runs user source.
 package replica

@@ -12,11 +12,8 @@ import (
 	"farm/api"
 	"farm/internal/trouble"
 	"farm/replica/consensus"
-	"farm/replica/internal/dispatch"
 	"farm/replica/internal/membership"
-	"farm/replica/internal/route"
 	"farm/replica/internal/service"
-	"farm/replica/internal/watch"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -80,9 +77,9 @@ func (n *Node) limitUsages() []scheduler.LimitUsage {
 	list := []scheduler.LimitUsage{
 		scheduler.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting),
 		scheduler.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes),
-		scheduler.Usage("held_calls", n.router.Held(), route.MaxHeld),
+		scheduler.Usage("held_calls", n.router.Held(), MaxHeld),
 		scheduler.Usage("connections", n.connections.Load(), int64(n.granted.Connections)),
-		scheduler.Usage("watches", n.hub.OpenWatches.Load(), watch.MaxWatchers),
+		scheduler.Usage("watches", n.hub.OpenWatches.Load(), MaxWatchers),
 	}
 	if file, err := os.Stat(filepath.Join(n.cfg.Data, "state.db")); err == nil {
 		list = append(list, scheduler.Usage("state_bytes", file.Size(), n.store.FSM.MaxBytes()))
@@ -98,7 +95,7 @@ func (n *figures) collectMembers(s monitor.Scrape) {
 	var wg sync.WaitGroup
 	for _, member := range n.store.Raft.Servers() {
 		wg.Go(func() {
-			up := member.ID == n.store.ID || time.Since(n.store.Raft.LastAnswer(member.ID)) < dispatch.LeaseTime
+			up := member.ID == n.store.ID || time.Since(n.store.Raft.LastAnswer(member.ID)) < LeaseTime
 			s.Flag("farm_raft_member_up", "1 if the member answers the heartbeats of the leader.", up, "member", member.ID)
 			if member.ID == n.store.ID {
 				n.reported.Store(n.store.ID, own)

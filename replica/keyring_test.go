@@ -18,8 +18,6 @@ import (
 	"farm/internal/credential"
 	"farm/internal/gate"
 	"farm/replica/consensus"
-	"farm/replica/internal/folder"
-	"farm/replica/internal/membership"
 	"farm/replica/internal/security"
 	"farm/tasks"
 )
@@ -93,12 +91,12 @@ func TestReturningNodeLearnsNewKeys(t *testing.T) {
 func TestRecoverSecuredFarm(t *testing.T) {
 	c, ctx := startSecured(t), testContext(t)
 	c.stop(0)
-	if err := membership.Recover(ctx, c.cfg[0].Data, []string{"n2", "n3"}); err == nil || !strings.Contains(err.Error(), "answers") {
+	if err := Recover(ctx, c.cfg[0].Data, []string{"n2", "n3"}); err == nil || !strings.Contains(err.Error(), "answers") {
 		t.Fatalf("while the others run: %v", err)
 	}
 	c.stop(1)
 	c.stop(2)
-	c.must(membership.Recover(ctx, c.cfg[0].Data, []string{"n2", "n3"}))
+	c.must(Recover(ctx, c.cfg[0].Data, []string{"n2", "n3"}))
 	c.start(0)
 	c.must(c.admin.Namespace("a").Set(ctx, "x", 1))
 	eventually(t, "the keys of the lost nodes are removed", func() bool {
@@ -110,7 +108,7 @@ func TestRecoverSecuredFarm(t *testing.T) {
 		path := filepath.Join(c.cfg[1].Data, name)
 		b, _ := os.ReadFile(path)
 		os.WriteFile(path, append([]byte{^b[0]}, b[1:]...), 0o600)
-		if _, err := folder.Verify(ctx, c.cfg[1].Data); err == nil || !strings.Contains(err.Error(), path+" is damaged") {
+		if _, err := Verify(ctx, c.cfg[1].Data); err == nil || !strings.Contains(err.Error(), path+" is damaged") {
 			t.Errorf("verify with a damaged %s: %v", name, err)
 		}
 	}

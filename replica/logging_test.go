@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"farm/replica/internal/folder"
 )
 
 // Nodes log their setup and warn before a disk is full. The restart of a node needs no action, so
@@ -25,7 +23,7 @@ func TestLogOfAFarm(t *testing.T) {
 		c.cfg[i].Logger, c.cfg[i].Version = slog.New(slog.NewTextHandler(file, nil)), "v1.2.3"
 	}
 	c.cfg[1].fileSystem = func(string) (uint64, uint64, error) {
-		return folder.NeededSpace * 3 / 2, folder.NeededShare * folder.NeededSpace, nil
+		return 768 << 20, largeDisk, nil // less than twice the space that a node needs
 	}
 	c.startAll()
 	c.stop(0)

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/replica/internal/service"
 	"farm/scheduler"
 )
 
@@ -158,7 +157,7 @@ func TestTooLargeToExport(t *testing.T) {
 	n := startNode(t, t.TempDir())
 	c := dial(t, n.API())
 	big := `"` + string(bytes.Repeat([]byte("x"), 200_000)) + `"`
-	for i := range service.MaxStoredBytes/200_000 + 1 {
+	for i := range MaxStoredBytes/200_000 + 1 {
 		if r := c.set(fmt.Sprint("s", i), "a", fmt.Sprint("v", i), big); r.Error != nil {
 			t.Fatal(r.Error)
 		}

@@ -16,9 +16,6 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
-	"farm/replica/internal/errs"
-	"farm/replica/internal/folder"
-	"farm/replica/internal/service"
 	"farm/worker"
 )
 
@@ -174,7 +171,7 @@ func TestConcurrentIncrements(t *testing.T) {
 func TestDataFolderInUse(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
-	if _, err := Start(testContext(t), Config{Data: dir}); !errors.Is(err, folder.ErrDataInUse) {
+	if _, err := Start(testContext(t), Config{Data: dir}); !errors.Is(err, ErrDataInUse) {
 		t.Fatalf("a second node on the folder: %v", err)
 	}
 }
@@ -183,7 +180,7 @@ func TestContradictingID(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, dir)
 	stopNode(t, n)
-	if _, err := Start(testContext(t), Config{Data: dir, ID: "other"}); !errors.Is(err, folder.ErrNodeID) {
+	if _, err := Start(testContext(t), Config{Data: dir, ID: "other"}); !errors.Is(err, ErrNodeID) {
 		t.Fatalf("another id: %v", err)
 	}
 }
@@ -204,7 +201,7 @@ func TestOtherLogStore(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, dir)
 	stopNode(t, n)
-	if _, err := Start(testContext(t), Config{Data: dir, LogStore: "boltdb"}); !errors.Is(err, errs.ErrConfig) {
+	if _, err := Start(testContext(t), Config{Data: dir, LogStore: "boltdb"}); !errors.Is(err, ErrConfig) {
 		t.Fatalf("another log store: %v", err)
 	}
 }
@@ -215,9 +212,9 @@ func TestRequestsBeyondLimits(t *testing.T) {
 	c := dial(t, n.API())
 	big := strings.Repeat("x", 2<<20)
 	for name, x := range map[string]*api.Call{
-		"value":  {Op: &api.Call_Set{Set: &api.SetKey{Id: "a", Namespace: "c0", Key: "x", Parts: &api.Manifest{Size: service.MaxSetBytes + 1, Hashes: make([]byte, chunk.HashBytes)}}}},
+		"value":  {Op: &api.Call_Set{Set: &api.SetKey{Id: "a", Namespace: "c0", Key: "x", Parts: &api.Manifest{Size: MaxSetBytes + 1, Hashes: make([]byte, chunk.HashBytes)}}}},
 		"source": {Op: &api.Call_Submit{Submit: &api.Submit{Id: "b", Work: &api.Work{Source: big}}}},
-		"list":   {Op: &api.Call_ListTasks{ListTasks: &api.ListTasks{Limit: service.MaxListed + 1}}},
+		"list":   {Op: &api.Call_ListTasks{ListTasks: &api.ListTasks{Limit: MaxListed + 1}}},
 	} {
 		if r := c.call(x); r.Error.GetCode() != api.Code_LIMIT {
 			t.Errorf("%s: %.300v", name, r)

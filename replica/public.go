@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 
+	"farm/fsm"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
@@ -66,6 +67,8 @@ const (
 var (
 	// ErrConfig means that the configuration is invalid.
 	ErrConfig = errs.ErrConfig
+	// ErrNewerFormat means that a newer version of farm wrote the data folder.
+	ErrNewerFormat = fsm.ErrNewerFormat
 	// ErrJoin means that the node could not become a member of the cluster.
 	ErrJoin = errs.ErrJoin
 	// ErrOpen means that a data folder does not belong to a secured farm.

@@ -4,9 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-
-	"farm/replica/internal/folder"
-	"farm/replica/internal/membership"
 )
 
 // Two of three nodes are lost. The third continues alone and accepts new members.
@@ -22,7 +19,7 @@ func TestRecover(t *testing.T) {
 	c.stop(0)
 	refuses := func(part string, lost ...string) {
 		t.Helper()
-		if err := membership.Recover(testContext(t), c.cfg[0].Data, lost); !errors.Is(err, membership.ErrRecover) || !strings.Contains(err.Error(), part) {
+		if err := Recover(testContext(t), c.cfg[0].Data, lost); !errors.Is(err, ErrRecover) || !strings.Contains(err.Error(), part) {
 			t.Errorf("with %v lost: %v", lost, err)
 		}
 	}
@@ -30,7 +27,7 @@ func TestRecover(t *testing.T) {
 	refuses("n2 at "+c.cfg[1].Listen, "n2")
 	refuses("n3 answers at "+c.cfg[2].Listen, "n3", "n2")
 	c.stop(2)
-	if err := membership.Recover(testContext(t), c.cfg[0].Data, []string{"n2", "n3"}); err != nil {
+	if err := Recover(testContext(t), c.cfg[0].Data, []string{"n2", "n3"}); err != nil {
 		t.Fatal(err)
 	}
 	c.start(0)
@@ -41,12 +38,12 @@ func TestRecover(t *testing.T) {
 		t.Errorf("x is %s", got)
 	}
 	for i := 1; i < 3; i++ { // the lost nodes return
-		wantRefused(t, c.cfg[i], membership.ErrRemoved, c.cfg[i].ID)
+		wantRefused(t, c.cfg[i], ErrRemoved, c.cfg[i].ID)
 	}
 	c.cfg[1].Data = t.TempDir()
 	c.start(1)
 	eventually(t, "a new node votes", func() bool { s := c.member("n2"); return s != nil && s.Voter })
-	if err := membership.Recover(testContext(t), c.cfg[0].Data, []string{"n2"}); !errors.Is(err, folder.ErrDataInUse) {
+	if err := Recover(testContext(t), c.cfg[0].Data, []string{"n2"}); !errors.Is(err, ErrDataInUse) {
 		t.Errorf("while the node runs: %v", err)
 	}
 }

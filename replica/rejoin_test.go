@@ -14,8 +14,6 @@ import (
 
 	"farm/api"
 	"farm/replica/consensus"
-	"farm/replica/internal/errs"
-	"farm/replica/internal/membership"
 )
 
 // messages collects log messages for a test.
@@ -113,11 +111,11 @@ func TestRemovedNodesStop(t *testing.T) {
 		}
 	}
 	remove(c.cfg[down].ID)
-	wantRefused(t, c.cfg[down], membership.ErrRemoved, c.cfg[down].ID, leader.ID(), leader.API())
+	wantRefused(t, c.cfg[down], ErrRemoved, c.cfg[down].ID, leader.ID(), leader.API())
 	remove(c.cfg[up].ID)
 	select {
 	case <-c.nodes[up].Done():
-		if err := c.nodes[up].Err(); !errors.Is(err, membership.ErrRemoved) {
+		if err := c.nodes[up].Err(); !errors.Is(err, ErrRemoved) {
 			t.Errorf("a node that is removed while it runs ends with %v", err)
 		}
 		c.nodes[up] = nil
@@ -134,7 +132,7 @@ func TestJoinLeadsToAnotherFarm(t *testing.T) {
 	lone := startNode(t, dir)
 	id, cluster := lone.ID(), lone.store.Cluster()
 	stopNode(t, lone)
-	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, errs.ErrJoin, dir, id, cluster, n.API(), n.store.Cluster())
+	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, ErrJoin, dir, id, cluster, n.API(), n.store.Cluster())
 }
 
 func copyFolder(t *testing.T, from string) string {
@@ -155,7 +153,7 @@ func TestCopiedFolder(t *testing.T) {
 	cfg.Data, cfg.Listen, cfg.Raft = copyFolder(t, cfg.Data), freeAddr(t), freeAddr(t)
 	c.start(at)
 	eventually(t, "the node takes part again", func() bool { done, _ := c.nodes[at].members.CheckContact(testContext(t)); return done })
-	wantRefused(t, cfg, membership.ErrOutdated, cfg.ID, cfg.Data, c.cfg[at].Listen)
+	wantRefused(t, cfg, ErrOutdated, cfg.ID, cfg.Data, c.cfg[at].Listen)
 	if r := dial(t, c.nodes[at].API()).set("s", "c0", "x", "1"); r.Error != nil {
 		t.Errorf("a set through the original: %v", r.Error)
 	}
@@ -193,7 +191,7 @@ func TestWaitingNodesSayWhy(t *testing.T) {
 			}()
 			eventually(t, strings.Join(c.want, ", "), func() bool { return log.has(c.want...) })
 			cancel()
-			if err := <-ended; !errors.Is(err, errs.ErrJoin) {
+			if err := <-ended; !errors.Is(err, ErrJoin) {
 				t.Errorf("it ended with %v", err)
 			}
 		})

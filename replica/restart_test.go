@@ -13,7 +13,6 @@ import (
 
 	"farm/internal/diskreplay"
 	"farm/replica/consensus"
-	"farm/replica/internal/folder"
 )
 
 // shortConfig returns the configuration of a cluster of one node, which quickly becomes the
@@ -27,7 +26,7 @@ func shortConfig(dir, logStore string) Config {
 func startAgain(dir, logStore, id string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	if _, err := folder.Verify(ctx, dir); err != nil && !errors.Is(err, folder.ErrNoNode) {
+	if _, err := Verify(ctx, dir); err != nil && !errors.Is(err, ErrNoNode) {
 		return fmt.Errorf("verify: %w", err)
 	}
 	cfg := shortConfig(dir, logStore)

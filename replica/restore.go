@@ -8,7 +8,6 @@ import (
 	"farm/fsm"
 	"farm/internal/credential"
 	"farm/internal/names"
-	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 	"farm/scheduler"
 )
@@ -44,7 +43,7 @@ func (c *RestoreConfig) validate(h *fsm.BackupHeader) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("%w: %s", errs.ErrConfig, problem)
+	return fmt.Errorf("%w: %s", ErrConfig, problem)
 }
 
 // Restore creates a new farm from the snapshot of a backup. It fills the data folder of the only

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"farm/replica/internal/folder"
-	"farm/replica/internal/membership"
 	"farm/scheduler"
 )
 
@@ -19,12 +18,12 @@ func TestOutdatedCopy(t *testing.T) {
 	outdated.Data = copyFolder(t, original.Data)
 	c.start(2)
 	c.stop(2)
-	wantRefused(t, outdated, membership.ErrOutdated, outdated.Data, "n3", "--join")
+	wantRefused(t, outdated, ErrOutdated, outdated.Data, "n3", "--join")
 	current.Data = copyFolder(t, original.Data) // the folder moves to another machine
 	c.cfg[2] = current
 	c.start(2)
 	c.stop(2)
-	wantRefused(t, original, membership.ErrOutdated, original.Data)
+	wantRefused(t, original, ErrOutdated, original.Data)
 }
 
 // A node dies when the state has recorded its start, but its folder has not.
@@ -59,7 +58,7 @@ func TestOutdatedCopyDoesNotVote(t *testing.T) {
 		t.Errorf("the newest folder: %v", err)
 	}
 	n.folder.Starts.Recorded.Mark = "another"
-	if err := n.members.CheckOutdated(t.Context()); !errors.Is(err, membership.ErrOutdated) {
+	if err := n.members.CheckOutdated(t.Context()); !errors.Is(err, ErrOutdated) {
 		t.Errorf("another copy: %v", err)
 	}
 }

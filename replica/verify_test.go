@@ -10,7 +10,6 @@ import (
 	"farm/api"
 	"farm/fsm"
 	"farm/replica/consensus"
-	"farm/replica/internal/folder"
 )
 
 // usedFolder returns the data folder of a node that has run some cells and stopped.
@@ -28,7 +27,7 @@ func usedFolder(t *testing.T) string {
 
 func TestVerify(t *testing.T) {
 	dir := usedFolder(t)
-	v, err := folder.Verify(testContext(t), dir)
+	v, err := Verify(testContext(t), dir)
 	if err != nil || !v.Replayed || v.First != 1 || v.Applied < 6 || v.Hash == "" {
 		t.Fatalf("a sound folder: %+v, %v", v, err)
 	}
@@ -39,7 +38,7 @@ func TestVerifyFindsAnotherState(t *testing.T) {
 	if err := os.Rename(filepath.Join(other, "state.db"), filepath.Join(dir, "state.db")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := folder.Verify(testContext(t), dir); !errors.Is(err, folder.ErrReplay) {
+	if _, err := Verify(testContext(t), dir); !errors.Is(err, ErrReplay) {
 		t.Errorf("the state of another farm: %v", err)
 	}
 }
@@ -63,7 +62,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 		if err := os.WriteFile(paths[0], b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := folder.Verify(testContext(t), dir); !errors.Is(err, fsm.ErrCorrupt) && !errors.Is(err, consensus.ErrCorrupt) && !errors.Is(err, folder.ErrReplay) {
+		if _, err := Verify(testContext(t), dir); !errors.Is(err, fsm.ErrCorrupt) && !errors.Is(err, consensus.ErrCorrupt) && !errors.Is(err, ErrReplay) {
 			t.Errorf("%s: %v", file, err)
 		}
 	}
@@ -72,7 +71,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 func TestVerifyLeavesARunningNodeAlone(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
-	if _, err := folder.Verify(testContext(t), dir); !errors.Is(err, folder.ErrDataInUse) {
+	if _, err := Verify(testContext(t), dir); !errors.Is(err, ErrDataInUse) {
 		t.Errorf("a folder in use: %v", err)
 	}
 }
@@ -132,7 +131,7 @@ func TestVerifyRefusesWhatStartRefuses(t *testing.T) {
 			if err := c.damage(dir); err != nil {
 				t.Fatal(err)
 			}
-			_, verified := folder.Verify(testContext(t), dir)
+			_, verified := Verify(testContext(t), dir)
 			cfg := shortConfig(dir, "")
 			if err := cfg.Validate(); err != nil {
 				t.Fatal(err)

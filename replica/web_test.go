@@ -16,8 +16,6 @@ import (
 	"time"
 
 	"farm/internal/credential"
-	"farm/replica/internal/errs"
-	"farm/replica/internal/web"
 	"farm/tasks"
 )
 
@@ -65,7 +63,7 @@ func TestHTTPOfSecuredFarm(t *testing.T) {
 	expect("for another farm", "/metrics", credential.NewFounder().Text(), 401)
 	expect("for a new node", "/metrics", c.token(tasks.TokenOptions{Role: tasks.RoleNode}).Text(), 403)
 	expect("with patterns", "/metrics", c.token(tasks.TokenOptions{Role: tasks.RoleRead, Queues: []string{"a"}}).Text(), 403)
-	expect("with a large header", "/livez", strings.Repeat("x", web.MaxHTTPHeader+8<<10), 431)
+	expect("with a large header", "/livez", strings.Repeat("x", MaxHTTPHeader+8<<10), 431)
 
 	for url, want := range map[string]int{"http://farm/livez": 200, "http://farm/metrics": 403, "http://farm/page": 403, "https://farm/metrics": 200, "https://farm/page": 404} {
 		w, q := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, url, nil) // its sender is not loopback
@@ -108,7 +106,7 @@ func writeCertificate(t *testing.T, c WebConfig) []byte {
 func TestHTTPOfLoadingNodeWithOwnCertificate(t *testing.T) {
 	dir := t.TempDir()
 	cfg := Config{Data: t.TempDir(), HTTP: WebConfig{Address: "127.0.0.1:0", CertFile: filepath.Join(dir, "cert"), KeyFile: filepath.Join(dir, "key")}}
-	if err := cfg.Validate(); !errors.Is(err, errs.ErrConfig) {
+	if err := cfg.Validate(); !errors.Is(err, ErrConfig) {
 		t.Errorf("without the files: %v", err)
 	}
 	own := writeCertificate(t, cfg.HTTP)

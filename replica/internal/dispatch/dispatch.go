@@ -60,8 +60,8 @@ type Dispatcher struct {
 }
 
 // New returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
-func New(st *store.Store, g *security.Guard, kit *values.Values, h *watch.Hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
-	d := &Dispatcher{store: st, guard: g, values: kit, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
+func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
+	d := &Dispatcher{store: st, guard: g, values: vals, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)
 	d.roster.TraceOf = tracer.RunSpan
@@ -118,7 +118,7 @@ func (d *Dispatcher) SendEffects(s *scheduler.State, effects []scheduler.Effect)
 	d.roster.SendEffects(s, effects)
 }
 
-// SetLeading tells the dispatcher whether this node leads.
+// setLeading tells the dispatcher whether this node leads.
 func (d *Dispatcher) setLeading(leader bool) {
 	d.store.FSM.View(func(s *scheduler.State) { // the state cannot change meanwhile
 		d.nextDeadline.Store(s.NextDeadline())

@@ -20,13 +20,13 @@ import (
 // because all of that needs log entries. The farm therefore refuses new work earlier, while
 // some space is left.
 const (
-	// NeededSpace is the free space in bytes that a node needs to accept new data. The largest
+	// neededSpace is the free space in bytes that a node needs to accept new data. The largest
 	// changes of the running attempts fit into it, in the log and in the state.
-	NeededSpace = 512 << 20
-	// On small file systems, a node needs only 1/NeededShare of their size, but at least
+	neededSpace = 512 << 20
+	// On small file systems, a node needs only 1/neededShare of their size, but at least
 	// neededOnSmallDisk bytes. A short log and the growth of the state file fit into
 	// neededOnSmallDisk.
-	NeededShare       = 4
+	neededShare       = 4
 	neededOnSmallDisk = 160 << 20
 	// At least 1/neededLogShare of the needed space must be free outside the state file, for
 	// the log.
@@ -69,7 +69,7 @@ func (f *Folder) ReadDisk(state *fsm.Machine, log *slog.Logger) Disk {
 }
 
 // neededOn returns the free space that a node needs on a file system of a size.
-func neededOn(size uint64) uint64 { return min(NeededSpace, max(neededOnSmallDisk, size/NeededShare)) }
+func neededOn(size uint64) uint64 { return min(neededSpace, max(neededOnSmallDisk, size/neededShare)) }
 
 // ToResume returns the free space from which a node that has refused work accepts it again.
 func ToResume(needed uint64) uint64 { return needed * resumeEighths / 8 }
@@ -106,7 +106,7 @@ func (f *Folder) ShrinkState(ctx context.Context, state *fsm.Machine, log *slog.
 // FileSystem returns the free space and the size of a folder's file system, in bytes.
 func FileSystem(dir string) (free, size uint64, err error) {
 	if errors.Is(failpoint.Err("disk.free"), syscall.ENOSPC) {
-		return 0, NeededShare * NeededSpace, nil
+		return 0, neededShare * neededSpace, nil
 	}
 	var s unix.Statfs_t
 	err = unix.Statfs(dir, &s)

@@ -87,7 +87,7 @@ const contactEvery = time.Second
 // stopRefused stops the node because its farm refuses it.
 func (n *Members) stopRefused(why error) {
 	n.log.Error("this node stops", "error", why)
-	go func() { // stopFor waits for the caller's goroutine
+	go func() { // Stop waits for the caller's goroutine
 		limit, cancel := context.WithTimeout(context.Background(), 5*peers.Timeout)
 		defer cancel()
 		_ = n.cfg.Stop(limit, why)

@@ -9,7 +9,7 @@ import (
 	"farm/scheduler"
 )
 
-// Call is the request of a client, with the function that sends the answer. reply must be
+// Call is the request of a client, with the function that sends the answer. Reply must be
 // called exactly once and must not block. Any goroutine may call it. If the client's stream has
 // ended, the call needs no answer.
 type Call struct {
@@ -26,7 +26,7 @@ func (c *Call) Fail(code api.Code, format string, args ...any) {
 	c.FailWith(errs.API(code, format, args...))
 }
 
-// FailWith is fail for an error that exists.
+// FailWith is Fail for an error that exists.
 func (c *Call) FailWith(e *api.Error) { c.Reply(&api.Reply{Seq: c.Seq, Error: e}) }
 
 // Refuse answers a call with the reason why the scheduler refused its command.
@@ -43,5 +43,5 @@ func (c *Call) Request(cmd scheduler.Command) scheduler.Command {
 type RoomWait struct {
 	Since, Until time.Time
 	Why          string      // message of the scheduler that refused the submission
-	Timer        *time.Timer // fires at until; nil until the submission enters the room
+	Timer        *time.Timer // fires at Until; nil until the submission enters the room
 }

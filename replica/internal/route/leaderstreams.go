@@ -48,7 +48,7 @@ func (l *leaderStreams) keepOnly(addr string) {
 	}
 }
 
-// FollowLeader ends the streams to former leaders as soon as this node knows the new leader.
+// followLeader ends the streams to former leaders as soon as this node knows the new leader.
 func (n *Router) followLeader(ctx context.Context) {
 	for {
 		select {

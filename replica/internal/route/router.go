@@ -66,8 +66,8 @@ type Router struct {
 }
 
 // New returns the router of a node.
-func New(st *store.Store, g *security.Guard, others *peers.Pool, kit *values.Values, life *background.Group) *Router {
-	n := &Router{store: st, guard: g, peers: others, values: kit, life: life}
+func New(st *store.Store, g *security.Guard, others *peers.Pool, vals *values.Values, life *background.Group) *Router {
+	n := &Router{store: st, guard: g, peers: others, values: vals, life: life}
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	return n
 }
@@ -268,7 +268,7 @@ func (n *Router) answerStale(c *Call) {
 }
 
 // Forward forwards a call to the leader. If another node has already forwarded it to this one,
-// forward refuses it, and the other node looks for the leader again.
+// Forward refuses it, and the other node looks for the leader again.
 func (n *Router) Forward(c *Call) {
 	if c.Forwarded {
 		c.Fail(api.Code_NOT_LEADER, "node %s is not the leader", n.store.ID)
@@ -279,7 +279,7 @@ func (n *Router) Forward(c *Call) {
 
 // Retry retries a call after an error, for example after a proposal without a result. All proposals
 // can be repeated without harm. The wait before the retry also slows down clients while the log is
-// overloaded. If the error is final, retry answers the call with it.
+// overloaded. If the error is final, Retry answers the call with it.
 func (n *Router) Retry(c *Call, err error) {
 	var refused *transfer.RefusedError
 	switch {

@@ -24,7 +24,7 @@ import (
 
 // rule describes who may make a request.
 type rule struct {
-	Right     scheduler.Right // a token needs one of these rights; 0: the request is only for nodes
+	right     scheduler.Right // a token needs one of these rights; 0: the request is only for nodes
 	needsKey  bool            // callers without a token are refused, even if the farm still accepts them
 	namespace string          // objects to which the token must apply; can be empty
 	task      string
@@ -36,73 +36,73 @@ type rule struct {
 const anyRight = ^scheduler.Right(0)
 
 var methodRules = map[string]rule{
-	api.Farm_Do_FullMethodName:        {Right: anyRight}, // RuleOf has the rules of calls
-	api.Farm_One_FullMethodName:       {Right: anyRight},
-	api.Farm_Watch_FullMethodName:     {Right: scheduler.MayRead},
-	api.Farm_Backup_FullMethodName:    {Right: scheduler.MayManage},
-	api.Workers_Attach_FullMethodName: {Right: scheduler.MayWork},
-	api.Parts_Offer_FullMethodName:    {Right: scheduler.MayRun | scheduler.MayWork},
-	api.Parts_Put_FullMethodName:      {Right: scheduler.MayRun | scheduler.MayWork},
-	api.Parts_Get_FullMethodName:      {Right: scheduler.MayRead}, // only readers of a value know the hashes of its chunks
-	api.Peers_Info_FullMethodName:     {Right: scheduler.MayManage},
-	api.Peers_Remove_FullMethodName:   {Right: scheduler.MayManage},
-	api.Peers_HandOver_FullMethodName: {Right: scheduler.MayManage},
+	api.Farm_Do_FullMethodName:        {right: anyRight}, // ruleOf has the rules of calls
+	api.Farm_One_FullMethodName:       {right: anyRight},
+	api.Farm_Watch_FullMethodName:     {right: scheduler.MayRead},
+	api.Farm_Backup_FullMethodName:    {right: scheduler.MayManage},
+	api.Workers_Attach_FullMethodName: {right: scheduler.MayWork},
+	api.Parts_Offer_FullMethodName:    {right: scheduler.MayRun | scheduler.MayWork},
+	api.Parts_Put_FullMethodName:      {right: scheduler.MayRun | scheduler.MayWork},
+	api.Parts_Get_FullMethodName:      {right: scheduler.MayRead}, // only readers of a value know the hashes of its chunks
+	api.Peers_Info_FullMethodName:     {right: scheduler.MayManage},
+	api.Peers_Remove_FullMethodName:   {right: scheduler.MayManage},
+	api.Peers_HandOver_FullMethodName: {right: scheduler.MayManage},
 	api.Peers_Join_FullMethodName:     {needsKey: true},
 	api.Peers_GetTrust_FullMethodName: {needsKey: true},
 
-	healthpb.Health_Check_FullMethodName: {Right: anyRight},
-	healthpb.Health_List_FullMethodName:  {Right: anyRight},
-	healthpb.Health_Watch_FullMethodName: {Right: anyRight},
+	healthpb.Health_Check_FullMethodName: {right: anyRight},
+	healthpb.Health_List_FullMethodName:  {right: anyRight},
+	healthpb.Health_Watch_FullMethodName: {right: anyRight},
 
-	reflectionpb.ServerReflection_ServerReflectionInfo_FullMethodName:      {Right: scheduler.MayRead},
-	reflectionalphapb.ServerReflection_ServerReflectionInfo_FullMethodName: {Right: scheduler.MayRead},
+	reflectionpb.ServerReflection_ServerReflectionInfo_FullMethodName:      {right: scheduler.MayRead},
+	reflectionalphapb.ServerReflection_ServerReflectionInfo_FullMethodName: {right: scheduler.MayRead},
 }
 
-// RuleOf returns the rule of a call.
-func RuleOf(c *api.Call) rule {
+// ruleOf returns the rule of a call.
+func ruleOf(c *api.Call) rule {
 	const read, run = scheduler.MayRead, scheduler.MayRun
 	switch op := c.Op.(type) {
 	case *api.Call_Status, *api.Call_ListTasks, *api.Call_ListJobs, *api.Call_ListNamespaces, *api.Call_ListSchedules:
-		return rule{Right: read}
+		return rule{right: read}
 	case *api.Call_ListQueues:
-		return rule{Right: read, queue: op.ListQueues.GetName()}
+		return rule{right: read, queue: op.ListQueues.GetName()}
 	case *api.Call_Wait, *api.Call_GetTask:
-		return rule{Right: read, task: cmp.Or(c.GetWait().GetId(), c.GetGetTask().GetId())}
+		return rule{right: read, task: cmp.Or(c.GetWait().GetId(), c.GetGetTask().GetId())}
 	case *api.Call_GetJob, *api.Call_ListFailures:
-		return rule{Right: read, job: cmp.Or(c.GetGetJob().GetId(), c.GetListFailures().GetJob())}
+		return rule{right: read, job: cmp.Or(c.GetGetJob().GetId(), c.GetListFailures().GetJob())}
 	case *api.Call_Get, *api.Call_GetNamespace, *api.Call_GetHistory:
-		return rule{Right: read, namespace: cmp.Or(c.GetGet().GetNamespace(), c.GetGetNamespace().GetName(), c.GetGetHistory().GetNamespace())}
+		return rule{right: read, namespace: cmp.Or(c.GetGet().GetNamespace(), c.GetGetNamespace().GetName(), c.GetGetHistory().GetNamespace())}
 	case *api.Call_ReadVariables: // readVariables checks each namespace
-		return rule{Right: read}
+		return rule{right: read}
 	case *api.Call_SearchTasks, *api.Call_GetOverview: // the index applies the patterns of the token
-		return rule{Right: read}
+		return rule{right: read}
 	case *api.Call_ListAttempts, *api.Call_GetWork:
-		return rule{Right: read, task: cmp.Or(c.GetListAttempts().GetTask(), c.GetGetWork().GetTask())}
+		return rule{right: read, task: cmp.Or(c.GetListAttempts().GetTask(), c.GetGetWork().GetTask())}
 	case *api.Call_ListMapTasks:
-		return rule{Right: read, job: op.ListMapTasks.GetJob()}
+		return rule{right: read, job: op.ListMapTasks.GetJob()}
 	case *api.Call_ListChanges:
-		return rule{Right: read, namespace: op.ListChanges.GetNamespace()}
+		return rule{right: read, namespace: op.ListChanges.GetNamespace()}
 	case *api.Call_GetSchedule:
-		return rule{Right: read, schedule: op.GetSchedule.GetName()}
+		return rule{right: read, schedule: op.GetSchedule.GetName()}
 
 	case *api.Call_Set, *api.Call_Delete, *api.Call_Import: // the node reads the namespace to plan the command
-		return rule{Right: run, namespace: cmp.Or(c.GetSet().GetNamespace(), c.GetDelete().GetNamespace(), c.GetImport().GetNamespace())}
+		return rule{right: run, namespace: cmp.Or(c.GetSet().GetNamespace(), c.GetDelete().GetNamespace(), c.GetImport().GetNamespace())}
 	case *api.Call_CancelJob, *api.Call_RetryJob:
-		return rule{Right: run, job: cmp.Or(c.GetCancelJob().GetId(), c.GetRetryJob().GetId())}
+		return rule{right: run, job: cmp.Or(c.GetCancelJob().GetId(), c.GetRetryJob().GetId())}
 	case *api.Call_PutSchedule, *api.Call_ChangeSchedule:
-		return rule{Right: run, schedule: cmp.Or(c.GetPutSchedule().GetSchedule().GetName(), c.GetChangeSchedule().GetName())}
+		return rule{right: run, schedule: cmp.Or(c.GetPutSchedule().GetSchedule().GetName(), c.GetChangeSchedule().GetName())}
 	case *api.Call_Submit, *api.Call_Cancel, *api.Call_RetryTask, *api.Call_DropTask, *api.Call_ChangeTasks,
 		*api.Call_Drop, *api.Call_Restore, *api.Call_Fork, *api.Call_OpenJob, *api.Call_SealJob, *api.Call_Commit:
-		return rule{Right: run}
+		return rule{right: run}
 
 	case *api.Call_SetQueue:
-		return rule{Right: scheduler.MayConfigure, queue: op.SetQueue.GetName()}
+		return rule{right: scheduler.MayConfigure, queue: op.SetQueue.GetName()}
 	case *api.Call_Enroll:
-		return rule{Right: scheduler.MayJoin, needsKey: true}
+		return rule{right: scheduler.MayJoin, needsKey: true}
 	case *api.Call_DrainWorker, *api.Call_Secure, *api.Call_ConfirmBackup:
-		return rule{Right: scheduler.MayManage}
+		return rule{right: scheduler.MayManage}
 	case *api.Call_CreateToken, *api.Call_ListTokens, *api.Call_RemoveToken, *api.Call_ReadAudit, *api.Call_RequireTokens, *api.Call_RotateAuthority:
-		return rule{Right: scheduler.MayManage, needsKey: true}
+		return rule{right: scheduler.MayManage, needsKey: true}
 	}
 	return rule{}
 }
@@ -114,7 +114,7 @@ func (n *Guard) CheckMethod(ctx context.Context, method string) error {
 	switch {
 	case err != nil:
 		return err
-	case !known, r.Right == 0 && !who.node && who.By != "":
+	case !known, r.right == 0 && !who.node && who.By != "":
 		return status.Error(codes.PermissionDenied, "only the nodes of the farm can use this method")
 	case who == Caller{} && r.needsKey && !n.keys.Open():
 		return ErrNoToken
@@ -142,14 +142,14 @@ func DeniedError(r scheduler.Result) error {
 func (r rule) check(s *scheduler.State, by string) (limited *scheduler.Token, result scheduler.Result) {
 	t, result := s.ValidToken(by)
 	if result.Code == scheduler.OK {
-		result = t.May(r.Right)
+		result = t.May(r.right)
 	}
 	switch {
 	case result.Code != scheduler.OK || t.Unrestricted():
 		return nil, result
 	case r.namespace != "":
 		result = t.CoversNamespace(r.namespace)
-	case r.Right == scheduler.MayConfigure:
+	case r.right == scheduler.MayConfigure:
 		result = t.OwnsQueue(r.queue)
 	case r.queue != "":
 		result = t.CoversQueue(r.queue)
@@ -167,9 +167,9 @@ func (r rule) check(s *scheduler.State, by string) (limited *scheduler.Token, re
 
 // CheckCall applies the rule of a call. It returns the token of the call if that has patterns.
 func CheckCall(s *scheduler.State, c *api.Call) (limited *scheduler.Token, refusal *api.Error) {
-	r, stage := RuleOf(c), s.Trust().Stage
+	r, stage := ruleOf(c), s.Trust().Stage
 	switch {
-	case r.Right == 0:
+	case r.right == 0:
 		return nil, errs.API(api.Code_INVALID, "unknown operation: the client may be newer than this farm")
 	case r.needsKey && stage < scheduler.StageTokens:
 		return nil, errs.API(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
@@ -188,14 +188,14 @@ func CheckCall(s *scheduler.State, c *api.Call) (limited *scheduler.Token, refus
 }
 
 // NamesQueue reports whether a call is about one queue.
-func NamesQueue(c *api.Call) bool { return RuleOf(c).queue != "" }
+func NamesQueue(c *api.Call) bool { return ruleOf(c).queue != "" }
 
 // CheckWatch returns an error unless the token by may watch a task.
 func CheckWatch(s *scheduler.State, by, id string) error {
 	if by == "" {
 		return nil
 	}
-	limited, result := rule{Right: scheduler.MayRead, task: id}.check(s, by)
+	limited, result := rule{right: scheduler.MayRead, task: id}.check(s, by)
 	if limited != nil && s.Task(id) == nil { // another token could create the task
 		return status.Errorf(codes.NotFound, "there is no task %s", id)
 	}

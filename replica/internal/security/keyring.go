@@ -160,6 +160,7 @@ func (k *Keyring) certificate(now time.Time) (*tls.Certificate, error) {
 }
 
 var (
+	// ErrNotMember means that a key does not belong to a member.
 	ErrNotMember = errors.New("the other node is not a member of this farm, as far as this node knows")
 	errNotJoined = errors.New("this node has not joined its farm yet")
 )

@@ -15,7 +15,7 @@ func TestEachRequestHasARule(t *testing.T) {
 	operations := (&api.Call{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 	for i := range operations.Len() {
 		c := &api.Call{}
-		if c.ProtoReflect().Mutable(operations.Get(i)); RuleOf(c).Right == 0 {
+		if c.ProtoReflect().Mutable(operations.Get(i)); ruleOf(c).right == 0 {
 			t.Errorf("%s has no rule", operations.Get(i).Name())
 		}
 	}

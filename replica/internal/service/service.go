@@ -51,8 +51,8 @@ type Service struct {
 }
 
 // New returns the service of a node. traces is true if the node sends traces.
-func New(st *store.Store, r *route.Router, kit *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *Service {
-	return &Service{store: st, router: r, values: kit, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
+func New(st *store.Store, r *route.Router, vals *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *Service {
+	return &Service{store: st, router: r, values: vals, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
 		index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }
 

@@ -59,6 +59,7 @@ func (n *Server) Open(metrics, pages http.Handler) { n.routes.Store(&webRoutes{m
 // Stop closes the listener and its connections.
 func (n *Server) Stop() { _ = n.server.Close() }
 
+// ServeHTTP implements http.Handler.
 func (n *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	routes := n.routes.Load()
 	switch path := r.URL.Path; {
