@@ -47,8 +47,7 @@ type Node struct {
 	log  *slog.Logger
 	life *background.Group
 
-	// The parts, in the order of their creation. Each knows only earlier ones. After a failed start,
-	// the later ones are nil.
+	// The parts, in the order of their creation. After a failed start, the later ones are nil.
 	folder   *folder.Folder
 	keys     *security.Keyring
 	store    *store.Store

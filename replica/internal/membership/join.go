@@ -145,13 +145,7 @@ func (n *Members) bootstrap(servers []consensus.Server) (bool, error) {
 // address. If the error is ErrJoin, the cluster refuses this node. After other errors, a later
 // attempt can succeed.
 func (n *Members) askToJoin(ctx context.Context, addr string, me consensus.Server) (bool, error) {
-	c, err := n.peers.Conn(addr)
-	if err != nil {
-		return false, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
-	defer cancel()
-	r, err := api.NewPeersClient(c).Join(ctx, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.Cluster(), Level: scheduler.NewestLevel})
+	r, err := n.sendJoin(ctx, addr, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.Cluster(), Level: scheduler.NewestLevel})
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("%s: %s", addr, errs.Reason(err))

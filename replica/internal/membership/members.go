@@ -183,6 +183,11 @@ func (n *Members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.Joi
 	if addr == "" || addr == n.store.APIAddr {
 		return refuseMember(api.Code_UNAVAILABLE, "there is no leader")
 	}
+	return n.sendJoin(ctx, addr, q)
+}
+
+// sendJoin calls Join at another node.
+func (n *Members) sendJoin(ctx context.Context, addr string, q *api.JoinRequest) (*api.JoinReply, error) {
 	c, err := n.peers.Conn(addr)
 	if err != nil {
 		return nil, err

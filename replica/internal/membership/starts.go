@@ -8,7 +8,6 @@ import (
 	"farm/api"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
-	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
@@ -122,12 +121,8 @@ func (n *Members) askToRecordStart(ctx context.Context) (done bool, err error) {
 		r, err = n.recordMemberStart(ctx, q)
 	} else if addr == "" {
 		return false, errNoLeader
-	} else if c, e := n.peers.Conn(addr); e != nil {
-		return false, e
 	} else {
-		ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
-		defer cancel()
-		r, err = api.NewPeersClient(c).Join(ctx, q)
+		r, err = n.sendJoin(ctx, addr, q)
 	}
 	switch {
 	case err != nil:
