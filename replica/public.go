@@ -97,17 +97,25 @@ var (
 // while the node is a member. The node may be running.
 func NodeToken(dir string) (string, error) { return security.NodeToken(dir) }
 
-// Verified is the result of Verify. Applied and Hash are the index of the last log entry in the
-// state, and the state hash. First and Last are the indexes of the first and last entry in the log.
-// Replayed is true if Verify has replayed the log.
-type Verified = folder.Verified
+// Verified is the result of Verify.
+type Verified struct {
+	Applied     uint64 // index of the last log entry in the state
+	Hash        string // state hash
+	First, Last uint64 // indexes of the first and last entry in the log; 0 if it is empty
+	// Replayed is true if the log still has its first entry, and replaying it leads to the same
+	// state. After old entries were removed, Verify can only read the log.
+	Replayed bool
+}
 
 // Verify checks the data folder of a node that is not running. It opens everything that Start
 // opens, and returns an error for every folder that Start would refuse. It also reads every
 // record of the state and every entry of the log. If the log still has its first entry, Verify
 // replays it and compares the states. The error can be ErrNoNode, ErrReplay, ErrDataInUse,
 // ErrNewerFormat, fsm.ErrCorrupt, consensus.ErrCorrupt, or the error of ctx.
-func Verify(ctx context.Context, dir string) (*Verified, error) { return folder.Verify(ctx, dir) }
+func Verify(ctx context.Context, dir string) (*Verified, error) {
+	v, err := folder.Verify(ctx, dir)
+	return (*Verified)(v), err
+}
 
 // Recover makes the node in a data folder the only member of its farm, after all other members
 // were lost for good. The node must not run. lost must name every other member, and none of

@@ -18,14 +18,12 @@ import (
 // ErrReplay means that replaying the log leads to a different state.
 var ErrReplay = errors.New("replaying the log leads to a different state")
 
-// Verified is the result of Verify.
+// Verified has the fields of replica.Verified.
 type Verified struct {
-	Applied     uint64 // index of the last log entry in the state
-	Hash        string // state hash
-	First, Last uint64 // indexes of the first and last entry in the log; 0 if it is empty
-	// Replayed is true if the log still has its first entry, and replaying it leads to the same
-	// state. After old entries were removed, Verify can only read the log.
-	Replayed bool
+	Applied     uint64
+	Hash        string
+	First, Last uint64
+	Replayed    bool
 }
 
 // replayBatch is the number of log entries that are applied at a time.
