@@ -35,6 +35,14 @@ func TestVerify(t *testing.T) {
 
 func TestVerifyFindsAnotherState(t *testing.T) {
 	dir, other := usedFolder(t), usedFolder(t)
+	applied := func(dir string) uint64 {
+		v, err := Verify(testContext(t), dir)
+		noError(t, err)
+		return v.Applied
+	}
+	if applied(other) > applied(dir) { // a state beyond the end of the log is another kind of damage
+		dir, other = other, dir
+	}
 	if err := os.Rename(filepath.Join(other, "state.db"), filepath.Join(dir, "state.db")); err != nil {
 		t.Fatal(err)
 	}
