@@ -15,6 +15,8 @@ import (
 
 	"farm/api"
 	"farm/fsm"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/security"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -55,10 +57,10 @@ func TestRestoreInPlace(t *testing.T) {
 	var snapshot []byte
 	for i, n := range c.nodes {
 		noError(t, old.Namespace("a").Set(ctx, "x", i))
-		acknowledged := c.nodes[c.leader()].fsm.Applied()
+		acknowledged := c.nodes[c.leader()].store.FSM.Applied()
 		eventually(t, "a backup", func() bool { h, snapshot, err = fetchBackup(t, n); return err == nil })
 		if h.Index < acknowledged || h.Level != scheduler.FirstLevel {
-			t.Errorf("%s sent %+v after entry %d", n.id, h, acknowledged)
+			t.Errorf("%s sent %+v after entry %d", n.store.ID, h, acknowledged)
 		}
 	}
 	noError(t, old.Namespace("a").Set(ctx, "x", 99))
@@ -100,7 +102,7 @@ func TestRestoreInPlace(t *testing.T) {
 	c.stop(2)
 	c.cfg[2] = survivor
 	c.start(2)
-	if _, err := c.nodes[2].members.checkContact(ctx); err == nil || c.nodes[2].cluster() != h.Cluster {
+	if _, err := c.nodes[2].members.CheckContact(ctx); err == nil || c.nodes[2].store.Cluster() != h.Cluster {
 		t.Error("a node of the original has contact with the new farm")
 	}
 	eventually(t, "the value of the backup", func() bool { return fresh.get("a", "x") == "2" })
@@ -126,12 +128,13 @@ func TestBackupsOfOneNode(t *testing.T) {
 			t.Error(err)
 		}
 		noError(t, restore(dir, snapshot))
-		noError(t, os.WriteFile(filepath.Join(dir, restoringFile), nil, 0o600)) // as after a crash
+		noError(t, os.WriteFile(filepath.Join(dir, "RESTORING"), nil, 0o600)) // as after a crash
 		if _, err := Start(t.Context(), Config{Data: dir}); err == nil || !strings.Contains(err.Error(), "has not finished") {
 			t.Fatal(err)
 		}
 		noError(t, restore(dir, snapshot))
-		noError(t, checkRestored(dir))
+		_, err := Verify(t.Context(), dir)
+		noError(t, err)
 	})
 	t.Run("owner", func(t *testing.T) {
 		const user = 12345
@@ -140,7 +143,7 @@ func TestBackupsOfOneNode(t *testing.T) {
 			t.Skip("needs root")
 		}
 		noError(t, restore(dir, snapshot))
-		for _, name := range []string{"state.db", "node.json", keyFile, lockFile} {
+		for _, name := range []string{"state.db", "node.json", security.KeyFile, "LOCK"} {
 			var st syscall.Stat_t
 			if err := syscall.Stat(filepath.Join(dir, name), &st); err != nil || st.Uid != user || st.Mode&0o777 != 0o600 {
 				t.Errorf("%s: user %d, mode %o, %v", name, st.Uid, st.Mode, err)
@@ -153,7 +156,7 @@ func TestBackupsOfOneNode(t *testing.T) {
 		defer c.Close()
 		_, err = c.Secure(t.Context()) // other calls need no token yet
 		noError(t, err)
-		if _, _, err := fetchBackup(t, n); !errors.Is(err, errNoToken) {
+		if _, _, err := fetchBackup(t, n); !errors.Is(err, security.ErrNoToken) {
 			t.Error(err)
 		}
 	})
@@ -165,26 +168,26 @@ func testStalledReaders(t *testing.T, n *Node) {
 	stalled := func(*api.BackupData) error { <-ctx.Done(); return ctx.Err() }
 	var open []io.ReadCloser
 	for range MaxBackups {
-		_, r, err := n.fsm.OpenBackup(ctx)
+		_, r, err := n.store.FSM.OpenBackup(ctx)
 		noError(t, err)
 		open = append(open, r)
 	}
-	if _, _, err := fetchBackup(t, n); !strings.Contains(reason(err), "which is the limit") {
+	if _, _, err := fetchBackup(t, n); !strings.Contains(errs.Reason(err), "which is the limit") {
 		t.Errorf("one backup too many: %v", err)
 	}
-	if err := n.sendBackup(ctx, open[0], stalled, backupCheckEvery, BackupGrowth); !strings.Contains(reason(err), "took no data") {
+	if err := n.backups.SendBackup(ctx, open[0], stalled, 100*time.Millisecond, BackupGrowth); !strings.Contains(errs.Reason(err), "took no data") {
 		t.Errorf("an idle farm: %v", err)
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- n.sendBackup(ctx, open[1], stalled, time.Hour, 64<<10) }()
+	go func() { ended <- n.backups.SendBackup(ctx, open[1], stalled, time.Hour, 64<<10) }()
 	for i := 0; len(ended) == 0; i++ {
 		if r := c.set(fmt.Sprint("s", i), "a", "x", fmt.Sprint(i)); r.Error != nil {
 			t.Fatal(r.Error)
 		}
-		_, _, err := n.fsm.Hash(ctx) // flushes
+		_, _, err := n.store.FSM.Hash(ctx) // flushes
 		noError(t, err)
 	}
-	if err := <-ended; !strings.Contains(reason(err), "of its disk") {
+	if err := <-ended; !strings.Contains(errs.Reason(err), "of its disk") {
 		t.Errorf("a busy farm: %v", err)
 	}
 	for _, r := range open {

@@ -22,7 +22,9 @@ func TestLogOfAFarm(t *testing.T) {
 	for i := range c.cfg {
 		c.cfg[i].Logger, c.cfg[i].Version = slog.New(slog.NewTextHandler(file, nil)), "v1.2.3"
 	}
-	c.cfg[1].fileSystem = func(string) (uint64, uint64, error) { return neededSpace * 3 / 2, neededShare * neededSpace, nil }
+	c.cfg[1].fileSystem = func(string) (uint64, uint64, error) {
+		return 768 << 20, largeDisk, nil // less than twice the space that a node needs
+	}
 	c.startAll()
 	c.stop(0)
 	for _, text := range []string{"failed to heartbeat", `level=WARN msg="the disk is getting full" node=n2`} {

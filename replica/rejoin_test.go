@@ -89,7 +89,7 @@ func TestAllNodesMove(t *testing.T) {
 	}
 	eventually(t, "the new addresses in the configuration", func() bool {
 		for _, n := range c.nodes {
-			if !c.nodes[c.leader()].members.isConfigured(consensus.Server{ID: n.id, Address: n.raft.Address()}) {
+			if !c.nodes[c.leader()].members.IsConfigured(consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}) {
 				return false
 			}
 		}
@@ -130,9 +130,9 @@ func TestJoinLeadsToAnotherFarm(t *testing.T) {
 	n := startNode(t, t.TempDir())
 	dir := t.TempDir()
 	lone := startNode(t, dir)
-	id, cluster := lone.ID(), lone.cluster()
+	id, cluster := lone.ID(), lone.store.Cluster()
 	stopNode(t, lone)
-	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, ErrJoin, dir, id, cluster, n.API(), n.cluster())
+	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, ErrJoin, dir, id, cluster, n.API(), n.store.Cluster())
 }
 
 func copyFolder(t *testing.T, from string) string {
@@ -152,7 +152,7 @@ func TestCopiedFolder(t *testing.T) {
 	cfg := c.cfg[at]
 	cfg.Data, cfg.Listen, cfg.Raft = copyFolder(t, cfg.Data), freeAddr(t), freeAddr(t)
 	c.start(at)
-	eventually(t, "the node takes part again", func() bool { done, _ := c.nodes[at].members.checkContact(testContext(t)); return done })
+	eventually(t, "the node takes part again", func() bool { done, _ := c.nodes[at].members.CheckContact(testContext(t)); return done })
 	wantRefused(t, cfg, ErrOutdated, cfg.ID, cfg.Data, c.cfg[at].Listen)
 	if r := dial(t, c.nodes[at].API()).set("s", "c0", "x", "1"); r.Error != nil {
 		t.Errorf("a set through the original: %v", r.Error)

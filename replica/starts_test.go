@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"farm/replica/internal/folder"
 	"farm/scheduler"
 )
 
@@ -31,34 +32,33 @@ func TestDeathBetweenTheRecordsOfAStart(t *testing.T) {
 	c := startCluster(t)
 	for range 2 {
 		c.stop(2)
-		dir := c.cfg[2].Data
-		me, err := readIdentity(dir)
-		if err != nil || me.Starts == nil || me.Starts.Recorded.Number == 0 {
+		me, err := folder.OpenUsed(c.cfg[2].Data)
+		if err != nil || me.Starts.Recorded.Number == 0 {
 			t.Fatalf("%+v, %v", me, err)
 		}
-		me.Starts = &starts{Recorded: scheduler.Start{Number: me.Starts.Recorded.Number - 1, Mark: "earlier"}, Pending: me.Starts.Recorded}
-		if err := writeIdentity(identityPath(dir), me); err != nil {
+		me.Starts = folder.Starts{Recorded: scheduler.Start{Number: me.Starts.Recorded.Number - 1, Mark: "earlier"}, Pending: me.Starts.Recorded}
+		if err := errors.Join(me.Save(), me.Close()); err != nil {
 			t.Fatal(err)
 		}
 		c.start(2)
 	}
 }
 
-// checkOutdated detects an outdated copy before the node takes part in elections.
+// CheckOutdated detects an outdated copy before the node takes part in elections.
 func TestOutdatedCopyDoesNotVote(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t)
 	c.stop(2)
 	n := newNode(c.cfg[2])
 	defer stopNode(t, n)
-	if err := n.openData(n.service.applied); err != nil {
+	if err := n.openData(); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.members.checkOutdated(t.Context()); err != nil {
+	if err := n.members.CheckOutdated(t.Context()); err != nil {
 		t.Errorf("the newest folder: %v", err)
 	}
-	n.starts.Recorded.Mark = "another"
-	if err := n.members.checkOutdated(t.Context()); !errors.Is(err, ErrOutdated) {
+	n.folder.Starts.Recorded.Mark = "another"
+	if err := n.members.CheckOutdated(t.Context()); !errors.Is(err, ErrOutdated) {
 		t.Errorf("another copy: %v", err)
 	}
 }

@@ -35,6 +35,14 @@ func TestVerify(t *testing.T) {
 
 func TestVerifyFindsAnotherState(t *testing.T) {
 	dir, other := usedFolder(t), usedFolder(t)
+	applied := func(dir string) uint64 {
+		v, err := Verify(testContext(t), dir)
+		noError(t, err)
+		return v.Applied
+	}
+	if applied(other) > applied(dir) { // a state beyond the end of the log is another kind of damage
+		dir, other = other, dir
+	}
 	if err := os.Rename(filepath.Join(other, "state.db"), filepath.Join(dir, "state.db")); err != nil {
 		t.Fatal(err)
 	}
@@ -78,11 +86,11 @@ func TestVerifyLeavesARunningNodeAlone(t *testing.T) {
 
 func TestLateReportsAreCounted(t *testing.T) {
 	n := startNode(t, t.TempDir())
-	info := func() uint64 { return n.service.statusFor(testContext(t), false, false).Nodes[0].Refused }
+	info := func() uint64 { return n.members.Nodes(testContext(t), false, false)[0].Refused }
 	if info() != 0 {
 		t.Fatal("refused before anything ran")
 	}
-	conn, err := n.peers.conn(n.API())
+	conn, err := n.peers.Conn(n.API())
 	if err != nil {
 		t.Fatal(err)
 	}

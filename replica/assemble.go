@@ -1,0 +1,126 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"farm/fsm"
+	"farm/replica/consensus"
+	"farm/replica/internal/dispatch"
+	"farm/replica/internal/folder"
+	"farm/replica/internal/membership"
+	"farm/replica/internal/peers"
+	"farm/replica/internal/route"
+	"farm/replica/internal/security"
+	"farm/replica/internal/service"
+	"farm/replica/internal/store"
+	"farm/replica/internal/values"
+	"farm/replica/internal/watch"
+	"farm/replica/monitor"
+	"farm/scheduler"
+)
+
+// openData opens the data folder and the state, and creates the parts of the node.
+func (n *Node) openData() (err error) {
+	if n.folder, err = folder.Open(n.cfg.Data, n.cfg.ID, n.cfg.fileSystem); err != nil {
+		return err
+	}
+	n.log = n.cfg.Logger.With("node", n.folder.ID)
+	if n.keys, err = security.OpenKeyring(n.cfg.Data, n.folder.ID, n.cfg.Token); err != nil {
+		return err
+	}
+	n.store = &store.Store{ID: n.folder.ID, Instance: n.folder.Instance}
+	n.peers = peers.NewPool(n.store.Cluster, n.keys.Handshake)
+	n.guard = security.NewGuard(n.keys, n.store, n.peers, n.log)
+	if err := n.listenWeb(); err != nil { // before the state loads, which can take long
+		return err
+	}
+	n.observer.Log = monitor.NewTaskLog(n.log)
+	n.life.Run(n.observer.Log.Run)
+	if n.observer.Tracer, err = monitor.NewTracer(n.cfg.Traces, n.store.ID, n.cfg.Version, n.store.Clock.LogTime, n.log); err != nil {
+		return err
+	}
+	if n.store.FSM, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: n.applied, Logger: n.log}); err != nil {
+		return err
+	}
+	n.store.FSM.View(n.store.Clock.FollowState)
+	n.keys.Learn(n.store.Trust())
+	if n.keys.Newcomer() && n.keys.Founding() == nil && len(n.cfg.Join) == 0 {
+		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, ErrConfig)
+	}
+	n.life.Run(n.guard.FollowTrust)
+	n.createParts()
+	return nil
+}
+
+// createParts creates the parts that need the state. Nothing applies entries before openRaft.
+func (n *Node) createParts() {
+	settings := membership.Config{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
+		Stop: n.stopFor, Describe: n.describe}
+	n.members = membership.New(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.life, n.log)
+	vals := values.New(n.life.Ctx, n.store)
+	n.hub = watch.NewHub(func(id string) (live bool) {
+		n.store.FSM.View(func(s *scheduler.State) { live = s.IsLive(id) })
+		return live
+	})
+	n.dispatch = dispatch.New(n.store, n.guard, vals, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
+	n.router = route.New(n.store, n.guard, n.peers, vals, n.life)
+	n.service = service.New(n.store, n.router, vals, n.hub, n.members, n.dispatch, n.observer.Tracer != nil, n.life, n.log)
+	n.backups = service.NewBackups(n.store, n.folder, n.peers, n.cfg.Version, n.log)
+}
+
+// startParts starts the goroutines of the parts, which need the log. They end with n.life.
+func (n *Node) startParts() {
+	n.router.Start(route.Local{Calls: n.service, Backup: n.backups.Backup, Attach: n.dispatch.Attach})
+	n.dispatch.Start()
+	n.service.Start()
+	n.members.Start()
+	n.life.Run(func(ctx context.Context) { n.folder.ShrinkState(ctx, n.store.FSM, n.log) })
+}
+
+// applied passes a log entry to the parts. The apply path calls it for each entry, and holds the
+// lock of the state.
+func (n *Node) applied(a fsm.Applied) {
+	n.dispatch.Applied(a)
+	n.keys.Applied(a)
+	n.service.Applied(a)
+	if len(a.Effects) > 0 && n.store.Leads() {
+		n.dispatch.SendEffects(a.State, a.Effects)
+	}
+	n.commits.Add(1)
+	n.observer.Observe(a, n.store.Leads())
+}
+
+// openRaft opens the log and connects it to the state.
+func (n *Node) openRaft() error {
+	err := n.store.OpenRaft(consensus.Config{
+		Dir:      n.folder.RaftDir(),
+		Bind:     n.cfg.Raft,
+		Address:  n.cfg.AdvertiseRaft,
+		Guard:    n.keys,
+		LogStore: n.cfg.LogStore,
+		Space:    n.folder.LogSpace,
+
+		SnapshotThreshold: uint64(n.cfg.SnapshotEntries),
+		SnapshotInterval:  n.cfg.SnapshotEvery,
+
+		HeartbeatTimeout:   n.cfg.Heartbeat,
+		ElectionTimeout:    n.cfg.Heartbeat,
+		LeaderLeaseTimeout: n.cfg.Heartbeat * 4 / 7,
+
+		OnWrite: n.observer.Metrics.LogWritten,
+		Logger:  n.log,
+	})
+	if errors.Is(err, consensus.ErrLogStore) {
+		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := n.folder.KeepOwner(); err != nil { // closing the folder does it again, but the node may be killed
+		n.log.Warn("the owner of the data folder may be unable to start this node", "error", err)
+	}
+	n.log.Info("this node starts", "version", n.cfg.Version, "api", n.store.APIAddr, "raft", n.store.RaftAddr, "data", n.folder.Absolute())
+	return nil
+}

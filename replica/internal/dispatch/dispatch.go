@@ -1,0 +1,237 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/api"
+	"farm/fsm"
+	"farm/replica/apiconv"
+	"farm/replica/consensus"
+	"farm/replica/internal/background"
+	"farm/replica/internal/security"
+	"farm/replica/internal/store"
+	"farm/replica/internal/streams"
+	"farm/replica/internal/values"
+	"farm/replica/internal/watch"
+	"farm/replica/leases"
+	"farm/replica/monitor"
+	"farm/scheduler"
+)
+
+// Times after which a worker counts as lost. See the constants of the same names in package replica.
+const (
+	DeadTime  = 1500 * time.Millisecond
+	LeaseTime = 3 * time.Second
+	Grace     = time.Second
+)
+
+// Dispatcher does the work of the leader. It sends instructions to workers, gives up silent
+// workers, fires schedules, and proposes a Tick when a delay of the state ends.
+type Dispatcher struct {
+	store     *store.Store
+	guard     *security.Guard
+	values    *values.Values
+	hub       *watch.Hub
+	tracer    *monitor.Tracer // can be nil
+	life      *background.Group
+	log       *slog.Logger
+	heartbeat time.Duration // time after which the others replace a silent leader
+
+	refused atomic.Uint64 // late reports that were refused since the process started
+	// withdrawn counts the attempts that workers held when they connected, although the
+	// attempts were no longer theirs.
+	withdrawn atomic.Uint64
+
+	nextDeadline      atomic.Int64    // log time of the next event in the state; 0: none
+	nextSchedule      atomic.Int64    // calendar time at which the next schedule fires; 0: none
+	proposedSchedules atomic.Int32    // number of proposed schedule commands without a result
+	calendarMoved     atomic.Bool     // the calendar may have changed, so rewindSchedules must run
+	full              atomic.Bool     // the farm refuses new work because disks are full
+	loggedRevisions   map[uint64]bool // revisions of unreadable schedules that were logged; only run uses it
+
+	mu           sync.Mutex
+	roster       *leases.Roster
+	leadingSince time.Time // start of this leadership
+}
+
+// New returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
+func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
+	d := &Dispatcher{store: st, guard: g, values: vals, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
+		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime})}
+	d.roster.WatchNodes(d.nodeSilent)
+	d.roster.TraceOf = tracer.RunSpan
+	d.roster.Pinned = st.FSM.Pinned
+	return d
+}
+
+// Start starts the goroutines of the dispatcher.
+func (d *Dispatcher) Start() { d.life.Run(d.run, d.followLeadership) }
+
+// followLeadership tells the dispatcher when this node begins or ceases to lead. The first
+// leader of a new cluster also chooses the cluster's ID.
+func (d *Dispatcher) followLeadership(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case c := <-d.store.Raft.Leadership():
+			d.log.Info("the leadership has changed", "leads", c.Leader, "term", c.Term)
+			d.setLeading(c.Leader)
+			if c.Leader && d.store.Cluster() == "" {
+				d.store.Propose(&scheduler.FoundCluster{Cluster: store.NewClusterID()}, func(scheduler.Result, error) {})
+			}
+		}
+	}
+}
+
+// Applied follows a log entry: it updates the clock of the store and the next deadlines. The apply
+// path calls it, and holds the lock of the state.
+func (d *Dispatcher) Applied(a fsm.Applied) {
+	if a.State.Shift != d.store.Clock.Shift() {
+		d.calendarMoved.Store(true)
+	}
+	d.store.Clock.FollowState(a.State)
+	d.nextDeadline.Store(a.State.NextDeadline())
+	d.nextSchedule.Store(a.State.NextSchedule())
+	d.full.Store(a.State.Full() != "")
+	for i, c := range a.Commands {
+		if _, report := scheduler.WithoutToken(c).(*scheduler.Complete); report && a.Results[i].Code == scheduler.Stale {
+			d.refused.Add(1)
+		}
+	}
+}
+
+// LateWork returns the numbers of refused reports and of withdrawn attempts since the process started.
+func (d *Dispatcher) LateWork() (refused, withdrawn uint64) {
+	return d.refused.Load(), d.withdrawn.Load()
+}
+
+// SendEffects sends workers the instructions that follow from the effects of a log entry.
+func (d *Dispatcher) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.roster.SendEffects(s, effects)
+}
+
+// setLeading tells the dispatcher whether this node leads.
+func (d *Dispatcher) setLeading(leader bool) {
+	d.store.FSM.View(func(s *scheduler.State) { // the state cannot change meanwhile
+		d.nextDeadline.Store(s.NextDeadline())
+		d.nextSchedule.Store(s.NextSchedule())
+		d.calendarMoved.Store(true)
+		d.full.Store(s.Full() != "")
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.leadingSince = time.Now()
+		d.roster.Lead(leader, d.leadingSince)
+		d.store.SetLeading(leader)
+	})
+}
+
+const (
+	tickEvery  = 50 * time.Millisecond // a delayed task can start this much too late
+	clockTicks = 40                    // number of ticks after which the clock follows the state
+	// suspendedAfter is the gap between two ticks from which the machine must have been
+	// suspended.
+	suspendedAfter = 500 * time.Millisecond
+)
+
+// run checks deadlines, schedules and leases until ctx ends.
+func (d *Dispatcher) run(ctx context.Context) {
+	tick := time.NewTicker(tickEvery)
+	defer tick.Stop()
+	var ticking atomic.Bool
+	last := time.Now()
+	for n := 1; ; n++ {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		now := time.Now()
+		if gap := now.Sub(last); gap > suspendedAfter {
+			d.addSuspension(gap)
+		}
+		last = now
+		if n%clockTicks == 0 {
+			d.store.FSM.View(d.store.Clock.FollowState) // Applied is not called for a snapshot from another node
+		}
+		if !d.store.Leads() {
+			continue
+		}
+		if at := d.nextDeadline.Load(); at != 0 && at <= d.store.Clock.LogTime() && !ticking.Swap(true) {
+			d.store.Propose(&scheduler.Tick{}, func(scheduler.Result, error) { ticking.Store(false) })
+		}
+		if !d.full.Load() { // the schedules catch up later
+			d.runSchedules(d.store.Clock.CalendarTime())
+		}
+		for _, c := range d.lostWorkers() {
+			d.giveUp(c)
+		}
+	}
+}
+
+// addSuspension records that this machine was suspended. That time does not count as silence of
+// the workers.
+func (d *Dispatcher) addSuspension(by time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.leadingSince = time.Now()
+	d.roster.AddSuspension(by)
+}
+
+// nodeSilent reports whether a node has not answered this leader for DeadTime. After an
+// election, the silence counts from one heartbeat timeout before the election, because the
+// previous leader was already silent then.
+func (d *Dispatcher) nodeSilent(node string) bool {
+	if node == d.store.ID {
+		return false
+	}
+	heard := d.store.Raft.LastAnswer(node)
+	if begun := d.leadingSince.Add(-d.heartbeat); heard.Before(begun) {
+		heard = begun
+	}
+	return time.Since(heard) > DeadTime
+}
+
+// lostWorkers returns commands that report workers with an expired lease as lost.
+func (d *Dispatcher) lostWorkers() (out []*scheduler.WorkerLost) {
+	d.store.FSM.View(func(s *scheduler.State) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		out = d.roster.LostWorkers(s, time.Now())
+	})
+	return out
+}
+
+// giveUp proposes to report a worker as lost. If the proposal fails, the next round of run
+// repeats it.
+func (d *Dispatcher) giveUp(c *scheduler.WorkerLost) {
+	d.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
+	d.store.Propose(c, func(_ scheduler.Result, err error) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.roster.HandleOutcome(c, err)
+	})
+}
+
+// Attached returns the workers that have a session.
+func (d *Dispatcher) Attached() map[string]leases.Connection {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.roster.Connections()
+}
+
+// WorkerView describes a worker and its connection.
+func WorkerView(w *scheduler.Worker, a leases.Connection) *api.WorkerInfo {
+	v := apiconv.Worker(w, a.Up, a.Isolation)
+	if x, ok := a.Link.(*session); ok {
+		v.By = x.token
+	}
+	return v
+}

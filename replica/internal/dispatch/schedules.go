@@ -1,0 +1,88 @@
+package dispatch
+
+import (
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// runSchedules fires the schedules that are due. now is the calendar time. It does nothing
+// while commands of an earlier call have no result.
+func (d *Dispatcher) runSchedules(now int64) {
+	if d.proposedSchedules.Load() > 0 {
+		return
+	}
+	if d.calendarMoved.Swap(false) {
+		d.rewindSchedules(now)
+		return
+	}
+	if at := d.nextSchedule.Load(); at != 0 && at <= now {
+		d.fireDue(now)
+	}
+}
+
+// rewindSchedules corrects the next times of schedules after the calendar was set back. While
+// the calendar was ahead, these times may have moved far into the future.
+func (d *Dispatcher) rewindSchedules(now int64) {
+	var list []scheduler.Schedule
+	d.store.FSM.View(func(s *scheduler.State) {
+		if s.Level < scheduler.Calendar {
+			return
+		}
+		for _, x := range s.Schedules() {
+			if !x.Paused {
+				list = append(list, *x)
+			}
+		}
+	})
+	for i := range list {
+		c, err := apiconv.RewindSchedule(&list[i], now)
+		if err != nil || c == nil { // fireDue logs a schedule that this build cannot read
+			continue
+		}
+		d.proposedSchedules.Add(1)
+		d.store.Propose(c, func(_ scheduler.Result, err error) {
+			if err != nil {
+				d.calendarMoved.Store(true)
+			}
+			d.proposedSchedules.Add(-1)
+		})
+	}
+}
+
+// fireDue proposes the due times of each schedule.
+func (d *Dispatcher) fireDue(now int64) {
+	var due []scheduler.Schedule
+	d.store.FSM.View(func(s *scheduler.State) {
+		for _, x := range s.Schedules() {
+			if !x.Paused && x.Next <= now {
+				due = append(due, *x)
+			}
+		}
+	})
+	for i := range due {
+		c, err := apiconv.FireSchedule(&due[i], now)
+		if err != nil { // a newer version of farm created the schedule
+			d.logUnreadable(&due[i], err)
+			continue
+		}
+		d.proposedSchedules.Add(1)
+		d.store.Propose(c, func(r scheduler.Result, err error) {
+			d.proposedSchedules.Add(-1)
+			if err == nil && r.Code != scheduler.OK {
+				d.log.Warn("a schedule was not fired", "schedule", c.Name, "reason", r.Detail)
+			}
+		})
+	}
+}
+
+// logUnreadable logs that this build cannot read a schedule, once for each revision. Only run
+// may call it.
+func (d *Dispatcher) logUnreadable(x *scheduler.Schedule, err error) {
+	if d.loggedRevisions == nil {
+		d.loggedRevisions = map[uint64]bool{}
+	}
+	if !d.loggedRevisions[x.Revision] {
+		d.loggedRevisions[x.Revision] = true
+		d.log.Error("this version of farm cannot read a schedule, so the schedule does not run: update this node", "schedule", x.Name, "error", err)
+	}
+}

@@ -1,0 +1,345 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/failpoint"
+	"farm/internal/names"
+	"farm/internal/slowlink"
+	"farm/internal/validate"
+	"farm/replica/apiconv"
+	"farm/replica/consensus"
+	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/security"
+	"farm/replica/internal/store"
+	"farm/replica/internal/streams"
+	"farm/replica/leases"
+	"farm/scheduler"
+)
+
+// helloTimeout is the longest wait for the first message of a worker.
+const helloTimeout = 5 * time.Second
+
+// Attach serves the stream of one worker, from its Hello to its end. This node leads, or led a
+// moment ago.
+func (d *Dispatcher) Attach(g api.Workers_AttachServer) error {
+	ctx, cancel := context.WithCancelCause(g.Context())
+	defer cancel(nil)
+	hello, err := receiveHello(ctx, g)
+	if err != nil {
+		return err
+	}
+	token, err := d.guard.WorkerToken(ctx)
+	if err != nil {
+		return err
+	}
+	if err := d.admitWorker(ctx, hello, token); err != nil {
+		return err
+	}
+	x, err := d.openSession(hello, token, cancel)
+	if err != nil {
+		return status.Error(codes.FailedPrecondition, err.Error())
+	}
+	go streams.WhileReceiving(ctx, x.extendLease)
+	received := make(chan error, 1)
+	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
+	err = x.sendInstructions(ctx, g, received, hello.Echo)
+	d.streamBroke(x)
+	if cause := context.Cause(ctx); cause != nil && g.Context().Err() == nil {
+		return status.Error(codes.FailedPrecondition, cause.Error())
+	}
+	return err
+}
+
+// receiveHello returns the first message of a worker, which contains its name.
+func receiveHello(ctx context.Context, g api.Workers_AttachServer) (*api.Hello, error) {
+	type message struct {
+		m   *api.FromWorker
+		err error
+	}
+	got := make(chan message, 1)
+	go func() {
+		m, err := g.Recv()
+		got <- message{m, err}
+	}()
+	select {
+	case f := <-got:
+		if f.err != nil {
+			return nil, f.err
+		}
+		if f.m.Hello == nil {
+			return nil, status.Error(codes.InvalidArgument, "the first message of a worker must contain its name")
+		}
+		if err := names.Name.Check("worker name", f.m.Hello.Worker); err != nil {
+			return nil, status.Error(codes.InvalidArgument, err.Error())
+		}
+		return f.m.Hello, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-time.After(helloTimeout):
+		return nil, status.Error(codes.DeadlineExceeded, "the worker did not send its name in time")
+	}
+}
+
+// admitWorker adds the worker to the state. If the leader still has a session with an older
+// incarnation of the worker, admitWorker first reports that incarnation as lost.
+func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
+	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}
+	if denied := d.guard.CheckWorker(token, up); denied != nil { // it must not end the session of another worker
+		return denied
+	}
+	if c := d.endPreviousSession(h); c != nil {
+		if _, err := d.store.ProposeWait(ctx, c); err != nil {
+			return status.Error(codes.Unavailable, err.Error())
+		}
+	}
+	r, err := d.store.ProposeWait(ctx, scheduler.WithToken(token, up))
+	switch {
+	case err != nil:
+		return status.Error(codes.Unavailable, err.Error())
+	case r.Code == scheduler.Denied:
+		return security.DeniedError(r)
+	case r.Code == scheduler.Stale:
+		return status.Error(codes.Aborted, r.Detail)
+	case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
+		return status.Error(codes.InvalidArgument, r.Detail)
+	}
+	return nil
+}
+
+// session is the stream of one worker. The dispatcher's mu protects the embedded Session, and
+// outMu protects out.
+type session struct {
+	*leases.Session
+	d      *Dispatcher
+	token  string // token of a handler worker, or empty
+	cancel context.CancelCauseFunc
+
+	lastWholeMessage time.Time // when the newest message arrived; the dispatcher's mu protects it
+
+	outMu           sync.Mutex
+	out             []*api.Instruction
+	hasInstructions chan struct{} // holds a token when out has instructions
+}
+
+// Push implements leases.Link.
+func (x *session) Push(i *api.Instruction) {
+	x.outMu.Lock()
+	x.out = append(x.out, i)
+	x.outMu.Unlock()
+	background.Signal(x.hasInstructions)
+}
+
+// End implements leases.Link.
+func (x *session) End(why error) { x.cancel(why) }
+
+// handleMessage handles one message of the worker.
+func (x *session) handleMessage(m *api.FromWorker) error {
+	d := x.d
+	d.mu.Lock()
+	x.lastWholeMessage = time.Now()
+	x.RecordMessage(m, x.lastWholeMessage)
+	d.mu.Unlock()
+	x.dropForeignOutput(m)
+	for _, o := range m.Outputs {
+		d.hub.AddOutput(o)
+	}
+	for _, p := range m.Progress {
+		d.hub.AddProgress(p)
+	}
+	for i, c := range m.Completes {
+		prepared, err := x.prepareReport(c)
+		if err != nil {
+			return err
+		}
+		m.Completes[i] = prepared
+	}
+	cmds, err := validate.Reports(x.Session, m, d.store.LevelAndTime)
+	if err != nil {
+		return err
+	}
+	for _, cmd := range cmds {
+		done := func(_ scheduler.Result, err error) { x.endIfFailed(err) }
+		if c, ok := cmd.(*scheduler.Complete); ok {
+			done = func(r scheduler.Result, err error) { x.handleRefusal(c, r, err) }
+			if len(c.Submits) > 0 {
+				d.values.AddWritingCalls(c.Submits...)
+				d.store.FSM.View(func(s *scheduler.State) {
+					if apiconv.OnlyAccessesVariable(s.Task(c.Task)) {
+						c.Submits = nil
+					}
+					apiconv.ReuseBodies(s, c.Submits)
+					d.traceChildren(s, c)
+				})
+			}
+			if apiconv.MayDivide(c) {
+				d.store.FSM.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
+			}
+			cmd = scheduler.WithToken(x.token, c)
+			failpoint.Here("complete.before-propose")
+		}
+		// While the log is overloaded, the node reads no further messages of this worker. Other
+		// errors end the stream, and the worker repeats its report on the next one.
+		err := d.store.ProposeInTurn(d.life.Ctx, cmd, done)
+		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, consensus.ErrTooLarge) {
+			err = d.store.ProposeInTurn(d.life.Ctx, oversizedReport(c), done)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropForeignOutput removes output and progress of tasks that a worker with a token does not have.
+func (x *session) dropForeignOutput(m *api.FromWorker) {
+	if x.token == "" || len(m.Outputs)+len(m.Progress) == 0 {
+		return
+	}
+	x.d.store.FSM.View(func(s *scheduler.State) {
+		foreign := func(id string) bool {
+			t := s.Task(id)
+			return t == nil || t.Worker != x.Worker()
+		}
+		m.Outputs = slices.DeleteFunc(m.Outputs, func(o *api.Output) bool { return foreign(o.Task) })
+		m.Progress = slices.DeleteFunc(m.Progress, func(p *api.Progress) bool { return foreign(p.Task) })
+	})
+}
+
+// oversizedReport returns the failure that replaces a report that does not fit into the log.
+func oversizedReport(c *scheduler.Complete) *scheduler.Complete {
+	task := c.Task[:min(len(c.Task), store.MaxEntry/2)] // no task has such a long ID, so the report is stale
+	return &scheduler.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
+		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts}
+}
+
+// endIfFailed ends the stream if a command of the worker may not have reached the log, so that the
+// worker repeats it on the next stream. Nothing else would: this node can still lead, for example
+// after a failed transfer of the leadership.
+func (x *session) endIfFailed(err error) {
+	if err != nil {
+		x.End(err)
+	}
+}
+
+// handleRefusal tells the worker if its report was refused.
+func (x *session) handleRefusal(c *scheduler.Complete, r scheduler.Result, err error) {
+	x.endIfFailed(err)
+	if err == nil && r.Code == scheduler.Missing {
+		x.d.log.Info("chunks of a report are missing", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
+		x.d.mu.Lock()
+		defer x.d.mu.Unlock()
+		x.RequestChunks(c)
+		return
+	}
+	if err != nil || r.Code != scheduler.Stale {
+		return
+	}
+	x.d.log.Info("refused the report of a superseded attempt", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
+	x.d.mu.Lock()
+	defer x.d.mu.Unlock()
+	x.RefuseReport(c)
+}
+
+// endPreviousSession ends the worker's previous session. If that session belonged to an older
+// incarnation, endPreviousSession returns the command that reports the incarnation as lost.
+func (d *Dispatcher) endPreviousSession(h *api.Hello) *scheduler.WorkerLost {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.roster.EndPreviousSession(h)
+}
+
+// openSession creates the worker's session, and queues the instructions that the worker has missed.
+func (d *Dispatcher) openSession(h *api.Hello, token string, cancel context.CancelCauseFunc) (*session, error) {
+	x := &session{d: d, token: token, cancel: cancel, lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
+	var err error
+	// The state cannot change before the session exists, so the session misses no effect.
+	d.store.FSM.View(func(s *scheduler.State) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if x.Session, err = d.roster.Open(s, h, x, time.Now()); err == nil {
+			d.withdrawn.Add(uint64(x.RevokedAtStart()))
+		}
+	})
+	return x, err
+}
+
+// streamBroke records that the stream of a session has ended. The worker keeps its tasks if it
+// connects again within Grace.
+func (d *Dispatcher) streamBroke(x *session) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	x.StreamBroke(time.Now())
+}
+
+// receiveMessages handles the messages of the worker until the stream ends.
+func (x *session) receiveMessages(g api.Workers_AttachServer) error {
+	for {
+		m, err := g.Recv()
+		if err != nil {
+			return err
+		}
+		if err := x.handleMessage(m); err != nil {
+			return status.Error(codes.Unavailable, err.Error())
+		}
+	}
+}
+
+// sendInstructions sends instructions until the session ends. If echo is true, it also sends an
+// empty message every BeatTime, because the worker leaves a leader that is silent.
+func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServer, received <-chan error, echo bool) error {
+	var beat <-chan time.Time
+	if echo {
+		t := time.NewTicker(streams.BeatTime)
+		defer t.Stop()
+		beat = t.C
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case err := <-received:
+			return err
+		case <-x.d.life.Ctx.Done():
+			return errs.ErrStopping
+		case <-beat:
+			if err := g.Send(&api.ToWorker{}); err != nil {
+				return err
+			}
+			continue
+		case <-x.hasInstructions:
+		}
+		x.outMu.Lock()
+		out := x.out
+		x.out = nil
+		x.outMu.Unlock()
+		for len(out) > 0 {
+			n := streams.BatchLength(out)
+			if err := g.Send(&api.ToWorker{Instructions: out[:n]}); err != nil {
+				return err
+			}
+			out = out[n:]
+		}
+	}
+}
+
+// extendLease counts arriving bytes as a heartbeat, because the worker's heartbeats wait behind its
+// large messages. Other streams can share the connection, so extendLease does this only for the
+// time that the largest message needs.
+func (x *session) extendLease() {
+	x.d.mu.Lock()
+	defer x.d.mu.Unlock()
+	if now := time.Now(); now.Sub(x.lastWholeMessage) < slowlink.Allowance(api.MaxMessage) {
+		x.RecordMessage(&api.FromWorker{}, now)
+	}
+}

@@ -1,0 +1,114 @@
+package folder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/fsm"
+	"farm/internal/failpoint"
+	"farm/replica/internal/background"
+)
+
+// A node ends when its disk is full. Then nobody could remove, cancel or finish anything,
+// because all of that needs log entries. The farm therefore refuses new work earlier, while
+// some space is left.
+const (
+	// neededSpace is the free space in bytes that a node needs to accept new data. The largest
+	// changes of the running attempts fit into it, in the log and in the state.
+	neededSpace = 512 << 20
+	// On small file systems, a node needs only 1/neededShare of their size, but at least
+	// neededOnSmallDisk bytes. A short log and the growth of the state file fit into
+	// neededOnSmallDisk.
+	neededShare       = 4
+	neededOnSmallDisk = 160 << 20
+	// At least 1/neededLogShare of the needed space must be free outside the state file, for
+	// the log.
+	neededLogShare = 4
+	// After a refusal, the farm accepts new work again when resumeEighths/8 of the needed space
+	// is free. The higher limit prevents a change every second.
+	resumeEighths = 9
+	// A node checks every shrinkEvery whether its state file should shrink. After a copy it waits
+	// for shrinkPause, so that data which comes and goes does not keep the disk busy.
+	shrinkEvery = time.Second
+	shrinkPause = 5 * time.Second
+)
+
+// Disk describes the space for the data of one node.
+type Disk struct {
+	Path   string
+	Free   uint64 // bytes that the node can still store
+	Needed uint64 // bytes that the node needs to accept new data; 0: unknown
+}
+
+// String describes a nearly full disk for messages.
+func (d Disk) String() string {
+	return fmt.Sprintf("%s has %d MiB left, and needs %d MiB", d.Path, d.Free>>20, d.Needed>>20)
+}
+
+// ReadDisk returns the space for the data of this node. Unused pages inside the state file
+// count as free space, provided that the log has enough space outside the file.
+func (f *Folder) ReadDisk(state *fsm.Machine, log *slog.Logger) Disk {
+	folder := f.Absolute()
+	free, size, err := f.Space()
+	if err != nil {
+		log.Debug("the free space is not known", "folder", folder, "error", err)
+		return Disk{Path: folder}
+	}
+	d := Disk{folder, free, neededOn(size)}
+	if free >= d.Needed/neededLogShare {
+		d.Free += state.FreeBytes()
+	}
+	return d
+}
+
+// neededOn returns the free space that a node needs on a file system of a size.
+func neededOn(size uint64) uint64 { return min(neededSpace, max(neededOnSmallDisk, size/neededShare)) }
+
+// ToResume returns the free space from which a node that has refused work accepts it again.
+func ToResume(needed uint64) uint64 { return needed * resumeEighths / 8 }
+
+// Space returns the free space and the size of the folder's file system, in bytes.
+func (f *Folder) Space() (free, size uint64, err error) { return f.fileSystem(f.Dir) }
+
+// LogSpace returns the free space of the file system, and the part of it that the log should leave
+// free so that the farm takes work. If the space is unknown, it does not limit the log.
+func (f *Folder) LogSpace() (free, reserve uint64) {
+	free, size, err := f.Space()
+	if err != nil {
+		return math.MaxInt64, 0
+	}
+	return free, ToResume(neededOn(size))
+}
+
+// ShrinkState returns the space of removed data to the file system, until ctx ends.
+func (f *Folder) ShrinkState(ctx context.Context, state *fsm.Machine, log *slog.Logger) {
+	for wait := shrinkEvery; background.Sleep(ctx, wait); {
+		free, _ := f.LogSpace()
+		freed, err := state.Shrink(ctx, free/2)
+		switch wait = shrinkPause; {
+		case err != nil && ctx.Err() == nil:
+			log.Warn("could not make the state file smaller", "error", err)
+		case freed > 0:
+			log.Info("made the state file smaller", "bytes", freed)
+		default:
+			wait = shrinkEvery
+		}
+	}
+}
+
+// FileSystem returns the free space and the size of a folder's file system, in bytes.
+func FileSystem(dir string) (free, size uint64, err error) {
+	if errors.Is(failpoint.Err("disk.free"), syscall.ENOSPC) {
+		return 0, neededShare * neededSpace, nil
+	}
+	var s unix.Statfs_t
+	err = unix.Statfs(dir, &s)
+	return s.Bavail * blockBytes(&s), s.Blocks * blockBytes(&s), err
+}

@@ -1,0 +1,119 @@
+package folder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+
+	"github.com/hashicorp/raft"
+
+	"farm/fsm"
+	"farm/replica/consensus"
+	"farm/replica/internal/security"
+	"farm/scheduler"
+)
+
+// ErrReplay means that replaying the log leads to a different state.
+var ErrReplay = errors.New("replaying the log leads to a different state")
+
+// Verified has the fields of replica.Verified.
+type Verified struct {
+	Applied     uint64
+	Hash        string
+	First, Last uint64
+	Replayed    bool
+}
+
+// replayBatch is the number of log entries that are applied at a time.
+const replayBatch = 64
+
+// Verify checks the data folder of a node that is not running, as replica.Verify describes.
+func Verify(ctx context.Context, dir string) (v *Verified, err error) {
+	f, err := OpenUsed(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	if _, _, err := security.ReadKeys(dir); err != nil {
+		return nil, err
+	}
+	quiet := slog.New(slog.DiscardHandler)
+	m, err := fsm.Open(fsm.MachineOptions{Dir: dir, Logger: quiet, Fatal: func(error) {}})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, m.Close()) }()
+	if err := m.Verify(ctx); err != nil {
+		return nil, err
+	}
+	v = &Verified{}
+	if v.Applied, v.Hash, err = m.Hash(ctx); err != nil {
+		return nil, err
+	}
+	scratch, err := os.MkdirTemp("", "farm-verify-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
+	again, err := fsm.Open(fsm.MachineOptions{Dir: scratch, Logger: quiet, Fatal: func(error) {}})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, again.Close()) }()
+	err = v.read(ctx, f.RaftDir(), m.Snapshots(), again)
+	if chained, _ := m.Chain(); errors.Is(err, consensus.ErrNoLog) && (v.Applied == 0 || chained == 0 && wasRestored(m)) {
+		return v, nil // the node died during its first start, or has not started since a restore
+	}
+	if err != nil || !v.Replayed {
+		return v, err
+	}
+	return v, v.compare(ctx, m, again)
+}
+
+func wasRestored(m *fsm.Machine) (restored bool) {
+	m.View(func(s *scheduler.State) { restored = s.RestoredFrom() != 0 })
+	return restored
+}
+
+// read reads the whole log. It applies the entries that the state contains to again, if none is
+// missing.
+func (v *Verified) read(ctx context.Context, dir string, state raft.SnapshotStore, again *fsm.Machine) error {
+	var batch []*raft.Log
+	apply := func() {
+		again.ApplyBatch(batch)
+		batch = batch[:0]
+	}
+	err := consensus.Check(dir, state, func(l *raft.Log) error {
+		if v.Last = l.Index; v.First == 0 {
+			v.First = l.Index
+		}
+		if v.First != 1 || l.Index > v.Applied {
+			return ctx.Err()
+		}
+		if batch = append(batch, l); len(batch) == replayBatch {
+			apply()
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return err
+	}
+	apply()
+	v.Replayed = v.First == 1 && v.Last >= v.Applied
+	return nil
+}
+
+func (v *Verified) compare(ctx context.Context, m, again *fsm.Machine) error {
+	applied, hash, err := again.Hash(ctx)
+	if err != nil {
+		return err
+	}
+	_, was := m.Chain()
+	_, is := again.Chain()
+	if applied != v.Applied || hash != v.Hash || was != is {
+		return fmt.Errorf("%w: the state has the hash %.12s at entry %d, but the replay has %.12s at entry %d", ErrReplay, v.Hash, v.Applied, hash, applied)
+	}
+	return nil
+}

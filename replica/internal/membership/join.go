@@ -1,0 +1,158 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/api"
+	"farm/replica/consensus"
+	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
+	"farm/scheduler"
+)
+
+// joinRetryPause is the pause between two attempts to become a member.
+const joinRetryPause = 100 * time.Millisecond
+
+// joinOrFound makes the node a member of a cluster. A node that is already a member only
+// contacts the others. A new node founds a cluster with the nodes of Config.Join, or joins
+// their cluster. joinOrFound returns when that is done, or when ctx ends.
+func (n *Members) joinOrFound(ctx context.Context) error {
+	if n.justRestored() {
+		return n.startRestored(ctx)
+	}
+	if n.store.Raft.Bootstrapped() {
+		return n.rejoin(ctx)
+	}
+	waiting := background.NewReminder(n.log, "this node is not a member of a farm yet")
+	for {
+		done, err := n.tryJoinOrFound(ctx)
+		if done || errors.Is(err, errs.ErrJoin) {
+			return err
+		}
+		waiting.Say(err)
+		select {
+		case <-ctx.Done():
+			if err == nil {
+				err = ctx.Err()
+			}
+			return fmt.Errorf("%w: %w", errs.ErrJoin, err)
+		case <-time.After(joinRetryPause):
+		}
+	}
+}
+
+// tryJoinOrFound makes one attempt to become a member. The error explains why the node is not a
+// member yet.
+func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
+	if n.store.Raft.Bootstrapped() {
+		return true, nil // another node founded the cluster, or a leader added this one
+	}
+	me := consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}
+	if n.cfg.BootstrapExpect == 1 && len(n.cfg.Join) == 0 {
+		return n.bootstrap([]consensus.Server{me})
+	}
+	found := n.peers.Probe(ctx, n.cfg.Join)
+	if err := n.guard.Enroll(ctx, found, n.cfg.BootstrapExpect > 0); err != nil {
+		return false, err
+	}
+	servers := []consensus.Server{me}
+	var silent []string
+	for _, p := range found {
+		switch {
+		case p.Err != nil:
+			silent = append(silent, p.String())
+		case p.Info.Id == n.store.ID && p.Info.Instance == n.store.Instance:
+		case p.Info.Cluster != "" || p.Info.Leader != "":
+			if err := n.guard.FetchTrust(ctx, p); err != nil {
+				return false, err
+			}
+			return n.askToJoin(ctx, p.Address, me)
+		default:
+			servers = append(servers, consensus.Server{ID: p.Info.Id, Address: consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance)})
+		}
+	}
+	if n.cfg.BootstrapExpect == 0 {
+		return false, fmt.Errorf("no node of --join is a member of a farm, and without --bootstrap-expect this node founds none%s", noAnswer(silent))
+	}
+	if len(servers) < n.cfg.BootstrapExpect {
+		return false, fmt.Errorf("found %d of the %d nodes that --bootstrap-expect requires%s", len(servers), n.cfg.BootstrapExpect, noAnswer(silent))
+	}
+	// The node with the first ID founds the cluster. The others learn about it through raft.
+	slices.SortFunc(servers, func(a, b consensus.Server) int { return strings.Compare(a.ID, b.ID) })
+	if servers[0].ID != n.store.ID {
+		return false, fmt.Errorf("node %s has not founded the cluster yet", servers[0].ID)
+	}
+	n.log.Info("founding a new cluster", "nodes", len(servers))
+	return n.bootstrap(servers)
+}
+
+// awaitCluster waits until this node knows the ID of its cluster. The first leader chooses the
+// ID.
+func (n *Members) awaitCluster(ctx context.Context) error {
+	waiting := background.NewReminder(n.log, "this node is a member, but has no state yet")
+	for n.store.Cluster() == "" {
+		if waiting.Due() {
+			_, err := n.CheckContact(ctx)
+			waiting.Say(err)
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("%w: no leader was elected: %w", errs.ErrJoin, ctx.Err())
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+	return nil
+}
+
+// checkAdvertised logs a warning if the advertised API address does not lead to this node.
+func (n *Members) checkAdvertised(ctx context.Context) {
+	p := n.peers.Probe(ctx, []string{n.store.APIAddr})[0]
+	if p.Err != nil && background.Sleep(ctx, 2*peers.ReconnectParams.Backoff.MaxDelay) { // the error can be from before the node served
+		p = n.peers.Probe(ctx, []string{n.store.APIAddr})[0]
+	}
+	switch {
+	case ctx.Err() != nil:
+	case p.Err != nil:
+		n.log.Warn("this node cannot reach itself at the address that it advertises: correct --advertise", "address", n.store.APIAddr, "because", errs.Reason(p.Err))
+	case p.Info.Instance != n.store.Instance:
+		n.log.Warn("the address that this node advertises leads to another node: correct --advertise", "address", n.store.APIAddr, "other", p.Info.Id)
+	}
+}
+
+// noAnswer returns the end of an error message that lists the nodes without an answer.
+func noAnswer(nodes []string) string {
+	if len(nodes) == 0 {
+		return ""
+	}
+	return "; no answer from " + strings.Join(nodes, ", ")
+}
+
+func (n *Members) bootstrap(servers []consensus.Server) (bool, error) {
+	err := n.store.Raft.Bootstrap(servers)
+	if errors.Is(err, consensus.ErrAlreadyBootstrapped) {
+		return false, err // another node has founded the cluster; the next attempt notices that
+	}
+	return true, err
+}
+
+// askToJoin asks the node at addr to add this node to the cluster, or to record its new
+// address. If the error is ErrJoin, the cluster refuses this node. After other errors, a later
+// attempt can succeed.
+func (n *Members) askToJoin(ctx context.Context, addr string, me consensus.Server) (bool, error) {
+	r, err := n.sendJoin(ctx, addr, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.Cluster(), Level: scheduler.NewestLevel})
+	switch {
+	case err != nil:
+		return false, fmt.Errorf("%s: %s", addr, errs.Reason(err))
+	case r.Error == nil:
+		return true, nil
+	case r.Error.Code == api.Code_UNAVAILABLE:
+		return false, fmt.Errorf("%s: %s", addr, r.Error.Message)
+	}
+	return false, fmt.Errorf("%w: %s", errs.ErrJoin, r.Error.Message)
+}

@@ -1,0 +1,99 @@
+package membership
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"farm/replica/consensus"
+	"farm/replica/internal/background"
+	"farm/replica/internal/store"
+	"farm/scheduler"
+)
+
+const (
+	// levelEvery is the time between two checks whether this node leads and can raise the
+	// feature level. The checks end when the level is the highest one that this node supports.
+	levelEvery = 20 * time.Millisecond
+	// levelRetryPause is the time between two attempts of the leader to raise the level.
+	levelRetryPause = 500 * time.Millisecond
+	// levelWait is the longest time that a starting node waits for the level to rise before it
+	// serves calls. So the first clients of a new farm can already use all features.
+	levelWait = time.Second
+)
+
+// followLevel raises the feature level as soon as every member supports a higher one, while
+// this node leads.
+func (n *Members) followLevel(ctx context.Context) {
+	for n.store.Level() < n.cfg.Level {
+		pause := levelEvery
+		if n.store.Leads() && n.store.Cluster() != "" {
+			n.RaiseLevel(ctx)
+			pause = levelRetryPause
+		}
+		if n.store.Level() == n.cfg.Level || !background.Sleep(ctx, pause) {
+			return
+		}
+	}
+}
+
+// awaitLevel waits until the feature level is the highest one that this node supports, but not
+// longer than levelWait, because another member can prevent that.
+func (n *Members) awaitLevel(ctx context.Context) {
+	for end := time.Now().Add(levelWait); n.store.Level() < n.cfg.Level && time.Now().Before(end); {
+		if !background.Sleep(ctx, levelEvery) {
+			return
+		}
+	}
+}
+
+// RaiseLevel raises the feature level to the highest one that all members support. A member
+// that does not answer prevents the change, because it may return with an older build.
+func (n *Members) RaiseLevel(ctx context.Context) {
+	n.joining.Lock() // a node that joins meanwhile may support only a lower level
+	defer n.joining.Unlock()
+	level := n.commonLevel(ctx)
+	if level <= n.store.Level() {
+		return
+	}
+	c := &scheduler.RaiseLevel{Level: level}
+	if _, err := n.store.Raft.Propose(ctx, store.Encode(c)); err != nil {
+		n.log.Debug("the feature level was not raised", "error", err) // the next check tries again
+		return
+	}
+	n.log.Info("feature level raised: older builds of farm cannot run nodes of this farm", "feature_level", level)
+}
+
+// commonLevel returns the highest level that all members support, or 0 if a member does not
+// answer.
+func (n *Members) commonLevel(ctx context.Context) uint64 {
+	var mu sync.Mutex
+	common := n.cfg.Level
+	var wg sync.WaitGroup
+	for _, s := range n.store.Raft.Servers() {
+		if s.ID == n.store.ID {
+			continue
+		}
+		wg.Go(func() {
+			level := n.levelOf(ctx, s)
+			mu.Lock()
+			defer mu.Unlock()
+			common = min(common, level)
+		})
+	}
+	wg.Wait()
+	return common
+}
+
+// levelOf returns the highest level that a member supports, or 0 if it does not answer.
+func (n *Members) levelOf(ctx context.Context, s consensus.Server) uint64 {
+	i := n.MemberInfo(ctx, s)
+	if i == nil {
+		return 0
+	}
+	return supportedLevel(i.Level)
+}
+
+// supportedLevel returns the highest level that a node supports. sent is the level in the
+// node's message. Builds without feature levels send 0.
+func supportedLevel(sent uint64) uint64 { return max(sent, scheduler.FirstLevel) }

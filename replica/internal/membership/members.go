@@ -1,0 +1,294 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/api"
+	"farm/internal/names"
+	"farm/replica/consensus"
+	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
+	"farm/replica/internal/peers"
+	"farm/replica/internal/security"
+	"farm/replica/internal/store"
+	"farm/scheduler"
+)
+
+var (
+	// ErrRemoved means that the farm has removed the node of this data folder.
+	ErrRemoved = errors.New("this node was removed from its farm")
+	// ErrOutdated means that the node has started from another copy of the data folder since
+	// this copy was made.
+	ErrOutdated = errors.New("the data folder is an outdated copy")
+)
+
+// promoteEvery is the time between two checks whether new members have caught up. A member
+// becomes a voter if it has applied all entries that the leader had applied at the previous
+// check. It is then close enough to the leader not to delay decisions. Ongaro describes this
+// method, with rounds, in section 4.2.1 of "Consensus: Bridging Theory and Practice" (2014).
+const promoteEvery = 200 * time.Millisecond
+
+// Members keeps this node in contact with the other members of its cluster. The leader also checks
+// their versions, clocks and disks.
+type Members struct {
+	api.UnimplementedPeersServer
+	cfg    Config
+	store  *store.Store
+	folder *folder.Folder
+	keys   *security.Keyring
+	guard  *security.Guard
+	peers  *peers.Pool
+	life   *background.Group
+	log    *slog.Logger
+
+	joining     sync.Mutex // held while a node is added and while the feature level is raised
+	clockErrors clockErrors
+	clockWrong  atomic.Bool // true while the wall clock is wrong and the node has logged that
+	disks       disks
+}
+
+// Config has the settings of a member.
+type Config struct {
+	Join            []string // API addresses of nodes of the cluster
+	BootstrapExpect int      // number of nodes that found a new cluster together
+	Level           uint64   // highest feature level that the node agrees to
+	Version         string
+
+	Stop     func(ctx context.Context, reason error) error // stops the node
+	Describe func(*api.NodeInfo)                           // adds the figures of the node's other parts
+}
+
+// New returns the membership of a node. CheckOutdated works at once, and the other methods
+// need the log of the store.
+func New(cfg Config, st *store.Store, data *folder.Folder, keys *security.Keyring, g *security.Guard, others *peers.Pool, life *background.Group, log *slog.Logger) *Members {
+	return &Members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, life: life, log: log}
+}
+
+// Start starts the goroutines that run from the beginning.
+func (n *Members) Start() {
+	n.life.Run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkClocksAndDisks)
+}
+
+// Enter waits until this node is a member of a cluster that has a leader, and knows its keys. The
+// node must already serve calls.
+func (n *Members) Enter(ctx context.Context) error {
+	if err := n.joinOrFound(ctx); err != nil {
+		return err
+	}
+	if err := n.awaitCluster(ctx); err != nil {
+		return err
+	}
+	n.life.Run(n.keepContact, n.checkAdvertised)
+	if err := n.awaitSecured(ctx); err != nil {
+		return err
+	}
+	n.warnIfOpen()
+	n.awaitLevel(ctx)
+	return n.recordStart(ctx)
+}
+
+// Join implements api.PeersServer. The leader adds a node to the cluster, or records its new
+// address. Other nodes forward the request to the leader. A new member votes only after it has
+// caught up (see promoteMembers). Before that, it would count for the majority but could not
+// help to reach it.
+func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
+	if !n.store.Leads() {
+		n.store.Raft.RecordAddress(q.Address) // this node may need the address to elect a leader
+		return n.forwardJoin(ctx, q)
+	}
+	n.joining.Lock()
+	defer n.joining.Unlock()
+	cluster := n.store.Cluster()
+	switch level := n.store.Level(); {
+	case !scheduler.ValidName(q.Id):
+		return refuseMember(api.Code_INVALID, "%v", names.Name.Check("node ID", q.Id))
+	case q.Cluster != "" && q.Cluster != cluster:
+		return refuseMember(api.Code_CONFLICT, "node %s belongs to cluster %s, but this is cluster %s", q.Id, q.Cluster, cluster)
+	case n.store.Trust().Stage > scheduler.StageOpen && !n.store.Trust().HasNode(q.Id): // the farm was secured while the request waited
+		return refuseMember(api.Code_UNAVAILABLE, "the farm does not know the key of node %s", q.Id)
+	case supportedLevel(q.Level) < level:
+		return refuseMember(api.Code_CONFLICT, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes", q.Id, supportedLevel(q.Level), level)
+	}
+	for _, s := range n.store.Raft.Servers() {
+		switch {
+		case s.ID != q.Id:
+		case s.Address == q.Address && q.Start != nil:
+			return n.recordMemberStart(ctx, q)
+		case s.Address == q.Address:
+			return &api.JoinReply{Cluster: cluster}, nil
+		case n.runsElsewhere(ctx, s, q.Address):
+			return refuseMember(api.Code_CONFLICT, "%s", explainRunning(s, q.Address))
+		case otherFolder(s.Address, q.Address):
+			// The node lost its votes and acknowledged entries together with its old folder. So
+			// it must not keep its vote, and returns as a new member.
+			if err := n.store.Raft.Remove(ctx, q.Id); err != nil {
+				return refuseMember(api.Code_UNAVAILABLE, "%v", err)
+			}
+		}
+	}
+	if err := n.store.Raft.Add(ctx, q.Id, q.Address); err != nil {
+		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
+	}
+	n.log.Info("node joined", "id", q.Id, "address", q.Address)
+	return &api.JoinReply{Cluster: cluster}, nil
+}
+
+// refuseMember answers Join, Remove or HandOver with a refusal. The refusal is part of the
+// reply, so the gRPC error is nil.
+func refuseMember(code api.Code, format string, args ...any) (*api.JoinReply, error) {
+	return &api.JoinReply{Error: errs.API(code, format, args...)}, nil
+}
+
+// otherFolder reports whether two addresses of one node ID belong to different data folders. If
+// address a has no instance, the folder may be the same: folders of early versions had no
+// instance.
+func otherFolder(a, b string) bool {
+	_, _, one := consensus.SplitAddress(a)
+	_, _, other := consensus.SplitAddress(b)
+	return one != "" && one != other
+}
+
+// runsElsewhere reports whether member s runs at its address, in another process than the node
+// that joins. The address can also lead to the joining node itself, if it got a new instance or
+// listens at both addresses.
+func (n *Members) runsElsewhere(ctx context.Context, s consensus.Server, joining string) bool {
+	i := n.MemberInfo(ctx, s)
+	return i != nil && consensus.JoinAddress(i.Raft, i.Api, i.Instance) != joining
+}
+
+// MemberInfo asks a member to describe itself. It returns nil if the member does not answer.
+func (n *Members) MemberInfo(ctx context.Context, s consensus.Server) *api.NodeInfo {
+	return n.askMember(ctx, s, false)
+}
+
+// askMember is MemberInfo that also asks for the hash of the state if hash is true.
+func (n *Members) askMember(ctx context.Context, s consensus.Server, hash bool) *api.NodeInfo {
+	_, addr, _ := consensus.SplitAddress(s.Address)
+	i, err := n.peers.Info(ctx, addr, hash)
+	if err != nil || i.Id != s.ID {
+		return nil
+	}
+	return i
+}
+
+func (n *Members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
+	addr := n.store.LeaderAPI()
+	if addr == "" || addr == n.store.APIAddr {
+		return refuseMember(api.Code_UNAVAILABLE, "there is no leader")
+	}
+	return n.sendJoin(ctx, addr, q)
+}
+
+// sendJoin calls Join at another node.
+func (n *Members) sendJoin(ctx context.Context, addr string, q *api.JoinRequest) (*api.JoinReply, error) {
+	c, err := n.peers.Conn(addr)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
+	defer cancel()
+	return api.NewPeersClient(c).Join(ctx, q)
+}
+
+// promoteMembers makes members voters when they have caught up, while this node leads. It also
+// keeps their keys up to date. It returns when ctx ends.
+func (n *Members) promoteMembers(ctx context.Context) {
+	tick := time.NewTicker(promoteEvery)
+	defer tick.Stop()
+	silent := background.NewReminder(n.log, "a new node does not answer, so it cannot become a voter: check its --advertise")
+	var goal uint64 // last entry that this node had applied at the previous check; 0 if it did not lead then
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if !n.store.Leads() {
+			goal = 0
+			continue
+		}
+		if n.store.Trust().Stage > scheduler.StageOpen {
+			n.reconcileKeys(ctx)
+		}
+		applied := n.store.FSM.Applied()
+		for _, s := range n.store.Raft.Servers() {
+			if !s.Voter && goal > 0 {
+				n.promoteMember(ctx, s, goal, silent)
+			}
+		}
+		goal = applied
+	}
+}
+
+// promoteMember makes a member a voter if it has applied entry goal.
+func (n *Members) promoteMember(ctx context.Context, s consensus.Server, goal uint64, silent *background.Reminder) {
+	i := n.MemberInfo(ctx, s)
+	_, address, instance := consensus.SplitAddress(s.Address)
+	if i == nil {
+		silent.Say(fmt.Errorf("no answer from node %s at %s", s.ID, address))
+	}
+	if i == nil || i.Instance != instance || i.Applied < goal {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
+	defer cancel()
+	if err := n.store.Raft.Promote(ctx, s); err != nil {
+		n.log.Debug("a node that caught up does not vote yet", "id", s.ID, "error", err) // the next check tries again
+		return
+	}
+	n.log.Info("node votes", "id", s.ID, "applied", i.Applied)
+}
+
+// Remove implements api.PeersServer. The leader removes a node from the cluster.
+func (n *Members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinReply, error) {
+	if !n.store.Leads() {
+		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.LeaderAPI())
+	}
+	if there, rest := n.votersWithout(ctx, q.Id); 2*there <= rest {
+		return refuseMember(api.Code_CONFLICT, "without %s there would be %d nodes that vote, and %d of them answer, which is no majority: bring back the others first", q.Id, rest, there)
+	}
+	if refusal := n.recordRemoval(ctx, q.Id); refusal != nil {
+		return &api.JoinReply{Error: refusal}, nil
+	}
+	if err := n.store.Raft.Remove(ctx, q.Id); err != nil {
+		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
+	}
+	n.reconcileKeys(ctx)
+	return &api.JoinReply{Cluster: n.store.Cluster()}, nil
+}
+
+// votersWithout returns the number of voters that would remain without a member (rest), and how
+// many of them answer (there).
+func (n *Members) votersWithout(ctx context.Context, id string) (answering, rest int) {
+	answers := make(chan bool)
+	for _, s := range n.store.Raft.Servers() {
+		if s.Voter && s.ID != id {
+			rest++
+			n.life.Go(func() { answers <- s.ID == n.store.ID || n.MemberInfo(ctx, s) != nil })
+		}
+	}
+	for range rest {
+		if <-answers {
+			answering++
+		}
+	}
+	return answering, rest
+}
+
+// HandOver implements api.PeersServer. The leader transfers the leadership to another node.
+func (n *Members) HandOver(ctx context.Context, _ *api.HandOverRequest) (*api.JoinReply, error) {
+	if !n.store.Leads() {
+		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.LeaderAPI())
+	}
+	if err := n.store.Raft.Transfer(ctx); err != nil {
+		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
+	}
+	return &api.JoinReply{Cluster: n.store.Cluster()}, nil
+}

@@ -1,0 +1,127 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"farm/fsm"
+	"farm/internal/hosts"
+	"farm/replica/consensus"
+	"farm/replica/internal/folder"
+	"farm/replica/internal/peers"
+	"farm/replica/internal/security"
+	"farm/scheduler"
+)
+
+// ErrRecover means that Recover has changed nothing, for example because another member still
+// answers.
+var ErrRecover = errors.New("the farm was not recovered")
+
+// Recover makes the node in a data folder the only member of its farm, as replica.Recover describes.
+func Recover(ctx context.Context, dir string, lost []string) (err error) {
+	f, err := folder.OpenUsed(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	quiet := slog.New(slog.DiscardHandler)
+	m, err := fsm.Open(fsm.MachineOptions{Dir: dir, Logger: quiet})
+	if err != nil {
+		return err
+	}
+	return errors.Join(recoverWith(ctx, m, f, lost), m.Close())
+}
+
+func recoverWith(ctx context.Context, m *fsm.Machine, me *folder.Folder, lost []string) error {
+	raft := me.RaftDir()
+	members, err := consensus.Members(raft, m.Snapshots())
+	if err != nil {
+		return err
+	}
+	at := slices.IndexFunc(members, func(s consensus.Server) bool { return s.ID == me.ID })
+	if at < 0 {
+		return fmt.Errorf("%w: node %s is not a member", ErrRecover, me.ID)
+	}
+	others := slices.Concat(members[:at], members[at+1:])
+	if err := allLost(others, lost); err != nil {
+		return err
+	}
+	keys, err := security.OpenKeyring(me.Dir, me.ID, nil)
+	if err != nil {
+		return err
+	}
+	var cluster string
+	m.View(func(s *scheduler.State) {
+		cluster = s.Cluster()
+		keys.Learn(s.Trust())
+	})
+	ask := peers.NewPool(func() string { return cluster }, keys.Handshake)
+	defer ask.Close()
+	for _, s := range others {
+		if err := isGone(ctx, s, ask); err != nil {
+			return err
+		}
+	}
+	if err := forgetLostTrust(m, keys); err != nil {
+		return err
+	}
+	address, api, _ := consensus.SplitAddress(members[at].Address)
+	if err := me.RenewInstance(); err != nil { // comes first, because the lost members know the old instance
+		return err
+	}
+	return consensus.MakeOnlyMember(consensus.Config{ID: me.ID, Dir: raft, Address: address, API: api, Instance: me.Instance, FSM: m, Snapshots: m.Snapshots()})
+}
+
+// forgetLostTrust replaces the stored keys by those in the state. The node may have fetched newer
+// ones whose log entries are lost, and they would hide the next changes.
+func forgetLostTrust(m *fsm.Machine, keys *security.Keyring) (err error) {
+	m.View(func(s *scheduler.State) {
+		if t := s.Trust(); t.Stage > scheduler.StageOpen {
+			err = keys.WriteTrust(t)
+		}
+	})
+	return err
+}
+
+// allLost returns an error unless lost names exactly the other members.
+func allLost(others []consensus.Server, lost []string) error {
+	var ids, list []string
+	for _, s := range others {
+		_, api, _ := consensus.SplitAddress(s.Address)
+		ids, list = append(ids, s.ID), append(list, s.ID+" at "+api)
+	}
+	lost = slices.Clone(lost)
+	slices.Sort(ids)
+	slices.Sort(lost)
+	switch {
+	case len(others) == 0:
+		return fmt.Errorf("%w: it has no other members", ErrRecover)
+	case !slices.Equal(ids, lost):
+		return fmt.Errorf("%w: its other members are %s. Name all of them as lost if they will never return", ErrRecover, strings.Join(list, ", "))
+	}
+	return nil
+}
+
+// isGone returns an error if a member answers, or if an unknown program listens at its address.
+func isGone(ctx context.Context, s consensus.Server, ask *peers.Pool) error {
+	_, address, _ := consensus.SplitAddress(s.Address)
+	info, err := ask.Info(ctx, address, false)
+	p := peers.Probe{Address: address, Info: info, Err: err}
+	switch {
+	case err == nil && info.Id != s.ID, p.Foreign():
+		return nil // another node uses the address now
+	case err == nil:
+		return fmt.Errorf("%w: node %s answers at %s", ErrRecover, s.ID, address)
+	}
+	dialing, cancel := context.WithTimeout(ctx, peers.Timeout)
+	defer cancel()
+	if c, err := hosts.Dial(dialing, address); err == nil {
+		c.Close()
+		return fmt.Errorf("%w: an unknown program listens at %s, the address of node %s: stop it first", ErrRecover, address, s.ID)
+	}
+	return nil
+}

@@ -1,0 +1,111 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"farm/api"
+	"farm/replica/consensus"
+	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
+	"farm/scheduler"
+)
+
+// Nodes that start with a secret use TLS from the beginning, and their first leader secures the farm
+// with one command. A running open farm passes through the stages one by one. The authority enters
+// the log only when all nodes use TLS, so its key never travels in plain text.
+
+// spreadTimeout is the longest wait until all nodes use a new Trust.
+const spreadTimeout = 5 * time.Second
+
+// securedEvery is the time between two checks of awaitSecured.
+const securedEvery = 10 * time.Millisecond
+
+// awaitSecured waits until a node that has a token knows the keys of its farm.
+func (n *Members) awaitSecured(ctx context.Context) error {
+	waiting := background.NewReminder(n.log, "the farm is not secured yet: all nodes must run with the same --secret")
+	for n.keys.AwaitsTrust() {
+		if max(n.cfg.Level, n.store.Level()) < scheduler.Security && n.keys.Newcomer() {
+			return fmt.Errorf("%w: a secured farm needs feature level %d: start this node without --hold-level", errs.ErrConfig, scheduler.Security)
+		}
+		err := errNoLeader
+		if c := n.keys.Founding(); n.store.Leads() && c != nil { // the nodes have started with the same secret
+			err = n.LeaveOpenStage(ctx, c)
+		} else if n.store.LeaderAPI() != "" {
+			err = errors.New("the leader waits for another node")
+		}
+		if err != nil {
+			waiting.Say(err)
+		}
+		if !background.Sleep(ctx, securedEvery) || n.life.Ctx.Err() != nil {
+			return fmt.Errorf("%w: the farm was not secured: %w", errs.ErrJoin, errors.Join(err, ctx.Err()))
+		}
+	}
+	return nil
+}
+
+// LeaveOpenStage adds the keys of all members to a command and applies it, if the farm is open.
+func (n *Members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error {
+	if n.store.Level() < scheduler.Security {
+		n.RaiseLevel(ctx) // the last node may have been upgraded a moment ago
+	}
+	n.joining.Lock() // a node that joins meanwhile would have no key in the state
+	defer n.joining.Unlock()
+	if n.store.Trust().Stage > scheduler.StageOpen {
+		return nil
+	}
+	for _, s := range n.store.Raft.Servers() {
+		i := n.describeMember(ctx, s)
+		switch {
+		case i == nil && n.keys.Newcomer():
+			return errs.Conflict("node %s does not answer: start it, or start the others without --secret and remove it", s.ID)
+		case i == nil:
+			return errs.Conflict("node %s does not answer: start it or remove it first", s.ID)
+		case supportedLevel(i.Level) < scheduler.Security || len(i.Key) != len(scheduler.Fingerprint{}):
+			return errs.Conflict("node %s runs a version of farm without security, or with --hold-level: upgrade it first", s.ID)
+		}
+		c.Members = append(c.Members, scheduler.Member{Node: s.ID, Instance: i.Instance, Key: scheduler.Fingerprint(i.Key)})
+	}
+	if n.store.Level() < scheduler.Security {
+		return errors.New("the feature level has not risen yet")
+	}
+	return n.store.Commit(ctx, c)
+}
+
+// describeMember is like MemberInfo, but this node need not reach its own advertised address.
+func (n *Members) describeMember(ctx context.Context, s consensus.Server) *api.NodeInfo {
+	if s.ID != n.store.ID {
+		return n.MemberInfo(ctx, s)
+	}
+	info, _ := n.Info(ctx, &api.InfoRequest{}) // this request cannot fail
+	return info
+}
+
+// AwaitSpread waits until the members use this node's Trust. It returns the ID of a member that
+// does not within spreadTimeout, or "". Unless all is true, it skips members that do not answer.
+func (n *Members) AwaitSpread(ctx context.Context, all bool) (late string) {
+	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
+	defer cancel()
+	version := n.store.Trust().Version
+	behind := func(s consensus.Server) bool {
+		i := n.describeMember(ctx, s)
+		return (i != nil || all) && i.GetTrustVersion() < version
+	}
+	for _, s := range n.store.Raft.Servers() {
+		for behind(s) {
+			if !background.Sleep(ctx, levelEvery) {
+				return s.ID
+			}
+		}
+	}
+	return ""
+}
+
+// warnIfOpen tells the operator if the node accepts callers without a token.
+func (n *Members) warnIfOpen() {
+	if n.keys.Stage() < scheduler.StageSecured {
+		n.log.Warn(`this farm is open: everybody who reaches this node can run code on it; "farm secure" closes it`, "api", n.store.APIAddr, "raft", n.store.RaftAddr)
+	}
+}

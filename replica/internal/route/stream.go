@@ -1,0 +1,120 @@
+package route
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/replica/internal/background"
+	"farm/replica/internal/streams"
+)
+
+// MaxCallsPerStream is the number of unanswered calls that the stream of a client can have.
+const MaxCallsPerStream = 16_384
+
+// Stream is the Do stream of one client. It collects replies to send several in one message.
+type Stream struct {
+	mu         sync.Mutex
+	out        []*api.Reply
+	pending    int // number of unanswered calls
+	closed     bool
+	hasReplies chan struct{} // holds a token when out has replies
+
+	acknowledge chan struct{} // holds a token when an empty message is due
+	handling    atomic.Bool   // the node handles calls of the stream, and reads no further ones
+}
+
+// NewStream returns an open stream.
+func NewStream() *Stream {
+	return &Stream{hasReplies: make(chan struct{}, 1), acknowledge: make(chan struct{}, 1)}
+}
+
+// reply queues a reply and never blocks. A slow client cannot fill the queue without limit,
+// because the number of its unanswered calls is limited.
+func (s *Stream) reply(r *api.Reply) {
+	s.mu.Lock()
+	s.out = append(s.out, r)
+	s.pending--
+	s.mu.Unlock()
+	background.Signal(s.hasReplies)
+}
+
+// countCalls counts n new calls, and returns how many of them are within the limit.
+func (s *Stream) countCalls(n int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ok := min(n, max(MaxCallsPerStream-s.pending, 0))
+	s.pending += n
+	return ok
+}
+
+func (s *Stream) close() {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+}
+
+// IsClosed reports whether the client no longer reads replies. It returns false for a nil
+// stream.
+func (s *Stream) IsClosed() bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed
+}
+
+// write sends the queued replies until ctx ends or a send fails.
+func (s *Stream) write(ctx context.Context, send func(*api.Replies) error) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-s.acknowledge:
+			if err := send(&api.Replies{}); err != nil {
+				return err
+			}
+		case <-s.hasReplies:
+		}
+		s.mu.Lock()
+		out := s.out
+		s.out = nil
+		s.mu.Unlock()
+		for len(out) > 0 {
+			n := streams.BatchLength(out)
+			if n == 1 {
+				out[0] = orTooLarge(out[0])
+			}
+			if err := send(&api.Replies{Replies: out[:n]}); err != nil {
+				return err
+			}
+			out = out[n:]
+		}
+	}
+}
+
+// maxReply is the size in bytes of the largest reply that a client can receive.
+const maxReply = api.MaxMessage - 1<<10
+
+// orTooLarge returns the reply, or an error instead if the reply is too large. A client that
+// gets a message beyond its limit closes the stream and repeats the call on the next one.
+func orTooLarge(r *api.Reply) *api.Reply {
+	n := proto.Size(r)
+	if n <= maxReply {
+		return r
+	}
+	return &api.Reply{Seq: r.Seq, Error: &api.Error{Code: api.Code_LIMIT, Message: fmt.Sprintf("the answer has %d bytes, the limit is %d", n, maxReply)}}
+}
+
+// acknowledgeBytes requests an empty message, which tells the client that its bytes arrive. A node
+// that hangs in a call sends none, so that the client leaves it.
+func (s *Stream) acknowledgeBytes() {
+	if !s.handling.Load() {
+		background.Signal(s.acknowledge)
+	}
+}

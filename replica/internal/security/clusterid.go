@@ -1,0 +1,40 @@
+package security
+
+import (
+	"context"
+	"path"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+)
+
+// Farms can reuse addresses: where a node of this cluster was, a node of another cluster may
+// listen now. Clients and nodes that know their cluster therefore name it in each call, and
+// nodes refuse calls for other clusters. Otherwise a worker could run tasks of another farm,
+// and a client could change namespaces of another farm.
+
+// CheckCluster returns an error if a call is for another cluster than this node's.
+func (n *Guard) CheckCluster(ctx context.Context) error {
+	md, _ := metadata.FromIncomingContext(ctx)
+	mine := n.store.Cluster()
+	for _, c := range md.Get(api.ClusterKey) {
+		if mine == "" && carriesWork(ctx) { // a stream would still be open when the node has joined another cluster
+			return status.Error(codes.Unavailable, "this node does not know its cluster yet")
+		}
+		if mine != "" && c != mine {
+			return status.Errorf(codes.FailedPrecondition, "this node belongs to cluster %s, but the call is for cluster %s", mine, c)
+		}
+	}
+	return nil
+}
+
+// carriesWork reports whether a call is for the service of clients or of workers.
+func carriesWork(ctx context.Context) bool {
+	method, _ := grpc.Method(ctx)
+	service := path.Base(path.Dir(method))
+	return service == api.Farm_ServiceDesc.ServiceName || service == api.Workers_ServiceDesc.ServiceName
+}

@@ -1,0 +1,175 @@
+package service
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/fsm"
+	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
+	"farm/replica/internal/peers"
+	"farm/replica/internal/route"
+	"farm/replica/internal/security"
+	"farm/replica/internal/store"
+	"farm/scheduler"
+)
+
+// Limits of backups.
+const (
+	MaxBackups  = fsm.MaxBackups // backups that a node sends at the same time
+	BackupStall = time.Minute    // time after which a node gives up a reader that takes no data
+	// BackupGrowth is the space in bytes that a backup may occupy in the state file. A larger state
+	// allows its own size. A backup never gets more than half of the free space on the disk.
+	BackupGrowth = 1 << 30
+)
+
+const (
+	backupPiece = 256 << 10 // bytes in one message
+	// backupRest is the pause after each piece, as a multiple of the time that the node took to read
+	// it. So the reads take at most a quarter of one processor, and of the time of the disk.
+	backupRest       = 3
+	backupCheckEvery = 100 * time.Millisecond
+)
+
+// Backups sends the backups of a node.
+type Backups struct {
+	store   *store.Store
+	folder  *folder.Folder
+	peers   *peers.Pool
+	version string
+	log     *slog.Logger
+}
+
+// NewBackups returns the sender of a node's backups. version is the version of the build.
+func NewBackups(st *store.Store, data *folder.Folder, others *peers.Pool, version string, log *slog.Logger) *Backups {
+	return &Backups{st, data, others, version, log}
+}
+
+// Backup sends a caller a backup that contains all acknowledged changes.
+func (n *Backups) Backup(who security.Caller, s api.Farm_BackupServer) error {
+	ctx := s.Context()
+	if err := n.catchUp(ctx); err != nil {
+		return err
+	}
+	h, snapshot, err := n.store.FSM.OpenBackup(ctx)
+	if errors.Is(err, fsm.ErrManyBackups) {
+		return status.Errorf(codes.ResourceExhausted, "node %s is sending %d backups, which is the limit", n.store.ID, MaxBackups)
+	} else if err != nil {
+		return status.Error(codes.Unavailable, err.Error())
+	}
+	defer snapshot.Close()
+	if h.Secured && who == (security.Caller{}) { // the key of the authority must not travel in plain text
+		return security.ErrNoToken
+	}
+	h.Version, h.Taken = n.version, n.store.Clock.PeekCalendarTime()
+	log := n.log.With("by", who.By, "to", security.PeerOf(ctx).String(), "index", h.Index)
+	log.Info("a backup begins", "bytes", h.Bytes)
+	data := io.MultiReader(bytes.NewReader(h.Encode()), snapshot)
+	if err := n.SendBackup(ctx, data, s.Send, BackupStall, n.backupRoom(h)); err != nil {
+		log.Warn("a backup was not completed", "because", errs.Reason(err))
+		return err
+	}
+	log.Info("a backup was sent")
+	return nil
+}
+
+// catchUp waits until the state of this node contains all changes that were acknowledged before.
+func (n *Backups) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, route.HoldTime)
+	defer cancel()
+	confirmed := func(ctx context.Context) uint64 { return n.peers.LeaderApplied(ctx, n.store) }
+	if n.store.Level() == scheduler.FirstLevel && !n.store.Leads() {
+		confirmed = n.oldLeaderApplied
+	}
+	if goal := confirmed(ctx); goal == 0 || n.store.FSM.WaitApplied(ctx, goal) != nil || n.store.Cluster() == "" {
+		return status.Errorf(codes.Unavailable, "node %s has no contact with a leader, or has not caught up", n.store.ID)
+	}
+	return nil
+}
+
+// oldLeaderApplied is LeaderApplied for a leader that may run release bd744d1, which confirms its
+// index only as part of a status.
+func (n *Backups) oldLeaderApplied(ctx context.Context) uint64 {
+	c, err := n.peers.Conn(n.store.LeaderAPI())
+	if err != nil {
+		return 0
+	}
+	_, _, term := n.store.Raft.Leader()
+	r, _ := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}})
+	v := r.GetStatus()
+	for _, node := range v.GetNodes() {
+		if node.Id == v.Leader && v.Term == term {
+			return node.Applied
+		}
+	}
+	return 0
+}
+
+// backupRoom returns the space that a backup may occupy in the state file, in bytes.
+func (n *Backups) backupRoom(h *fsm.BackupHeader) uint64 {
+	room := uint64(max(BackupGrowth, h.Bytes))
+	if free, _, err := n.folder.Space(); err == nil {
+		room = min(room, free/2)
+	}
+	return room
+}
+
+// SendBackup sends data in pieces. It gives up if one piece takes longer than stall, or if the backup
+// occupies more than room bytes of the state file. send must return when the stream ends.
+func (n *Backups) SendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, room uint64) error {
+	limit := n.store.FSM.PinnedBytes() + room
+	var idleChecks atomic.Int64
+	done := make(chan error, 1)
+	go func() {
+		done <- sendPieces(ctx, data, func(m *api.BackupData) error {
+			idleChecks.Store(0)
+			return send(m)
+		})
+	}()
+	tick := time.NewTicker(backupCheckEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-tick.C:
+		}
+		if time.Duration(idleChecks.Add(1))*backupCheckEvery > stall {
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the reader took no data for %v", n.store.ID, stall)
+		}
+		if n.store.FSM.PinnedBytes() > limit {
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the changes during the backup need more than %d MiB of its disk: write the backup to a faster place", n.store.ID, room>>20)
+		}
+	}
+}
+
+func sendPieces(ctx context.Context, data io.Reader, send func(*api.BackupData) error) error {
+	for {
+		begun := time.Now()
+		piece := make([]byte, backupPiece) // gRPC may still use the previous one
+		size, err := data.Read(piece)
+		took := time.Since(begun)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return status.Errorf(codes.Unavailable, "the node stops, or has replaced its state: %v", err)
+		}
+		if err := send(&api.BackupData{Data: piece[:size]}); err != nil {
+			return err
+		}
+		if !background.Sleep(ctx, min(backupRest*took, backupCheckEvery)) {
+			return ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package service
+
+import (
+	"context"
+	"errors"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/replica/internal/route"
+	"farm/replica/internal/values"
+	"farm/scheduler"
+)
+
+// commitSets answers the call that ends a client's transaction.
+func (n *Service) commitSets(c *route.Call, q *api.Commit) {
+	if len(q.GetReserve()) > 0 {
+		n.reserve(c, q)
+		return
+	}
+	task, err := n.planCommit(c.By, q)
+	if err != nil { // a refusal is final only if an earlier try of this call has not reached the log
+		ctx, cancel := context.WithTimeout(n.life.Ctx, route.HoldTime)
+		defer cancel()
+		if err = n.store.Raft.ReadBarrier(ctx); err == nil {
+			task, err = n.planCommit(c.By, q)
+		}
+	}
+	repeated := false
+	n.store.FSM.View(func(s *scheduler.State) {
+		t := s.Task(q.GetId())
+		repeated = t != nil && t.Kind == scheduler.Commit && t.By == c.By && !t.Reserves()
+	})
+	switch {
+	case repeated:
+		n.wait(c, &api.Wait{Id: q.Id})
+	case errors.Is(err, values.ErrChanged):
+		c.Fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
+	case err != nil:
+		n.router.Retry(c, err)
+	default:
+		n.submitAndWait(c, task, func(t *scheduler.TaskRecord) {
+			if t.Reserves() {
+				c.Fail(api.Code_CONFLICT, "the reservation ended before the commit arrived")
+				return
+			}
+			n.answerTask(c, apiconv.Task(t))
+		})
+	}
+}
+
+func (n *Service) planCommit(by string, q *api.Commit) (*scheduler.Submit, error) {
+	planned, err := n.values.PlanAccess(q.GetAccess(), by)
+	if err != nil {
+		return nil, err
+	}
+	a, err := apiconv.Access(planned)
+	if err != nil {
+		return nil, err
+	}
+	return a.CommitTask(q.GetId()), nil
+}

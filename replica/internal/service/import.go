@@ -1,0 +1,81 @@
+package service
+
+import (
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/namespace"
+	"farm/replica/apiconv"
+	"farm/replica/internal/route"
+	"farm/replica/internal/values"
+	"farm/scheduler"
+)
+
+// submitNamespaceTask submits a task that changes a whole namespace, and answers the call with
+// the finished task. The scheduler carries out such tasks without a worker.
+func (n *Service) submitNamespaceTask(c *route.Call, q interface {
+	GetId() string
+	GetNamespace() string
+}, kind scheduler.Kind, body []byte) {
+	n.submitAndWait(c, &scheduler.Submit{ID: q.GetId(), Namespace: q.GetNamespace(), Kind: kind, Body: body}, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })
+}
+
+// importItems creates a namespace with the given items. The change fits only a namespace that
+// does not exist. Clients send the chunks of large items before the request.
+func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
+	change := scheduler.Delta{At: 1}
+	for _, it := range q.GetItems() {
+		m, err := transfer.DecodeManifest(it.GetParts())
+		if err != nil {
+			c.Fail(api.Code_INVALID, "item %s: %v", it.GetKey(), err)
+			return
+		}
+		x := scheduler.Item{Key: it.GetKey(), Manifest: m}
+		if m == nil {
+			x.Value = it.GetValue()
+		}
+		change.Put = append(change.Put, x)
+	}
+	change.Sort()
+	if total := change.Total(); total > scheduler.MaxImportBytes {
+		c.Fail(api.Code_LIMIT, "the items have %d bytes, the limit of an import is %d", total, scheduler.MaxImportBytes)
+		return
+	}
+	n.life.Go(func() {
+		if !n.checkImport(c, q, &change) {
+			return
+		}
+		task, err := n.patchTask(q.GetNamespace(), &change)
+		if err != nil {
+			n.router.Retry(c, err)
+			return
+		}
+		n.submitNamespaceTask(c, q, task.Kind, task.Body)
+	})
+}
+
+// checkImport reports whether the items are valid and can form a namespace. If not, it answers
+// the call.
+func (n *Service) checkImport(c *route.Call, q *api.ImportNamespace, change *scheduler.Delta) bool {
+	items := namespace.Items{}
+	for _, it := range change.Put {
+		b, err := n.values.LoadHead(it)
+		if err != nil {
+			if t := n.finishedTask(q.GetId()); t != nil { // the call is a repeated one
+				n.answerTask(c, apiconv.Task(t))
+				return false
+			}
+			c.Fail(api.Code_INVALID, "item %s: its chunks were not sent, or have expired", it.Key)
+			return false
+		}
+		items[it.Key] = b
+	}
+	if err := namespace.Validate(items); err != nil {
+		c.FailWith(values.NamespaceError(q.GetNamespace(), "", err))
+		return false
+	}
+	if len(items) != len(change.Put) || len(items) == 0 {
+		c.Fail(api.Code_INVALID, "an import needs at least one item, and must not contain an item twice")
+		return false
+	}
+	return true
+}

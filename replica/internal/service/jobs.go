@@ -1,0 +1,104 @@
+package service
+
+import (
+	"math"
+	"slices"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/replica/internal/route"
+	"farm/scheduler"
+)
+
+// jobsPerRead is the number of finished jobs that listJobs reads before it unlocks the state.
+const jobsPerRead = 1_000
+
+// listJobs answers with the newest jobs. It reads all jobs of the state, which takes time, so
+// it must not run on a goroutine that handles other calls.
+func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
+	limit := int(q.Limit)
+	if limit == 0 {
+		limit = 100
+	}
+	if limit > MaxListed {
+		c.Fail(api.Code_LIMIT, "the request asks for %d jobs, but a list can have at most %d", q.Limit, MaxListed)
+		return
+	}
+	l := apiconv.NewJobs(q.State, limit)
+	add := func(jobs []*scheduler.Job) {
+		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *scheduler.Job) bool { return c.Limited != nil && !c.Limited.SeesJob(j.By) }))
+	}
+	n.store.FSM.View(func(s *scheduler.State) { add(s.OpenJobs()) })
+	from := ""
+	for more := true; more && n.life.Ctx.Err() == nil; {
+		n.store.FSM.View(func(s *scheduler.State) {
+			jobs := s.Jobs(from, jobsPerRead)
+			add(jobs)
+			if more = len(jobs) == jobsPerRead; more {
+				from = jobs[len(jobs)-1].ID + "\x00"
+			}
+		})
+	}
+	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: l.Newest()}}})
+}
+
+// retryJob replaces the failed tasks of a job one after the other, and answers with the job.
+// This node leads, or led a moment ago. If the leader changes, the next leader repeats the call
+// and continues with the remaining tasks.
+func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
+	// The state removes replaced tasks from its list of failed tasks, so each pass finds others.
+	for over := false; !over; {
+		var steps []*scheduler.Replace
+		var refusal *api.Error
+		n.store.FSM.View(func(s *scheduler.State) { steps, over, refusal = apiconv.NextRetrySteps(s, q) })
+		if refusal != nil {
+			c.FailWith(refusal)
+			return
+		}
+		for _, cmd := range steps {
+			if err := n.store.Commit(n.life.Ctx, c.Request(cmd)); err != nil {
+				n.router.Retry(c, err)
+				return
+			}
+		}
+	}
+	n.show(c, apiconv.ShowJob(q.Id))
+}
+
+const (
+	// maxCancelled is the approximate number of tasks that one CancelJob command may cancel. No
+	// other command is applied meanwhile. cancelJob therefore cancels the tasks of a larger job
+	// one by one first.
+	maxCancelled = 10_000
+	// cancelBatch is the number of tasks that cancelJob examines before it unlocks the state.
+	cancelBatch = 50_000
+)
+
+// cancelJob cancels a job. If the job has many unfinished tasks, it first cancels most of them
+// one by one, until about maxCancelled are left.
+func (n *Service) cancelJob(c *route.Call, id string) {
+	for before, more := uint64(math.MaxUint64), true; more; {
+		var cmds []scheduler.Command
+		n.store.FSM.View(func(s *scheduler.State) {
+			j := s.Job(id)
+			if more = j != nil && j.Finished == 0 && j.Total-j.Succeeded-j.Failed > maxCancelled+apiconv.MaxChanged; !more {
+				return
+			}
+			before, more = s.LiveBefore(before, cancelBatch, func(t *scheduler.TaskRecord) bool {
+				if t.Job == id && t.State == scheduler.Queued {
+					cmds = append(cmds, c.Request(&scheduler.Cancel{ID: t.ID}))
+				}
+				return len(cmds) < apiconv.MaxChanged
+			})
+		})
+		cancelled := make(chan error, 1)
+		n.store.ProposeAll(n.life.Ctx, cmds, func(_ []scheduler.Result, err error) { cancelled <- err })
+		select {
+		case err := <-cancelled:
+			more = more && err == nil
+		case <-n.life.Ctx.Done():
+			return
+		}
+	}
+	n.operate(c, apiconv.OperationOf(c.Call))
+}

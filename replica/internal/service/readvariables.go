@@ -1,0 +1,93 @@
+package service
+
+import (
+	"errors"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/replica/internal/route"
+	"farm/replica/internal/values"
+	"farm/scheduler"
+)
+
+// maxReadBytes is the size after which the answer to ReadVariables has no further values.
+const maxReadBytes = 4 << 20
+
+// largeValueCost is added for each large value, because the log waits while its first chunk is read.
+const largeValueCost = 16 << 10
+
+// pinnedReads is the level from which nodes pin log indexes. An older leader would ignore Work.ReadAt.
+const pinnedReads = 3
+
+// readVariables answers with variables of one log index.
+func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
+	if len(q.GetKeys()) > api.MaxReadVariables || len(q.GetUnchanged()) > scheduler.MaxNamespaces {
+		c.Fail(api.Code_LIMIT, "one request can read %d variables and check %d namespaces", api.MaxReadVariables, scheduler.MaxNamespaces)
+		return
+	}
+	var pinned uint64
+	if q.GetPin() && n.store.Level() >= pinnedReads {
+		pinned = n.store.FSM.Pin()
+	}
+	out, err := &api.VariableList{}, n.life.Ctx.Err()
+	n.store.FSM.ViewAt(func(now *scheduler.State, index uint64) {
+		s := now
+		if out.Index = index; pinned != 0 {
+			s, out.Index, out.Pinned = n.store.FSM.Pinned(pinned, namesOf(q)), pinned, true
+		}
+		if err = values.CheckRights(now, q.GetUnchanged(), c.By); err != nil {
+			return
+		}
+		if (s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "") && q.GetAt() != 0 {
+			s, out.Index, out.Pinned = n.store.FSM.Pinned(q.At, namesOf(q)), q.At, true
+		}
+		if s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "" {
+			err = values.ErrChanged
+			return
+		}
+		addVariables(out, s, q.GetKeys(), func(name string) *api.Error { return values.CheckNamespace(now, name, c.By) })
+	})
+	switch {
+	case errors.Is(err, values.ErrChanged):
+		c.Fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
+	case err != nil:
+		n.router.Retry(c, err)
+	default:
+		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variables{Variables: out}})
+	}
+}
+
+// namesOf returns the namespaces that a request reads or checks.
+func namesOf(q *api.ReadVariables) (names []string) {
+	for _, k := range q.GetKeys() {
+		names = append(names, k.Namespace)
+	}
+	for _, stamp := range q.GetUnchanged() {
+		names = append(names, stamp.Namespace)
+	}
+	return names
+}
+
+// addVariables adds the stamps of all keys to an answer, and as many values as fit. check returns the
+// reason why the caller cannot read a namespace.
+func addVariables(out *api.VariableList, s *scheduler.State, keys []*api.GetKey, check func(name string) *api.Error) {
+	size := 0
+	for _, k := range keys {
+		stamp, r := &api.Stamp{}, &api.VariableOrError{Error: check(k.Namespace)}
+		if r.Error == nil {
+			stamp = apiconv.Stamp(s, k.Namespace)
+		}
+		if out.Stamps = append(out.Stamps, stamp); size > maxReadBytes {
+			continue
+		}
+		if r.Error == nil {
+			r.Variable, r.Error = encodedVariable(s, k)
+		}
+		out.Values, size = append(out.Values, r), size+proto.Size(r)
+		if r.Variable.GetParts() != nil {
+			size += largeValueCost
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/namespace"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/values"
+	"farm/scheduler"
+)
+
+// MaxSetBytes is the largest JSON text that a client can assign to a variable.
+const MaxSetBytes = 64 << 20
+
+// planSet plans to set a variable. It reserves memory for all large values at once, so that
+// several requests cannot wait for each other.
+func (x *change) planSet() (*scheduler.Submit, error) {
+	n := x.n
+	text, err := givenText(x.q)
+	if err != nil {
+		return nil, err
+	}
+	var list, holders values.ItemList
+	now := content{items: namespace.Items{}}
+	n.store.FSM.View(func(s *scheduler.State) {
+		now.version = versionOf(s, x.q.Namespace)
+		list, _ = variableItems(s, x.q.Namespace, x.q.Key)
+		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {
+			holders = functionHolders(s, x.q.Namespace, x.q.Key)
+		}
+		list = append(list, declarations(s, x.q.Namespace)...)
+	})
+	release, err := n.values.ReserveMemory(list.ChunkedBytes() + values.ItemList{text}.ChunkedBytes())
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if text.Value, err = n.values.LoadItem(text); err != nil {
+		return nil, x.refuse(fmt.Errorf("the JSON text was not sent, or has expired: %w", err))
+	}
+	for _, it := range list {
+		if now.items[it.Key], err = n.values.LoadItem(it); err != nil {
+			return nil, err
+		}
+	}
+	for _, it := range holders {
+		if now.items[it.Key], err = n.values.LoadHead(it); err != nil {
+			return nil, err
+		}
+	}
+	return x.planWith(&now, text.Value)
+}
+
+// givenText returns the value in a request as an item. The client can have sent it in chunks.
+func givenText(q *api.SetKey) (scheduler.Item, error) {
+	if q.Parts == nil {
+		return scheduler.Item{Value: q.Json}, nil
+	}
+	m, err := transfer.DecodeManifest(q.Parts)
+	switch {
+	case err != nil:
+		return scheduler.Item{}, errs.Final(api.Code_INVALID, "%v", err)
+	case m.Size > MaxSetBytes:
+		return scheduler.Item{}, errs.Final(api.Code_LIMIT, "the JSON text has %d bytes, the limit is %d", m.Size, MaxSetBytes)
+	}
+	return scheduler.Item{Manifest: m}, nil
+}
+
+// content holds items of a namespace at one version: all declarations, and the variables to set.
+type content struct {
+	items   namespace.Items
+	version uint64
+}
+
+// planWith plans to set a variable to the given text. It changes the content in the same way, so
+// that the next change can be planned before this one is applied.
+func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) {
+	given := namespace.Given{Value: text, Unit: x.q.Unit, Strict: x.q.Strict}
+	d, err := given.Set(now.items, x.q.Key)
+	if errors.Is(err, namespace.ErrReadsItself) {
+		return x.planByWorker(given)
+	}
+	if err != nil {
+		return nil, x.refuse(err)
+	}
+	delta := values.DeltaOf(d)
+	old := now.items["v/"+x.q.Key]
+	if old != nil {
+		// The change also fits if the variable gets another value of the same type first.
+		delta.Require = []scheduler.Item{{Key: "v/" + x.q.Key, Value: namespace.UnsharedHead(old)}}
+	}
+	// Another task may take the name, or need a function that this change removes. So the
+	// change fits only this version.
+	if old == nil || len(d.Delete) > 0 {
+		delta.At = now.version + 1
+	}
+	if !d.Empty() {
+		now.version++
+		d.Apply(now.items)
+	}
+	return x.n.patchTask(x.q.Namespace, &delta)
+}
+
+// planByWorker returns a task with which a worker sets the variable, because a method of its type
+// decodes the JSON.
+func (x *change) planByWorker(given namespace.Given) (*scheduler.Submit, error) {
+	text, err := given.JSON()
+	if err != nil {
+		return nil, x.refuse(err)
+	}
+	body, err := proto.Marshal(&api.Work{Set: &api.SetKey{Key: x.q.Key, Json: text, Strict: x.q.Strict}})
+	if err != nil {
+		return nil, x.refuse(err)
+	}
+	return &scheduler.Submit{Kind: scheduler.Run, Body: body}, nil
+}
+
+func versionOf(s *scheduler.State, ns string) uint64 {
+	if sp := s.Namespace(ns); sp != nil {
+		return sp.Version
+	}
+	return 0
+}

@@ -1,0 +1,69 @@
+package service
+
+import (
+	"context"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/replica/internal/dispatch"
+	"farm/replica/internal/route"
+	"farm/scheduler"
+)
+
+func (n *Service) answerStatus(c *route.Call) {
+	v := n.statusFor(n.life.Ctx, c.Stale, c.GetStatus().GetOwn())
+	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
+	var err error
+	if c.Limited != nil {
+		err = n.limitStatus(c, v)
+	}
+	if err == nil && !c.Stale {
+		err = n.addProblems(v, c.By, c.Limited)
+	}
+	if err != nil {
+		c.Fail(api.Code_UNAVAILABLE, "%v", err)
+		return
+	}
+	n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
+}
+
+// statusFor returns the status of the cluster. If stale is true, it contains only the addresses
+// of the members. If own is true, this node asks the members, but not for their hashes, and reports which of
+// them answer.
+func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
+	v := &api.Status{Cluster: n.store.Cluster()}
+	v.Leader, _, v.Term = n.store.Raft.Leader()
+	v.Nodes = n.members.Nodes(ctx, stale, own)
+	if own {
+		v.Asked = n.store.ID
+	}
+	attached := n.dispatch.Attached()
+	n.store.FSM.View(func(s *scheduler.State) {
+		v.Level, v.Full, v.RestoredFrom = s.Level, s.Full(), s.RestoredFrom()
+		c := s.Counts()
+		v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = c.Queued, c.Running, c.Succeeded, c.Failed, c.Cancelled
+		v.Queues = apiconv.Queues(s, "")
+		for _, w := range s.Workers() {
+			v.Workers = append(v.Workers, dispatch.WorkerView(w, attached[w.ID]))
+		}
+	})
+	limitLabels(v.Workers)
+	return v
+}
+
+// maxStatusLabels limits the labels and handlers in one status, in bytes, because every client
+// requests the status once a second.
+const maxStatusLabels = 2 << 20
+
+// limitLabels removes labels and handlers when they exceed maxStatusLabels.
+func limitLabels(workers []*api.WorkerInfo) {
+	size := 0
+	for _, w := range workers {
+		for _, thing := range w.Has {
+			size += len(thing) + 4
+		}
+		if size > maxStatusLabels {
+			w.Has = nil
+		}
+	}
+}

@@ -1,0 +1,111 @@
+package service
+
+import (
+	"farm/api"
+	"farm/internal/traceparent"
+	"farm/replica/apiconv"
+	"farm/replica/internal/route"
+	"farm/scheduler"
+)
+
+func (n *Service) submit(c *route.Call, s *api.Submit) {
+	cmd, err := apiconv.Submit(s)
+	if err != nil {
+		c.Fail(api.Code_INVALID, "%v", err)
+		return
+	}
+	if s.RoomWait > 0 && c.RoomWait == nil {
+		if c.RoomWait = newRoomWait(s); n.waitingRoom.mustWait(s) {
+			n.waitingRoom.add(c, "")
+			return
+		}
+	}
+	if s.Job != "" {
+		n.store.FSM.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })
+	}
+	n.values.AddWritingCalls(cmd)
+	n.traceSubmit(cmd, s.Trace)
+	if s.Wait {
+		n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })
+		return
+	}
+	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
+		switch {
+		case err != nil:
+			n.router.Retry(c, err)
+		case r.Code == scheduler.OK:
+			n.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, Job: s.Job, State: scheduler.Queued.String(), Order: r.Order})
+		case r.Code == scheduler.Duplicate && r.Detail != "":
+			n.show(c, apiconv.ShowKeyHolder(r.Detail))
+		case r.Code == scheduler.Duplicate:
+			if other := n.otherWork(cmd); other != "" {
+				c.Fail(api.Code_CONFLICT, "%s", other)
+				return
+			}
+			n.show(c, apiconv.ShowTask(s.Id))
+		default:
+			n.refusedSubmit(c, r)
+		}
+	})
+}
+
+// submitAndWait submits a task and passes it to then when it has finished.
+func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
+	w := n.waiters.add(cmd.ID, c.Stream, func(e ending) { then(e.task) })
+	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
+		switch {
+		case r.Code == scheduler.OK && err == nil:
+			return // the waiter will call then
+		case r.Code == scheduler.Duplicate && r.Detail == "" && err == nil:
+			if other := n.otherWork(cmd); other != "" && n.waiters.remove(w) {
+				c.Fail(api.Code_CONFLICT, "%s", other)
+				return
+			}
+			n.thenIfFinished(cmd.ID, w, then)
+		case !n.waiters.remove(w):
+		case err != nil:
+			n.router.Retry(c, err)
+		case r.Code == scheduler.Duplicate: // another task holds the unique key
+			n.wait(c, &api.Wait{Id: r.Detail})
+		case r.Code == scheduler.Missing:
+			n.router.Forward(c) // the task's chunks have expired: start again
+		default:
+			n.refusedSubmit(c, r)
+		}
+	})
+}
+
+// otherWork returns an error message if the task with the command's ID does different work.
+func (n *Service) otherWork(cmd *scheduler.Submit) (message string) {
+	n.store.FSM.View(func(s *scheduler.State) {
+		if t := s.Task(cmd.ID); t != nil {
+			message = apiconv.OtherTask(t, cmd)
+		}
+	})
+	return message
+}
+
+// thenIfFinished passes the task to then if it has already finished and its waiter was not
+// called.
+func (n *Service) thenIfFinished(id string, w *waiter, then func(*scheduler.TaskRecord)) {
+	if t := n.finishedTask(id); t != nil && n.waiters.remove(w) {
+		then(t)
+	}
+}
+
+// finishedTask returns a task if it exists and has finished, and nil otherwise.
+func (n *Service) finishedTask(id string) (t *scheduler.TaskRecord) {
+	n.store.FSM.View(func(s *scheduler.State) {
+		if x := s.Task(id); x != nil && x.State.Final() {
+			t = x
+		}
+	})
+	return t
+}
+
+// traceSubmit lets a task continue the trace of its client. A malformed trace is ignored.
+func (n *Service) traceSubmit(c *scheduler.Submit, header string) {
+	if n.traces && traceparent.Parse(header).IsValid() {
+		n.store.FSM.View(func(s *scheduler.State) { s.SetTrace(c, header) })
+	}
+}

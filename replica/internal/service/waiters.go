@@ -1,0 +1,160 @@
+package service
+
+import (
+	"strings"
+	"sync"
+	"time"
+
+	"farm/replica/internal/route"
+	"farm/scheduler"
+)
+
+// waiters holds the callbacks that wait for the end of tasks and jobs. The apply path of this
+// node reports these ends, so waiters works on every node, not only on the leader.
+type waiters struct {
+	mu    sync.Mutex
+	byKey map[string][]*waiter
+}
+
+type waiter struct {
+	key    string
+	stream *route.Stream
+	then   func(ending)
+	timer  *time.Timer // set by limit; otherwise nil
+	gone   bool
+}
+
+// ending holds the finished task or job.
+type ending struct {
+	task *scheduler.TaskRecord
+	job  *scheduler.Job
+}
+
+func (e ending) final() bool {
+	return e.task != nil && e.task.State.Final() || e.job != nil && e.job.Finished != 0
+}
+
+// jobKey returns the key of a job in waiters. The key of a task is its ID, which comes from a
+// client. Requests contain only valid UTF-8, so no ID looks like the key of a job.
+func jobKey(id string) string { return "\xff" + id }
+
+// add registers then for the end of the task or job with this key. then is called once, on the
+// apply path and while the state is locked, so it must neither block nor read the state.
+func (ws *waiters) add(key string, s *route.Stream, then func(ending)) *waiter {
+	w := &waiter{key: key, stream: s, then: then}
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.byKey == nil {
+		ws.byKey = map[string][]*waiter{}
+	}
+	ws.byKey[key] = append(ws.byKey[key], w)
+	return w
+}
+
+// setTimeout removes w after the time d and calls late, unless w was called or removed before.
+func (ws *waiters) setTimeout(w *waiter, d time.Duration, late func()) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if !w.gone {
+		w.timer = time.AfterFunc(d, func() {
+			if ws.remove(w) {
+				late()
+			}
+		})
+	}
+}
+
+// markGone marks a waiter as called or removed. The caller must hold mu.
+func (ws *waiters) markGone(w *waiter) {
+	w.gone = true
+	if w.timer != nil {
+		w.timer.Stop()
+	}
+}
+
+// remove removes a waiter. It returns false if the waiter was called or removed before.
+func (ws *waiters) remove(w *waiter) bool {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if w.gone {
+		return false
+	}
+	ws.markGone(w)
+	list := ws.byKey[w.key]
+	for i, x := range list {
+		if x == w {
+			list = append(list[:i], list[i+1:]...)
+			break
+		}
+	}
+	if len(list) == 0 {
+		delete(ws.byKey, w.key)
+	} else {
+		ws.byKey[w.key] = list
+	}
+	return true
+}
+
+// ended calls the waiters for key.
+func (ws *waiters) ended(key string, e ending) {
+	ws.mu.Lock()
+	list := ws.byKey[key]
+	delete(ws.byKey, key)
+	for _, w := range list {
+		ws.markGone(w)
+	}
+	ws.mu.Unlock()
+	for _, w := range list {
+		w.then(e)
+	}
+}
+
+// removeStream removes the waiters of a client's stream that has ended.
+func (ws *waiters) removeStream(s *route.Stream) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for key, list := range ws.byKey {
+		kept := list[:0]
+		for _, w := range list {
+			if w.stream == s {
+				ws.markGone(w)
+				continue
+			}
+			kept = append(kept, w)
+		}
+		if len(kept) == 0 {
+			delete(ws.byKey, key)
+		} else {
+			ws.byKey[key] = kept
+		}
+	}
+}
+
+// keys returns the keys that have waiters.
+func (ws *waiters) keys() []string {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	out := make([]string, 0, len(ws.byKey))
+	for key := range ws.byKey {
+		out = append(out, key)
+	}
+	return out
+}
+
+// sweep calls waiters whose task or job has ended unnoticed. This happens when the node
+// receives a snapshot from another node, because it then skips log entries.
+func (ws *waiters) sweep(view func(func(*scheduler.State))) {
+	for _, key := range ws.keys() {
+		var e ending
+		view(func(s *scheduler.State) {
+			if id, isJob := strings.CutPrefix(key, jobKey("")); isJob {
+				e.job = s.Job(id)
+				return
+			}
+			e.task = s.Task(key)
+		})
+		if e.final() {
+			ws.ended(key, e)
+		}
+	}
+}

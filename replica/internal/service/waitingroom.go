@@ -1,0 +1,217 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/replica/internal/background"
+	"farm/replica/internal/route"
+	"farm/scheduler"
+)
+
+// waitingRoom holds submissions that wait because their queue or namespace is full. Only the
+// leader uses it. Submissions with the same queue and namespace continue in the order of their
+// arrival.
+type waitingRoom struct {
+	waiting atomic.Int64  // number of waiting submissions
+	recheck chan struct{} // holds a token when run must check the submissions again
+
+	// releasing is held while submissions are on their way from the room to the log.
+	releasing sync.Mutex
+
+	mu            sync.Mutex
+	queues        map[place][]*route.Call
+	cancellations map[string][]*cancellation // by task ID; they are in the log, but not yet applied
+}
+
+func newWaitingRoom() *waitingRoom {
+	return &waitingRoom{recheck: make(chan struct{}, 1), queues: map[place][]*route.Call{}, cancellations: map[string][]*cancellation{}}
+}
+
+// place is the queue and namespace in which a submission needs room.
+type place struct{ queue, namespace string }
+
+func placeOf(s *api.Submit) place {
+	return place{cmp.Or(s.Queue, scheduler.DefaultQueue), s.Namespace}
+}
+
+// newRoomWait returns the wait of a submission that arrives now.
+func newRoomWait(s *api.Submit) *route.RoomWait {
+	now := time.Now()
+	return &route.RoomWait{Since: now.Add(-time.Duration(s.RoomWaited)), Until: now.Add(time.Duration(s.RoomWait))}
+}
+
+// mustWait reports whether other submissions wait for the same queue and namespace. A new one
+// must then wait behind them.
+func (r *waitingRoom) mustWait(s *api.Submit) bool {
+	if r.waiting.Load() == 0 {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.queues[placeOf(s)]) > 0
+}
+
+// add lets a submission wait. A submission that has waited before returns to its old position.
+func (r *waitingRoom) add(c *route.Call, why string) {
+	s := c.GetSubmit()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, x := range r.cancellations[s.Id] {
+		if x.withdraw(c) {
+			return
+		}
+	}
+	if c.RoomWait.Timer == nil {
+		c.RoomWait.Timer = time.AfterFunc(time.Until(c.RoomWait.Until), func() { background.Signal(r.recheck) })
+	}
+	line := r.queues[placeOf(s)]
+	if c.RoomWait.Why = cmp.Or(why, c.RoomWait.Why); c.RoomWait.Why == "" && len(line) > 0 {
+		c.RoomWait.Why = line[0].RoomWait.Why
+	}
+	at, _ := slices.BinarySearchFunc(line, c.RoomWait.Since, func(o *route.Call, since time.Time) int {
+		if o.RoomWait.Since.After(since) {
+			return 1
+		}
+		return -1 // behind submissions with the same time
+	})
+	r.queues[placeOf(s)] = slices.Insert(line, at, c)
+	r.waiting.Add(1)
+	background.Signal(r.recheck) // tasks may have ended since the refusal
+}
+
+// takeFinished removes and returns the submissions whose wait is over: ready ones have room
+// now, and late ones have waited as long as their clients allow. free returns the room of a
+// place.
+func (r *waitingRoom) takeFinished(free func(place) int, now time.Time) (ready, late []*route.Call) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for p, line := range r.queues {
+		n := free(p)
+		kept := line[:0]
+		for _, c := range line {
+			switch {
+			case c.Stream.IsClosed():
+			case !now.Before(c.RoomWait.Until): // the client may have given up
+				late = append(late, c)
+			case n > 0:
+				n--
+				ready = append(ready, c)
+			default:
+				kept = append(kept, c)
+			}
+		}
+		r.waiting.Add(int64(len(kept) - len(line)))
+		clear(line[len(kept):])
+		if r.queues[p] = kept; len(kept) == 0 {
+			delete(r.queues, p)
+		}
+	}
+	return ready, late
+}
+
+// cancellation is a request to cancel a task, whose submissions may still wait for room.
+type cancellation struct {
+	id       string
+	limited  *scheduler.Token // a limited token can cancel only its own submissions
+	withdrew bool
+}
+
+// withdraw refuses a submission if the cancellation applies to it. The caller must hold the room's mu.
+func (x *cancellation) withdraw(c *route.Call) bool {
+	if c.GetSubmit().GetId() != x.id || x.limited != nil && x.limited.ID != c.By {
+		return false
+	}
+	c.Fail(api.Code_CONFLICT, "task %s was cancelled while it waited for room", x.id)
+	x.withdrew = true
+	return true
+}
+
+// beginCancel withdraws the submissions of a task that wait, and those that enter the room before
+// endCancel.
+func (r *waitingRoom) beginCancel(x *cancellation) {
+	r.releasing.Lock()
+	defer r.releasing.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cancellations[x.id] = append(r.cancellations[x.id], x)
+	for p, line := range r.queues {
+		kept := slices.DeleteFunc(line, x.withdraw)
+		r.waiting.Add(int64(len(kept) - len(line)))
+		if r.queues[p] = kept; len(kept) == 0 {
+			delete(r.queues, p)
+		}
+	}
+}
+
+// endCancel ends a cancellation, and reports whether it has withdrawn a submission.
+func (r *waitingRoom) endCancel(x *cancellation) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	rest := slices.DeleteFunc(r.cancellations[x.id], func(other *cancellation) bool { return other == x })
+	if r.cancellations[x.id] = rest; len(rest) == 0 {
+		delete(r.cancellations, x.id)
+	}
+	return x.withdrew
+}
+
+// run submits the waiting submissions as soon as they have room. It returns when ctx ends.
+func (r *waitingRoom) run(ctx context.Context, n *Service) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.recheck:
+		}
+		free := func(place) int { return scheduler.MaxLive } // a follower forwards all of them to the leader
+		if n.store.Leads() {
+			free = func(p place) (left int) {
+				n.store.FSM.View(func(s *scheduler.State) { left = s.Room(p.queue, p.namespace) })
+				return left
+			}
+		}
+		r.releasing.Lock()
+		ready, late := r.takeFinished(free, time.Now())
+		for _, c := range late {
+			c.Fail(api.Code_TIMEOUT, "%s", c.RoomWait.Why)
+		}
+		if len(ready) > 0 {
+			n.router.Handle(ready)
+		}
+		r.releasing.Unlock()
+	}
+}
+
+// refusedSubmit answers a submission that was refused. If the submission only lacks room and
+// its client is willing to wait, it waits instead.
+func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
+	if r.Full && c.RoomWait != nil {
+		n.waitingRoom.add(c, r.Detail)
+		return
+	}
+	c.Refuse(r)
+}
+
+// cancelTask cancels a task and its earlier submissions. Each of them is either in the room, or in the
+// log before the cancellation. There it creates the task, or it is refused and returns to the room
+// before the cancellation ends, because results arrive in the order of the log.
+func (n *Service) cancelTask(c *route.Call, id string) {
+	x := &cancellation{id: id, limited: c.Limited}
+	n.waitingRoom.beginCancel(x)
+	n.store.Propose(c.Request(&scheduler.Cancel{ID: id}), func(r scheduler.Result, err error) {
+		if withdrew := n.waitingRoom.endCancel(x); withdrew && err == nil && r.Code == scheduler.NotFound {
+			n.answerTask(c, &api.Task{Id: id, State: scheduler.Cancelled.String()})
+			return
+		}
+		n.answerOperation(c, apiconv.OperationOf(c.Call), r, err)
+	})
+}
+
+// Waiting returns the number of submissions that wait for room.
+func (n *Service) Waiting() int64 { return n.waitingRoom.waiting.Load() }

@@ -1,0 +1,153 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"farm/internal/slowlink"
+	"farm/internal/validate"
+	"farm/replica/apiconv"
+	"farm/replica/consensus"
+	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
+	"farm/scheduler"
+)
+
+// UploadWindow limits the bytes of chunks that are committed to the log at the same time.
+// Further chunks wait, so that short tasks do not wait behind large values.
+const UploadWindow = 8 << 20
+
+// Propose puts a command into the log and passes its result to done. After an error, it is
+// unknown whether the command will be applied. An invalid command gets its result without the log.
+func (n *Store) Propose(cmd scheduler.Command, done func(scheduler.Result, error)) {
+	if r := validate.Command(cmd, n.LevelAndTime); r != nil {
+		done(r.Result(), nil)
+	} else if err := n.Raft.ProposeAsync(Encode(cmd), withSchedulerResult(done)); err != nil {
+		done(scheduler.Result{}, err)
+	}
+}
+
+// LevelAndTime is the validate.Farm of this node.
+func (n *Store) LevelAndTime() (level uint64, now int64) {
+	return n.Level(), n.Clock.CalendarTime()
+}
+
+// Encode returns the encoding of a command for the log. The commands of small tasks fit into
+// the initial capacity.
+func Encode(cmd scheduler.Command) []byte { return cmd.AppendTo(make([]byte, 0, 128)) }
+
+// withSchedulerResult adapts a callback for scheduler results to package consensus.
+func withSchedulerResult(done func(scheduler.Result, error)) func(consensus.Result, error) {
+	return func(r consensus.Result, err error) {
+		x, _ := r.(*scheduler.Result)
+		if x == nil {
+			x = &scheduler.Result{}
+		}
+		done(*x, err)
+	}
+}
+
+// commitTimeout is the longest wait for the result of a command that ProposeWait proposes.
+const commitTimeout = 5 * time.Second
+
+// ProposeWait proposes a command and waits for its result, but not longer than commitTimeout. A chunk
+// gets additional time, because it can wait behind UploadWindow bytes on a slow link.
+func (n *Store) ProposeWait(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
+	type answer struct {
+		r   scheduler.Result
+		err error
+	}
+	timeout := commitTimeout
+	if _, ok := cmd.(*scheduler.Upload); ok {
+		timeout += slowlink.Allowance(UploadWindow)
+	}
+	got := make(chan answer, 1)
+	n.Propose(cmd, func(r scheduler.Result, err error) { got <- answer{r, err} })
+	select {
+	case a := <-got:
+		return a.r, a.err
+	case <-ctx.Done():
+		return scheduler.Result{}, ctx.Err()
+	case <-time.After(timeout):
+		return scheduler.Result{}, errors.New("the command was not committed in time")
+	}
+}
+
+// overloadPause is the pause before a command is proposed again to an overloaded log.
+const overloadPause = 5 * time.Millisecond
+
+// ProposeInTurn works like propose, but waits while the log is overloaded. If it returns an
+// error, it does not call done.
+func (n *Store) ProposeInTurn(ctx context.Context, cmd scheduler.Command, done func(scheduler.Result, error)) error {
+	if r := validate.Command(cmd, n.LevelAndTime); r != nil {
+		done(r.Result(), nil)
+		return nil
+	}
+	b := Encode(cmd)
+	for {
+		err := n.Raft.ProposeAsync(b, withSchedulerResult(done))
+		if !errors.Is(err, consensus.ErrOverloaded) {
+			return err
+		}
+		if !background.Sleep(ctx, overloadPause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// ProposeAll puts commands into the log in the given order. It calls done once, with all
+// results or with the first error.
+func (n *Store) ProposeAll(ctx context.Context, cmds []scheduler.Command, done func([]scheduler.Result, error)) {
+	results := make([]scheduler.Result, len(cmds))
+	var failed atomic.Pointer[error]
+	var left atomic.Int64
+	left.Store(int64(len(cmds)) + 1)
+	finishOne := func(err error) {
+		if err != nil {
+			failed.CompareAndSwap(nil, &err)
+		}
+		if left.Add(-1) > 0 {
+			return
+		}
+		if why := failed.Load(); why != nil {
+			done(nil, *why)
+			return
+		}
+		done(results, nil)
+	}
+	for i, cmd := range cmds {
+		err := n.ProposeInTurn(ctx, cmd, func(r scheduler.Result, err error) {
+			results[i] = r
+			finishOne(err)
+		})
+		if err != nil {
+			finishOne(err)
+		}
+	}
+	finishOne(nil)
+}
+
+// ProposeWhileOverloaded proposes a command and waits for its result. It repeats the proposal
+// while the log is overloaded.
+func (n *Store) ProposeWhileOverloaded(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
+	for {
+		r, err := n.ProposeWait(ctx, cmd)
+		if !errors.Is(err, consensus.ErrOverloaded) {
+			return r, err
+		}
+		if !background.Sleep(ctx, overloadPause) {
+			return r, ctx.Err()
+		}
+	}
+}
+
+// Commit applies a command. The error is a *transfer.RefusedError if the scheduler refuses it.
+func (n *Store) Commit(ctx context.Context, c scheduler.Command) error {
+	r, err := n.ProposeWhileOverloaded(ctx, c)
+	if err == nil && r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
+		return errs.Final(apiconv.Code(r.Code), "%s", r.Detail)
+	}
+	return err
+}

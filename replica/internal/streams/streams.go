@@ -1,0 +1,46 @@
+package streams
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/slowlink"
+	"farm/replica/internal/background"
+)
+
+// BeatTime is the time between two signs of life on a stream.
+const BeatTime = 500 * time.Millisecond
+
+// Windows of gRPC's flow control, in bytes. They are fixed, because gRPC would otherwise measure the
+// link with a ping after almost every message.
+const (
+	Window           = 4 << 20
+	ConnectionWindow = 8 << 20
+)
+
+// batchBytes is the approximate size of a message with several replies or calls.
+const batchBytes = 1 << 20
+
+// BatchLength returns the number of messages that fit into a batch of about batchBytes.
+func BatchLength[M proto.Message](list []M) int {
+	size := 0
+	for i, m := range list {
+		if size += proto.Size(m); size > batchBytes && i > 0 {
+			return i
+		}
+	}
+	return len(list)
+}
+
+// WhileReceiving calls progressed after each BeatTime in which the connection of a stream has
+// received data. It returns when the stream's context ends.
+func WhileReceiving(stream context.Context, progressed func()) {
+	probe := slowlink.NewProbe(stream)
+	for background.Sleep(stream, BeatTime) {
+		if probe.Progressed() {
+			progressed()
+		}
+	}
+}

@@ -1,0 +1,88 @@
+package values
+
+import (
+	"context"
+
+	"golang.org/x/sync/errgroup"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/internal/failpoint"
+	"farm/replica/internal/errs"
+	"farm/scheduler"
+)
+
+// chunksPerRead is the number of chunks that are read before the state is unlocked.
+const chunksPerRead = 8
+
+// CommitChunks commits chunks to the log, at most UploadWindow bytes at a time, and waits until
+// all are committed. This node leads, or led a moment ago. A *transfer.RefusedError is final.
+// After other errors, some of the chunks may be committed.
+func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.Chunk) error {
+	g, each := errgroup.WithContext(ctx)
+	for _, p := range parts {
+		if err := n.uploadWindow.Acquire(each, int64(len(p.Bytes))); err != nil {
+			break
+		}
+		g.Go(func() error {
+			defer n.uploadWindow.Release(int64(len(p.Bytes)))
+			failpoint.Here("upload.before-propose")
+			r, err := n.store.ProposeWhileOverloaded(each, &scheduler.Upload{Owner: owner, Hash: p.Hash, Bytes: p.Bytes})
+			switch {
+			case err != nil:
+				return err
+			case r.Code == scheduler.Limit:
+				return errs.Final(api.Code_LIMIT, "%s", r.Detail)
+			case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
+				return errs.Final(api.Code_INVALID, "%s", r.Detail)
+			}
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	failpoint.Here("upload.kept")
+	return ctx.Err()
+}
+
+// ReadChunks passes chunks of this node's state to have, or nil for a missing chunk. It reads
+// only a few at a time, so that log entries need not wait long.
+func (n *Values) ReadChunks(hashes []chunk.Hash, have func(chunk.Hash, []byte)) {
+	for len(hashes) > 0 {
+		k := min(len(hashes), chunksPerRead)
+		n.store.FSM.View(func(*scheduler.State) {
+			for _, h := range hashes[:k] {
+				have(h, n.store.FSM.Part(h))
+			}
+		})
+		hashes = hashes[k:]
+	}
+}
+
+// Needed returns the hashes whose chunks the farm needs.
+func (n *Values) Needed(hashes []chunk.Hash) (needed []chunk.Hash) {
+	n.store.FSM.View(func(s *scheduler.State) {
+		for _, h := range hashes {
+			if s.Needed(h) {
+				needed = append(needed, h)
+			}
+		}
+	})
+	return needed
+}
+
+// FindChunks returns the first chunks, about as many as fit into a message. A missing chunk is nil.
+func (n *Values) FindChunks(hashes []chunk.Hash) (found [][]byte, missing bool) {
+	for size := 0; len(hashes) > 0 && size < transfer.MessageBytes; {
+		k := min(len(hashes), chunksPerRead)
+		n.ReadChunks(hashes[:k], func(_ chunk.Hash, b []byte) {
+			missing = missing || b == nil
+			size += len(b)
+			found = append(found, b)
+		})
+		hashes = hashes[k:]
+	}
+	return found, missing
+}

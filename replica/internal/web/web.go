@@ -1,0 +1,97 @@
+package web
+
+import (
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/internal/gate"
+	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/security"
+)
+
+// Limits of the HTTP listener. gate.MaxWebConnections limits its connections.
+const (
+	MaxHTTPHeader  = 32 << 10         // bytes
+	MaxHTTPBody    = 4 << 20          // bytes of a request
+	HTTPHeaderTime = 10 * time.Second // for the TLS handshake, and for the header of a request
+	// HTTPRequestTime limits the time to read a request, and to answer it. Pages that stream extend
+	// it with http.ResponseController.
+	HTTPRequestTime = time.Minute
+	HTTPIdleTime    = 2 * time.Minute
+)
+
+// Server is the HTTP listener of a node. It starts before the node loads its state.
+type Server struct {
+	guard  *security.Guard
+	ready  func() bool
+	server *http.Server
+	routes atomic.Pointer[webRoutes] // nil until the state and the log are open
+}
+
+type webRoutes struct{ metrics, pages http.Handler }
+
+// Serve serves probes on a listener. ready reports whether the node can answer calls without delay.
+func Serve(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), g *security.Guard, ready func() bool, life *background.Group, log *slog.Logger) *Server {
+	n := &Server{guard: g, ready: ready}
+	n.server = &http.Server{
+		Handler:        http.MaxBytesHandler(n, MaxHTTPBody),
+		MaxHeaderBytes: MaxHTTPHeader, ReadHeaderTimeout: HTTPHeaderTime,
+		ReadTimeout: HTTPRequestTime, WriteTimeout: HTTPRequestTime, IdleTimeout: HTTPIdleTime,
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug), // strangers must not fill the log
+	}
+	port := gate.NewWeb(l, &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: certificate})
+	life.Go(func() { _ = n.server.Serve(port) }) // the gate fails only when it is closed
+	return n
+}
+
+// Open begins to serve metrics and pages.
+func (n *Server) Open(metrics, pages http.Handler) { n.routes.Store(&webRoutes{metrics, pages}) }
+
+// Stop closes the listener and its connections.
+func (n *Server) Stop() { _ = n.server.Close() }
+
+// ServeHTTP implements http.Handler.
+func (n *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	routes := n.routes.Load()
+	switch path := r.URL.Path; {
+	case path == "/livez", path == "/readyz" && n.ready():
+		fmt.Fprintln(w, "ok")
+	case path == "/readyz", routes == nil:
+		http.Error(w, "not ready", http.StatusServiceUnavailable)
+	case path == "/metrics":
+		if n.permitMetrics(w, r) {
+			routes.metrics.ServeHTTP(w, r)
+		}
+	default:
+		if err := n.guard.CheckPages(r); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+			return
+		}
+		routes.pages.ServeHTTP(w, r)
+	}
+}
+
+// permitMetrics reports whether a request may read the metrics. Otherwise it answers the request.
+func (n *Server) permitMetrics(w http.ResponseWriter, r *http.Request) bool {
+	err := n.guard.CheckBearer(r)
+	switch status.Code(err) {
+	case codes.OK:
+	case codes.Unauthenticated:
+		w.Header().Set("WWW-Authenticate", `Bearer realm="farm"`)
+		http.Error(w, errs.Reason(err), http.StatusUnauthorized)
+	case codes.PermissionDenied:
+		http.Error(w, errs.Reason(err), http.StatusForbidden)
+	default:
+		http.Error(w, errs.Reason(err), http.StatusServiceUnavailable)
+	}
+	return err == nil
+}

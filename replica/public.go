@@ -1,0 +1,132 @@
+package replica
+
+import (
+	"context"
+
+	"farm/fsm"
+	"farm/replica/internal/dispatch"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/folder"
+	"farm/replica/internal/membership"
+	"farm/replica/internal/route"
+	"farm/replica/internal/security"
+	"farm/replica/internal/service"
+	"farm/replica/internal/store"
+	"farm/replica/internal/streams"
+	"farm/replica/internal/values"
+	"farm/replica/internal/watch"
+	"farm/replica/internal/web"
+)
+
+// Limits of a node. A request beyond a limit is refused with an error that names the limit.
+// Acknowledged data is never lost because of a limit.
+const (
+	MaxCallsPerStream = route.MaxCallsPerStream   // unanswered calls of one client stream
+	MaxHeld           = route.MaxHeld             // calls that wait for a leader
+	HoldTime          = route.HoldTime            // longest wait of a call for a leader; longer than an election
+	MaxWatchers       = watch.MaxWatchers         // watches on one node
+	MaxLiveOutput     = watch.MaxLiveOutput       // bytes of a running task's output that late watchers get
+	MaxStoredBytes    = service.MaxStoredBytes    // bytes of keys and values when a client reads a whole namespace
+	MaxListed         = service.MaxListed         // tasks in one list
+	MaxNamespacesList = service.MaxNamespacesList // namespaces in one list
+	MaxListedChanges  = service.MaxListedChanges  // changed items that an answer names for one version
+	MaxSetBytes       = service.MaxSetBytes       // JSON text that a client can assign to a variable
+	MaxCommitSets     = values.MaxCommitSets      // variables that one transaction of a client or handler can set
+	BulkBytes         = values.BulkBytes          // bytes of large values in memory; further reads and changes wait
+	UploadWindow      = store.UploadWindow        // bytes of chunks that are committed at the same time; further ones wait
+)
+
+// Limits of backups.
+const (
+	MaxBackups   = service.MaxBackups   // backups that a node sends at the same time
+	BackupStall  = service.BackupStall  // time after which a node gives up a reader that takes no data
+	BackupGrowth = service.BackupGrowth // bytes that a backup of a small state may occupy in the state file
+)
+
+// Limits of the HTTP listener.
+const (
+	MaxHTTPHeader   = web.MaxHTTPHeader   // bytes
+	MaxHTTPBody     = web.MaxHTTPBody     // bytes of a request
+	HTTPHeaderTime  = web.HTTPHeaderTime  // for the TLS handshake, and for the header of a request
+	HTTPRequestTime = web.HTTPRequestTime // to read and answer a request; pages that stream extend it
+	HTTPIdleTime    = web.HTTPIdleTime    // after which an unused connection is closed
+)
+
+// Times after which a worker counts as lost. The leader gives up a worker that was silent for
+// LeaseTime, or whose connection broke and did not return within Grace. It gives up a worker
+// after DeadTime if the worker's node does not answer heartbeats either. Workers send a message
+// every BeatTime.
+const (
+	DeadTime  = dispatch.DeadTime
+	LeaseTime = dispatch.LeaseTime
+	BeatTime  = streams.BeatTime
+	Grace     = dispatch.Grace
+)
+
+// Errors of the functions of this package.
+var (
+	// ErrConfig means that the configuration is invalid.
+	ErrConfig = errs.ErrConfig
+	// ErrNewerFormat means that a newer version of farm wrote the data folder.
+	ErrNewerFormat = fsm.ErrNewerFormat
+	// ErrJoin means that the node could not become a member of the cluster.
+	ErrJoin = errs.ErrJoin
+	// ErrOpen means that a data folder does not belong to a secured farm.
+	ErrOpen = security.ErrOpen
+	// ErrDataInUse means that another process uses the data folder.
+	ErrDataInUse = folder.ErrDataInUse
+	// ErrNodeID means that Config.ID differs from the ID in the data folder.
+	ErrNodeID = folder.ErrNodeID
+	// ErrNoNode means that no node has used the folder.
+	ErrNoNode = folder.ErrNoNode
+	// ErrReplay means that replaying the log leads to a different state.
+	ErrReplay = folder.ErrReplay
+	// ErrNotEmpty means that Restore has changed nothing, because the folder contains data.
+	ErrNotEmpty = folder.ErrNotEmpty
+	// ErrRemoved means that the farm has removed the node of this data folder.
+	ErrRemoved = membership.ErrRemoved
+	// ErrOutdated means that the node has started from another copy of the data folder since
+	// this copy was made.
+	ErrOutdated = membership.ErrOutdated
+	// ErrRecover means that Recover has changed nothing, for example because another member still
+	// answers.
+	ErrRecover = membership.ErrRecover
+)
+
+// NodeToken returns a token with the key of the node in a data folder. The token has all rights
+// while the node is a member. The node may be running.
+func NodeToken(dir string) (string, error) { return security.NodeToken(dir) }
+
+// Verified is the result of Verify.
+type Verified struct {
+	Applied     uint64 // index of the last log entry in the state
+	Hash        string // state hash
+	First, Last uint64 // indexes of the first and last entry in the log; 0 if it is empty
+	// Replayed is true if the log still has its first entry, and replaying it leads to the same
+	// state. After old entries were removed, Verify can only read the log.
+	Replayed bool
+}
+
+// Verify checks the data folder of a node that is not running. It opens everything that Start
+// opens, and returns an error for every folder that Start would refuse. It also reads every
+// record of the state and every entry of the log. If the log still has its first entry, Verify
+// replays it and compares the states. The error can be ErrNoNode, ErrReplay, ErrDataInUse,
+// ErrNewerFormat, fsm.ErrCorrupt, consensus.ErrCorrupt, or the error of ctx.
+func Verify(ctx context.Context, dir string) (*Verified, error) {
+	v, err := folder.Verify(ctx, dir)
+	return (*Verified)(v), err
+}
+
+// Recover makes the node in a data folder the only member of its farm, after all other members
+// were lost for good. The node must not run. lost must name every other member, and none of
+// them may answer. Log entries that only this node had are kept. Entries that it never received
+// are lost.
+//
+// The node gets a new instance, which the lost members do not know. If they return, they cannot
+// reach the node as a member, and they stop when they ask it for the list of members.
+func Recover(ctx context.Context, dir string, lost []string) error {
+	return membership.Recover(ctx, dir, lost)
+}
+
+// DivergedExit is the exit code of a node whose state differs from the state of most members.
+const DivergedExit = membership.DivergedExit
