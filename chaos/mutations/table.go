@@ -23,11 +23,11 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "impersonation", what: "a client can name the token of its call", test: "TestPatternsHideObjects", pkg: "./replica",
-		edits: []edit{{"replica/authenticate.go", "if c.node && forwarded {", "if forwarded {"}},
+		edits: []edit{{"replica/internal/security/authenticate.go", "if c.node && forwarded {", "if forwarded {"}},
 	},
 	{
 		name: "removed-key", what: "nodes accept every certificate of the authority", test: "TestRemovedNodeIsRefusedDespiteTheAuthority", pkg: "./replica",
-		edits: []edit{{"replica/keyring.go", "return errNotMember", "return nil"}},
+		edits: []edit{{"replica/internal/security/keyring.go", "return ErrNotMember", "return nil"}},
 	},
 	{
 		name: "fence", what: "farm accepts the report of a replaced attempt", promise: "exactly once", scenario: "zombies",
@@ -44,12 +44,12 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "early-ack", what: "farm acknowledges a task before its commit", promise: "durable", scenario: "partitions",
-		edits: []edit{{"replica/submit.go", "	n.propose(c.request(cmd), func(r scheduler.Result, err error) {\n		switch {\n		case err != nil:\n			n.retry(c, err)\n		case r.Code == scheduler.OK:\n			c.task(&api.Task{Id: s.Id",
-			"	c.task(&api.Task{Id: s.Id, Namespace: s.Namespace, State: scheduler.Queued.String()})\n	n.propose(c.request(cmd), func(r scheduler.Result, err error) {\n		c := &call{Call: c.Call, reply: func(*api.Reply) {}}\n		switch {\n		case err != nil:\n		case r.Code == scheduler.OK:\n			c.task(&api.Task{Id: s.Id"}},
+		edits: []edit{{"replica/internal/service/submit.go", "	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n		switch {\n		case err != nil:\n			n.router.Retry(c, err)\n		case r.Code == scheduler.OK:\n			n.answerTask(c, &api.Task{Id: s.Id",
+			"	n.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, State: scheduler.Queued.String()})\n	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n		c := &route.Call{Call: c.Call, Reply: func(*api.Reply) {}}\n		switch {\n		case err != nil:\n		case r.Code == scheduler.OK:\n			n.answerTask(c, &api.Task{Id: s.Id"}},
 	},
 	{
 		name: "stale-read", what: "the leader reads without a check that it still leads", promise: "linearizable", scenario: "pauses", minutes: 1,
-		edits: []edit{{"replica/reads.go", "if err := n.raft.ReadBarrier(ctx); err != nil {", "if err := ctx.Err(); err != nil {"}},
+		edits: []edit{{"replica/internal/route/router.go", "if err := n.store.Raft.ReadBarrier(ctx); err != nil {", "if err := ctx.Err(); err != nil {"}},
 	},
 	{
 		name: "blame", what: "waiting tasks lose an attempt with their worker", promise: "blame", scenario: "blame",
@@ -129,7 +129,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "calendar", what: "the calendar time stays wrong after a clock was fast", promise: "goes on", scenario: "clock",
-		edits: []edit{{"replica/calendar.go", "	correction := logtime.Correction(list)\n", "	correction := max(logtime.Correction(list), 0)\n"}},
+		edits: []edit{{"replica/internal/membership/calendar.go", "	correction := logtime.Correction(list)\n", "	correction := max(logtime.Correction(list), 0)\n"}},
 	},
 	{
 		name: "sealed", what: "farm writes to a full segment of the log after a crash", test: "TestLogSurvivesEveryCrash", pkg: "./replica/consensus",

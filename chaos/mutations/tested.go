@@ -24,11 +24,11 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "recover", what: "a recovery ignores members that answer", test: "TestRecover$", pkg: "./replica",
-		edits: []edit{{"replica/recover.go", "isGone(ctx, s, ask); err != nil", "isGone(ctx, s, ask); false"}},
+		edits: []edit{{"replica/internal/membership/recover.go", "isGone(ctx, s, ask); err != nil", "isGone(ctx, s, ask); false"}},
 	},
 	{
 		name: "copy", what: "an outdated copy of a data folder votes", test: "TestOutdatedCopyDoesNotVote", pkg: "./replica",
-		edits: []edit{{"replica/starts.go", "\tif old {", "\tif old && false {"}},
+		edits: []edit{{"replica/internal/membership/starts.go", "\tif old {", "\tif old && false {"}},
 	},
 	{
 		name: "promotion", what: "a promotion brings a removed node back", test: "TestPromotionNoticesRemoval", pkg: "./replica/consensus",
@@ -72,15 +72,15 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "slow-worker", what: "a worker counts as lost while its large report arrives", test: "TestSlowLinkCarriesTask", pkg: "./replica",
-		edits: []edit{{"replica/workerstream.go", "\tgo whileReceiving(ctx, x.extendLease)\n", ""}},
+		edits: []edit{{"replica/internal/dispatch/workerstream.go", "\tgo streams.WhileReceiving(ctx, x.extendLease)\n", ""}},
 	},
 	{
 		name: "large-report", what: "an oversized report breaks the stream of its worker", test: "TestEveryFieldOfReports", pkg: "./replica",
-		edits: []edit{{"replica/workerstream.go", "proposeInTurn(oversizedReport(c), done)", "proposeInTurn(c, done)"}},
+		edits: []edit{{"replica/internal/dispatch/workerstream.go", "ProposeInTurn(d.life.Ctx, oversizedReport(c), done)", "ProposeInTurn(d.life.Ctx, c, done)"}},
 	},
 	{
-		name: "large-reply", what: "an oversized answer breaks the stream of its client", test: "TestLargeReplies", pkg: "./replica",
-		edits: []edit{{"replica/stream.go", "if n <= maxReply {", "if true {"}},
+		name: "large-reply", what: "an oversized answer breaks the stream of its client", test: "TestLargeReplies", pkg: "./replica/internal/route",
+		edits: []edit{{"replica/internal/route/stream.go", "if n <= maxReply {", "if true {"}},
 	},
 	{
 		name: "repeated-hour", what: "an interval pauses in the hour that clocks show twice", test: "TestNext", pkg: "./internal/cron",
@@ -96,11 +96,11 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "set-conflict", what: "concurrent sets in one namespace conflict", test: "TestConcurrentSetsOfNewVariables", pkg: "./replica",
-		edits: []edit{{"replica/setqueue.go", "if !busy && !open {", "if !busy {"}},
+		edits: []edit{{"replica/internal/service/setqueue.go", "if !busy && !open {", "if !busy {"}},
 	},
 	{
 		name: "slow-sets", what: "each set reads all items of its namespace", test: "TestSetsShareTheirReads", pkg: "./replica",
-		edits: []edit{{"replica/change.go", "ns.Items > maxItemsForLoneSet", "false"}},
+		edits: []edit{{"replica/internal/service/change.go", "ns.Items > maxItemsForLoneSet", "false"}},
 	},
 	{
 		name: "watches", what: "a client can open only 1,000 watches", test: "TestWatchesOfOneConnection", pkg: "./replica",
@@ -108,19 +108,19 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "foreign-join", what: "a node ignores that --join leads to another farm", test: "TestJoinLeadsToAnotherFarm", pkg: "./replica",
-		edits: []edit{{"replica/rejoin.go", "if foreign != nil {", "if false {"}},
+		edits: []edit{{"replica/internal/membership/rejoin.go", "if foreign != nil {", "if false {"}},
 	},
 	{
 		name: "removed", what: "a removed node continues", test: "TestRemovedNodesStop", pkg: "./replica",
-		edits: []edit{{"replica/rejoin.go", "errors.Is(err, ErrRemoved) || ", ""}},
+		edits: []edit{{"replica/internal/membership/rejoin.go", "errors.Is(err, ErrRemoved) || ", ""}},
 	},
 	{
 		name: "advertised", what: "a node does not report that others cannot reach it", test: "TestWrongAdvertisedAddress", pkg: "./replica",
-		edits: []edit{{"replica/node.go", "n.members.checkAdvertised(n.ctx)", ""}},
+		edits: []edit{{"replica/internal/membership/members.go", ", n.checkAdvertised", ""}},
 	},
 	{
 		name: "diverged", what: "a replica with another state continues", test: "TestOddReplicaExits", pkg: "./replica",
-		edits: []edit{{"replica/divergence.go", "case 2*against > len(servers):", "case false:"}},
+		edits: []edit{{"replica/internal/membership/divergence.go", "case 2*against > len(servers):", "case false:"}},
 	},
 	{
 		name: "false-alarm", what: "the restart of a node causes errors in the log", test: "TestLogOfAFarm", pkg: "./replica",

@@ -36,6 +36,11 @@ var places = []place{
 	{pkg: "scheduler", uses: []string{"internal/wire", "internal/chunk", "internal/kinds", "internal/names", "internal/unicode15"}},
 	{pkg: "fsm", uses: []string{"scheduler", "leaf"}},
 	{pkg: "replica/consensus", uses: []string{"leaf"}, tests: []string{"fsm", "scheduler"}},
+	{pkg: "replica/internal/security", uses: nodePart("store", "peers")},
+	{pkg: "replica/internal/membership", uses: nodePart("store", "peers", "security", "folder")},
+	{pkg: "replica/internal/dispatch", uses: nodePart("store", "security", "values", "watch")},
+	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "values"), "worker")},
+	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "folder", "values", "watch", "dispatch", "route"), "namespace")},
 	{pkg: "replica/...", uses: []string{"replica/...", "fsm", "scheduler", "worker", "namespace", "api", "leaf"}, tests: []string{"tasks"}},
 	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport", "internal/celljson", "internal/unicode15"}, tests: []string{"namespace", "namespace/live", "internal/gcpace"}},
 	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport", "internal/celljson", "internal/unicode15", "internal/plainjson"}, tests: []string{"internal/testcells"}},
@@ -46,6 +51,9 @@ var places = []place{
 	{pkg: "bench", uses: []string{"localfarm", "tasks", "api", "leaf"}},
 	{pkg: "internal/chunk/transfer", uses: []string{"api", "leaf"}},
 	{pkg: "internal/leaderstream", uses: []string{"api"}},
+	{pkg: "internal/agent", uses: []string{"api", "internal/attempts", "internal/leaderstream", "internal/kinds", "internal/chunk/...", "internal/text"}},
+	{pkg: "internal/confine", uses: []string{"internal/threadstack"}},
+	{pkg: "internal/kinds/kindtest", tests: []string{"embedded", "tasks", "api", "leaf"}},
 	{pkg: "internal/attempts", uses: []string{"api", "leaf"}},
 	{pkg: "internal/validate", uses: []string{"scheduler", "replica/leases", "api", "leaf"}},
 	{pkg: "internal/trouble", uses: []string{"api"}},
@@ -64,6 +72,16 @@ var places = []place{
 	{pkg: "cmd/...", uses: []string{"cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "leaf", "replica", "replica/monitor", "worker", "namespace", "tasks", "api"}, tests: []string{"tasks/taskstest/conform"}},
 }
 
+// nodePart returns what a part of a node can import: the named other parts, and the packages that all
+// parts share.
+func nodePart(parts ...string) []string {
+	uses := []string{"replica/apiconv", "replica/consensus", "replica/leases", "replica/logtime", "replica/monitor", "replica/taskindex", "fsm", "scheduler", "api", "leaf"}
+	for _, name := range append(parts, "background", "errs", "streams") {
+		uses = append(uses, "replica/internal/"+name)
+	}
+	return uses
+}
+
 func isLeaf(pkg string) bool {
 	return strings.HasPrefix(pkg, "internal/")
 }
@@ -80,8 +98,8 @@ var outside = map[string][]string{
 	"golang.org/x/tools":                  {"engine/...", "namespace/gotest", "compat"},
 	"gonum.org/v1/gonum":                  {"engine/vm/gonum", "namespace/live"},
 	"github.com/bufbuild/protocompile":    {"api/generate"},
-	"google.golang.org/protobuf":          {"api/...", "replica", "replica/apiconv", "replica/leases", "replica/taskindex", "worker", "tasks", "tasks/taskstest", "internal/...", "chaos/sim", "cmd/..."},
-	"google.golang.org/grpc":              {"api", "replica", "tasks", "tasks/taskstest", "worker", "internal/...", "localfarm", "chaos/...", "cmd/..."},
+	"google.golang.org/protobuf":          {"api/...", "replica", "replica/internal/...", "replica/apiconv", "replica/leases", "replica/taskindex", "worker", "tasks", "tasks/taskstest", "internal/...", "chaos/sim", "cmd/..."},
+	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "tasks", "tasks/taskstest", "worker", "internal/...", "localfarm", "chaos/...", "cmd/..."},
 	"github.com/urfave/cli":               {"cmd/..."},
 	"golang.org/x/net":                    {"replica"},
 	"golang.org/x/term":                   {"cmd/...", "internal/lineedit"},
@@ -114,7 +132,7 @@ var pure = []string{
 }
 
 // engineFree lists packages that are part of client programs. They must not depend on an
-// engine, not even indirectly.
+// engine, not even indirectly. Package tasks must not depend on any code for cells.
 var engineFree = []string{"tasks", "api", "namespace", "engine/cell", "namespace/value", "engine/typeinfo", "scheduler", "fsm"}
 
 const engineModule = "github.com/traefik/yaegi"
@@ -218,7 +236,7 @@ func engineLinks(pkgs map[string]imports) []string {
 			}
 			seen[pkg] = true
 			for _, imp := range slices.Sorted(maps.Keys(pkgs[pkg].code)) {
-				if strings.HasPrefix(imp, engineModule) {
+				if strings.HasPrefix(imp, engineModule) || from == "tasks" && fitsAny([]string{"farm/engine/...", "farm/worker/..."}, imp) {
 					out = append(out, fmt.Sprintf("%s links the engine: %s", from, strings.Join(append(way, imp), " → ")))
 				}
 				if own, ok := strings.CutPrefix(imp, module+"/"); ok {
@@ -321,6 +339,7 @@ func TestViolationsAreSeen(t *testing.T) {
 		{"tasks", "farm/scheduler", "may import of farm only"},
 		{"tasks", "farm/namespace", "may import of farm only"},
 		{"tasks", "farm/internal/tablefile", "only the command may link"},
+		{"tasks", "farm/engine/cell", "tasks links the engine"},
 		{"engine/cell", "farm/worker", "may import of farm only"},
 		{"worker", "farm/replica", "may import of farm only"},
 		{"api", "farm/tasks", "may import of farm only"},
