@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/cmd/farm/internal/cmdline"
 	"farm/localfarm"
 	"farm/namespace"
 	"farm/replica"
@@ -162,7 +163,7 @@ func TestArgumentsThatLookLikeFlags(t *testing.T) {
 
 func TestExitCodes(t *testing.T) {
 	interrupted, cancel := context.WithCancelCause(t.Context())
-	cancel(errInterrupted)
+	cancel(cmdline.ErrInterrupted)
 	for _, c := range []struct {
 		ctx  context.Context
 		err  error
@@ -174,12 +175,13 @@ func TestExitCodes(t *testing.T) {
 		{t.Context(), &tasks.TaskError{Kind: "panic"}, 1},
 		{t.Context(), &tasks.TaskError{Kind: "compile"}, 1},
 		{t.Context(), &tasks.TaskError{Kind: "cancelled"}, 1},
-		{t.Context(), usageErrorf("wrong"), 2},
+		{t.Context(), cmdline.UsageErrorf("wrong"), 2},
 		{t.Context(), tasks.ErrInvalid, 2},
 		{t.Context(), replica.ErrNodeID, 2},
 		{t.Context(), replica.ErrConfig, 2},
 		{t.Context(), tasks.ErrUnavailable, 3},
 		{t.Context(), tasks.ErrTimeout, 3},
+		{t.Context(), fmt.Errorf("%w: %w", cmdline.ErrSilent, replica.ErrJoin), 3},
 		{t.Context(), tasks.ErrConflict, 4},
 		{t.Context(), tasks.ErrLimit, 4},
 		{t.Context(), &tasks.TaskError{Kind: "not-allowed"}, 4},
@@ -203,9 +205,12 @@ func TestExitCodes(t *testing.T) {
 
 func TestHelp(t *testing.T) {
 	verbs := [][]string{nil}
-	for _, cmd := range (&app{}).cli(nil).Commands {
+	for _, cmd := range allCommands() {
 		if cmd.Hidden {
 			continue
+		}
+		if cmd.Category == "" {
+			t.Errorf("farm %s is in none of the groups", cmd.Name)
 		}
 		verbs = append(verbs, []string{cmd.Name})
 		for _, sub := range cmd.Subcommands {
@@ -221,5 +226,17 @@ func TestHelp(t *testing.T) {
 	}
 	if r := farmCommand(t.Context(), t, nil, ""); r.code != 0 || !strings.Contains(r.out, "VERB") {
 		t.Errorf("without a verb: %+v", r)
+	}
+}
+
+func TestHelpOfSubcommand(t *testing.T) {
+	for _, verb := range []string{"ns export", "task ls", "node drain", "backup verify"} {
+		want := farmCommand(t.Context(), t, nil, "", strings.Fields(verb+" --help")...).out
+		for _, help := range []string{"help ", "--help "} {
+			farmCommand(t.Context(), t, nil, "", strings.Fields(help+verb)...).check(t, exitDone, want, "")
+		}
+	}
+	if r := farmCommand(t.Context(), t, nil, "", "help", "backup", "nonsense"); r.code != exitUsage || !strings.Contains(r.err, "nonsense") {
+		t.Errorf("%+v", r)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/cmd/farm/internal/completion"
+	"farm/cmd/farm/internal/connect"
 	"farm/localfarm"
 )
 
@@ -70,11 +72,11 @@ func TestCompletionWithoutAFarm(t *testing.T) {
 	if r := farmCommand(t.Context(), t, f, "", "__complete", "--", "exec", ""); r.code != 0 || r.out != "" || r.err != "" {
 		t.Errorf("%+v", r)
 	}
-	if passed := time.Since(begun); passed > 10*completeTimeout {
+	if passed := time.Since(begun); passed > 10*completion.CompleteTimeout {
 		t.Errorf("it took %v", passed)
 	}
 	t.Chdir(t.TempDir())
-	if _, err := connectRunning(t.Context(), ""); !errors.Is(err, localfarm.ErrNotRunning) {
+	if _, err := connect.New(nil).ConnectRunning(t.Context(), ""); !errors.Is(err, localfarm.ErrNotRunning) {
 		t.Errorf("%v", err)
 	}
 	if _, err := os.Stat(localDir); err == nil {
@@ -118,7 +120,7 @@ func TestBashCompletesIDsWithMarks(t *testing.T) {
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skip("needs bash")
 	}
-	script := completionScripts["bash"] + `farm() { printf '%sample\tqueued\n' "$5"; }
+	script := farmCommand(t.Context(), t, nil, "", "completion", "bash").out + `farm() { printf '%sample\tqueued\n' "$5"; }
 COMP_WORDS=(farm task show mail : ann @ ex) COMP_CWORD=7; _farm farm @ex; echo "${COMPREPLY[@]}"
 COMP_WORDS=(farm task show mail :) COMP_CWORD=4; _farm farm ''; echo "${COMPREPLY[@]}"`
 	if out, err := exec.CommandContext(t.Context(), "bash", "--norc", "-c", script).CombinedOutput(); string(out) != "@example\nample\n" {

@@ -77,6 +77,7 @@ func TestCron(t *testing.T) {
 	if r := run("pause", "--json", "nightly"); r.code != 0 || !strings.Contains(r.out, `"paused":true`) || strings.Contains(r.out, `"next"`) {
 		t.Errorf("%+v", r)
 	}
+	run("show", "-o", "{{.name}} {{.namespace}} {{.source}}", "nightly").check(t, 0, "nightly c0 6*7\n", "")
 	run("run-now", "nightly").check(t, 0, "nightly.run-1\n", "")
 	run("remove", "nightly").check(t, 0, "", "")
 	if r := run("resume", "other"); r.code != exitFailed || !strings.Contains(r.err, "no schedule other") {

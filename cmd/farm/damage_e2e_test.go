@@ -52,7 +52,7 @@ func TestCommandsReplaceOnlyTheirOwnKindOfFile(t *testing.T) {
 				u.want(code, "farm does not replace that", command(file)...)
 			}
 		}
-		if !hasContent(filepath.Join(u.dir, file), before) {
+		if !fileHas(filepath.Join(u.dir, file), before) {
 			t.Errorf("%s has changed", file)
 		}
 	}
@@ -119,7 +119,7 @@ func TestLocalFarmKeepsForeignFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.want(exitFailed, "nodes.json", "dev", "--dir", ".")
-	if !hasContent(filepath.Join(u.dir, ".gitignore"), []byte("mine")) || !hasContent(filepath.Join(u.dir, "nodes.json"), []byte("mine")) {
+	if !fileHas(filepath.Join(u.dir, ".gitignore"), []byte("mine")) || !fileHas(filepath.Join(u.dir, "nodes.json"), []byte("mine")) {
 		t.Error("a file has changed")
 	}
 }

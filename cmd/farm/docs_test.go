@@ -32,7 +32,7 @@ func TestCommandsOfPages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := (&app{}).cli(nil).Commands
+	commands := allCommands()
 	read := 0
 	for _, page := range pages {
 		b, err := os.ReadFile(page)
@@ -192,7 +192,7 @@ func TestCommandsOfShellLine(t *testing.T) {
 			t.Errorf("%s: %q", line, got)
 		}
 	}
-	commands := (&app{}).cli(nil).Commands
+	commands := allCommands()
 	for line, why := range map[string]string{
 		"submit --retries 2 x.go": "", "help": "", "help VERB": "", "help task retry": "", "node --data d": "", "task list --ns a": "",
 		"submits": "there is no such verb", "task lst": "there is no such verb under it", "submit --retry 2": "it has no flag --retry",

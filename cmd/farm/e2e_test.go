@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/cmd/farm/internal/view"
 	"farm/localfarm"
 )
 
@@ -60,6 +61,7 @@ func startFarm(t *testing.T, dir string, args ...string) *localfarm.Cluster {
 }
 
 func TestCommandsOnARealFarm(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir)
 	run := func(args ...string) commandResult { t.Helper(); return runProcess(t, dir, "", args...) }
@@ -106,11 +108,11 @@ func TestCommandsOnARealFarm(t *testing.T) {
 	if err := farm.Restart(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
-	var s statusJSON
+	var s view.StatusJSON
 	if r := run("status", "--json"); json.Unmarshal([]byte(r.out), &s) != nil || s.Leader == "" || len(s.Nodes) != 3 || s.Tasks.Succeeded < 2000/256 {
 		t.Errorf("status: %+v", r)
 	}
-	if i := slices.IndexFunc(s.Workers, func(w workerJSON) bool { return w.Isolation != "" }); i < 0 {
+	if i := slices.IndexFunc(s.Workers, func(w view.WorkerJSON) bool { return w.Isolation != "" }); i < 0 {
 		t.Errorf("no worker has said how its children are confined: %+v", s.Workers)
 	}
 }
@@ -297,4 +299,14 @@ func TestUnreachableNode(t *testing.T) {
 	if r.code != exitUnreachable || !strings.Contains(r.err, "127.0.0.1:1") {
 		t.Errorf("%+v", r)
 	}
+}
+
+func fileHas(path string, content []byte) bool {
+	found, err := os.ReadFile(path)
+	return err == nil && bytes.Equal(found, content)
+}
+
+func fileExists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }

@@ -5,12 +5,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"farm/cmd/farm/internal/manual"
 )
 
 func TestExampleWritesTheFilesThatItNeeds(t *testing.T) {
 	fileName := regexp.MustCompile(`\w+\.(go|jsonl|csv|awk|sh)\b`)
 	list := farmCommand(t.Context(), t, nil, "", "example").out
-	for _, name := range exampleNames() {
+	for _, name := range manual.ExampleNames() {
 		t.Chdir(t.TempDir())
 		r := farmCommand(t.Context(), t, nil, "", "example", name)
 		script, _ := os.ReadFile("run.sh")
@@ -35,7 +37,7 @@ func TestExampleReplacesNothing(t *testing.T) {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
-	if files, _ := os.ReadDir("."); len(files) != 1 || !hasContent("wordcount.go", []byte("mine")) {
+	if files, _ := os.ReadDir("."); len(files) != 1 || !fileHas("wordcount.go", []byte("mine")) {
 		t.Errorf("the folder has changed: %v", files)
 	}
 }

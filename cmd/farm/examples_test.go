@@ -12,8 +12,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/api"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/manual"
 	"farm/namespace"
 )
+
+// allCommands returns the commands that can follow "farm".
+func allCommands() []*cli.Command { return (&app{io: &console.Streams{}}).cli(nil).Commands }
 
 // verbsByPath returns the visible verbs that do something, by their path.
 func verbsByPath(commands []*cli.Command, path string) map[string]*cli.Command {
@@ -49,8 +54,8 @@ func shellWords(t *testing.T, line string) []string {
 // Every verb must have examples. The test runs them with a fake farm, or only parses them
 // if a verb needs more than this.
 func TestExamplesOfVerbs(t *testing.T) {
-	verbs := verbsByPath((&app{}).cli(nil).Commands, "")
-	for path := range examples {
+	verbs := verbsByPath(allCommands(), "")
+	for path := range manual.Examples {
 		if verbs[path] == nil {
 			t.Errorf("examples of %q, which is no verb", path)
 		}
@@ -60,7 +65,7 @@ func TestExamplesOfVerbs(t *testing.T) {
 		"login", "logout", "token create", "token list", "token remove", "audit", "secret recover", "secure", "rotate",
 		"cron hand-over", "token authority", "dashboard", "backup", "backup verify", "restore"}
 	for path := range verbs {
-		lines := examples[path]
+		lines := manual.Examples[path]
 		if len(lines) == 0 {
 			t.Errorf("farm %s has no example", path)
 		}
@@ -95,7 +100,7 @@ func TestExamplesOfVerbs(t *testing.T) {
 
 // readExample parses a command line without running the verb.
 func readExample(t *testing.T, path, line string, args []string) {
-	a := &app{io: streams{out: &bytes.Buffer{}, err: &bytes.Buffer{}}}
+	a := fakeApp(t, nil, &console.Streams{Out: &bytes.Buffer{}, Err: &bytes.Buffer{}})
 	all := loginFlagsFirst(append([]string{"farm"}, args...))
 	c := a.cli(all)
 	ran := false

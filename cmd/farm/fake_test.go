@@ -20,6 +20,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
 	"farm/tasks"
 )
 
@@ -30,7 +32,7 @@ type fakeFarm struct {
 	api.UnimplementedFarmServer
 	addr string
 
-	version atomic.Uint64 // version of every namespace; 0: a fixed one for each call
+	version atomic.Uint64 // version of every namespace, which each cell and restore raises; 0: a fixed one for each call
 	hold    chan struct{} // if not nil, all calls wait until it is closed
 	changed chan struct{} // closed when a task is cancelled
 
@@ -106,6 +108,9 @@ func (f *fakeFarm) answer(c *api.Call) *api.Reply {
 	}
 	if c.GetStatus() == nil {
 		f.calls = append(f.calls, c)
+	}
+	if f.version.Load() > 0 && (c.GetSubmit() != nil || c.GetRestore() != nil) {
+		f.version.Add(1)
 	}
 	switch op := c.Op.(type) {
 	case *api.Call_Status:
@@ -350,7 +355,7 @@ func (f *fakeFarm) namespaceCall(c *api.Call) *api.Reply {
 		return &api.Reply{Result: &api.Reply_History{History: &api.History{Versions: []*api.Version{
 			{Number: 3, Made: 2_500_000_000, Task: "t3", Changed: 1, Restorable: true}, {Number: 2, Made: 1_000_000_000, Task: "t2", Changed: 4}}}}}
 	case *api.Call_Restore:
-		if op.Restore.Version != 3 {
+		if op.Restore.Version != 3 && f.version.Load() == 0 {
 			return taskReply(&api.Task{Id: op.Restore.Id, State: "failed", Error: &api.TaskError{Kind: "not-found", Message: "no longer kept"}})
 		}
 		return finished
@@ -443,6 +448,19 @@ func fakeStatus() *api.Status {
 		Running: 1, Succeeded: 9}
 }
 
+// The exit codes and the folder on which scripts rely.
+const (
+	exitDone        = 0
+	exitFailed      = 1
+	exitUsage       = 2
+	exitUnreachable = 3
+	exitRefused     = 4
+	exitInterrupted = 130
+	exitNoReader    = 141
+
+	localDir = ".farm"
+)
+
 // commandResult is the exit code and output of a command.
 type commandResult struct {
 	code     int
@@ -454,15 +472,15 @@ type commandResult struct {
 func farmCommand(ctx context.Context, t *testing.T, f *fakeFarm, stdin string, args ...string) commandResult {
 	t.Helper()
 	var out, errs bytes.Buffer
-	a := fakeApp(t, f, streams{in: strings.NewReader(stdin), out: &out, err: &errs})
+	a := fakeApp(t, f, &console.Streams{In: strings.NewReader(stdin), Out: &out, Err: &errs})
 	code := a.run(ctx, append([]string{"farm"}, args...))
 	return commandResult{code, out.String(), errs.String()}
 }
 
 // fakeApp returns the command line, connected to a fake farm.
-func fakeApp(t *testing.T, f *fakeFarm, io streams) *app {
-	a := &app{io: io}
-	a.connect = func(ctx context.Context, _ string) (*connection, error) {
+func fakeApp(t *testing.T, f *fakeFarm, io *console.Streams) *app {
+	a := &app{io, connect.New(io)}
+	a.farm.Connect = func(ctx context.Context, _ string) (*connect.Connection, error) {
 		if f == nil {
 			t.Error("it connects")
 			return nil, context.Canceled
@@ -471,9 +489,9 @@ func fakeApp(t *testing.T, f *fakeFarm, io streams) *app {
 		if err != nil {
 			return nil, err
 		}
-		return &connection{Client: c}, nil
+		return &connect.Connection{Client: c}, nil
 	}
-	a.connectRunning = a.connect
+	a.farm.ConnectRunning = a.farm.Connect
 	return a
 }
 

@@ -10,6 +10,7 @@ import (
 )
 
 func TestFilesOnARealFarm(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
 	write := func(name, text string) {

@@ -9,6 +9,7 @@ import (
 
 // A fold whose variables another map has used gives an error instead of a wrong total.
 func TestFoldsInOneNamespace(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
 	for name, source := range map[string]string{
@@ -58,6 +59,7 @@ func TestFoldsInOneNamespace(t *testing.T) {
 
 // The argument of "farm set" fills the same fields as a file with the same JSON.
 func TestSetArgumentWithAnyKey(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
 	runProcess(t, dir, "", "exec", "p", "var r struct{ Pay float64 `json:\"Pay (£)\"` }")

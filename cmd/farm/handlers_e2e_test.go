@@ -93,6 +93,7 @@ func (w *userWorker) signal(t *testing.T, sig syscall.Signal) {
 
 // Real nodes must pass the same tests for handlers as the in-memory farm of taskstest.
 func TestHandlersOnRealNodes(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	c := startFarm(t, dir)
 	conform.Run(t, c.Addrs()...)

@@ -134,14 +134,3 @@ func checkIncomplete(t *testing.T, dir string, c *tasks.Client, id string) {
 		t.Errorf("JobResultPage %s: %+v, %v", id, page, err)
 	}
 }
-
-func TestMapWarnsOfPackageVariables(t *testing.T) {
-	var said strings.Builder
-	a := &app{io: streams{err: &said}}
-	for _, call := range []string{"Count", "Plain"} {
-		a.warnOfVariables(&mapOptions{Map: tasks.Map{Call: call, Source: "var calls int\nfunc Count() { calls++ }\nfunc Plain() int { return calls }"}})
-	}
-	if s := said.String(); strings.Count(s, "\n") != 1 || !strings.Contains(s, "Count changes the package variable calls,") {
-		t.Errorf("%q", s)
-	}
-}

@@ -221,20 +221,3 @@ func TestCommasInFlags(t *testing.T) {
 		t.Errorf("labels %q", got)
 	}
 }
-
-// "farm map --in data >>data" would read its own results forever.
-func TestInputIsNotStandardOutput(t *testing.T) {
-	enterFolder(t, map[string]string{"data": "1\n", "other": "1\n"})
-	out, err := os.OpenFile("data", os.O_APPEND|os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close()
-	a := &app{io: streams{out: &reportingWriter{w: out}}}
-	if _, err := a.checkInput("data"); err == nil || !strings.Contains(err.Error(), "both the input and standard output") {
-		t.Errorf("%v", err)
-	}
-	if regular, err := a.checkInput("other"); err != nil || !regular {
-		t.Errorf("another file: %v, %v", regular, err)
-	}
-}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/cmd/farm/internal/view"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -39,7 +40,7 @@ func Picky(n int) (int, error) {
 `
 
 // onlyJob returns the only job of the farm in dir.
-func onlyJob(t *testing.T, dir string) (j jobJSON) {
+func onlyJob(t *testing.T, dir string) (j view.JobJSON) {
 	t.Helper()
 	r := runProcess(t, dir, "", "job", "list", "--json")
 	if err := json.Unmarshal([]byte(r.out), &j); err != nil || r.code != 0 {
@@ -51,6 +52,7 @@ func onlyJob(t *testing.T, dir string) (j jobJSON) {
 // TestRetryOfAJob checks that failed inputs do not affect the others, and that a retry runs
 // and folds each failed input once, although the leader was killed.
 func TestRetryOfAJob(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir)
 	if err := os.WriteFile(filepath.Join(dir, "picky.go"), []byte(pickyProgram), 0o600); err != nil {

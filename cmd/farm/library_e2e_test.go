@@ -20,6 +20,7 @@ func dialNewFarm(t *testing.T, dir string) *tasks.Client {
 }
 
 func TestSetKeepsFloats(t *testing.T) {
+	t.Parallel()
 	ns := dialNewFarm(t, t.TempDir()).Namespace("a")
 	if _, err := ns.Exec(t.Context(), "import \"fmt\"\nvar old int\nvar own T\ntype T int\n"+
 		"func (t *T) UnmarshalJSON(b []byte) error { *t = T(len(b)); return nil }"); err != nil {
@@ -56,6 +57,7 @@ func TestSetKeepsFloats(t *testing.T) {
 }
 
 func TestLibraryAcceptsEngineVM(t *testing.T) {
+	t.Parallel()
 	c, ctx := dialNewFarm(t, t.TempDir()), t.Context()
 	task := tasks.Task{Engine: "vm", Source: "1"}
 	if _, err := c.Run(ctx, task); err != nil {

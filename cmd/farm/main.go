@@ -1,29 +1,30 @@
 // Command farm runs the nodes of a farm, and is the client of a farm on the command line.
 // Package tasks offers the same client functions to Go programs.
 //
-// Data goes to standard output, messages to standard error. The exit codes are constants in
-// app.go, and "farm --help" explains them.
+// Data goes to standard output, messages to standard error. "farm --help" explains the exit codes.
 //
-// Each verb has a file of its name, such as map.go. Groups of verbs are in files such as task.go
-// and task_change.go. A verb has a function that returns its *cli.Command and one whose name
-// begins with run, which does the work. The flags of a large verb fill a struct, whose method
-// validate checks them before anything connects to a farm. submit.go is an example;
-// task_options.go has the options that it shares with other verbs.
+// This package puts the commands together, and adds what applies to all of them: the help,
+// --timeout, -o and the exit code. The commands are in packages below internal, one for each
+// subject, such as task, job and node. These share console, cmdline, connect, view, work and datafile.
+//
+// A verb has a function that returns its *cli.Command and one whose name begins with run, which
+// does the work. The flags of a large verb fill a struct, whose method validate checks them before
+// anything connects to a farm. internal/task/submit.go is an example.
 package main
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"farm/chaos"
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/node"
 	"farm/worker"
 )
-
-// errInterrupted is the cause of the command's context after Ctrl-C or SIGTERM.
-var errInterrupted = errors.New("interrupted")
 
 func main() {
 	// A worker starts this binary again for the processes that run cells, and chaos starts
@@ -37,19 +38,19 @@ func main() {
 	// as head does. The failed write ends the command instead, so that it can still cancel
 	// its job or stop its nodes.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	a := &app{io: standardIO()}
-	a.io.reportFailedWrites(cancel)
+	streams := console.Standard()
+	a := &app{streams, connect.New(streams)}
+	a.io.ReportFailedWrites(cancel)
 	go func() {
 		for s := range signals {
 			switch {
-			case a.passInterrupt(s):
+			case a.io.PassInterrupt(s):
 			case ctx.Err() != nil: // a second Ctrl-C. Nodes that this process started end with it
-				os.Exit(exitInterrupted)
+				os.Exit(cmdline.ExitInterrupted)
 			default:
-				cancel(errInterrupted)
+				cancel(cmdline.ErrInterrupted)
 			}
 		}
 	}()
-	a.connect, a.connectRunning = a.connectFarm, connectRunning
-	os.Exit(a.run(context.WithValue(ctx, ownProcess{}, true), os.Args))
+	os.Exit(a.run(context.WithValue(ctx, node.OwnProcess{}, true), os.Args))
 }

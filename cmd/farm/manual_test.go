@@ -1,33 +1,36 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/manual"
 )
 
 // The tests in tools/dist format the page with man.
 func TestManualHasAllVerbsAndFlags(t *testing.T) {
 	page := farmCommand(t.Context(), t, nil, "", "manual").out
-	for path, verb := range verbsByPath((&app{}).cli(nil).Commands, "") {
-		_, section, _ := strings.Cut(page, `.SS "farm `+roffText(path)+`"`)
+	for path, verb := range verbsByPath(allCommands(), "") {
+		_, section, _ := strings.Cut(page, `.SS "farm `+manual.RoffText(path)+`"`)
 		section, _, _ = strings.Cut(section, "\n.S")
-		want := append([]string{verb.Usage[1:]}, examples[path]...)
+		want := append([]string{verb.Usage[1:]}, manual.Examples[path]...)
 		for _, f := range verb.Flags {
-			want = append(want, dashed(f.Names()[0]))
+			want = append(want, cmdline.Dashed(f.Names()[0]))
 		}
 		for _, text := range want {
-			if !strings.Contains(section, roffText(text)) {
+			if !strings.Contains(section, manual.RoffText(text)) {
 				t.Errorf("farm %s lacks %q", path, text)
 			}
 		}
 	}
+	for _, g := range groups {
+		if want := fmt.Sprintf(".SH \"COMMANDS: %s\"\n.SS \"farm %s\"", strings.ToUpper(g.title), strings.Fields(g.commands)[0]); !strings.Contains(page, want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
 	if strings.Contains(page, "__complete") {
 		t.Error("the page has a hidden verb")
-	}
-}
-
-func TestRoffText(t *testing.T) {
-	if got, want := roffText(`.farm -o '\n' …`), `\&.farm \-o \(aq\en\(aq \[u2026]`; got != want {
-		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -63,3 +63,8 @@ func TestNodeCheck(t *testing.T) {
 		t.Errorf("the node did not warn once:\n%s", &node.errs)
 	}
 }
+
+func TestSettingsDoNotReachLocalFarms(t *testing.T) {
+	t.Parallel()
+	newUser(t, "FARM_NODE_CONFIG=missing.toml").want(0, "42", "submit", "-c", "6*7")
+}

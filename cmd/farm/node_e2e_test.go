@@ -27,8 +27,14 @@ type runningNode struct {
 
 func startNode(ctx context.Context, t *testing.T, crashPoint string, args ...string) *runningNode {
 	t.Helper()
+	return startNodeWith(ctx, t, failpoint.Variable+"="+crashPoint, args...)
+}
+
+// startNodeWith starts a node with one more environment variable.
+func startNodeWith(ctx context.Context, t *testing.T, variable string, args ...string) *runningNode {
+	t.Helper()
 	n := &runningNode{Cmd: farmProcess(ctx, t.TempDir(), append([]string{"node"}, args...)...), ready: make(chan string, 1)}
-	n.Env = append(n.Env, failpoint.Variable+"="+crashPoint)
+	n.Env = append(n.Env, variable)
 	n.Stderr = &n.errs
 	out, err := n.StdoutPipe()
 	if err == nil {
@@ -53,6 +59,7 @@ func (n *runningNode) stop() {
 // The node that founds a farm of three is killed at several points. After its restart the
 // farm must become ready.
 func TestFounderRestart(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts real nodes")
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"crypto/rand"
-	"log/slog"
 	"net"
 	"strings"
 	"testing"
@@ -35,22 +34,6 @@ func fakeSystemd(t *testing.T) (expect func(prefix string)) {
 				t.Fatalf("got %q, want %q", got, prefix)
 			}
 		}
-	}
-}
-
-func TestSystemdWaitsWhileANodeLoads(t *testing.T) {
-	expect, ticks := fakeSystemd(t), make(chan time.Time)
-	service := notifyLoading(slog.New(slog.DiscardHandler), ticks)
-	for range 3 {
-		expect("EXTEND_TIMEOUT_USEC=60000000\n")
-		ticks <- time.Time{}
-	}
-	service.listening()
-	expect("READY=1\n")
-	select {
-	case ticks <- time.Time{}:
-		t.Error("the node still extends its timeout")
-	default:
 	}
 }
 

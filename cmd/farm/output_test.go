@@ -5,14 +5,14 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"farm/api"
-	"farm/tasks"
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
 )
 
 // brokenWriter returns an error after room bytes, as a file does.
@@ -35,8 +35,8 @@ func TestFailedWriteEndsCommand(t *testing.T) {
 		var errs bytes.Buffer
 		ctx, cancel := context.WithCancelCause(t.Context())
 		defer cancel(nil)
-		a := fakeApp(t, f, streams{in: strings.NewReader(stdin), out: &brokenWriter{2, err}, err: &errs})
-		a.io.reportFailedWrites(cancel)
+		a := fakeApp(t, f, &console.Streams{In: strings.NewReader(stdin), Out: &brokenWriter{2, err}, Err: &errs})
+		a.io.ReportFailedWrites(cancel)
 		return commandResult{a.run(ctx, append([]string{"farm"}, args...)), "", errs.String()}
 	}
 	f := newFakeFarm(t)
@@ -55,16 +55,6 @@ func TestFailedWriteEndsCommand(t *testing.T) {
 	}
 }
 
-// The prompt needs the terminal as an *os.File, without a wrapper.
-func TestTerminalIsNotWrapped(t *testing.T) {
-	t.Setenv("TERM", "xterm")
-	s := streams{in: os.Stdin, out: os.Stdout, inTerm: true, outTerm: true}
-	s.reportFailedWrites(func(error) {})
-	if _, out, ok := s.editable(); !ok || out != os.Stdout {
-		t.Error("there is no prompt at a terminal")
-	}
-}
-
 // A command for several namespaces reports each failure and completes the others.
 func TestFailuresOfSeveralNamespaces(t *testing.T) {
 	f := newFakeFarm(t)
@@ -76,7 +66,9 @@ func TestFailuresOfSeveralNamespaces(t *testing.T) {
 	if r := farmCommand(t.Context(), t, f, "", "get", "a", "x"); r.code != exitFailed || strings.Count(r.err, "\n") != 1 {
 		t.Errorf("%+v", r)
 	}
-	if err := reportedFailures(2, []error{errSilent, &usageError{"wrong"}}); exitCode(t.Context(), err) != exitUsage || errors.Is(err, context.Canceled) {
+	errs := map[string]error{"a": cmdline.ErrSilent, "b": cmdline.UsageErrorf("wrong")}
+	err := cmdline.ForEach(t.Context(), &console.Streams{Err: &bytes.Buffer{}}, []string{"a", "b"}, func(_ context.Context, name string) (func() error, error) { return nil, errs[name] })
+	if exitCode(t.Context(), err) != exitUsage || errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
 	}
 }
@@ -89,7 +81,7 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 		"\u009b31m \u202eabc":   `\u009b31m \u202eabc`,
 		"bad \xff, good \ufffd": `bad \xff, good ` + "\ufffd",
 	} {
-		if got := visible(in); got != want {
+		if got := console.Visible(in); got != want {
 			t.Errorf("%q is %q, want %q", in, got, want)
 		}
 	}
@@ -101,51 +93,9 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 			t.Errorf("%q: %+v", args, r)
 		}
 	}
-	if got := (&streams{outTerm: true}).jsonText([]byte("\"\u009b2J\"")); got != `"\u009b2J"` {
+	if got := (&console.Streams{OutTerm: true}).JSONText([]byte("\"\u009b2J\"")); got != `"\u009b2J"` {
 		t.Errorf("a value on a terminal: %s", got)
 	}
 	// The output of a task is not changed.
 	farmCommand(t.Context(), t, f, "", "submit", "-c", "1 // print \x1b[31mred").check(t, 0, "\x1b[31mred\n", "")
-}
-
-// A terminal that cannot move its cursor receives plain lines.
-func TestDumbTerminal(t *testing.T) {
-	for name, want := range map[string]bool{"dumb": false, "xterm": true} {
-		t.Setenv("TERM", name)
-		var errs strings.Builder
-		a := &app{io: streams{out: &strings.Builder{}, err: &errs, errTerm: true}}
-		o := newOutput(a)
-		o.progress(&tasks.Progress{Done: 1, Total: 2, Message: "half\x1b[2J"})
-		o.clear()
-		if got := strings.Contains(errs.String(), "\r"); got != want || strings.Contains(errs.String(), "[2J\x1b") {
-			t.Errorf("TERM=%s: %q", name, errs.String())
-		}
-	}
-}
-
-func TestOutputShowsEachByteOnce(t *testing.T) {
-	for _, c := range []struct {
-		name           string
-		live           []tasks.Output
-		attempt        int
-		kept, out, err string
-	}{
-		{"nothing live", nil, 1, "all\n", "all\n", ""},
-		{"part live", []tasks.Output{{Attempt: 1, Data: []byte("al")}}, 1, "all\n", "all\n", ""},
-		{"all live, more than kept", []tasks.Output{{Attempt: 1, Data: []byte("abc\n")}}, 1, "ab", "abc\n", ""},
-		{"no newline at the end", []tasks.Output{{Attempt: 1, Data: []byte("abc")}}, 1, "abc", "abc", ""},
-		{"second attempt", []tasks.Output{{Attempt: 1, Data: []byte("one")}, {Attempt: 2, Data: []byte("tw")}, {Attempt: 1, Data: []byte("late")}}, 2, "two", "one\ntwo", "farm: attempt 2\n"},
-		{"last attempt not seen", []tasks.Output{{Attempt: 1, Data: []byte("one\n")}}, 2, "two\n", "one\ntwo\n", ""},
-		{"beginning missed", []tasks.Output{{Attempt: 1, Data: []byte("end\n")}}, 1, "begin end\n", "end\n", "farm: some output was lost during a reconnect; \"farm logs\" prints all of it\n"},
-	} {
-		var out, errs strings.Builder
-		o := newOutput(&app{io: streams{out: &out, err: &errs}})
-		for i := range c.live {
-			o.add(&c.live[i])
-		}
-		o.finish(&tasks.Info{Attempt: c.attempt, Stdout: c.kept})
-		if out.String() != c.out || errs.String() != c.err {
-			t.Errorf("%s: %q, %q", c.name, out.String(), errs.String())
-		}
-	}
 }

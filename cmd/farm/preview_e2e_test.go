@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"farm/cmd/farm/internal/console"
 )
 
 // columnNames returns different names with the signs that JSON tags and tables treat specially.
@@ -40,7 +42,7 @@ func TestFunctionsReceiveThePreview(t *testing.T) {
 	run := func(args ...string) string {
 		t.Helper()
 		var out, errs bytes.Buffer
-		a := fakeApp(t, &fakeFarm{addr: addrs[0]}, streams{in: strings.NewReader(""), out: &out, err: &errs})
+		a := fakeApp(t, &fakeFarm{addr: addrs[0]}, &console.Streams{In: strings.NewReader(""), Out: &out, Err: &errs})
 		if code := a.run(t.Context(), append([]string{"farm"}, args...)); code != 0 {
 			t.Fatalf("%q: exit %d, %s", args, code, errs.String())
 		}

@@ -139,7 +139,7 @@ var limitTables = []struct {
 		{"file with keys for backups", "backup.MaxKeyBytes", "bytes"},
 	}},
 	{"Workers and nodes", []limit{
-		{"file with the settings of a node", "cmd/farm.maxSettingsBytes", "bytes"},
+		{"file with the settings of a node", "cmd/farm/internal/node.maxSettingsBytes", "bytes"},
 		{"memory of a process that runs cells", "worker.DefaultMemoryBytes", "bytes"},
 		{"stack of a goroutine in a cell", "worker.DefaultStackBytes", "bytes"},
 		{"workers", "scheduler.MaxWorkers", "number"},

@@ -11,6 +11,7 @@ import (
 )
 
 func TestRepeatedMap(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	c := dialNewFarm(t, dir)
 	const program = "func F(n int) int { return -n }"

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -36,7 +37,7 @@ func TestNamesOfOutputFiles(t *testing.T) {
 		}
 		want, args := beginnings[extension], []string{"map", "--call", "F", "--out", name, "f.go"}
 		if want == refused || packing == ".bz2" || packing == ".xz" || packing == ".zip" || packing != "" && want[0] == 'P' {
-			if got := farmCommand(t.Context(), t, nil, `"a"`, args...); got.code != exitUsage || !strings.Contains(got.err, name) || exists(name) {
+			if got := farmCommand(t.Context(), t, nil, `"a"`, args...); got.code != exitUsage || !strings.Contains(got.err, name) || fileExists(name) {
 				r.Fatalf("%+v", got)
 			}
 			return
@@ -72,23 +73,25 @@ func TestOtherNamesThatAreRefused(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"-", "a", "a.farm", "a.json", "a.bin"} {
-		if err := checkExportName(name); err != nil {
-			t.Error(err)
+		f := newFakeFarm(t)
+		f.vars["a"] = map[string]string{}
+		if r := farmCommand(t.Context(), t, f, "", "ns", "export", "a", name); r.code != 0 {
+			t.Errorf("%s: %+v", name, r)
 		}
 	}
 }
 
 // farm names the values that a table changes, and keeps a job whose results do not fit a sheet.
 func TestTablesOnARealFarm(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
-	t.Chdir(dir)
 	program := `import "strings"
 func F(v int) any { return []any{"=1+1", -5, uint64(1<<63), strings.Repeat("x", 40000)}[v] }
 type result struct{ n int }
 func Hidden(n int) result { return result{n} }
 func Any(n int) any { return result{n} }`
-	if err := os.WriteFile("f.go", []byte(program), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "f.go"), []byte(program), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	run := func(stdin, command string, code int, says string) commandResult {
@@ -101,7 +104,7 @@ func Any(n int) any { return result{n} }`
 	}
 	run("0\n1\n", "map --id j --call F --out safe.csv f.go", 0, "safe.csv: farm put ' before 1 text")
 	run("", "job results --raw-csv --out raw.csv j", 0, "")
-	if safe, raw := readFile(t, "safe.csv"), readFile(t, "raw.csv"); safe != "value\n'=1+1\n-5\n" || raw != "value\n=1+1\n-5\n" {
+	if safe, raw := readFile(t, filepath.Join(dir, "safe.csv")), readFile(t, filepath.Join(dir, "raw.csv")); safe != "value\n'=1+1\n-5\n" || raw != "value\n=1+1\n-5\n" {
 		t.Errorf("%q and %q", safe, raw)
 	}
 	run("0\n9\n2\n", "map --call F --max-failures 1 --retries 0 --out a.xlsx f.go", exitFailed, "a.xlsx: farm wrote 1 number as text")
@@ -118,31 +121,4 @@ func Any(n int) any { return result{n} }`
 	}
 	run("", "job results h", 0, "export their fields")
 	run("1\n", "map --call Any --out a.csv f.go", 0, "export their fields")
-}
-
-// A struct without exported fields is reported wherever the JSON of a result contains it.
-func TestHiddenResults(t *testing.T) {
-	const declarations = `import "time"
-type hidden struct{ n int }
-type skipped struct{ N int "json:\"-\"" }
-type open struct{ N, m int; Next *open }
-type own struct{ n int }
-func (own) MarshalText() ([]byte, error) { return nil, nil }
-var _ time.Time
-`
-	isHidden := map[string]bool{"hidden": true, "skipped": true, "struct{ hidden }": true}
-	rapid.Check(t, func(r *rapid.T) {
-		result := rapid.SampledFrom([]string{"hidden", "skipped", "struct{ hidden }", "open", "struct{ *open }", "own", "time.Time", "struct{}", "int"}).Draw(r, "type")
-		want := isHidden[result]
-		for _, around := range rapid.SliceOfN(rapid.SampledFrom([]string{"*T", "[]T", "[2]T", "map[string]T", "struct{ F T }", "struct{ N int; f T }"}), 0, 3).Draw(r, "around") {
-			result = strings.Replace(around, "T", result, 1)
-			want = want && !strings.Contains(around, "f T")
-		}
-		var errs bytes.Buffer
-		a := &app{io: streams{err: &errs}}
-		got := a.reportHiddenResult(source{text: declarations + "func F(int) (r " + result + ", err error) { return }"}, "F")
-		if got != want || strings.Contains(errs.String(), "no exported field") != want {
-			r.Fatalf("%s: %v, %q", result, got, &errs)
-		}
-	})
 }

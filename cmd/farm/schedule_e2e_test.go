@@ -9,6 +9,7 @@ import (
 )
 
 func TestRepeatedSchedule(t *testing.T) {
+	t.Parallel()
 	c := dialNewFarm(t, t.TempDir())
 	first := tasks.Schedule{Name: "s", Spec: "0 0 1 1 *", Task: tasks.Task{Handler: "h", Input: []byte(`{"a":1,"b":2}`)}}
 	if _, err := c.Schedule(t.Context(), first); err != nil {

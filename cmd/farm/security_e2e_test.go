@@ -56,6 +56,7 @@ func awaitReady(t *testing.T, nodes ...*runningNode) {
 
 // The test follows the life of the farm in the README.
 func TestSecuredFarm(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts real nodes")
 	}
@@ -142,9 +143,7 @@ func TestSecuredFarm(t *testing.T) {
 	t.Log("a node with an expired certificate takes part, and renews it")
 	os.WriteFile(clockFile, []byte("-2400h"), 0o600)
 	nodes[2].stop()
-	t.Setenv(clock.Variable, clockFile)
-	awaitReady(t, start(2))
-	t.Setenv(clock.Variable, "")
+	awaitReady(t, startNodeWith(ctx, t, clock.Variable+"="+clockFile, nodeArgs(2)[1:]...))
 	admin.want(exitRefused, "certificate has expired", "ns", "list", "--addr", ports[2])
 	nodes[1].stop()
 	admin.want(0, "", "set", "count", "n", "0")
@@ -170,6 +169,7 @@ func TestSecuredFarm(t *testing.T) {
 }
 
 func TestOpenFarmAdmitsThatItIsOpen(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts a real node")
 	}
@@ -191,6 +191,7 @@ func TestOpenFarmAdmitsThatItIsOpen(t *testing.T) {
 }
 
 func TestLocalFarmIsOnlyForItsUser(t *testing.T) {
+	t.Parallel()
 	owner := newUser(t)
 	addr := startFarm(t, owner.dir).Addrs()[0]
 	owner.want(0, "42", "submit", "-c", "6*7")                                        // finds the token in the folder

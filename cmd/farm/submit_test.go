@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,7 +10,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/tasks"
+	"farm/cmd/farm/internal/cmdline"
 )
 
 func TestSubmit(t *testing.T) {
@@ -51,31 +49,9 @@ func TestSubmit(t *testing.T) {
 	}
 }
 
-// TestSubmitSteps validates and runs options without a command line.
-func TestSubmitSteps(t *testing.T) {
-	cell := func(o submitOptions) *submitOptions {
-		o.code, o.hasCode = "1 // value 1", true
-		return &o
-	}
-	for want, o := range map[string]*submitOptions{
-		"give one of FILE.go":     {},
-		"--after-any needs":       cell(submitOptions{afterAny: true}),
-		"use only one of":         cell(submitOptions{taskOptions: taskOptions{task: tasks.Task{After: []string{"a"}}}, afterAny: true, afterAll: true}),
-		"either --delay or --at":  cell(submitOptions{taskOptions: taskOptions{task: tasks.Task{Delay: 1, At: time.Now()}}}),
-		"--retries: 1001 is out":  cell(submitOptions{taskOptions: taskOptions{task: tasks.Task{Retries: 1001}}}),
-		"--keep: -1ns is out":     cell(submitOptions{taskOptions: taskOptions{task: tasks.Task{Keep: -1}}}),
-		"--deadline: -1ns is out": cell(submitOptions{taskOptions: taskOptions{task: tasks.Task{Within: -1}}}),
-	} {
-		if err := o.validate(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v; want %q", err, want)
-		}
-	}
+func TestSubmitWithID(t *testing.T) {
 	f := newFakeFarm(t)
-	var out bytes.Buffer
-	o := cell(submitOptions{taskOptions: taskOptions{task: tasks.Task{ID: "a", Retries: 3}}})
-	if err := errors.Join(o.validate(), fakeApp(t, f, streams{out: &out, err: &out}).runSubmit(t.Context(), o)); err != nil || out.String() != "1\n" {
-		t.Errorf("%v, printed %q", err, out.String())
-	}
+	farmCommand(t.Context(), t, f, "", "submit", "--id", "a", "--retries", "3", "-c", "1 // value 1").check(t, 0, "1\n", "")
 	if s := f.submitted(); len(s) != 1 || s[0].Id != "a" || s[0].Retries != 3 {
 		t.Errorf("submitted %v", s)
 	}
@@ -179,7 +155,7 @@ func interruptCancels(t *testing.T, args []string) {
 			t.Fatal("nothing submitted")
 		}
 	}
-	cancel(errInterrupted)
+	cancel(cmdline.ErrInterrupted)
 	r := <-done
 	if r.code != exitInterrupted {
 		t.Errorf("%q: %+v", args, r)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"farm/cmd/farm/internal/cmdline"
 	"farm/tasks"
 )
 
@@ -81,7 +82,7 @@ func commandTimeout(c *cli.Context, path string, own bool) (limit time.Duration,
 		return 0, false, nil
 	}
 	if limit, err = time.ParseDuration(text); err != nil || limit <= 0 {
-		return 0, false, usageErrorf(`%s needs a duration above 0, such as "90s", not %q`, timeoutEnv, text)
+		return 0, false, cmdline.UsageErrorf(`%s needs a duration above 0, such as "90s", not %q`, timeoutEnv, text)
 	}
 	return limit, true, nil
 }
@@ -97,7 +98,7 @@ func withTimeLimit(path string, own bool, next cli.ActionFunc) cli.ActionFunc {
 			return next(c)
 		}
 		if limit <= 0 {
-			return usageErrorf("%s: --timeout must be more than 0", path)
+			return cmdline.UsageErrorf("%s: --timeout must be more than 0", path)
 		}
 		ctx, cancel := context.WithTimeout(c.Context, limit)
 		defer cancel()

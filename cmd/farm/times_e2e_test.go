@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/cmd/farm/internal/view"
 	"farm/tasks"
 )
 
@@ -114,7 +115,7 @@ func checkTicks(ctx context.Context, t *testing.T, c *tasks.Client, run func(...
 	if r := run("cron", "pause", "tick"); r.code != 0 {
 		t.Fatalf("%+v", r)
 	}
-	var s scheduleJSON
+	var s view.ScheduleJSON
 	if r := run("cron", "show", "--json", "tick"); json.Unmarshal([]byte(r.out), &s) != nil || !s.Paused || s.Submitted < 3 || s.Problem != "" {
 		t.Fatalf("cron show: %+v", r)
 	}

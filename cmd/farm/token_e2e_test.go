@@ -11,6 +11,7 @@ import (
 )
 
 func TestRevokingNamesStoppedWork(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts a real node")
 	}

@@ -12,6 +12,7 @@ import (
 // TestValuesOnARealFarm checks that data enters and leaves farm complete and unchanged:
 // large variables, results, output, and types with their own JSON encoding.
 func TestValuesOnARealFarm(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
 	run := func(stdin string, args ...string) commandResult { return runProcess(t, dir, stdin, args...) }
@@ -100,6 +101,7 @@ func writeProgram(t *testing.T, dir, text string) string {
 
 // TestDataFilesOnARealFarm follows tables from a file through a function into another file.
 func TestDataFilesOnARealFarm(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
 	run := func(args ...string) commandResult { return runProcess(t, dir, "", args...) }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"farm/cmd/farm/internal/cmdline"
 	"farm/internal/zones"
 )
 
@@ -27,7 +28,7 @@ func versionText() string {
 }
 
 func (a *app) printVersion() {
-	fmt.Fprintf(a.io.out, "farm %s %s %s/%s %s\n", versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe())
+	fmt.Fprintf(a.io.Out, "farm %s %s %s/%s %s\n", versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe())
 }
 
 func (a *app) versionCommand() *cli.Command {
@@ -35,12 +36,9 @@ func (a *app) versionCommand() *cli.Command {
 		Name: "version", Usage: "print the version", UsageText: "farm version",
 		Description: "The line ends with the time zone database that schedules and cells use on this machine. That is the database of " +
 			"the system, unless the built-in one is newer or the system has none. ZONEINFO selects another folder or zip file.",
-		Action: func(c *cli.Context) error {
-			if _, err := wantArgs(c, 0, 0); err != nil {
-				return err
-			}
+		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			a.printVersion()
 			return nil
-		},
+		}),
 	}
 }

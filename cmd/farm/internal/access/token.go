@@ -1,0 +1,141 @@
+// Package access has the commands that decide who can use a farm: tokens, logins, secrets and the
+// audit log.
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/view"
+	"farm/tasks"
+)
+
+type actions struct {
+	io   *console.Streams
+	farm *connect.Connector
+}
+
+// Commands returns the commands of this package.
+func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
+	a := &actions{streams, farm}
+	return []*cli.Command{a.loginCommand(), a.logoutCommand(), a.tokenCommand(), a.auditCommand(), a.secretCommand(), a.secureCommand(), a.rotateCommand()}
+}
+
+func (a *actions) tokenCommand() *cli.Command {
+	return &cli.Command{
+		Name: "token", Usage: "create, list and revoke tokens", UsageText: "farm token VERB [flags] [args]",
+		Subcommands: []*cli.Command{a.tokenCreateCommand(), a.tokenListCommand(), a.tokenRemoveCommand(), a.tokenAuthorityCommand()},
+	}
+}
+
+func (a *actions) tokenCreateCommand() *cli.Command {
+	var o tasks.TokenOptions
+	patterns := func(name, kind string, to *[]string) cli.Flag {
+		return cmdline.ListFlag(name, "limit the token to "+kind+" that match `PATTERN`; may be repeated", func(all []string) error {
+			*to = all
+			return nil
+		})
+	}
+	return &cli.Command{
+		Name: "create", Usage: "create a token and print it", UsageText: "farm token create [flags] [NAME]",
+		Description: "farm cannot show the token again. Its public ID begins with NAME.\n\n" +
+			"The role read can only read. The role run can also submit tasks and change namespaces. The role work can serve handlers. " +
+			"The role admin can do everything.\n\n" +
+			"In a pattern, * stands for any text. With --ns or --handler, the token applies only to the namespaces and handlers that you list.",
+		Flags: cmdline.ClientFlags(
+			&cli.StringFlag{Name: "role", Usage: "give the token the `ROLE` read, run, work or admin", Value: "read", Destination: (*string)(&o.Role)},
+			&cli.BoolFlag{Name: "node", Usage: "create a token with which nodes can join"},
+			&cli.BoolFlag{Name: "once", Usage: "with --node: let only one node join", Destination: &o.Once},
+			&cli.GenericFlag{Name: "expires", Usage: "let the token expire after `TIME`, such as 12h or 30d, or never (default: 90d; with --node 1d)", Value: lifetimeSetter(&o.Lifetime)},
+			patterns("ns", "namespaces", &o.Namespaces), patterns("queue", "queues", &o.Queues), patterns("handler", "handlers", &o.Handlers)),
+		Action: a.farm.Action(0, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			if c.Bool("node") {
+				if c.IsSet("role") {
+					return cmdline.UsageErrorf("token create: use either --node or --role")
+				}
+				o.Role = tasks.RoleNode
+			}
+			o.Name = strings.Join(args, "")
+			text, info, err := conn.CreateToken(ctx, o)
+			if err != nil {
+				return err
+			}
+			return a.io.PrintObject(c, jsonToken(info, text), func() {
+				fmt.Fprintln(a.io.Out, text)
+				a.io.Message("token %s has the role %s; it expires: %s", info.ID, info.Role, view.ExpiryText(info))
+			})
+		}),
+	}
+}
+
+func lifetimeSetter(to *time.Duration) cmdline.Setter {
+	return func(text string) error {
+		d, err := time.ParseDuration(text)
+		if number, ok := strings.CutSuffix(text, "d"); ok {
+			var days uint64
+			days, err = strconv.ParseUint(number, 10, 16)
+			d = time.Duration(days) * 24 * time.Hour
+		}
+		if text == "never" {
+			d = tasks.NeverExpires
+		} else if err != nil || d <= 0 {
+			return errors.New("is not a time such as 12h or 30d, or the word never")
+		}
+		*to = d
+		return nil
+	}
+}
+
+func (a *actions) tokenListCommand() *cli.Command {
+	return &cli.Command{
+		Name: "list", Aliases: []string{"ls"}, Usage: "list tokens", UsageText: "farm token list [flags]", Flags: cmdline.ClientFlags(),
+		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
+			list, err := conn.Tokens(ctx)
+			if err != nil {
+				return err
+			}
+			table := a.io.Table("ID", "ROLE", "NAMESPACES", "QUEUES", "HANDLERS", "EXPIRES", "CREATED BY")
+			for _, t := range list {
+				if err := a.io.PrintObject(c, jsonToken(t, ""), func() {
+					table.Row(t.ID, t.Role, strings.Join(t.Namespaces, ","), strings.Join(t.Queues, ","), strings.Join(t.Handlers, ","), view.ExpiryText(t), t.By)
+				}); err != nil {
+					return err
+				}
+			}
+			if !c.Bool("json") {
+				table.Print()
+			}
+			return nil
+		}),
+	}
+}
+
+// TokenJSON is a token as JSON.
+type TokenJSON struct {
+	ID         string   `json:"id" about:"public ID of the token"`
+	Token      string   `json:"token,omitempty" about:"only for a new token: its secret text"`
+	Name       string   `json:"name" about:"name of the token"`
+	Role       string   `json:"role" about:"read, run, work, admin or node"`
+	Namespaces []string `json:"namespaces,omitempty" about:"patterns of the namespaces to which it applies"`
+	Queues     []string `json:"queues,omitempty" about:"patterns of queues"`
+	Handlers   []string `json:"handlers,omitempty" about:"patterns of handlers"`
+	Once       bool     `json:"once,omitempty" about:"whether only one node can join with it"`
+	Used       bool     `json:"used,omitempty" about:"whether a node has joined with it"`
+	Created    string   `json:"created" about:"time of its creation"`
+	Expires    string   `json:"expires,omitempty" about:"time at which it expires; none if it never does"`
+	Expired    bool     `json:"expired" about:"whether it has expired"`
+	By         string   `json:"by,omitempty" about:"token that created it"`
+}
+
+func jsonToken(t *tasks.TokenInfo, text string) TokenJSON {
+	return TokenJSON{t.ID, text, t.Name, string(t.Role), t.Namespaces, t.Queues, t.Handlers, t.Once, t.Used, view.Time(t.Created), view.Time(t.Expires), t.Expired, t.By}
+}

@@ -1,0 +1,85 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/tasks"
+)
+
+func (a *actions) tokenRemoveCommand() *cli.Command {
+	return &cli.Command{
+		Name: "remove", Aliases: []string{"rm"}, Usage: "revoke tokens", UsageText: "farm token remove [flags] ID|NAME...", Flags: cmdline.ClientFlags(),
+		Description: "The command names the schedules, workers and jobs that stop. The accepted tasks of the token still run, but fail " +
+			"if they submit tasks or need further namespaces. Nodes that have joined with the token stay members.",
+		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
+			before, statusErr := conn.Status(ctx) // afterwards the workers are gone
+			for _, name := range args {
+				id, err := conn.RemoveToken(ctx, name)
+				if err != nil {
+					return err
+				}
+				a.io.Message("token %s is revoked", id)
+				if statusErr == nil {
+					a.nameStoppedWorkers(before, id)
+				}
+				err = errors.Join(statusErr, a.nameStoppedSchedules(ctx, conn, id), a.nameStoppedJobs(ctx, conn, id), a.countUnfinished(ctx, conn, id))
+				if err != nil { // the other tokens must still be revoked
+					a.io.Message("cannot list all work of token %s: %v", id, err)
+				}
+			}
+			return nil
+		}),
+	}
+}
+
+func (a *actions) nameStoppedWorkers(s *tasks.Status, token string) {
+	for _, w := range s.Workers {
+		if w.By == token {
+			a.io.Message("worker %s stops serving %s: start it with another token", w.ID, strings.Join(w.Handlers, ", "))
+		}
+	}
+}
+
+func (a *actions) nameStoppedSchedules(ctx context.Context, conn *connect.Connection, token string) error {
+	list, err := conn.Schedules(ctx)
+	for _, s := range list {
+		if s.By == token {
+			a.io.Message(`schedule %s stops: continue it with "farm cron hand-over --to TOKEN %[1]s"`, s.Name)
+		}
+	}
+	return err
+}
+
+// maxListedJobs is the greatest number of jobs that the farm lists.
+const maxListedJobs = 1000
+
+func (a *actions) nameStoppedJobs(ctx context.Context, conn *connect.Connection, token string) error {
+	list, err := conn.Jobs(ctx, tasks.JobFilter{State: "open", Limit: maxListedJobs})
+	for _, j := range list {
+		if j.By == token {
+			a.io.Message(`job %s gets no further inputs: repeat its "farm map --id %[1]s" with an administrator's token that has no patterns`, j.ID)
+		}
+	}
+	return err
+}
+
+func (a *actions) countUnfinished(ctx context.Context, conn *connect.Connection, token string) error {
+	total := 0
+	for _, state := range []tasks.State{tasks.Queued, tasks.Running} {
+		n, err := conn.Count(ctx, tasks.Filter{By: token, State: state}, "")
+		if err != nil {
+			return err
+		}
+		total += n.Tasks
+	}
+	if total > 0 {
+		a.io.Message(`its unfinished tasks (%d) continue, but fail if they submit tasks or need further namespaces; "farm task cancel --by %s" cancels them`, total, token)
+	}
+	return nil
+}

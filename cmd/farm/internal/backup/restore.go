@@ -1,0 +1,123 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/backup"
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/tasks"
+)
+
+func (a *actions) restoreCommand() *cli.Command {
+	return &cli.Command{
+		Name: "restore", Usage: "create a new farm from a backup, or bring back one namespace",
+		UsageText: "farm restore --data DIR [--secret FILE | --keep-tokens] [flags] FILE\nfarm restore [--dir .farm] [flags] FILE\nfarm restore --ns NS [--as NS] [flags] FILE",
+		Description: "With --data, fill the empty data folder of one node. Then start all nodes as usual, the others with empty folders. " +
+			"Without --data, create the folder of a local farm. FILE may be - for standard input.\n\n" +
+			"The new farm refuses the nodes and the running clients and workers of the original. Schedules skip the time since " +
+			"the backup. With a new secret, nobody can connect with an earlier token, but its tasks and schedules keep their rights.\n\n" +
+			"With --ns, copy one namespace into a running farm, where it must not exist.",
+		Flags: cmdline.ClientFlags(
+			&cli.StringFlag{Name: "data", Usage: "make `FOLDER` the data folder of the first node"},
+			&cli.StringFlag{Name: "id", Usage: "call the first node `NAME`; needed if it starts with --id (default: a new name)"},
+			&cli.StringFlag{Name: "secret", Usage: "secure the new farm with the new secret in `FILE` (\"farm secret create\")"},
+			&cli.BoolFlag{Name: "keep-tokens", Usage: "accept the tokens in the backup, even those that were revoked since"},
+			&cli.StringFlag{Name: "dir", Usage: "create a local farm in `FOLDER`", Value: connect.LocalDir},
+			&cli.StringFlag{Name: "interrupted", Usage: "treat tasks that were running in this `WAY`: queue them again, or fail them", Value: "queue"},
+			&cli.StringFlag{Name: "ns", Usage: "restore only the namespace `NS`, into a running farm"},
+			&cli.StringFlag{Name: "as", Usage: "give the restored namespace the name `NS`"},
+			decryptFlag()),
+		Action: func(c *cli.Context) error {
+			if err := checkRestoreFlags(c); err != nil {
+				return err
+			}
+			return a.readBackup(c, func(r io.Reader, keys []backup.AgeKey) error {
+				if c.IsSet("ns") {
+					return a.restoreNamespace(c, r, keys)
+				}
+				return a.restoreFarm(c, r, keys)
+			})
+		},
+	}
+}
+
+func checkRestoreFlags(c *cli.Context) error {
+	for _, flag := range []string{"data", "dir", "ns", "as"} {
+		if c.IsSet(flag) && c.String(flag) == "" {
+			return cmdline.UsageErrorf("restore: --%s is empty", flag)
+		}
+	}
+	for _, pair := range [][2]string{{"data", "dir"}, {"ns", "data"}, {"ns", "dir"}, {"ns", "interrupted"}} {
+		if c.IsSet(pair[0]) && c.IsSet(pair[1]) {
+			return cmdline.UsageErrorf("restore: use either --%s or --%s", pair[0], pair[1])
+		}
+	}
+	for _, pair := range [][2]string{{"id", "data"}, {"secret", "data"}, {"keep-tokens", "data"}, {"as", "ns"}} {
+		if c.IsSet(pair[0]) && !c.IsSet(pair[1]) {
+			return cmdline.UsageErrorf("restore: --%s needs --%s", pair[0], pair[1])
+		}
+	}
+	if c.String("addr") != "" && !slices.ContainsFunc([]string{"ns", "data", "dir"}, c.IsSet) {
+		return cmdline.UsageErrorf("restore: a backup cannot replace the running farm at %s: create a new farm with --data or --dir, or name a namespace with --ns", c.String("addr"))
+	}
+	if way := c.String("interrupted"); way != "queue" && way != "fail" {
+		return cmdline.UsageErrorf("restore: --interrupted must be queue or fail, not %q", way)
+	}
+	return nil
+}
+
+func (a *actions) restoreFarm(c *cli.Context, r io.Reader, keys []backup.AgeKey) error {
+	o := backup.RestoreOptions{Keys: keys, FailInterrupted: c.String("interrupted") == "fail", NodeID: c.String("id"), KeepTokens: c.Bool("keep-tokens")}
+	secret, err := cmdline.TokenFromFlags(c, "secret")
+	if err != nil {
+		return err
+	}
+	if secret != nil {
+		o.Secret = secret.Text()
+	}
+	restore, dir := backup.RestoreLocal, c.String("dir")
+	next := fmt.Sprintf(`"farm dev --dir %s" starts the new farm`, dir)
+	if c.IsSet("data") {
+		restore, dir = backup.Restore, c.String("data")
+		next = fmt.Sprintf("start the node in %s, and the other nodes with empty folders", dir)
+	}
+	v, err := restore(c.Context, r, dir, o)
+	if errors.Is(err, backup.ErrNotEmpty) {
+		return fmt.Errorf("%w: %w", tasks.ErrConflict, err)
+	} else if err != nil {
+		return err
+	}
+	return a.io.PrintObject(c, jsonInventory(v, c.Args().First()), func() {
+		a.io.Message("restored %s", inventoryText(v))
+		if c.IsSet("data") && !v.Secured && secret == nil {
+			a.io.Message("the new farm is open, like the original")
+		}
+		a.io.Message("%s", next)
+	})
+}
+
+func (a *actions) restoreNamespace(c *cli.Context, r io.Reader, keys []backup.AgeKey) error {
+	from := c.String("ns")
+	to := cmp.Or(c.String("as"), from)
+	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+		saved, err := backup.ReadNamespace(ctx, r, from, keys...)
+		if err != nil {
+			return err
+		}
+		if err := conn.Namespace(to).Import(ctx, saved.Items); errors.Is(err, tasks.ErrConflict) {
+			return fmt.Errorf(`%w (choose another name with --as, or run "farm ns remove %s" first)`, err, to)
+		} else if err != nil {
+			return err
+		}
+		a.io.Message("namespace %s has the content of %s at version %d", to, from, saved.Version)
+		return nil
+	})
+}

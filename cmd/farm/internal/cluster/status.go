@@ -1,0 +1,148 @@
+// Package cluster has the commands that show and change the members of a running farm. They are
+// clients, and never open the data of a node.
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/view"
+	"farm/internal/label"
+	"farm/tasks"
+)
+
+type actions struct {
+	io   *console.Streams
+	farm *connect.Connector
+}
+
+// Commands returns the commands of this package.
+func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
+	a := &actions{streams, farm}
+	return []*cli.Command{a.statusCommand()}
+}
+
+// NodeCommands returns the verbs of "farm node" that work on a running farm.
+func NodeCommands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
+	a := &actions{streams, farm}
+	return []*cli.Command{a.nodeLsCommand(), a.nodeDrainCommand(), a.nodeRemoveCommand()}
+}
+
+func (a *actions) statusCommand() *cli.Command {
+	return &cli.Command{
+		Name: "status", Usage: "show the cluster: leader, problems, nodes, workers, tasks, queues", UsageText: "farm status [flags]", Flags: cmdline.ClientFlags(),
+		Description: "Without a majority of the nodes, the command shows the view of each node within 3 seconds, and ends with exit " +
+			"code 3.",
+		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
+			return a.showHealth(c, func(s *tasks.Status) error {
+				return a.io.PrintObject(c, view.Status(s), func() { a.showStatus(s) })
+			}, func(views []tasks.NodeView) error {
+				return a.io.PrintObject(c, view.StatusJSON{Nodes: viewsJSON(views), Workers: []view.WorkerJSON{}, Queues: []view.QueueJSON{}}, func() { a.showViews(views) })
+			})
+		}),
+	}
+}
+
+func (a *actions) showStatus(s *tasks.Status) {
+	fmt.Fprintf(a.io.Out, "leader %s, term %d, level %d\n", cmp.Or(s.Leader, "(none)"), s.Term, s.Level)
+	t := s.Tasks
+	fmt.Fprintf(a.io.Out, "tasks  %d queued, %d running, %d succeeded, %d failed, %d cancelled\n", t.Queued, t.Running, t.Succeeded, t.Failed, t.Cancelled)
+	fmt.Fprintln(a.io.Out, securityText(s.Security))
+	if !s.RestoredFrom.IsZero() {
+		fmt.Fprintf(a.io.Out, "restored from a backup of %s\n", s.RestoredFrom.UTC().Format(time.RFC3339))
+	}
+	if len(s.HeldBackBy) > 0 {
+		fmt.Fprintf(a.io.Out, "a higher level waits until %s\n", view.LevelWaits(s))
+	}
+	a.showProblems(s.Problems)
+	fmt.Fprintln(a.io.Out)
+	a.nodeTable(s).Print()
+	fmt.Fprintln(a.io.Out)
+	workers := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "HAS")
+	for _, w := range s.Workers {
+		workers.Row(w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, view.LabelsAndHandlers(w.Labels, w.Handlers))
+	}
+	workers.Print()
+	if len(s.Queues) > 0 {
+		fmt.Fprintln(a.io.Out)
+		a.queueTable(s.Queues)
+	}
+}
+
+// maxProblemsOfKind is the largest number of problems of one kind that "farm status" prints as text.
+const maxProblemsOfKind = 10
+
+func (a *actions) showProblems(list []tasks.Problem) {
+	shown, omitted := map[string]int{}, 0
+	for _, p := range list {
+		if shown[p.Kind]++; shown[p.Kind] > maxProblemsOfKind {
+			omitted++
+			continue
+		}
+		fmt.Fprintf(a.io.Out, "problem: %s\n", console.Visible(p.Message))
+		if p.Error != "" {
+			fmt.Fprintf(a.io.Out, "         for example %s: %s\n", p.Task, console.Visible(p.Error))
+		}
+		fmt.Fprintf(a.io.Out, "         %s\n", p.Remedy)
+	}
+	if omitted > 0 {
+		fmt.Fprintf(a.io.Out, "and %d more problems: farm status --json\n", omitted)
+	}
+}
+
+// maxStatusQueues is the largest number of queues that "farm status" lists.
+const maxStatusQueues = 20
+
+// queueTable lists queues with their numbers of tasks. If there are more than
+// maxStatusQueues, it lists the busiest ones.
+func (a *actions) queueTable(list []*tasks.Queue) {
+	shown := slices.Clone(list)
+	if len(shown) > maxStatusQueues {
+		slices.SortStableFunc(shown, func(x, y *tasks.Queue) int { return cmp.Compare(y.Running+y.Waiting, x.Running+x.Waiting) })
+		shown = shown[:maxStatusQueues]
+	}
+	t := a.io.Table("QUEUE", "STATE", "WAITING", "RUNNING", "DELAYED", "PARKED")
+	for _, q := range shown {
+		t.Row(q.Name, view.QueueState(q), q.Waiting, q.Running, q.Delayed, view.ParkedText(q))
+	}
+	t.Print()
+	if n := len(list) - len(shown); n > 0 {
+		fmt.Fprintf(a.io.Out, "and %d more: farm queue list\n", n)
+	}
+}
+
+func (a *actions) nodeTable(s *tasks.Status) *console.Table {
+	labels := view.LabelsOfNodes(s)
+	nodes := a.io.Table("NODE", "ROLE", "VOTER", "API", "RAFT", "PID", "APPLIED", "HASH", "REACHABLE", "LABELS")
+	for _, n := range s.Nodes {
+		hash := n.Hash[:min(len(n.Hash), 12)]
+		nodes.Row(n.ID, n.Role, yesNo(n.Voter), n.API, n.Raft, n.PID, n.Applied, hash, yesNo(n.Reachable), strings.Join(label.Format(labels[n.ID]), ","))
+	}
+	return nodes
+}
+
+func yesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}
+
+// securityText returns the line about security in the status.
+func securityText(s tasks.Security) string {
+	switch s.Mode {
+	case tasks.ModeOpen:
+		return `open: everybody who reaches a node can run code ("farm secure" closes the farm)`
+	case tasks.ModeMixed:
+		return `mixed: clients without a token can still run code ("farm secure" closes the farm)`
+	}
+	return "secured: connected" + view.TokenSummary(s.Token)
+}

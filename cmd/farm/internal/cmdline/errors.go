@@ -1,0 +1,31 @@
+package cmdline
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Exit codes. Scripts rely on them.
+const (
+	ExitDone        = 0
+	ExitFailed      = 1
+	ExitUsage       = 2
+	ExitUnreachable = 3
+	ExitRefused     = 4
+	ExitInterrupted = 130
+	ExitNoReader    = 141 // the code of a program that SIGPIPE has ended
+)
+
+// UsageError is a mistake in the command line. It ends the command with ExitUsage.
+type UsageError struct{ msg string }
+
+func (e *UsageError) Error() string { return e.msg }
+
+// UsageErrorf returns a UsageError.
+func UsageErrorf(format string, args ...any) error { return &UsageError{fmt.Sprintf(format, args...)} }
+
+// ErrSilent is the error of a failure that the command has already reported to the user.
+var ErrSilent = errors.New("failed")
+
+// ErrInterrupted is the cause of the command's context after Ctrl-C or SIGTERM.
+var ErrInterrupted = errors.New("interrupted")

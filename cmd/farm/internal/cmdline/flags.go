@@ -1,0 +1,185 @@
+// Package cmdline has what all commands share: flags, checks of arguments, and the errors that
+// decide the exit code. It never connects to a farm.
+package cmdline
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/internal/label"
+	"farm/internal/taskopts"
+)
+
+// Dashed returns the name of a flag with its dashes.
+func Dashed(name string) string { return strings.Repeat("-", min(len(name), 2)) + name }
+
+// Setter is the value of a flag that must be converted. It stores the value of the text, or
+// returns an error that continues the sentence "--flag text …".
+type Setter func(text string) error
+
+// Set stores the value of text.
+func (s Setter) Set(text string) error { return s(text) }
+
+// String returns "", so that the help names no default.
+func (s Setter) String() string { return "" }
+
+// ListFlag returns a flag that can be repeated and that can have several values with commas,
+// such as --after a,b. It passes all values so far to set.
+func ListFlag(name, usage string, set func(all []string) error) cli.Flag {
+	var all []string
+	return &cli.GenericFlag{Name: name, Usage: usage, Value: Setter(func(text string) error {
+		for value := range strings.SplitSeq(text, ",") {
+			all = append(all, strings.TrimSpace(value))
+		}
+		return set(all)
+	})}
+}
+
+// LabelFlag returns --label, which takes KEY=VALUE and can be repeated.
+func LabelFlag(usage string, to *map[string]string) cli.Flag {
+	return ListFlag("label", usage, func(all []string) (err error) {
+		if *to, err = label.Parse(all); err != nil {
+			return fmt.Errorf("is not valid: %w", err)
+		}
+		return nil
+	})
+}
+
+// OptionFlags returns the flags of taskopts.Table for the options that a struct has. task points to
+// the struct, a tasks.Task or tasks.Map. The flags set its fields.
+func OptionFlags(task any) (flags []cli.Flag) {
+	fields := reflect.ValueOf(task).Elem()
+	for _, o := range taskopts.Table {
+		f := fields.FieldByName(o.Name)
+		if !f.IsValid() || o.Help == "" {
+			continue
+		}
+		switch to := f.Addr().Interface().(type) {
+		case *time.Duration:
+			f := &cli.DurationFlag{Name: o.Flag, Usage: o.Help, Destination: to}
+			if o.Name == "Backoff" {
+				f.Action = setBackoff(to)
+			}
+			flags = append(flags, f)
+		case *int:
+			flags = append(flags, &cli.IntFlag{Name: o.Flag, Usage: o.Help, Destination: to})
+		case *string:
+			flags = append(flags, &cli.StringFlag{Name: o.Flag, Usage: o.Help, Destination: to})
+		case *map[string]string:
+			flags = append(flags, LabelFlag(o.Help, to))
+		}
+	}
+	return flags
+}
+
+// setBackoff corrects the value of --backoff. In package tasks, 0 means the default, and a negative
+// number means no wait.
+func setBackoff(to *time.Duration) func(*cli.Context, time.Duration) error {
+	return func(_ *cli.Context, d time.Duration) error {
+		if d < 0 {
+			return UsageErrorf("--backoff cannot be negative")
+		}
+		if d == 0 {
+			*to = -1
+		}
+		return nil
+	}
+}
+
+// CheckOptions returns a usage error if an option in a struct is outside its limits. task is the
+// one of OptionFlags.
+func CheckOptions(verb string, task any) error {
+	wrong, ok := errors.AsType[*taskopts.Error](taskopts.CheckLimits(task))
+	if !ok {
+		return nil
+	}
+	i := slices.IndexFunc(taskopts.Table, func(o taskopts.Option) bool { return o.Name == wrong.Option })
+	return UsageErrorf("%s: --%s: %s", verb, taskopts.Table[i].Flag, wrong.Reason)
+}
+
+// FlagText returns the line of a flag in a help text. Unlike the text of the library, it
+// names no default for numbers whose default is 0.
+func FlagText(f cli.Flag) string {
+	doc, ok := f.(cli.DocGenerationFlag)
+	if !ok {
+		return ""
+	}
+	names := make([]string, len(f.Names()))
+	for i, name := range f.Names() {
+		names[i] = Dashed(name)
+	}
+	text, usage := strings.Join(names, ", "), doc.GetUsage()
+	if parts := strings.SplitN(usage, "`", 3); len(parts) == 3 && doc.TakesValue() {
+		text += " " + parts[1]
+		usage = parts[0] + parts[1] + parts[2]
+	} else if doc.TakesValue() {
+		text += " N"
+	}
+	switch d := doc.GetDefaultText(); d {
+	case "", "0", "0s", "false", `""`:
+	default:
+		usage += " (default: " + strings.Trim(d, `"`) + ")"
+	}
+	if env := doc.GetEnvVars(); len(env) > 0 {
+		usage += " [$" + strings.Join(env, ", $") + "]"
+	}
+	return text + "\t" + usage
+}
+
+var wrongValue = regexp.MustCompile(`(?s)^invalid value (".*") for flag -(\S+): (.*)$`)
+
+// FlagError returns the error for wrong flags of a verb. err is the error of the flag parser.
+func FlagError(path string, flags []cli.Flag, err error) error {
+	if m := wrongValue.FindStringSubmatch(err.Error()); m != nil {
+		value, name, reason := m[1], m[2], m[3]
+		if reason == "parse error" {
+			reason = "is not a number"
+			if slices.ContainsFunc(flags, func(f cli.Flag) bool { _, ok := f.(*cli.DurationFlag); return ok && f.Names()[0] == name }) {
+				reason = "is not a duration such as 90s or 1h30m"
+			}
+		}
+		return UsageErrorf("%s: %s %s %s", path, Dashed(name), value, reason)
+	}
+	name, unknown := strings.CutPrefix(err.Error(), "flag provided but not defined: -")
+	if !unknown {
+		return UsageErrorf("%s: %v", path, err)
+	}
+	name = strings.TrimLeft(name, "-")
+	hint := ""
+	if s := cli.SuggestFlag(flags, name, true); s != "" {
+		hint = fmt.Sprintf("; did you mean %s?", s)
+	}
+	return UsageErrorf("%s has no flag %s%s", path, Dashed(name), hint)
+}
+
+// ClientFlags returns more with the flags that most client commands have: --addr, --json
+// and -o.
+func ClientFlags(more ...cli.Flag) []cli.Flag {
+	return append(AddrFlags(more...), JSONFlags()...)
+}
+
+// AddrFlags returns more with --addr, for commands that always print JSON.
+func AddrFlags(more ...cli.Flag) []cli.Flag { return append(more, AddrFlag()) }
+
+// JSONFlags returns --json and -o.
+func JSONFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "json", Usage: "print JSON, one object per line"},
+		&cli.StringFlag{Name: "o", Usage: "print each object through the Go `TEMPLATE`, which uses the field names of --json"},
+	}
+}
+
+// AddrEnv is the environment variable that replaces --addr.
+const AddrEnv = "FARM_ADDR"
+
+// AddrFlag returns --addr.
+func AddrFlag() cli.Flag {
+	return &cli.StringFlag{Name: "addr", Usage: "connect to the nodes at `ADDRESSES`, separated by commas; one is enough", EnvVars: []string{AddrEnv}}
+}

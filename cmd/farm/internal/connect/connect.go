@@ -1,0 +1,216 @@
+// Package connect finds the farm of a command, starts a local one if necessary, and connects to
+// it. It never prints data.
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/credential"
+	"farm/internal/hosts"
+	"farm/localfarm"
+	"farm/tasks"
+)
+
+// DialTimeout limits the time for the first connection to a farm, not counting the name server's.
+const DialTimeout = 5 * time.Second
+
+// Connector connects one command to its farm.
+type Connector struct {
+	io *console.Streams
+	// Connect returns a client for the value of --addr. Without an address it can start a
+	// local farm. Tests replace it.
+	Connect func(ctx context.Context, addr string) (*Connection, error)
+	// ConnectRunning is Connect that never starts a farm. Completion uses it.
+	ConnectRunning func(ctx context.Context, addr string) (*Connection, error)
+	// OnlyReads is true for commands that must not create a farm.
+	OnlyReads bool
+}
+
+// New returns a Connector that writes its messages to streams.
+func New(streams *console.Streams) *Connector {
+	f := &Connector{io: streams, ConnectRunning: connectRunning}
+	f.Connect = f.connectFarm
+	return f
+}
+
+// Connection is a client with the resources that must be released after it.
+type Connection struct {
+	*tasks.Client
+	release func()
+	local   bool // whether this command started the farm and will stop it
+}
+
+// Close closes the client and releases the resources.
+func (c *Connection) Close() {
+	_ = c.Client.Close() // the command has already received all answers that it needs
+	if c.release != nil {
+		c.release()
+	}
+}
+
+// With connects to a farm, calls fn, and closes the connection.
+func (f *Connector) With(c *cli.Context, fn func(ctx context.Context, conn *Connection) error) error {
+	conn, err := f.Connect(c.Context, c.String("addr"))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return fn(c.Context, conn)
+}
+
+// Action returns the action of a verb that takes least to most arguments and needs a
+// connection. A negative most allows any number of arguments.
+func (f *Connector) Action(least, most int, do func(ctx context.Context, conn *Connection, c *cli.Context, args []string) error) cli.ActionFunc {
+	return cmdline.Action(least, most, func(c *cli.Context, args []string) error {
+		return f.With(c, func(ctx context.Context, conn *Connection) error { return do(ctx, conn, c, args) })
+	})
+}
+
+// connectFarm connects to the nodes of addr. Without an address it connects to the local
+// farm of this folder or of the nearest one above, and starts that farm if it is not
+// running. If there is no such folder, it prefers the farm of a login to a new one.
+func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, error) {
+	for {
+		conn, err := connectRunning(ctx, addr)
+		if !errors.Is(err, localfarm.ErrNotRunning) {
+			return conn, err
+		}
+		dir, found := FindFolder()
+		if !found && f.OnlyReads {
+			return nil, ErrNoFarm
+		}
+		conn, err = f.startLocal(ctx, dir)
+		if !errors.Is(err, localfarm.ErrInUse) { // another command has started the farm: use it
+			return conn, err
+		}
+	}
+}
+
+// connectRunning is connectFarm without the start: if no farm is running, it returns
+// localfarm.ErrNotRunning.
+func connectRunning(ctx context.Context, addr string) (*Connection, error) {
+	if addr = OrLogin(addr); addr == "" {
+		dir, _ := FindFolder()
+		attached, err := localfarm.Attach(ctx, dir)
+		if err != nil {
+			return nil, err
+		}
+		return dialOr(ctx, attached.Addrs, attached.Release)
+	}
+	addrs, err := SplitAddrs(addr)
+	if err != nil {
+		return nil, err
+	}
+	client, err := DialWith(ctx, tasks.Options{}, addrs)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", addr, err)
+	}
+	return &Connection{Client: client}, nil
+}
+
+// startLocal starts the farm in dir. Closing the connection stops the farm.
+func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
+	f.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
+	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir})
+	if err != nil {
+		return nil, fmt.Errorf("start a local farm: %w", err)
+	}
+	conn, err := dialOr(ctx, c.Addrs(), func() {
+		// Other commands in this folder can be using the farm now.
+		if err := c.WaitUnused(ctx); err != nil && ctx.Err() == nil {
+			f.io.Message("%v", err)
+		}
+		if err := c.Stop(); err != nil {
+			f.io.Message("stop the local farm: %v", err)
+		}
+	})
+	if err == nil {
+		conn.local = true
+	}
+	return conn, err
+}
+
+// dialOr connects to addrs. After an error it calls release; otherwise closing the
+// connection does.
+func dialOr(ctx context.Context, addrs []string, release func()) (*Connection, error) {
+	client, err := DialWith(ctx, tasks.Options{}, addrs)
+	if err != nil {
+		release()
+		return nil, err
+	}
+	return &Connection{Client: client, release: release}, nil
+}
+
+// DialWith connects to addrs within DialTimeout.
+func DialWith(ctx context.Context, o tasks.Options, addrs []string) (*tasks.Client, error) {
+	first, cancel := hosts.WithTimeout(ctx, DialTimeout)
+	defer cancel()
+	client, err := o.Dial(first, addrs...)
+	if err != nil && ctx.Err() != nil && !errors.Is(err, tasks.ErrTimeout) {
+		return nil, context.Cause(ctx)
+	}
+	return client, err
+}
+
+// SplitAddrs returns the addresses in a list with commas.
+func SplitAddrs(s string) ([]string, error) {
+	var out []string
+	for a := range strings.SplitSeq(s, ",") {
+		if a = strings.TrimSpace(a); a == "" {
+			continue
+		}
+		if !strings.Contains(a, ":") {
+			return nil, cmdline.UsageErrorf("%q must have the form HOST:PORT", a)
+		}
+		out = append(out, a)
+	}
+	if len(out) == 0 {
+		return nil, cmdline.UsageErrorf("no address in %q", s)
+	}
+	return out, nil
+}
+
+// TokenFor returns the token that commands use with a value of --addr, or nil.
+func TokenFor(ctx context.Context, addr string) (*credential.Token, error) {
+	if addr = OrLogin(addr); addr != "" {
+		addrs, err := SplitAddrs(addr)
+		if err != nil {
+			return nil, err
+		}
+		return credential.Find(addrs)
+	}
+	dir, _ := FindFolder()
+	local, err := localfarm.Attach(ctx, dir)
+	if errors.Is(err, localfarm.ErrNotRunning) {
+		return credential.FromEnvironment()
+	} else if err != nil {
+		return nil, err
+	}
+	defer local.Release()
+	return credential.Find(local.Addrs)
+}
+
+// OrLogin returns addr. If it is empty and there is no local farm, OrLogin returns the addresses
+// of the newest login.
+func OrLogin(addr string) string {
+	if _, local := FindFolder(); addr != "" || local {
+		return addr
+	}
+	return strings.Join(credential.DefaultFarm(), ",")
+}
+
+// WarnLocalFarmStops tells the user that unfinished work stops with a local farm that this
+// command started.
+func (f *Connector) WarnLocalFarmStops(conn *Connection) {
+	if conn.local {
+		f.io.Message("the local farm stops with this command; the work continues when a farm runs in this folder again")
+	}
+}

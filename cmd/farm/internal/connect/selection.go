@@ -1,0 +1,21 @@
+package connect
+
+import (
+	"context"
+
+	"farm/tasks"
+)
+
+// SelectionHelp describes the argument NS in help texts.
+const SelectionHelp = "NS may be a list (a,b), a glob ('c*') or a range ('c{0..3}')."
+
+// SelectNamespaces returns the namespaces of a selection. many reports whether the
+// selection could name several. Commands use it to decide whether output lines begin with
+// the namespace, so the format does not depend on the current number.
+func SelectNamespaces(ctx context.Context, conn *Connection, selection string) (names []string, many bool, err error) {
+	v, err := conn.Select(ctx, selection)
+	if err != nil {
+		return nil, false, err
+	}
+	return v.Names(), tasks.IsSelection(selection), nil
+}

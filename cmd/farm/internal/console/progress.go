@@ -1,0 +1,121 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"farm/tasks"
+)
+
+// Progress is a line on standard error that is replaced regularly. Without a suitable
+// terminal it does nothing.
+type Progress struct {
+	s    *Streams
+	mu   sync.Mutex
+	stop chan struct{}
+	done sync.WaitGroup
+
+	screen sync.Mutex // guards drawn and the last line of the terminal
+	drawn  bool
+}
+
+// EraseLine makes a terminal erase the line of the cursor.
+const EraseLine = "\r\x1b[K"
+
+// progressEvery is the interval between two updates of the progress line.
+const progressEvery = 200 * time.Millisecond
+
+// Progress shows the text that line returns, until the caller calls end.
+func (s *Streams) Progress(line func() string) *Progress {
+	p := &Progress{s: s, stop: make(chan struct{})}
+	if !s.CanReplaceLine() {
+		return p
+	}
+	s.bar = p
+	p.done.Go(func() {
+		tick := time.NewTicker(progressEvery)
+		defer tick.Stop()
+		for {
+			select {
+			case <-tick.C:
+				p.draw(Visible(line()))
+			case <-p.stop:
+				p.draw("")
+				return
+			}
+		}
+	})
+	return p
+}
+
+// draw replaces the progress line.
+func (p *Progress) draw(text string) {
+	p.screen.Lock()
+	defer p.screen.Unlock()
+	fmt.Fprint(p.s.Err, EraseLine+text)
+	p.drawn = text != ""
+}
+
+// hide erases the progress line, so that the caller can print whole lines. The line returns with
+// the first update after release. p may be nil.
+func (p *Progress) hide() (release func()) {
+	if p == nil {
+		return func() {}
+	}
+	p.screen.Lock()
+	if p.drawn {
+		fmt.Fprint(p.s.Err, EraseLine)
+		p.drawn = false
+	}
+	return p.screen.Unlock
+}
+
+// End removes the progress line. Later calls do nothing.
+func (p *Progress) End() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	select {
+	case <-p.stop:
+	default:
+		close(p.stop)
+	}
+	p.done.Wait()
+}
+
+// ProgressText describes the progress of an attempt in one line.
+func ProgressText(p *tasks.Progress) string {
+	text := fmt.Sprint(p.Done)
+	if p.Total > 0 {
+		text = fmt.Sprintf("%d of %d (%d%%)", p.Done, p.Total, 100*p.Done/p.Total)
+	}
+	if p.Message != "" {
+		text += ": " + p.Message
+	}
+	return text
+}
+
+// Bar draws the finished part of a total.
+func Bar(done, total int64) string {
+	const width = 30
+	full := int(width * done / max(total, 1))
+	full = min(full, width)
+	return fmt.Sprintf("[%s%s] %d/%d", strings.Repeat("=", full), strings.Repeat(" ", width-full), done, total)
+}
+
+// TimeLeft returns the time that the remaining work takes at a rate per second.
+func TimeLeft(left int64, rate float64) string {
+	return time.Duration(float64(left)/rate*float64(time.Second)).Round(time.Second).String() + " left"
+}
+
+// PerSecond returns a rate as text. It shows slow rates per minute.
+func PerSecond(rate float64) string {
+	switch {
+	case rate >= 10:
+		return fmt.Sprintf("%.0f/s", rate)
+	case rate >= 0.1 || rate == 0:
+		return fmt.Sprintf("%.1f/s", rate)
+	}
+	return fmt.Sprintf("%.1f/min", rate*60)
+}

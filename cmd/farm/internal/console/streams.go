@@ -1,0 +1,228 @@
+// Package console has the input and output of a command: messages, tables, progress lines, values
+// and JSON. It adapts them to a terminal or a pipe, and never connects to a farm.
+package console
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync/atomic"
+	"text/template"
+	"time"
+
+	"golang.org/x/term"
+)
+
+// Streams has the inputs and outputs of a command, and the properties of their terminals.
+type Streams struct {
+	In       io.Reader
+	Out, Err io.Writer
+	InTerm   bool // in is a terminal
+	OutTerm  bool // out is a terminal: tables are aligned
+	ErrTerm  bool // err is a terminal: progress is visible
+	Width    int  // columns of the terminal of out, 0 if unknown
+	Color    bool
+	bar      *Progress // the latest progress line; nil if there was none
+
+	// Template is the parsed template of -o, or nil if objects are printed as JSON.
+	Template *template.Template
+	// interrupts is the function that receives Ctrl-C instead of the command. See
+	// OnInterrupt.
+	interrupts atomic.Pointer[func()]
+}
+
+// Standard returns the streams of the process.
+func Standard() *Streams {
+	outTerm := term.IsTerminal(int(os.Stdout.Fd()))
+	width := 0
+	if outTerm {
+		width, _, _ = term.GetSize(int(os.Stdout.Fd())) // the width remains 0 if it is unknown
+	}
+	return &Streams{
+		Width: width,
+		In:    os.Stdin, Out: os.Stdout, Err: os.Stderr,
+		InTerm: term.IsTerminal(int(os.Stdin.Fd())), OutTerm: outTerm, ErrTerm: term.IsTerminal(int(os.Stderr.Fd())),
+		Color: wantsColor(outTerm),
+	}
+}
+
+// wantsColor reports whether the output may have colours. See no-color.org.
+func wantsColor(terminal bool) bool {
+	return terminal && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
+}
+
+// ErrOutput is the cause of a command's context after a failed write to standard output.
+var ErrOutput = errors.New("standard output")
+
+// reportingWriter is a standard output that reports failed writes, so that the command ends when
+// nobody can receive its output.
+type reportingWriter struct {
+	w         io.Writer
+	onFailure func(cause error) // can be called several times
+}
+
+// ReportFailedWrites makes standard output call failed after a failed write. It does not wrap a
+// terminal, because the prompt needs the *os.File, and because a process receives a signal
+// when its terminal closes.
+func (s *Streams) ReportFailedWrites(failed func(cause error)) {
+	if !s.OutTerm {
+		s.Out = &reportingWriter{w: s.Out, onFailure: failed}
+	}
+}
+
+func (o *reportingWriter) Write(b []byte) (int, error) {
+	n, err := o.w.Write(b)
+	if err != nil {
+		var path *os.PathError
+		if errors.As(err, &path) {
+			err = path.Err
+		}
+		err = fmt.Errorf("%w: %w", ErrOutput, err)
+		o.onFailure(err)
+	}
+	return n, err
+}
+
+// WritesTo reports whether standard output goes to a file.
+func (s *Streams) WritesTo(file os.FileInfo) bool {
+	if out, ok := s.Out.(*reportingWriter); ok {
+		if f, ok := out.w.(*os.File); ok {
+			own, err := f.Stat()
+			return err == nil && os.SameFile(file, own)
+		}
+	}
+	return false
+}
+
+// Message writes a message to standard error.
+func (s *Streams) Message(format string, args ...any) {
+	defer s.bar.hide()()
+	fmt.Fprintf(s.Err, "farm: %s\n", Visible(fmt.Sprintf(format, args...)))
+}
+
+// JSONText returns a JSON value as text for standard output. For a terminal it writes control
+// characters as JSON escapes, which have the same meaning.
+func (s *Streams) JSONText(json []byte) string {
+	if s.OutTerm {
+		return Visible(string(json))
+	}
+	return string(json)
+}
+
+// JSONOut returns standard output as a writer for whole lines of JSON.
+func (s *Streams) JSONOut() io.Writer {
+	if s.OutTerm {
+		return terminalJSON{s}
+	}
+	return s.Out
+}
+
+// terminalJSON writes lines of JSON to a terminal, above the progress line.
+type terminalJSON struct{ s *Streams }
+
+func (t terminalJSON) Write(b []byte) (int, error) {
+	defer t.s.bar.hide()()
+	if _, err := io.WriteString(t.s.Out, t.s.JSONText(b)); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}
+
+// PrintField writes one line with a name and its value. The name fills nameWidth columns.
+func (s *Streams) PrintField(nameWidth int, name, value string) {
+	fmt.Fprintf(s.Out, "%-*s %s\n", nameWidth, Visible(name), Visible(value))
+}
+
+// CanReplaceLine reports whether standard error is a terminal on which a line can be replaced.
+func (s *Streams) CanReplaceLine() bool { return s.ErrTerm && os.Getenv("TERM") != "dumb" }
+
+// colors has the ANSI colours of the words for states and roles.
+var colors = map[string]string{"succeeded": "32", "failed": "31", "cancelled": "33", "running": "36", "leader": "1", "draining": "33", "away": "31"}
+
+// colored returns text in a colour if the output may have colours.
+func (s *Streams) colored(text, color string) string {
+	if !s.Color || color == "" {
+		return text
+	}
+	return "\x1b[" + color + "m" + text + "\x1b[0m"
+}
+
+// TimeText returns a time as text: relative for a terminal, RFC 3339 for programs.
+func (s *Streams) TimeText(t time.Time) string {
+	switch {
+	case t.IsZero():
+		return ""
+	case !s.OutTerm:
+		return t.UTC().Format(time.RFC3339Nano)
+	}
+	d := time.Since(t)
+	switch {
+	case d < time.Minute:
+		return fmt.Sprintf("%ds ago", int(d.Seconds()))
+	case d < time.Hour:
+		return fmt.Sprintf("%dm ago", int(d.Minutes()))
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%dh ago", int(d.Hours()))
+	}
+	return t.Local().Format(time.DateTime)
+}
+
+// LineWriter writes to w and remembers whether the last line has no line break yet.
+type LineWriter struct {
+	W    io.Writer
+	open bool
+}
+
+// Write passes b to W.
+func (l *LineWriter) Write(b []byte) (int, error) {
+	if len(b) > 0 {
+		l.open = b[len(b)-1] != '\n'
+	}
+	return l.W.Write(b)
+}
+
+// EndLine writes a line break if the last line has none.
+func (l *LineWriter) EndLine() {
+	if l.open {
+		fmt.Fprintln(l)
+	}
+}
+
+// Prefixed writes text to w, and prefix before each line.
+func Prefixed(w io.Writer, prefix, text string) {
+	if text == "" {
+		return
+	}
+	for line := range strings.Lines(text) {
+		fmt.Fprintf(w, "%s%s\n", prefix, strings.TrimSuffix(line, "\n"))
+	}
+}
+
+// Editable returns the files of the terminal if the user can edit lines there.
+func (s *Streams) Editable() (in, out *os.File, ok bool) {
+	if !s.InTerm || !s.OutTerm || os.Getenv("TERM") == "dumb" {
+		return nil, nil, false
+	}
+	in, isIn := s.In.(*os.File)
+	out, isOut := s.Out.(*os.File)
+	return in, out, isIn && isOut
+}
+
+// OnInterrupt makes f receive Ctrl-C instead of the whole command. The caller must call
+// release.
+func (s *Streams) OnInterrupt(f func()) (release func()) {
+	s.interrupts.Store(&f)
+	return func() { s.interrupts.CompareAndSwap(&f, nil) }
+}
+
+// PassInterrupt passes Ctrl-C to the function of OnInterrupt. It reports whether there was one.
+func (s *Streams) PassInterrupt(signal os.Signal) bool {
+	f := s.interrupts.Load()
+	if signal != os.Interrupt || f == nil {
+		return false
+	}
+	(*f)()
+	return true
+}

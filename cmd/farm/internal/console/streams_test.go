@@ -1,0 +1,34 @@
+package console
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+// Results and messages begin on an empty line of the terminal, and contain no control characters.
+func TestOutputErasesTheProgressLine(t *testing.T) {
+	var screen strings.Builder
+	s := &Streams{Out: &screen, Err: &screen, OutTerm: true, ErrTerm: true}
+	s.bar = &Progress{s: s}
+	s.bar.draw("0/2")
+	fmt.Fprintln(s.JSONOut(), "\"\u009b\"")
+	s.bar.draw("1/2")
+	s.Message("a")
+	s.Message("b")
+	const want = `<0/2<"\u009b"` + "\n<1/2<farm: a\nfarm: b\n"
+	if got := strings.ReplaceAll(screen.String(), EraseLine, "<"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// The prompt needs the terminal as an *os.File, without a wrapper.
+func TestTerminalIsNotWrapped(t *testing.T) {
+	t.Setenv("TERM", "xterm")
+	s := Streams{In: os.Stdin, Out: os.Stdout, InTerm: true, OutTerm: true}
+	s.ReportFailedWrites(func(error) {})
+	if _, out, ok := s.Editable(); !ok || out != os.Stdout {
+		t.Error("there is no prompt at a terminal")
+	}
+}

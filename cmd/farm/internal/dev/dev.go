@@ -1,0 +1,130 @@
+// Package dev has the commands that serve on the user's machine until Ctrl-C: a local farm, and
+// the dashboard.
+package dev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/localfarm"
+	"farm/tasks"
+)
+
+type actions struct {
+	io   *console.Streams
+	farm *connect.Connector
+}
+
+// Commands returns the commands of this package.
+func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
+	a := &actions{streams, farm}
+	return []*cli.Command{a.devCommand(), a.dashboardCommand()}
+}
+
+type devOptions struct {
+	nodes, slots  int
+	dir, logStore string
+	open          bool
+}
+
+func (a *actions) devCommand() *cli.Command {
+	var o devOptions
+	return &cli.Command{
+		Name:      "dev",
+		Usage:     "run a local farm of several nodes in the foreground",
+		UsageText: "farm dev [-n 3] [--dir .farm]",
+		Description: "Run until Ctrl-C. Commands in the same folder, or in one below it, use this farm. The data stays in --dir for " +
+			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it.\n\n" +
+			"The farm is secured. Your commands and Go programs find its token by themselves, and other users are refused. " +
+			"The printed link opens the dashboard; it works once, and \"farm dashboard\" prints another.",
+		Flags: []cli.Flag{
+			&cli.IntFlag{Name: "n", Usage: "start `N` nodes (default: as many as the folder has, or 3)", Destination: &o.nodes},
+			&cli.StringFlag{Name: "dir", Usage: "store data and logs in `FOLDER`", Value: connect.LocalDir, Destination: &o.dir},
+			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time on each node (default: the number of CPUs)", Destination: &o.slots},
+			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal)", Destination: &o.logStore},
+			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token, such as programs built with an earlier version of farm", Destination: &o.open},
+		},
+		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
+			if o.nodes < 0 || o.slots < 0 {
+				return cmdline.UsageErrorf("dev: -n and --slots cannot be negative")
+			}
+			return a.runDev(c.Context, &o)
+		}),
+	}
+}
+
+// restartPause is the wait before a node that has ended starts again. It prevents a fast
+// loop when the node fails at each start.
+const restartPause = time.Second
+
+func (a *actions) runDev(ctx context.Context, o *devOptions) error {
+	type exit struct {
+		node int
+		err  error
+	}
+	exits := make(chan exit, 64)
+	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, Open: o.open, OnExit: func(i int, err error) {
+		select {
+		case exits <- exit{i, err}:
+		case <-ctx.Done():
+		}
+	}}
+	if o.slots > 0 {
+		opt.Args = append(opt.Args, "--slots", strconv.Itoa(o.slots))
+	}
+	if o.logStore != "" {
+		opt.Args = append(opt.Args, "--log-store", o.logStore)
+	}
+	c, err := localfarm.Start(ctx, opt)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(a.io.Out, "farm of %d nodes is ready at %s (data in %s, Ctrl-C stops it)\n", len(c.Nodes()), strings.Join(c.Addrs(), ","), o.dir)
+	defer a.startDevDashboard(ctx, c)()
+	for {
+		select {
+		case <-ctx.Done():
+			return c.Stop() // Ctrl-C is the normal end of "farm dev", so it returns no error
+		case e := <-exits:
+			a.io.Message("%v", e.err)
+			if cmdline.Sleep(ctx, restartPause) != nil {
+				continue
+			}
+			a.io.Message("restarting the node")
+			if err := c.Restart(ctx, e.node); err != nil && ctx.Err() == nil {
+				return errors.Join(err, c.Stop())
+			}
+		}
+	}
+}
+
+// startDevDashboard serves the dashboard of a local farm until stop. The link goes to standard
+// error, because scripts read the addresses from standard output.
+func (a *actions) startDevDashboard(ctx context.Context, c *localfarm.Cluster) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		client, err := tasks.Options{Token: c.Token(), NoToken: c.Token() == ""}.Dial(ctx, c.Addrs()...)
+		if err == nil {
+			defer client.Close()
+			err = serveDashboard(ctx, client, 0, func(link string) { a.io.Message("dashboard (the link works once): %s", link) })
+		}
+		if err != nil && ctx.Err() == nil {
+			a.io.Message("%v; the farm runs without a dashboard", err)
+		}
+	}()
+	return func() {
+		cancel()
+		<-ended
+	}
+}

@@ -1,0 +1,443 @@
+// Package job has "farm map" and the commands for its jobs, and writes their results.
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/work"
+	"farm/tasks"
+)
+
+type actions struct {
+	io   *console.Streams
+	farm *connect.Connector
+}
+
+// Commands returns the commands of this package.
+func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
+	a := &actions{streams, farm}
+	return []*cli.Command{a.mapCommand(), a.jobCommand()}
+}
+
+func (a *actions) jobCommand() *cli.Command {
+	return &cli.Command{
+		Name: "job", Usage: "list, show, wait for, cancel and retry jobs, and read their results", UsageText: "farm job VERB [flags] [args]",
+		Subcommands: []*cli.Command{a.jobLsCommand(), a.jobShowCommand(), a.jobWaitCommand(), a.jobResultsCommand(), a.jobFailuresCommand(), a.jobRetryCommand(), a.jobCancelCommand()},
+	}
+}
+
+func (a *actions) jobLsCommand() *cli.Command {
+	var f tasks.JobFilter
+	return &cli.Command{
+		Name: "list", Aliases: []string{"ls"}, Usage: "list jobs, the newest first", UsageText: "farm job list [flags]",
+		Description: "List unfinished jobs, and finished ones until the end of their retention period. DONE counts inputs.",
+		Flags: cmdline.ClientFlags(
+			&cli.StringFlag{Name: "state", Usage: "select only jobs in `STATE`: " + strings.Join(view.JobStates, ", "), Destination: &f.State},
+			&cli.IntFlag{Name: "limit", Usage: "list at most `N` jobs", Value: 100, Destination: &f.Limit}),
+		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
+			if f.State != "" && !slices.Contains(view.JobStates, f.State) {
+				return cmdline.UsageErrorf("job list: --state %q is not one of %s", f.State, strings.Join(view.JobStates, ", "))
+			}
+			if f.Limit < 1 {
+				return cmdline.UsageErrorf("job list: --limit must be positive")
+			}
+			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				return a.runJobLs(ctx, conn, f, c.Bool("json"))
+			})
+		}),
+	}
+}
+
+func (a *actions) runJobLs(ctx context.Context, conn *connect.Connection, f tasks.JobFilter, asJSON bool) error {
+	list, err := conn.Jobs(ctx, f)
+	if err != nil {
+		return err
+	}
+	t := a.io.Table("ID", "STATE", "DONE", "FAILED", "FOLDED", "CREATED", "TOOK")
+	for _, j := range list {
+		if asJSON {
+			if err := a.io.PrintJSON(view.Job(j)); err != nil {
+				return err
+			}
+			continue
+		}
+		folded := ""
+		if j.Folds > 0 {
+			folded = fmt.Sprintf("%d/%d", j.Folded, j.Folds)
+		}
+		t.Row(j.ID, j.State, view.DoneText(j), j.Failed+j.FoldFailed, folded, a.io.TimeText(j.Created), jobDuration(j))
+	}
+	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
+		t.Print()
+	}
+	if !asJSON {
+		a.noteIncomplete(list...)
+	}
+	return nil
+}
+
+// maxIncompleteNotes is the largest number of incomplete jobs that a command reports one by one.
+const maxIncompleteNotes = 5
+
+// noteIncomplete tells the user which jobs lack the end of their input, and how to continue them.
+func (a *actions) noteIncomplete(jobs ...*tasks.Job) {
+	n := 0
+	for _, j := range jobs {
+		if j.Incomplete == "" {
+			continue
+		}
+		if n++; n <= maxIncompleteNotes {
+			a.io.Message("%s", j.Incomplete)
+		}
+	}
+	if n -= maxIncompleteNotes; n > 0 {
+		a.io.Message("the same holds for %d other %s without a total in DONE", n, console.Plural(n, "job"))
+	}
+}
+
+// noteJobEnd is noteIncomplete for the ID of a job. The note only adds to another message, so it is
+// left out if the farm does not answer soon.
+func (a *actions) noteJobEnd(ctx context.Context, conn *connect.Connection, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobAskEvery)
+	defer cancel()
+	if j, err := conn.Job(ctx, id); err == nil {
+		a.noteIncomplete(j)
+	}
+}
+
+func jobDuration(j *tasks.Job) string {
+	if j.Finished.IsZero() {
+		return ""
+	}
+	return j.Finished.Sub(j.Created).Round(time.Millisecond).String()
+}
+
+func (a *actions) jobShowCommand() *cli.Command {
+	return &cli.Command{
+		Name: "show", Usage: "show a job", UsageText: "farm job show [flags] ID", Flags: cmdline.ClientFlags(),
+		Description: "A task of a job runs many inputs. \"Done\" counts the inputs with a result.",
+		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			j, err := conn.Job(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return a.io.PrintObject(c, view.Job(j), func() { a.showJob(j) })
+		}),
+	}
+}
+
+func (a *actions) showJob(j *tasks.Job) {
+	line := func(name string, v any) {
+		if s := fmt.Sprint(v); s != "" && s != "0" {
+			a.io.PrintField(12, name, s)
+		}
+	}
+	line("id", j.ID)
+	line("state", j.State)
+	line("incomplete", j.Incomplete)
+	line("inputs", j.Inputs)
+	line("done", j.Done)
+	line("retries", j.Retries)
+	line("tasks", j.Total)
+	line("succeeded", j.Succeeded)
+	line("failed", j.Failed)
+	line("folded", j.Folded)
+	line("fold failed", j.FoldFailed)
+	line("last fold", j.LastFold)
+	line("first error", j.FirstError)
+	line("created", view.Time(j.Created))
+	line("finished", view.Time(j.Finished))
+	line("took", jobDuration(j))
+}
+
+func (a *actions) jobWaitCommand() *cli.Command {
+	var timeout time.Duration
+	return &cli.Command{
+		Name: "wait", Usage: "wait for a job", UsageText: "farm job wait [flags] ID",
+		Description: "Show the progress, and print the value of the last fold if the job has one. The exit code is 1 if the job " +
+			"failed or was cancelled. A job that has not received the end of its input does not end, and the command says so. " +
+			"Ctrl-C ends the waiting, not the job.",
+		Flags: cmdline.ClientFlags(&cli.DurationFlag{Name: "timeout", Usage: "wait at most `TIME`, and then end with exit code 3", Destination: &timeout}),
+		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
+			if timeout < 0 {
+				return cmdline.UsageErrorf("job wait: --timeout cannot be negative")
+			}
+			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				if timeout > 0 {
+					var cancel context.CancelFunc
+					ctx, cancel = context.WithTimeout(ctx, timeout)
+					defer cancel()
+				}
+				return a.runJobWait(ctx, conn, args[0], c.Bool("json"))
+			})
+		}),
+	}
+}
+
+func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id string, asJSON bool) error {
+	j, err := conn.Job(ctx, id)
+	if err != nil {
+		return err
+	}
+	if j.State == "open" {
+		a.noteIncomplete(j)
+	}
+	watch := &jobProgress{ctx: ctx, conn: conn, id: id, begun: time.Now()}
+	bar := a.io.Progress(watch.line)
+	defer bar.End()
+	j, err = conn.WaitJob(ctx, id)
+	bar.End()
+	if err != nil {
+		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm job wait "+id)
+		return err
+	}
+	if asJSON {
+		if err := a.io.PrintJSON(view.Job(j)); err != nil {
+			return err
+		}
+		return a.jobError(ctx, conn, j, false)
+	}
+	if err := a.jobError(ctx, conn, j, true); err != nil {
+		return err
+	}
+	if j.LastFold == "" {
+		return nil
+	}
+	fold, err := conn.Map(tasks.Map{ID: j.ID}, nil).Fold(ctx)
+	if err != nil {
+		return err
+	}
+	return a.showFold(fold, false)
+}
+
+// jobError returns nil for a successful job. For any other it returns an error, and with tell
+// it also prints the error of the first failed task.
+func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tasks.Job, tell bool) error {
+	if j.State == "succeeded" {
+		return nil
+	}
+	err := fmt.Errorf("job %s %s: %d of %d tasks succeeded, %d folds failed", j.ID, j.State, j.Succeeded, j.Total, j.FoldFailed)
+	a.noteIncomplete(j)
+	if !tell {
+		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+	}
+	if j.FirstError != "" {
+		if i, e := conn.Get(ctx, j.FirstError); e == nil && i.Error != nil {
+			a.io.Message("task %s:", i.ID)
+			work.PrintFailure(a.io, work.Source{Name: "program"}, i.Error, "  ")
+		}
+	}
+	return err
+}
+
+// jobProgress produces the progress line of a job.
+type jobProgress struct {
+	ctx   context.Context
+	conn  *connect.Connection
+	id    string
+	begun time.Time
+	first *tasks.Job // the job at the first request; only later progress counts for the rate
+	last  string
+	asked time.Time
+}
+
+// jobAskEvery is the interval between two requests for the progress of a job.
+const jobAskEvery = time.Second
+
+func (p *jobProgress) line() string {
+	if time.Since(p.asked) < jobAskEvery {
+		return p.last
+	}
+	p.asked = time.Now()
+	ctx, cancel := context.WithTimeout(p.ctx, jobAskEvery)
+	defer cancel()
+	j, err := p.conn.Job(ctx, p.id)
+	if err != nil { // keep the last line and try again later
+		return p.last
+	}
+	if p.first == nil {
+		p.first = j
+	}
+	p.last = jobLine(p.first, j, time.Since(p.begun))
+	return p.last
+}
+
+// jobCount returns the finished and the total amount of a job's work. It counts inputs, or
+// tasks and their folds if the farm does not count the inputs.
+func jobCount(j *tasks.Job) (done, all int64) {
+	if j.Inputs > 0 {
+		return int64(j.Done), int64(j.Inputs)
+	}
+	all = int64(j.Total + j.Folds)
+	if j.Folds > 0 {
+		all = int64(2*j.Total - min(j.Failed, j.Total))
+	}
+	return int64(j.Succeeded + j.Failed + j.Folded + j.FoldFailed), all
+}
+
+// jobLine describes the progress of a job. The rate covers the time that has passed since
+// first.
+func jobLine(first, j *tasks.Job, passed time.Duration) string {
+	done, all := jobCount(j)
+	before, _ := jobCount(first)
+	if j.State == "open" {
+		what := "tasks"
+		if j.Inputs > 0 {
+			what = "inputs"
+		}
+		return fmt.Sprintf("%d %s done, waiting for the end of the input  %s", done, what, console.PerSecond(float64(done-before)/max(passed.Seconds(), 0.001)))
+	}
+	line := console.Bar(done, all)
+	rate := float64(done-before) / max(passed.Seconds(), 0.001)
+	line += "  " + console.PerSecond(rate)
+	if done > before && done < all {
+		line += "  " + console.TimeLeft(all-done, rate)
+	}
+	if j.Inputs > 0 && j.Folds > 0 {
+		line += fmt.Sprintf("  %d/%d tasks folded", j.Folded, j.Folds)
+	}
+	if f := j.Failed + j.FoldFailed; f > 0 {
+		line += fmt.Sprintf("  %d failed", f)
+	}
+	return line
+}
+
+func (a *actions) jobResultsCommand() *cli.Command {
+	var most int
+	var out outOptions
+	return &cli.Command{
+		Name: "results", Usage: "print the results of a job, in the order of its inputs", UsageText: "farm job results [flags] ID",
+		Description: "Print one JSON value per line, and wait for missing results. You can repeat the command while farm keeps the " +
+			"tasks of the job. It ends at the first failed input with exit code 1, unless you set --max-failures. It also fails " +
+			"if the job has not received the end of its input. Ctrl-C ends the command, not the job.",
+		Flags: append(cmdline.AddrFlags(outFlag(&out), rawCSVFlag(&out)), &cli.IntFlag{Name: "max-failures", Usage: "print null for up to `N` failed inputs, and stop at the next one; -1 means that any number may fail (default: 0)", Destination: &most}),
+		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
+			return a.runJobResults(ctx, conn, args[0], out, most)
+		}),
+	}
+}
+
+func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, id string, out outOptions, most int) error {
+	results, err := a.openResults(out, 0)
+	if err != nil {
+		return err
+	}
+	defer results.discard()
+	failed, err := a.writeResults(results, conn.JobResults(ctx, id), most)
+	if err == nil {
+		err = results.commit(id)
+	}
+	switch {
+	case err != nil:
+		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm job results "+id)
+		if _, ok := errors.AsType[*tasks.InputError](err); ok {
+			a.noteJobEnd(ctx, conn, id)
+		}
+		return work.TaskEnd(a.io, work.Source{Name: "program"}, nil, err, "")
+	case failed > 0:
+		return failedInputsError(id, failed)
+	}
+	return nil
+}
+
+func (a *actions) jobFailuresCommand() *cli.Command {
+	return &cli.Command{
+		Name: "failures", Usage: "list the failed inputs of a job", UsageText: "farm job failures [flags] ID",
+		Description: "An input appears in the list when its task has no retries left. \"farm job retry\" runs the inputs again.",
+		Flags:       cmdline.ClientFlags(),
+		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			return a.runJobFailures(ctx, conn, args[0], c.Bool("json"))
+		}),
+	}
+}
+
+func (a *actions) runJobFailures(ctx context.Context, conn *connect.Connection, id string, asJSON bool) error {
+	t := a.io.Table("INPUT", "VALUE", "ERROR", "TASK").KeepReadable("ERROR")
+	n := 0
+	defer a.noteJobEnd(ctx, conn, id)
+	for f, err := range conn.Failures(ctx, id) {
+		if errors.Is(err, tasks.ErrIncomplete) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		n++
+		if asJSON {
+			if err := a.io.PrintJSON(view.Failure(f)); err != nil {
+				return err
+			}
+			continue
+		}
+		position := fmt.Sprint(f.Position)
+		if f.Fold {
+			position = "fold"
+		}
+		cause := f.Err.Error()
+		if a.io.Width == 0 {
+			cause = shortenText(cause)
+		}
+		t.Row(position, shortenText(string(f.Input)), cause, f.Task)
+	}
+	if !asJSON && (n > 0 || !a.io.OutTerm) {
+		t.Print()
+	}
+	return nil
+}
+
+// maxShortText is the largest number of bytes that a table shows of an input or error.
+const maxShortText = 80
+
+func shortenText(s string) string {
+	if len(s) <= maxShortText {
+		return s
+	}
+	return strings.ToValidUTF8(s[:maxShortText], "") + "..."
+}
+
+func (a *actions) jobRetryCommand() *cli.Command {
+	return &cli.Command{
+		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(),
+		Description: "Run each input without a result again, and fold the result if the job has a fold. Existing results stay, and " +
+			"each input counts once. \"farm job wait\" waits for the end. A job that has not received the end of its input is " +
+			"refused: repeat its \"farm map\" with --id instead.",
+		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
+				j, err := conn.RetryJob(ctx, id)
+				if err != nil {
+					return nil, err
+				}
+				return func() error {
+					return a.io.PrintObject(c, view.Job(j), func() { a.io.Message("job %s is %s: %s inputs done", j.ID, j.State, view.DoneText(j)) })
+				}, nil
+			})
+		}),
+	}
+}
+
+func (a *actions) jobCancelCommand() *cli.Command {
+	return &cli.Command{
+		Name: "cancel", Usage: "cancel jobs", UsageText: "farm job cancel [flags] ID...", Flags: cmdline.ClientFlags(),
+		Description: "Finished tasks and folded results stay unchanged. \"farm map\" with the --id of the job continues it.",
+		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
+				j, err := conn.CancelJob(ctx, id)
+				if err != nil {
+					return nil, err
+				}
+				return func() error { return a.io.PrintObject(c, view.Job(j), func() { a.noteIncomplete(j) }) }, nil
+			})
+		}),
+	}
+}

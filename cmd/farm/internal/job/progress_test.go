@@ -1,0 +1,43 @@
+package job
+
+import (
+	"testing"
+	"time"
+
+	"farm/tasks"
+)
+
+func TestProgressLine(t *testing.T) {
+	for _, c := range []struct {
+		done, submitted, total int64
+		passed                 time.Duration
+		want                   string
+	}{
+		{0, 10, 100, 0, "[                              ] 0/100  0.0/s"},
+		{50, 60, 100, 10 * time.Second, "[===============               ] 50/100  5.0/s  10s left"},
+		{100, 100, 100, time.Second, "[==============================] 100/100  waiting for the end of the job"},
+		{3, 10, 0, time.Minute, "3 of 10 read so far  3.0/min"},
+	} {
+		if got := progressLine(c.done, c.submitted, c.total, c.passed, "waiting for the end of the job"); got != c.want {
+			t.Errorf("%q, want %q", got, c.want)
+		}
+	}
+}
+
+func TestJobLine(t *testing.T) {
+	begun := &tasks.Job{State: "running", Total: 100, Succeeded: 20}
+	for want, j := range map[string]*tasks.Job{
+		"[============                  ] 40/100  2.0/s  30s left":                              {State: "running", Total: 100, Succeeded: 40},
+		"[==============================] 100/100  8.0/s  3 failed":                             {State: "failed", Total: 100, Succeeded: 97, Failed: 3},
+		"[=========                     ] 60/200  4.0/s  35s left":                              {State: "running", Total: 100, Succeeded: 40, Folds: 40, Folded: 20},
+		"[======                        ] 20/100  0.0/s":                                        begun,
+		"40 tasks done, waiting for the end of the input  2.0/s":                                {State: "open", Succeeded: 40},
+		"[==============================] 198/198  18/s  2 failed":                              {State: "failed", Total: 100, Succeeded: 98, Failed: 2, Folds: 98, Folded: 98},
+		"[===============               ] 500/1000  48/s  10s left  1/3 tasks folded  1 failed": {State: "running", Total: 8, Succeeded: 3, Failed: 1, Folds: 3, Folded: 1, Inputs: 1000, Done: 500},
+		"70 inputs done, waiting for the end of the input  5.0/s":                               {State: "open", Succeeded: 2, Inputs: 90, Done: 70},
+	} {
+		if got := jobLine(begun, j, 10*time.Second); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}

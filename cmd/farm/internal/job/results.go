@@ -1,0 +1,196 @@
+package job
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/atomicfile"
+	"farm/internal/records"
+	"farm/internal/tablefile"
+	"farm/tasks"
+)
+
+// outOptions say where the results of a job go.
+type outOptions struct {
+	out       string // path; "" and "-" are standard output
+	rawCSV    bool
+	explained bool // the user knows that the results have no exported field
+}
+
+func outFlag(o *outOptions) cli.Flag {
+	return &cli.StringFlag{Name: "out", Usage: "write results to `FILE`, as a table if it ends in .csv, .tsv, .xlsx or .parquet (default: standard output)", Destination: &o.out}
+}
+
+func rawCSVFlag(o *outOptions) cli.Flag {
+	return &cli.BoolFlag{Name: "raw-csv", Usage: "write texts to a .csv or .tsv file unchanged, even if a spreadsheet would evaluate them as formulas", Destination: &o.rawCSV}
+}
+
+// resultFile receives the results of a map, one JSON value per Write.
+type resultFile struct {
+	outOptions
+	io     *console.Streams
+	format records.Format
+	to     io.Writer // receives the results: the table, or content
+
+	file       *atomicfile.File // nil if the results go to standard output or nowhere
+	buffered   *bufio.Writer
+	compressor io.WriteCloser // nil if the file is not compressed
+	content    io.Writer      // the compressor, or buffered
+	table      *records.Table // nil if the results are lines
+
+	empty, filled int // numbers of the results that are {}, and of the others except null
+}
+
+// noResults returns a file that drops the results.
+func (a *actions) noResults(o outOptions) *resultFile {
+	return &resultFile{outOptions: o, io: a.io, to: io.Discard}
+}
+
+// openResults opens the file for the results of a map. total is their number, or 0 if it is
+// unknown. It refuses a name whose format farm cannot write.
+func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
+	r := a.noResults(o)
+	if o.out == "" || o.out == "-" {
+		r.to = a.io.JSONOut()
+		return r, nil
+	}
+	output, err := a.outputOf(o.out)
+	if err != nil {
+		return nil, cmdline.UsageErrorf("--out %s: %v", o.out, err)
+	}
+	if r.format = output.Format; r.format == records.XLSX {
+		if err := tablefile.CheckSheetRows(total); err != nil {
+			return nil, fmt.Errorf("--out %s: %w", o.out, refusedIfLimit(err))
+		}
+	}
+	if r.file, err = atomicfile.Create(o.out, 0o666); err != nil {
+		return nil, cmdline.UsageErrorf("%v", err)
+	}
+	r.buffered = bufio.NewWriter(r.file)
+	r.content = r.buffered
+	if r.compressor, err = output.Compress(r.buffered); err != nil {
+		r.discard()
+		return nil, err
+	}
+	if r.compressor != nil {
+		r.content = r.compressor
+	}
+	r.to = r.content
+	switch r.format {
+	case records.CSV, records.TSV, records.XLSX, records.Parquet:
+		if a.io.Template != nil { // it produces the rows itself
+			break
+		}
+		if r.table, err = records.NewTable(); err != nil {
+			r.discard()
+			return nil, err
+		}
+		r.to = r.table
+	default:
+	}
+	return r, nil
+}
+
+// outputOf returns what the name of a file promises, or an error if the command cannot keep that
+// promise. A template can produce any text, but nothing else.
+func (a *actions) outputOf(path string) (records.Output, error) {
+	o, err := records.OutputOf(path)
+	switch {
+	case err != nil:
+		return o, err
+	case a.io.Template == nil && o.Markup != "":
+		return o, fmt.Errorf("farm does not write %s files; use .jsonl, .csv, .xlsx or .parquet", o.Markup)
+	case a.io.Template != nil && (o.Format == records.XLSX || o.Format == records.Parquet):
+		return o, fmt.Errorf("-o produces text, and not the format %s; remove -o, or use .txt", o.Format)
+	}
+	return o, nil
+}
+
+// Write adds one result.
+func (r *resultFile) Write(line []byte) (int, error) {
+	switch string(bytes.TrimSpace(line[:min(len(line), len("null\n"))])) {
+	case "{}":
+		r.empty++
+	case "null":
+	default:
+		r.filled++
+	}
+	n, err := r.to.Write(line)
+	return n, refusedIfLimit(err)
+}
+
+// commit completes the file with the results of a job. It then replaces the old file.
+func (r *resultFile) commit(job string) error {
+	if r.empty > 0 && r.filled == 0 && !r.explained {
+		r.io.Message("every result is empty ({}); if they are structs, export their fields: %s", exportAdvice)
+	}
+	if r.file == nil {
+		return nil
+	}
+	note, err := r.writeTable()
+	if r.compressor != nil {
+		err = errors.Join(err, r.compressor.Close())
+	}
+	if err == nil {
+		err = r.buffered.Flush()
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w; \"farm job results --out FILE %s\" writes the results again", r.out, refusedIfLimit(err), job)
+	}
+	if err := r.file.Commit(); err != nil {
+		return err
+	}
+	if note != "" {
+		r.io.Message("%s: %s", r.out, note)
+	}
+	return nil
+}
+
+// writeTable writes the table, if there is one. The note tells the user about values that it changed.
+func (r *resultFile) writeTable() (note string, err error) {
+	var n int
+	switch {
+	case r.table == nil:
+	case r.format == records.Parquet:
+		err = tablefile.WriteParquet(r.content, r.table)
+	case r.format == records.XLSX:
+		if n, err = tablefile.WriteXLSX(r.content, r.table); n > 0 {
+			note = fmt.Sprintf("farm wrote %d %s as text, because a spreadsheet would lose digits", n, console.Plural(n, "number"))
+		}
+	default:
+		if n, err = r.table.WriteText(r.content, r.format, r.rawCSV); n > 0 {
+			note = fmt.Sprintf("farm put ' before %d %s that a spreadsheet would evaluate as a formula; --raw-csv and .xlsx keep texts unchanged", n, console.Plural(n, "text"))
+		}
+	}
+	return note, err
+}
+
+// discard releases the file. Before commit it leaves the old file unchanged.
+func (r *resultFile) discard() {
+	if r.table != nil {
+		_ = r.table.Close() // nobody needs the rows
+	}
+	if r.file != nil {
+		r.file.Discard()
+	}
+}
+
+// refusedIfLimit gives the limit of a file format the exit code of other limits.
+func refusedIfLimit(err error) error {
+	if errors.Is(err, records.ErrLimit) {
+		return formatLimitError{err}
+	}
+	return err
+}
+
+// formatLimitError is a records.ErrLimit that also counts as tasks.ErrLimit.
+type formatLimitError struct{ error }
+
+func (e formatLimitError) Unwrap() []error { return []error{e.error, tasks.ErrLimit} }

@@ -1,0 +1,90 @@
+package job
+
+import (
+	"go/types"
+	"reflect"
+
+	"farm/cmd/farm/internal/work"
+	"farm/namespace"
+)
+
+// exportAdvice is the remedy for a result without exported fields.
+const exportAdvice = "JSON has only the fields whose names begin with a capital letter"
+
+// reportHiddenResult tells the user if the result of a function is or contains a struct whose
+// data is lost because it has no exported field. It reports whether it did so.
+func (a *actions) reportHiddenResult(src work.Source, call string) bool {
+	sig, err := namespace.FunctionSignature(src.Engine, src.Text, call)
+	if err != nil { // the types need imported namespaces; resultFile reports empty results
+		return false
+	}
+	for result := range sig.Results().Variables() {
+		if t := hiddenStruct(result.Type(), map[types.Type]bool{}); t != nil {
+			name := types.TypeString(t, func(p *types.Package) string {
+				if p.Name() == "main" { // the user's package
+					return ""
+				}
+				return p.Name()
+			})
+			a.io.Message("%s has no exported field, so it is {} in the results of %s: %s", name, call, exportAdvice)
+			return true
+		}
+	}
+	return false
+}
+
+// hiddenStruct returns a struct in the JSON of a type that has fields, but no exported one. It
+// returns nil if there is none.
+func hiddenStruct(t types.Type, seen map[types.Type]bool) types.Type {
+	if seen[t] || encodesItself(t) {
+		return nil
+	}
+	seen[t] = true
+	switch u := t.Underlying().(type) {
+	case *types.Chan:
+	case interface{ Elem() types.Type }: // a pointer, slice, array or map
+		return hiddenStruct(u.Elem(), seen)
+	case *types.Struct:
+		fields := exportedFields(u, map[*types.Struct]bool{})
+		if len(fields) == 0 && u.NumFields() > 0 {
+			return t
+		}
+		for _, f := range fields {
+			if hidden := hiddenStruct(f.Type(), seen); hidden != nil {
+				return hidden
+			}
+		}
+	}
+	return nil
+}
+
+// exportedFields returns the fields in the JSON of a struct, including embedded ones.
+func exportedFields(s *types.Struct, seen map[*types.Struct]bool) (fields []*types.Var) {
+	seen[s] = true
+	for i := range s.NumFields() {
+		f, tag := s.Field(i), reflect.StructTag(s.Tag(i)).Get("json")
+		t := f.Type()
+		if p, ok := t.(*types.Pointer); ok {
+			t = p.Elem()
+		}
+		inner, isStruct := t.Underlying().(*types.Struct)
+		switch {
+		case tag == "-", f.Embedded() && seen[inner]:
+		case f.Embedded() && isStruct && tag == "":
+			fields = append(fields, exportedFields(inner, seen)...)
+		case f.Exported(), f.Embedded() && isStruct:
+			fields = append(fields, f)
+		}
+	}
+	return fields
+}
+
+// encodesItself reports whether a type has a method that gives its JSON.
+func encodesItself(t types.Type) bool {
+	for _, name := range []string{"MarshalJSON", "MarshalText"} {
+		if method, _, _ := types.LookupFieldOrMethod(t, true, nil, name); method != nil {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,154 @@
+// Package node runs a node in this process, with its settings from flags, variables and a file.
+// It also checks and recovers the data folder of a node. It is never the client of a farm.
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/gcpace"
+	"farm/replica"
+)
+
+type actions struct {
+	io      *console.Streams
+	version string
+}
+
+// Commands returns the commands of this package. verbs are further verbs of "farm node".
+func Commands(streams *console.Streams, version string, verbs []*cli.Command) []*cli.Command {
+	a := &actions{streams, version}
+	return []*cli.Command{a.nodeCommand(verbs), a.verifyCommand()}
+}
+
+// stopTimeout limits the time in which a stopping node hands over its tasks and the
+// leadership.
+const stopTimeout = 10 * time.Second
+
+type nodeOptions struct {
+	replica.Config
+	monitorOptions
+	pageOptions
+}
+
+func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
+	o := nodeOptions{Config: replica.Config{Version: a.version}}
+	return &cli.Command{
+		Name:        "node",
+		Usage:       "run a node, or list, drain, remove and recover nodes",
+		UsageText:   "farm node --data DIR --listen HOST:PORT --raft HOST:PORT [--join A,B] [--bootstrap-expect 3] [--secret FILE]\nfarm node --config FILE [--check]\nfarm node VERB [flags] [args]",
+		Subcommands: append(verbs, a.nodeRecoverCommand()),
+		Description: "Use the same command line for the first start and for each later one. To start a new cluster, give all of its " +
+			"nodes the same --join, with the --listen addresses of all, and --bootstrap-expect. Nodes whose addresses have " +
+			"changed find each other through --join.\n\n" +
+			"Give all nodes of a new farm the same --secret. Without it the farm is open: everybody who reaches its addresses can " +
+			"run code. Later nodes join with that secret, or with --token. A member no longer needs either flag.\n\n" +
+			"Each flag is also an environment variable, such as FARM_NODE_BOOTSTRAP_EXPECT=3, and a line in the file of --config, " +
+			"such as bootstrap-expect = 3. Flags override variables, and variables override the file.",
+		Flags: slices.Concat([]cli.Flag{
+			&cli.StringFlag{Name: "config", Usage: "read settings from the TOML `FILE`"},
+			&cli.BoolFlag{Name: "check", Usage: "report mistakes in the settings, the data folder and the addresses, and start nothing"},
+			&cli.StringFlag{Name: "data", Usage: "store the data of the node in `FOLDER`", Destination: &o.Data},
+			&cli.StringFlag{Name: "listen", Usage: "serve clients and other nodes at `ADDRESS`", Value: "127.0.0.1:7401", Destination: &o.Listen},
+			&cli.StringFlag{Name: "raft", Usage: "serve replication at `ADDRESS`", Value: "127.0.0.1:7400", Destination: &o.Raft},
+			&cli.StringFlag{Name: "advertise", Usage: "make others use `ADDRESS` instead of --listen, for example behind a proxy", Destination: &o.Advertise},
+			&cli.StringFlag{Name: "advertise-raft", Usage: "make other nodes use `ADDRESS` instead of --raft", Destination: &o.AdvertiseRaft},
+			&cli.StringFlag{Name: "join", Usage: "find the cluster through `ADDRESSES` of its nodes, separated by commas; this node may be among them"},
+			&cli.IntFlag{Name: "bootstrap-expect", Usage: "start a new cluster as soon as `N` nodes have found each other", Destination: &o.BootstrapExpect},
+			&cli.StringFlag{Name: "secret", Aliases: []string{"token-file"}, Usage: "start or join a secured farm with the secret or token in `FILE` (\"farm secret create\")"},
+			&cli.StringFlag{Name: "token", Usage: "join a secured farm with `TOKEN` (\"farm token create --node\")"},
+			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &o.Slots},
+			cmdline.LabelFlag("give the node the label `KEY=VALUE`, which tasks can require; may be repeated", &o.Labels),
+			&cli.StringFlag{Name: "id", Usage: "call the node `NAME` (default: the name in its data, or a new one)", Destination: &o.ID},
+			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb; fixed at the first start (default: wal)", Destination: &o.LogStore},
+			&cli.IntFlag{Name: "snapshot-entries", Usage: "cut the log to its newest 10,240 entries after `N` new ones; large entries go earlier (default: 8192)", Destination: &o.SnapshotEntries},
+			&cli.DurationFlag{Name: "snapshot-every", Usage: "check every `TIME` whether the log has too many entries (default: 20s)", Destination: &o.SnapshotEvery},
+		}, o.monitorFlags(), o.pageFlags(), o.levelFlags()),
+		Action: func(c *cli.Context) error {
+			a.io.Err = concealingWriter{a.io.Err}
+			if c.NArg() > 0 && !c.IsSet("data") {
+				return cmdline.UnknownVerb("node")(c)
+			}
+			if _, err := cmdline.WantArgs(c, 0, 0); err != nil {
+				return err
+			}
+			return a.checkOrRunNode(c, &o)
+		},
+	}
+}
+
+func (a *actions) checkOrRunNode(c *cli.Context, o *nodeOptions) error {
+	unprepared := prepareProcess(c.Context)
+	ignored, err := loadSettings(c, os.Environ())
+	if err == nil {
+		err = o.validate(c, a.io)
+	}
+	if err != nil {
+		return a.reportMistakes(errors.Join(append(ignored, err)...))
+	}
+	if c.Bool("check") {
+		return a.checkNode(o, ignored)
+	}
+	logHangups(c.Context, o.Logger)
+	for _, err := range unprepared {
+		o.Logger.Warn("the system refuses a setting of this process", "error", err)
+	}
+	for _, reason := range ignored {
+		o.Logger.Warn("an environment variable has no effect", "reason", reason)
+	}
+	return o.logFailure(a.runNode(c.Context, o))
+}
+
+// validate completes Config from the flags, and returns the mistakes in them.
+func (o *nodeOptions) validate(c *cli.Context, s *console.Streams) error {
+	var tokenErr, joinErr error
+	o.Token, tokenErr = cmdline.TokenFromFlags(c, "secret")
+	if c.String("join") != "" {
+		o.Join, joinErr = connect.SplitAddrs(c.String("join"))
+	}
+	o.defaultAddrs = !c.IsSet("listen") && !c.IsSet("raft")
+	o.defaultSample = !c.IsSet("trace-sample")
+	return errors.Join(tokenErr, o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
+}
+
+func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
+	service := notifyLoading(o.Logger, time.Tick(extendEvery))
+	defer service.stopExtending()
+	o.OnListen = service.listening
+	n, err := replica.Start(ctx, o.Config)
+	if err != nil {
+		return err
+	}
+	tend, stop := context.WithCancel(ctx)
+	defer stop()
+	go gcpace.Adjust(tend, gcpace.NodeGarbage)
+	fmt.Fprintf(a.io.Out, "ready id=%s api=%s raft=%s\n", n.ID(), n.API(), n.RaftAddr())
+	service.serving(n.ID(), n.API())
+	select {
+	case <-ctx.Done():
+		service.stopping()
+		limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+		defer cancel()
+		return wrapError(n.Stop(limit), "stop")
+	case <-n.Done():
+		return wrapError(n.Err(), "node")
+	}
+}
+
+func wrapError(err error, what string) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", strings.TrimSpace(what), err)
+}

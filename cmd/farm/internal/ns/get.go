@@ -1,0 +1,81 @@
+package ns
+
+import (
+	"context"
+	"errors"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/tasks"
+)
+
+func (a *actions) getCommand() *cli.Command {
+	return &cli.Command{
+		Name: "get", Usage: "print a variable of a namespace as JSON", UsageText: "farm get [flags] NS KEY",
+		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " Each line of output then begins with the namespace, and all values belong to one moment. The JSON is complete, and equals the output of Go's " +
+			"encoding/json. NaN, infinities and complex numbers are strings. A terminal shows only the beginning of a long " +
+			"value. It also shows what JSON omits: fields in lower case, and the rows of matrices.",
+		Flags: cmdline.ClientFlags(
+			&cli.BoolFlag{Name: "type", Usage: "print the Go type instead"},
+			&cli.BoolFlag{Name: "stale", Usage: "allow an old value: any node answers from its own copy"}),
+		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			o := getOptions{args[0], args[1], c.Bool("type"), c.Bool("stale"), c.Bool("json")}
+			return a.runGet(ctx, conn, &o)
+		}),
+	}
+}
+
+type getOptions struct {
+	selection string // selection of namespaces, as for Client.Select
+	key       string
+	showType  bool // print the type instead of the value
+	stale     bool
+	json      bool
+}
+
+func (a *actions) runGet(ctx context.Context, conn *connect.Connection, o *getOptions) error {
+	names, many, err := connect.SelectNamespaces(ctx, conn, o.selection)
+	if err != nil {
+		return err
+	}
+	all := conn.View(names...)
+	if o.stale {
+		all = all.Stale()
+	}
+	list, err := all.Pull(ctx, o.key)
+	values, errs := map[string]*tasks.Variable{}, map[string]error{}
+	if failed, ok := errors.AsType[*tasks.ViewError](err); ok {
+		for _, f := range failed.Failed {
+			errs[f.Namespace] = f.Err
+		}
+	} else if err != nil {
+		return err
+	}
+	for i, name := range names {
+		values[name] = list[i]
+	}
+	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, ns string) (func() error, error) {
+		v, err := values[ns], errs[ns]
+		if err != nil && (v == nil || !o.showType) {
+			return nil, missingNamespace(ctx, conn.Namespace(ns), err)
+		}
+		text := a.io.ValueText(v.JSON, v.Shown)
+		if o.showType {
+			text = v.Type
+		}
+		return func() error {
+			switch {
+			case o.json:
+				return a.io.PrintJSON(view.VariableJSON{Namespace: ns, Key: o.key, Value: v.JSON, Type: v.Type, Version: v.Version, Index: v.Index})
+			case many:
+				a.io.PrintValue(ns+": ", text)
+			default:
+				a.io.PrintValue("", text)
+			}
+			return nil
+		}, nil
+	})
+}

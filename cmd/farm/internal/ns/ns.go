@@ -1,0 +1,126 @@
+// Package ns has the commands that read and change namespaces and their variables. They run no
+// cells.
+package ns
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/view"
+	"farm/namespace"
+	"farm/tasks"
+)
+
+type actions struct {
+	io   *console.Streams
+	farm *connect.Connector
+}
+
+// Commands returns the commands of this package.
+func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
+	a := &actions{streams, farm}
+	return []*cli.Command{a.setCommand(), a.getCommand(), a.delCommand(), a.scatterCommand(), a.gatherCommand(), a.nsCommand()}
+}
+
+func (a *actions) nsCommand() *cli.Command {
+	return &cli.Command{
+		Name: "ns", Usage: "list, show, copy, restore and remove namespaces", UsageText: "farm ns VERB [flags] [args]",
+		Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list namespaces", UsageText: "farm ns list [flags] [GLOB]", Flags: cmdline.ClientFlags(),
+				Description: "GLOB selects namespaces by their names, for example 'c*'.",
+				Action: a.farm.Action(0, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+					return a.runNsLs(ctx, conn, strings.Join(args, ""), c.Bool("json"))
+				}),
+			},
+			{
+				Name: "show", Usage: "show the content of a namespace", UsageText: "farm ns show [flags] NS", Flags: cmdline.ClientFlags(),
+				Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+					return a.runNsShow(ctx, conn, args[0], c.Bool("json"))
+				}),
+			},
+			{
+				Name: "remove", Aliases: []string{"rm"}, Usage: "remove namespaces with their content", UsageText: "farm ns remove [flags] NS...", Flags: cmdline.ClientFlags(),
+				Description: "Tasks that you have already submitted to the namespace finish first. " + connect.SelectionHelp,
+				Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
+					return a.forEachNamespace(ctx, conn, strings.Join(args, ","), func(ctx context.Context, ns string) error {
+						return conn.Namespace(ns).Drop(ctx)
+					})
+				}),
+			},
+			a.nsHistoryCommand(), a.nsRestoreCommand(), a.nsForkCommand(), a.nsExportCommand(), a.nsImportCommand(),
+		},
+	}
+}
+
+func (a *actions) runNsLs(ctx context.Context, conn *connect.Connection, pattern string, asJSON bool) error {
+	list, err := conn.Namespaces(ctx, pattern)
+	if err != nil {
+		return err
+	}
+	t := a.io.Table("NAME", "VERSION", "ITEMS", "BYTES", "QUEUE", "WORKER", "CHANGED")
+	for _, n := range list {
+		if asJSON {
+			if err := a.io.PrintJSON(view.Namespace(n)); err != nil {
+				return err
+			}
+			continue
+		}
+		t.Row(n.Name, n.Version, n.Items, n.Bytes, n.Queue, n.Worker, a.io.TimeText(n.Changed))
+	}
+	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
+		t.Print()
+	}
+	return nil
+}
+
+func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, name string, asJSON bool) error {
+	n, err := conn.Namespace(name).Show(ctx)
+	if err != nil {
+		return err
+	}
+	if asJSON {
+		return a.io.PrintJSON(view.Namespace(n))
+	}
+	engine := ""
+	if n.Engine != "" {
+		engine = ", engine " + namespace.EngineText(n.Engine)
+	}
+	a.io.Message("namespace %s, version %d, %d bytes, %d tasks queued%s", n.Name, n.Version, n.Bytes, n.Queue, engine)
+	for _, d := range n.Declarations {
+		fmt.Fprintln(a.io.Out, console.Visible(view.DeclarationText(d)))
+	}
+	if len(n.Declarations) > 0 && len(n.Variables) > 0 && a.io.OutTerm {
+		fmt.Fprintln(a.io.Out)
+	}
+	view.PrintVariables(a.io, n.Variables)
+	return nil
+}
+
+func (a *actions) nsForkCommand() *cli.Command {
+	return &cli.Command{
+		Name: "fork", Usage: "copy a namespace", UsageText: "farm ns fork [flags] NS NEW",
+		Description: "NEW receives the committed content of NS, without the effects of running and queued tasks. The command fails if " +
+			"NEW exists.",
+		Flags: cmdline.ClientFlags(),
+		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
+			return removeFirst(conn.Namespace(args[0]).Fork(ctx, args[1]), args[1])
+		}),
+	}
+}
+
+// removeFirst adds the command that removes the existing namespace name to a conflict
+// error.
+func removeFirst(err error, name string) error {
+	if errors.Is(err, tasks.ErrConflict) {
+		return fmt.Errorf("%w (\"farm ns remove %s\" removes it)", err, name)
+	}
+	return err
+}

@@ -1,0 +1,23 @@
+package ns
+
+import (
+	"context"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+)
+
+func (a *actions) delCommand() *cli.Command {
+	return &cli.Command{
+		Name: "remove", Aliases: []string{"del"}, Usage: "remove a variable or declaration of a namespace", UsageText: "farm remove [flags] NS KEY",
+		Description: "KEY is the name of the variable or declaration. " + connect.SelectionHelp,
+		Flags:       cmdline.ClientFlags(),
+		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
+			return a.forEachNamespace(ctx, conn, args[0], func(ctx context.Context, ns string) error {
+				return missingNamespace(ctx, conn.Namespace(ns), conn.Namespace(ns).Delete(ctx, args[1]))
+			})
+		}),
+	}
+}

@@ -1,0 +1,59 @@
+package ns
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/datafile"
+	"farm/cmd/farm/internal/view"
+	"farm/internal/records"
+)
+
+// maxScatter is the largest number of bytes that "farm scatter" reads.
+const maxScatter = 256 << 20
+
+func (a *actions) scatterCommand() *cli.Command {
+	return &cli.Command{
+		Name: "scatter", Usage: "split a list among namespaces, in order", UsageText: "farm scatter [flags] NS KEY FILE...",
+		Description: "FILE has a JSON array, JSON Lines, a table or lines of text (docs/files.md); - is standard input. Each " +
+			"namespace gets an equal part of the list in the variable KEY. An existing variable keeps its type; a new one " +
+			"gets a type that fits the whole list. " + connect.SelectionHelp + " After an interruption, some namespaces can have their part and others not; run the command again.",
+		Flags: cmdline.ClientFlags(datafile.DataFlags()...),
+		Action: cmdline.Action(3, -1, func(c *cli.Context, args []string) error {
+			o := datafile.Reader{Streams: a.io, Paths: args[2:]}
+			if err := o.Read("scatter", c); err != nil {
+				return err
+			}
+			o.MaxRecord, o.Arrays = maxScatter, records.ArraysSplit
+			return a.withVariable(c, &o, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
+				if o.Type = elementType(typ); o.Preview {
+					return o.RunPreview(c.Context)
+				}
+				values, err := o.Sequence(c.Context, maxScatter)
+				if err != nil {
+					return err
+				}
+				return a.runScatter(c.Context, conn, args[0], args[1], values, c.Bool("json"))
+			})
+		}),
+	}
+}
+
+func (a *actions) runScatter(ctx context.Context, conn *connect.Connection, selection, key string, values []json.RawMessage, asJSON bool) error {
+	v, err := conn.Select(ctx, selection)
+	if err != nil {
+		return err
+	}
+	if err := v.ScatterJSON(ctx, key, values); err != nil {
+		return cmdline.ReportViewError(a.io, err)
+	}
+	if asJSON {
+		return a.io.PrintJSON(view.ScatterJSON{Key: key, Elements: len(values), Namespaces: v.Names()})
+	}
+	a.io.Message("%d elements in %d namespaces", len(values), len(v.Names()))
+	return nil
+}

@@ -1,0 +1,33 @@
+package ns
+
+import (
+	"context"
+	"errors"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/tasks"
+)
+
+func (a *actions) forEachNamespace(ctx context.Context, conn *connect.Connection, spec string, do func(ctx context.Context, ns string) error) error {
+	names, many, err := connect.SelectNamespaces(ctx, conn, spec)
+	if err != nil {
+		return err
+	}
+	if !many {
+		return do(ctx, names[0])
+	}
+	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, ns string) (func() error, error) { return nil, do(ctx, ns) })
+}
+
+// missingNamespace replaces the error for a missing variable if its whole namespace is
+// missing.
+func missingNamespace(ctx context.Context, ns *tasks.Namespace, err error) error {
+	if !errors.Is(err, tasks.ErrNotFound) {
+		return err
+	}
+	if _, missing := ns.Show(ctx); errors.Is(missing, tasks.ErrNotFound) {
+		return missing
+	}
+	return err
+}

@@ -1,0 +1,140 @@
+package repl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/view"
+	"farm/namespace"
+	"farm/tasks"
+)
+
+// errQuit ends a prompt.
+var errQuit = errors.New("quit")
+
+// replCommands are the commands of a prompt, in the order of :help.
+var replCommands = []struct {
+	name, arg, does string
+	run             func(r *repl, ctx context.Context, arg string) error
+}{
+	{":vars", "", "list the variables with their types and sizes", (*repl).vars},
+	{":decls", "", "list imports, types, functions and constants as Go source", (*repl).decls},
+	{":type", "NAME", "describe a name, such as x, f, T, strings.Cut or x.field", (*repl).typeOf},
+	{":undo", "", "restore the version before the last change; again: go further back", (*repl).undo},
+	{":quit", "", "leave, like Ctrl-D", func(*repl, context.Context, string) error { return errQuit }},
+}
+
+// command runs a command. The user can shorten its name.
+func (r *repl) command(ctx context.Context, text string) error {
+	name, arg, _ := strings.Cut(text, " ")
+	arg = strings.TrimSpace(arg)
+	if name == ":help" || name == ":h" || name == ":" || name == ":?" {
+		r.help()
+		return nil
+	}
+	for _, c := range replCommands {
+		if !strings.HasPrefix(c.name, name) {
+			continue
+		}
+		if (arg == "") != (c.arg == "") {
+			return cmdline.UsageErrorf("usage: %s", strings.TrimSpace(c.name+" "+c.arg))
+		}
+		defer r.reportSlowCall()()
+		err := c.run(r, ctx, arg)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		return err
+	}
+	return cmdline.UsageErrorf("there is no command %s; :help lists them", name)
+}
+
+func (r *repl) help() {
+	fmt.Fprint(r.io.Out, `A cell runs as soon as its brackets and strings are closed, or after an empty
+line. Pasted text runs at the next Enter. Tab completes names. Ctrl-C cancels
+the running cell or discards the typed one. Ctrl-D leaves.
+`)
+	for _, c := range replCommands {
+		fmt.Fprintf(r.io.Out, "  %-11s %s\n", strings.TrimSpace(c.name+" "+c.arg), c.does)
+	}
+}
+
+// show returns the description of the namespace. A namespace that does not exist is empty.
+func (r *repl) show(ctx context.Context) (*tasks.NamespaceInfo, error) {
+	defer r.reportSlowCall()()
+	info, err := r.ns.Show(ctx)
+	if errors.Is(err, tasks.ErrNotFound) {
+		return &tasks.NamespaceInfo{Name: r.ns.Name()}, nil
+	}
+	return info, err
+}
+
+func (r *repl) vars(ctx context.Context, _ string) error {
+	info, err := r.show(ctx)
+	if err != nil {
+		return err
+	}
+	view.PrintVariables(r.io, info.Variables)
+	return nil
+}
+
+func (r *repl) decls(ctx context.Context, _ string) error {
+	info, err := r.show(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range info.Declarations {
+		fmt.Fprintln(r.io.Out, console.Visible(view.DeclarationText(d)))
+	}
+	return nil
+}
+
+func (r *repl) typeOf(ctx context.Context, name string) error {
+	items, err := r.ns.Items(ctx)
+	if err != nil && !errors.Is(err, tasks.ErrNotFound) {
+		return err
+	}
+	names, err := namespace.NewNames(items)
+	if err != nil {
+		return err
+	}
+	what := names.Describe(name)
+	if what == "" {
+		return fmt.Errorf("%w: the namespace has no name %s", tasks.ErrNotFound, name)
+	}
+	fmt.Fprintln(r.io.Out, what)
+	return nil
+}
+
+// undo restores the previous version. The restore creates a new version, so undone
+// remembers which version each undo restored, and the next undo goes further back.
+func (r *repl) undo(ctx context.Context, _ string) error {
+	info, err := r.show(ctx)
+	if err != nil {
+		return err
+	}
+	from := info.Version
+	for of, ok := r.undone[from]; ok; of, ok = r.undone[from] {
+		from = of
+	}
+	if from <= 1 { // version 1 has no predecessor
+		return fmt.Errorf("%w: there is nothing to undo", tasks.ErrNotFound)
+	}
+	if err := r.ns.Restore(ctx, from-1); err != nil {
+		return err
+	}
+	r.names = nil
+	after, err := r.show(ctx)
+	if err != nil {
+		return err
+	}
+	if after.Version == info.Version+1 { // no other change happened in between
+		r.undone[after.Version] = from - 1
+	}
+	r.io.Message("restored version %d as version %d", from-1, after.Version)
+	return nil
+}

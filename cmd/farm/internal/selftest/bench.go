@@ -1,0 +1,132 @@
+// Package selftest has the commands that measure and break a temporary farm. They never use the
+// farm of the user.
+package selftest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/bench"
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/gcpace"
+)
+
+type actions struct {
+	io *console.Streams
+}
+
+// Commands returns the commands of this package.
+func Commands(streams *console.Streams) []*cli.Command {
+	a := &actions{streams}
+	return []*cli.Command{a.benchCommand(), a.chaosCommand()}
+}
+
+type benchOptions struct {
+	bench.Settings
+	seconds  float64
+	only     string
+	logStore string
+	json     bool
+}
+
+func (a *actions) benchCommand() *cli.Command {
+	var o benchOptions
+	return &cli.Command{
+		Name:        "bench",
+		Usage:       "measure farm on this machine",
+		UsageText:   "farm bench [--seconds N] [--json] [--nodes 3] [--only CASE,...]",
+		Description: "Start a new farm in a temporary folder, and measure how many calls it completes per second. Cases: " + strings.Join(bench.Cases(), ", ") + ". Each figure is the median of several short runs. CPU is the time that nodes and their children used.",
+		Flags: append([]cli.Flag{
+			&cli.Float64Flag{Name: "seconds", Usage: "measure for `N` seconds in each run", Value: 1, Destination: &o.seconds},
+			&cli.IntFlag{Name: "runs", Usage: "repeat each measurement `N` times and print the median", Value: 3, Destination: &o.Runs},
+			&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes", Value: 3, Destination: &o.Nodes},
+			&cli.StringFlag{Name: "only", Usage: "measure only `CASES`, separated by commas (default: all)", Destination: &o.only},
+			cmdline.ListFlag("in-flight", "make `N` calls at the same time; may be repeated (default: 1, 16, 256, 4096)", o.setInFlight),
+			&cli.StringFlag{Name: "dir", Usage: "make the temporary folder in `FOLDER`, to measure its disk", Destination: &o.Dir},
+			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb", Destination: &o.logStore},
+			&cli.BoolFlag{Name: "open", Usage: "measure an open farm, without TLS and tokens", Destination: &o.Open},
+		}, cmdline.JSONFlags()...),
+		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
+			o.json = c.Bool("json")
+			if err := o.validate(); err != nil {
+				return err
+			}
+			return a.runBench(c.Context, &o)
+		}),
+	}
+}
+
+func (o *benchOptions) setInFlight(all []string) error {
+	o.InFlight = nil
+	for _, text := range all {
+		n, err := strconv.Atoi(text)
+		if err != nil {
+			return errors.New("is not a number")
+		}
+		o.InFlight = append(o.InFlight, n)
+	}
+	return nil
+}
+
+func (o *benchOptions) validate() error {
+	if o.seconds <= 0 || o.seconds > 600 || o.Runs < 1 || o.Nodes < 1 {
+		return cmdline.UsageErrorf("bench: --seconds, --runs and --nodes must be positive, and --seconds at most 600")
+	}
+	for _, n := range o.InFlight {
+		if n < 1 || n > bench.MaxInFlight {
+			return cmdline.UsageErrorf("bench: --in-flight must be 1 to %d", bench.MaxInFlight)
+		}
+	}
+	o.Run = time.Duration(o.seconds * float64(time.Second))
+	if o.only != "" {
+		o.Only = strings.Split(o.only, ",")
+	}
+	for _, name := range o.Only {
+		if !bench.HasCase(name) {
+			return cmdline.UsageErrorf("bench: there is no case %q; the cases are %s", name, strings.Join(bench.Cases(), ", "))
+		}
+	}
+	if o.logStore != "" {
+		o.NodeArgs = []string{"--log-store", o.logStore}
+	}
+	return nil
+}
+
+func (a *actions) runBench(ctx context.Context, o *benchOptions) error {
+	if a.io.ErrTerm || !o.json {
+		o.Logf = a.io.Message
+	}
+	gcpace.AdjustEachCycle(gcpace.NodeGarbage) // the garbage of this process must not affect the figures
+	r, err := bench.Run(ctx, o.Settings)
+	if r == nil || len(r.Results) == 0 {
+		return err
+	}
+	if o.json {
+		if e := a.io.PrintJSON(r); err == nil {
+			err = e
+		}
+		return err
+	}
+	a.showBench(r)
+	return err
+}
+
+func (a *actions) showBench(r *bench.Measurement) {
+	t := a.io.Table("CASE", "IN FLIGHT", "PER SECOND", "P50 MS", "P99 MS", "CPU S/10,000", "ERRORS", "SLOWEST", "FASTEST")
+	for _, x := range r.Results {
+		t.Row(x.Case, x.InFlight, fmt.Sprintf("%.0f", x.PerSecond), fmt.Sprintf("%.2f", x.P50), fmt.Sprintf("%.2f", x.P99),
+			fmt.Sprintf("%.2f", x.CPU), x.Errors, fmt.Sprintf("%.0f", x.Slowest), fmt.Sprintf("%.0f", x.Fastest))
+	}
+	t.Print()
+	const mib = 1 << 20
+	fmt.Fprintf(a.io.Err, "%d nodes on %d CPUs, %s; the disk makes 4 KiB durable %.0f times a second (p50 %.2f ms, p99 %.2f ms)\n",
+		r.Nodes, r.CPUs, r.Go, r.Fsync.PerSecond, r.Fsync.P50, r.Fsync.P99)
+	fmt.Fprintf(a.io.Err, "memory at most: %d MiB in a node, %d MiB in all children together\n", r.Memory.Node/mib, r.Memory.Children/mib)
+}

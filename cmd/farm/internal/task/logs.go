@@ -1,0 +1,99 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/work"
+	"farm/tasks"
+)
+
+// logsPause is the time in which the output of a running task must arrive.
+const logsPause = 500 * time.Millisecond
+
+func (a *actions) logsCommand() *cli.Command {
+	var follow bool
+	var attempt int
+	return &cli.Command{
+		Name: "logs", Usage: "print the output of a task", UsageText: "farm logs [-f | --attempt N] ID",
+		Description: "Write the standard output of the task to standard output, and its standard error to standard error. Ctrl-C ends " +
+			"the command, not the task.",
+		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "f", Usage: "follow the output until the task ends", Destination: &follow},
+			&cli.IntFlag{Name: "attempt", Usage: "print the output of the failed attempt `N`", Destination: &attempt}),
+		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
+			if follow && c.Bool("json") {
+				return cmdline.UsageErrorf("logs: use either -f or --json")
+			}
+			if c.IsSet("attempt") && (attempt < 1 || follow || c.Bool("json")) {
+				return cmdline.UsageErrorf("logs: --attempt needs a number from 1, and excludes -f and --json")
+			}
+			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				if attempt > 0 {
+					return a.earlierLogs(ctx, conn, args[0], attempt)
+				}
+				return a.runLogs(ctx, conn, args[0], follow, c.Bool("json"))
+			})
+		}),
+	}
+}
+
+func (a *actions) runLogs(ctx context.Context, conn *connect.Connection, id string, toEnd, asJSON bool) error {
+	i, err := conn.Get(ctx, id)
+	if err != nil {
+		return err
+	}
+	switch {
+	case asJSON:
+		return a.io.PrintJSON(view.Task(i))
+	case toEnd && !i.State.Final():
+		_, err := work.Follow(ctx, a.io, conn, id, true)
+		if err != nil {
+			work.ReportWorkContinues(ctx, a.io, "task "+id, "farm logs -f "+id)
+		}
+		return err
+	case !i.State.Final():
+		return a.logsSoFar(ctx, conn, id)
+	}
+	work.NewOutput(a.io).Finish(i)
+	return nil
+}
+
+// earlierLogs prints the output of one attempt.
+func (a *actions) earlierLogs(ctx context.Context, conn *connect.Connection, id string, attempt int) error {
+	i, err := conn.Get(ctx, id)
+	if err != nil {
+		return err
+	}
+	if attempt == i.Attempt {
+		return a.runLogs(ctx, conn, id, false, false)
+	}
+	for _, e := range i.Earlier {
+		if e.Number == attempt {
+			work.NewOutput(a.io).Finish(&tasks.Info{Stdout: e.Stdout, Stderr: e.Stderr})
+			return nil
+		}
+	}
+	return fmt.Errorf("logs: %w: farm has no output of attempt %d of task %s, which had %d attempts", tasks.ErrNotFound, attempt, id, i.Attempt)
+}
+
+// logsSoFar prints the existing output of a running task. A watch begins with this output.
+func (a *actions) logsSoFar(ctx context.Context, conn *connect.Connection, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, logsPause)
+	defer cancel()
+	_, err := work.Follow(ctx, a.io, conn, id, true)
+	if errors.Is(err, context.DeadlineExceeded) {
+		a.io.Message("task %s has not finished; -f follows its output", id)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("logs: %w", err)
+	}
+	return nil
+}

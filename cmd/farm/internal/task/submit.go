@@ -1,0 +1,231 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/work"
+	"farm/tasks"
+)
+
+// submitOptions are the flags and arguments of "farm submit".
+type submitOptions struct {
+	work.TaskOptions
+	afterAll, afterAny, afterFinished bool // at most one is the condition for --after
+
+	addr   string
+	detach bool
+	json   bool
+}
+
+func (a *actions) submitCommand() *cli.Command {
+	var o submitOptions
+	return &cli.Command{
+		Name:      "submit",
+		Usage:     "run Go code as a task, and print its result",
+		UsageText: "farm submit [flags] FILE.go | -c CODE | - | --handler NAME",
+		Description: "Wait for the task. Print its output, and then the value of the last expression as JSON. Without --ns the code " +
+			"starts without variables, and farm keeps none of them. With --handler the task calls a compiled function of your own worker " +
+			"(docs/handlers.md), and waits until a worker offers it. Ctrl-C cancels the task.",
+		Flags: cmdline.ClientFlags(o.flags()...),
+		Action: cmdline.Action(0, 1, func(c *cli.Context, args []string) error {
+			o.File, o.addr, o.json = strings.Join(args, ""), c.String("addr"), c.Bool("json")
+			if err := o.validate(); err != nil {
+				return err
+			}
+			return a.runSubmit(c.Context, &o)
+		}),
+	}
+}
+
+// flags returns the flags that fill o.
+func (o *submitOptions) flags() []cli.Flag {
+	t := &o.Task
+	return append(o.TaskOptions.Flags(),
+		&cli.GenericFlag{Name: "at", Usage: "start the task at `TIME`, for example " + exampleDate, Value: cmdline.Setter(o.setStart)},
+		&cli.GenericFlag{Name: "deadline", Usage: "let the task fail if it has not finished by `TIME`: a duration from now, such as 90s, or a date such as " + exampleDate, Value: cmdline.Setter(o.setDeadline)},
+		cmdline.ListFlag("after", "start the task when the tasks `ID,...` have succeeded", func(all []string) error {
+			t.After = all
+			return nil
+		}),
+		&cli.BoolFlag{Name: "after-all", Usage: "with --after: start when all of them have succeeded (default)", Destination: &o.afterAll},
+		&cli.BoolFlag{Name: "after-any", Usage: "with --after: start when one of them has succeeded", Destination: &o.afterAny},
+		&cli.BoolFlag{Name: "after-finished", Usage: "with --after: start when all of them have ended, even if they failed", Destination: &o.afterFinished},
+		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the task. Submitting the same ID again returns the existing task. The same ID with other code or input is an error.", Destination: &t.ID},
+		&cli.BoolFlag{Name: "wait-for-room", Usage: "wait while the queue is full, instead of failing", Destination: &t.WaitForRoom},
+		&cli.BoolFlag{Name: "detach", Usage: "print the ID of the task at once, instead of waiting for the result. \"farm task wait ID\" prints the result later", Destination: &o.detach})
+}
+
+// exampleDate shows the form of dates in messages.
+const exampleDate = "2027-01-31T18:00:00+01:00"
+
+func (o *submitOptions) setStart(text string) (err error) {
+	if o.Task.At, err = time.Parse(time.RFC3339, text); err != nil && text != "" {
+		return errors.New("is not a time such as " + exampleDate)
+	}
+	return nil
+}
+
+// setDeadline sets the deadline of the task to a date, or to a duration from now.
+func (o *submitOptions) setDeadline(text string) (err error) {
+	t := &o.Task
+	t.Within, t.Deadline = 0, time.Time{}
+	if d, err := time.ParseDuration(text); err == nil && d > 0 {
+		t.Within = d
+		return nil
+	}
+	if t.Deadline, err = time.Parse(time.RFC3339, text); err != nil && text != "" {
+		return errors.New("is neither a duration such as 90s nor a time such as " + exampleDate)
+	}
+	return nil
+}
+
+// validate checks the options without a farm.
+func (o *submitOptions) validate() error {
+	t := &o.Task
+	var when []tasks.When
+	for w, set := range map[tasks.When]bool{tasks.AllSucceeded: o.afterAll, tasks.AnySucceeded: o.afterAny, tasks.AllFinished: o.afterFinished} {
+		if set {
+			when = append(when, w)
+		}
+	}
+	switch {
+	case len(when) > 1:
+		return cmdline.UsageErrorf("submit: use only one of --after-all, --after-any and --after-finished")
+	case len(when) > 0 && len(t.After) == 0:
+		return cmdline.UsageErrorf("submit: --after-%s needs --after with the IDs of tasks", when[0])
+	case len(when) == 1:
+		t.AfterWhen = when[0]
+	}
+	if t.Delay > 0 && !t.At.IsZero() {
+		return cmdline.UsageErrorf("submit: use either --delay or --at")
+	}
+	return o.TaskOptions.Validate("submit")
+}
+
+// runSubmit submits the task. Unless o.detach is set, it also waits for the task and shows it.
+func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
+	src, err := work.LoadTask(ctx, a.io, &o.TaskOptions)
+	if err != nil {
+		return err
+	}
+	conn, err := a.farm.Connect(ctx, o.addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	t := &o.Task
+	startsLater := t.Delay > 0 || !t.At.IsZero() || len(t.After) > 0 // then the namespace can change before the start
+	if (t.Namespace != "" || src.ImportsNamespaces()) && !startsLater {
+		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil {
+			return work.TaskEnd(a.io, src, nil, err, "")
+		}
+	}
+	if o.detach {
+		return a.runDetached(ctx, conn, *t, o.json)
+	}
+	return a.runTask(ctx, conn, src, *t, o.json)
+}
+
+// runTask submits a task, follows it to its end and shows it. Ctrl-C cancels the task, even
+// if the farm has not yet confirmed the submission.
+func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src work.Source, t tasks.Task, json bool) error {
+	if t.ID == "" {
+		t.ID = tasks.NewID()
+	}
+	var info *tasks.Info
+	h, err := a.submitTask(ctx, conn, t)
+	duplicate := err == nil && h.Duplicate
+	if err == nil {
+		a.reportDuplicate(h)
+		stopExplaining := a.explainWaiting(ctx, conn, h.ID)
+		info, err = work.Follow(ctx, a.io, conn, h.ID, !json)
+		stopExplaining()
+	}
+	if err != nil {
+		if duplicate { // the existing task belongs to somebody else, so it is not cancelled
+			return err
+		}
+		if work.CancelInterrupted(ctx, conn, t.ID) {
+			a.io.Message("cancelled task %s", t.ID)
+		}
+		return err
+	}
+	return work.ShowOutcome(a.io, src, info, json, "")
+}
+
+// submitTask submits a task. If the submission waits for room in the queue, it tells the
+// user.
+func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t tasks.Task) (*tasks.Submitted, error) {
+	if t.WaitForRoom {
+		defer a.callIfSlow(ctx, func(context.Context) { a.io.Message("the submission waits until its queue has room") })()
+	}
+	return conn.Submit(ctx, t)
+}
+
+// slowAfter is the time after which the command explains why a task or submission still
+// waits.
+const slowAfter = 2 * time.Second
+
+// explainWaiting explains why a task has not started if it still waits after slowAfter. The
+// caller must call end.
+func (a *actions) explainWaiting(ctx context.Context, conn *connect.Connection, id string) (end func()) {
+	return a.callIfSlow(ctx, func(ctx context.Context) {
+		if i, err := conn.Get(ctx, id); err == nil && i.State == tasks.Queued && i.Waiting != "" {
+			a.io.Message("task %s waits for: %s", id, i.Waiting)
+		}
+	})
+}
+
+// callIfSlow calls tell after slowAfter if standard error is a terminal. The function end
+// prevents the call, or waits until tell has returned.
+func (a *actions) callIfSlow(ctx context.Context, tell func(context.Context)) (end func()) {
+	if !a.io.ErrTerm {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var told sync.WaitGroup
+	told.Go(func() {
+		select {
+		case <-time.After(slowAfter):
+			tell(ctx)
+		case <-ctx.Done():
+		}
+	})
+	return func() {
+		cancel()
+		told.Wait()
+	}
+}
+
+// reportDuplicate reports that the farm created no task, because another one has the unique
+// key.
+func (a *actions) reportDuplicate(h *tasks.Submitted) {
+	if h.Duplicate {
+		a.io.Message("no new task, because task %s has the unique key", h.ID)
+	}
+}
+
+// runDetached submits a task and prints its ID.
+func (a *actions) runDetached(ctx context.Context, conn *connect.Connection, t tasks.Task, asJSON bool) error {
+	h, err := a.submitTask(ctx, conn, t)
+	if err != nil {
+		return err
+	}
+	a.reportDuplicate(h)
+	a.farm.WarnLocalFarmStops(conn)
+	if asJSON {
+		return a.io.PrintJSON(view.IDJSON{ID: h.ID, Duplicate: h.Duplicate})
+	}
+	fmt.Fprintln(a.io.Out, h.ID)
+	return nil
+}

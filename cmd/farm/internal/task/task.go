@@ -1,0 +1,220 @@
+// Package task has the commands that submit, show and change single tasks.
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/work"
+	"farm/internal/label"
+	"farm/tasks"
+)
+
+type actions struct {
+	io   *console.Streams
+	farm *connect.Connector
+}
+
+// Commands returns the commands of this package.
+func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
+	a := &actions{streams, farm}
+	return []*cli.Command{a.submitCommand(), a.execCommand(), a.taskCommand(), a.logsCommand()}
+}
+
+func (a *actions) taskCommand() *cli.Command {
+	return &cli.Command{
+		Name: "task", Usage: "list, show, wait for, cancel, retry and remove tasks", UsageText: "farm task VERB [flags] [args]",
+		Subcommands: []*cli.Command{a.taskLsCommand(), a.taskShowCommand(), a.taskCancelCommand(), a.taskWaitCommand(), a.taskRetryCommand(), a.taskRemoveCommand()},
+	}
+}
+
+func (a *actions) taskLsCommand() *cli.Command {
+	var f tasks.Filter
+	return &cli.Command{
+		Name: "list", Aliases: []string{"ls"}, Usage: "list tasks: unfinished ones, then finished ones, newest first", UsageText: "farm task list [flags]",
+		Flags: cmdline.ClientFlags(append(filterFlags(&f),
+			stateFlag("select only tasks in `STATE`: queued, running, succeeded, failed, cancelled, or retrying for unfinished ones with a failed attempt",
+				&f.State, tasks.Queued, tasks.Running, tasks.Succeeded, tasks.Failed, tasks.Cancelled, tasks.Retrying),
+			&cli.IntFlag{Name: "limit", Usage: "list at most `N` tasks", Value: 100, Destination: &f.Limit})...),
+		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
+			if f.Limit < 1 {
+				return cmdline.UsageErrorf("task list: --limit must be positive")
+			}
+			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				return a.runTaskLs(ctx, conn, f, c.Bool("json"))
+			})
+		}),
+	}
+}
+
+func (a *actions) runTaskLs(ctx context.Context, conn *connect.Connection, f tasks.Filter, asJSON bool) error {
+	list, err := conn.List(ctx, f)
+	if err != nil {
+		return err
+	}
+	t := a.io.Table("ID", "STATE", "NAMESPACE", "QUEUE", "ATTEMPT", "WORKER", "SUBMITTED", "TOOK", "RESULT").KeepReadable("RESULT", "WORKER", "ATTEMPT", "QUEUE", "TOOK", "NAMESPACE", "SUBMITTED")
+	for _, i := range list {
+		if asJSON {
+			if err := a.io.PrintJSON(view.Task(i)); err != nil {
+				return err
+			}
+			continue
+		}
+		t.Row(i.ID, i.State, i.Namespace, i.Queue, i.Attempt, i.Worker, a.io.TimeText(i.Submitted), taskDuration(i), a.resultText(i))
+	}
+	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
+		t.Print()
+	}
+	return nil
+}
+
+// taskDuration returns the duration of the last attempt, or "" if the task has not finished.
+func taskDuration(i *tasks.Info) string {
+	if i.Started.IsZero() || i.Finished.IsZero() {
+		return ""
+	}
+	return i.Finished.Sub(i.Started).Round(10 * time.Microsecond).String()
+}
+
+// resultText returns the beginning of a task's value or error for a table.
+func (a *actions) resultText(i *tasks.Info) string {
+	most := max(50, a.io.Width)
+	s := a.io.ValueText(i.Value, i.Shown)
+	if err := i.Err(); err != nil {
+		s = err.Error()
+	}
+	if i.Waiting != "" {
+		return "waits for " + i.Waiting
+	}
+	if r := []rune(s); len(r) > most {
+		return string(r[:most]) + "…"
+	}
+	return s
+}
+
+func (a *actions) taskShowCommand() *cli.Command {
+	return &cli.Command{
+		Name: "show", Usage: "show a task", UsageText: "farm task show [flags] ID", Flags: cmdline.ClientFlags(),
+		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			i, err := conn.Get(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return a.io.PrintObject(c, view.Task(i), func() { a.showTask(i) })
+		}),
+	}
+}
+
+func (a *actions) showTask(i *tasks.Info) {
+	line := func(name string, v any) {
+		if s := fmt.Sprint(v); s != "" && s != "0" {
+			a.io.PrintField(10, name, s)
+		}
+	}
+	line("id", i.ID)
+	line("state", i.State)
+	line("namespace", i.Namespace)
+	line("job", i.Job)
+	line("parent", i.Parent)
+	line("imports", strings.Join(i.Imports, ", "))
+	if i.RerunBy != "" {
+		line("rerun", "because of namespace "+i.RerunBy)
+	}
+	line("by", i.By)
+	line("attempt", i.Attempt)
+	line("worker", i.Worker)
+	line("handler", i.Handler)
+	if i.Progress != nil {
+		line("progress", console.ProgressText(i.Progress))
+	}
+	if i.Waiting != "" {
+		a.io.PrintField(0, "waiting for:", i.Waiting)
+	}
+	line("queue", i.Queue)
+	line("key", i.Key)
+	line("unique", i.UniqueKey)
+	line("labels", strings.Join(label.Format(i.Labels), ","))
+	line("submitted", view.Time(i.Submitted))
+	for _, x := range timesText(i) {
+		line(x[0], x[1])
+	}
+	line("started", view.Time(i.Started))
+	line("finished", view.Time(i.Finished))
+	line("took", taskDuration(i))
+	line("type", i.Type)
+	line("value", a.io.ValueText(i.Value, i.Shown))
+	for _, r := range i.Results {
+		line("result", string(r))
+	}
+	if err := i.Err(); err != nil {
+		line("error", err)
+	}
+	for _, c := range i.Causes {
+		line("cause", c)
+	}
+	if i.Stdout != "" {
+		console.Prefixed(a.io.Out, "stdout     ", console.Visible(i.Stdout))
+	}
+	if i.Stderr != "" {
+		console.Prefixed(a.io.Out, "stderr     ", console.Visible(i.Stderr))
+	}
+}
+
+func (a *actions) taskWaitCommand() *cli.Command {
+	var timeout time.Duration
+	return &cli.Command{
+		Name: "wait", Usage: "wait for a task and print its value", UsageText: "farm task wait [flags] ID",
+		Description: "The exit code is 1 if the task failed. Ctrl-C ends the waiting, not the task.",
+		Flags:       cmdline.ClientFlags(&cli.DurationFlag{Name: "timeout", Usage: "wait at most `TIME`, and then end with exit code 3", Destination: &timeout}),
+		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
+			if timeout < 0 {
+				return cmdline.UsageErrorf("task wait: --timeout cannot be negative")
+			}
+			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				if timeout > 0 {
+					var cancel context.CancelFunc
+					ctx, cancel = context.WithTimeout(ctx, timeout)
+					defer cancel()
+				}
+				i, err := conn.Wait(ctx, args[0])
+				var failure *tasks.TaskError
+				if err != nil && !errors.As(err, &failure) {
+					work.ReportWorkContinues(ctx, a.io, "task "+args[0], "farm task wait "+args[0])
+					return err
+				}
+				return work.ShowOutcome(a.io, work.Source{Name: "cell"}, i, c.Bool("json"), "")
+			})
+		}),
+	}
+}
+
+// timesText returns the names and values that "farm task show" prints about times and
+// dependencies.
+func timesText(i *tasks.Info) (lines [][2]string) {
+	add := func(name, text string) {
+		if text != "" {
+			lines = append(lines, [2]string{name, text})
+		}
+	}
+	if len(i.After) > 0 {
+		when := map[tasks.When]string{tasks.AllSucceeded: " succeeded", tasks.AnySucceeded: ", any of them, succeeded", tasks.AllFinished: " ended"}[i.AfterWhen]
+		add("after", strings.Join(i.After, ", ")+when)
+	}
+	if i.State == tasks.Queued {
+		add("not before", view.Time(i.NotBefore))
+	}
+	add("deadline", view.Time(i.Deadline))
+	if i.Keep > 0 {
+		add("kept for", i.Keep.String())
+	}
+	return lines
+}

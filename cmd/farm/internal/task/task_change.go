@@ -1,0 +1,126 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/view"
+	"farm/tasks"
+)
+
+// bulkVerb describes a verb that changes tasks. The user selects them by their IDs or with
+// filter flags.
+type bulkVerb struct {
+	name, usage, description string
+	participle               string // past participle for messages, such as "retried"
+	states                   []tasks.State
+	defaultStates            string // the states that a filter selects without --state, as text
+	changeSelected           func(*connect.Connection, context.Context, tasks.Filter) iter.Seq2[string, error]
+	changeOne                func(*connect.Connection, context.Context, string) (*tasks.Info, error)
+}
+
+func (a *actions) taskRetryCommand() *cli.Command {
+	return a.bulkCommand(bulkVerb{name: "retry", usage: "run failed or cancelled tasks again", participle: "retried", states: parkedStates, defaultStates: "failed",
+		description:    "A retried task keeps its ID and is the last one in its queue. If it depends on a failed task, retry that one first.",
+		changeSelected: (*connect.Connection).RetryAll, changeOne: (*connect.Connection).Retry})
+}
+
+func (a *actions) taskRemoveCommand() *cli.Command {
+	cmd := a.bulkCommand(bulkVerb{name: "remove", usage: "remove failed or cancelled tasks", participle: "removed", states: parkedStates, defaultStates: "failed",
+		description:    "Without this command, farm removes tasks at the end of their retention period (--keep).",
+		changeSelected: (*connect.Connection).DropAll,
+		changeOne: func(conn *connect.Connection, ctx context.Context, id string) (*tasks.Info, error) {
+			return nil, conn.Drop(ctx, id)
+		}})
+	cmd.Aliases = []string{"drop"}
+	return cmd
+}
+
+func (a *actions) taskCancelCommand() *cli.Command {
+	return a.bulkCommand(bulkVerb{name: "cancel", usage: "cancel tasks", participle: "cancelled", states: []tasks.State{tasks.Queued, tasks.Running}, defaultStates: "queued or running",
+		description:    "A queued task is cancelled at once, and a running one is stopped. Finished tasks stay unchanged.",
+		changeSelected: (*connect.Connection).CancelAll, changeOne: (*connect.Connection).Cancel})
+}
+
+// parkedStates are the states in which a task can be retried and removed.
+var parkedStates = []tasks.State{tasks.Failed, tasks.Cancelled}
+
+func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
+	var f tasks.Filter
+	var every bool
+	verb := "task " + b.name
+	flags := append(filterFlags(&f),
+		&cli.BoolFlag{Name: "all", Usage: "select all tasks of the farm in --state", Destination: &every},
+		stateFlag(fmt.Sprintf("select only tasks in `STATE`: %s or %s (default: %s)", b.states[0], b.states[1], b.defaultStates), &f.State, b.states...))
+	return &cli.Command{
+		Name: b.name, Usage: b.usage, UsageText: fmt.Sprintf("farm task %s [flags] ID... | --queue QUEUE | --all", b.name), Flags: cmdline.ClientFlags(flags...),
+		Description: b.description + "\n\n" +
+			"Instead of IDs, you can give flags such as --queue, --job, --cause or --since to select tasks, or --all. " +
+			"The command then changes each selected task whose state is " + b.defaultStates + ". It does not ask for confirmation. It prints " +
+			"the IDs and the number of the changed tasks, and the reason for each task that it cannot change.",
+		Action: cmdline.Action(0, -1, func(c *cli.Context, args []string) error {
+			many := every || isSelective(&f)
+			switch {
+			case many == (len(args) > 0):
+				return cmdline.UsageErrorf("%s: give either IDs, or flags that select tasks: --all, --queue, --ns, --job, --cause and others", verb)
+			case !many && f.State != "":
+				return cmdline.UsageErrorf("%s: --state needs --all or another flag that selects tasks", verb)
+			}
+			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				if many {
+					return a.runBulk(&b, b.changeSelected(conn, ctx, f), &f, c.Bool("json"))
+				}
+				return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
+					i, err := b.changeOne(conn, ctx, id)
+					if err != nil || i == nil || !c.Bool("json") {
+						return nil, err
+					}
+					return func() error { return a.io.PrintJSON(view.Task(i)) }, nil
+				})
+			})
+		}),
+	}
+}
+
+// runBulk prints the ID of each changed task, the reason for each refused one, and then
+// both numbers.
+func (a *actions) runBulk(b *bulkVerb, done iter.Seq2[string, error], f *tasks.Filter, asJSON bool) error {
+	var refused error
+	n, bad := 0, 0
+	tell := func() {
+		text := fmt.Sprintf("%s %d %s", b.participle, n, console.Plural(n, "task"))
+		if bad > 0 {
+			text += fmt.Sprintf(", %d refused", bad)
+		}
+		a.io.Message("%s%s", text, filterText(f))
+	}
+	for id, err := range done {
+		switch {
+		case id == "":
+			tell()
+			return err
+		case err != nil:
+			bad++
+			a.io.Message("%v", err)
+			refused = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+			continue
+		}
+		n++
+		if asJSON {
+			if err := a.io.PrintJSON(view.IDJSON{ID: id}); err != nil {
+				return err
+			}
+			continue
+		}
+		fmt.Fprintln(a.io.Out, id)
+	}
+	tell()
+	return errors.Join(refused)
+}

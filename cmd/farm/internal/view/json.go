@@ -1,0 +1,479 @@
+// Package view describes the objects of a farm: as JSON for --json and -o, and as text that several
+// commands print. It never connects to a farm.
+package view
+
+import (
+	"cmp"
+	"encoding/json"
+	"time"
+
+	"farm/tasks"
+)
+
+// Scripts rely on the field names below. The about tag of a field describes it in
+// docs/reference/json.md, which is generated.
+
+// TaskJSON is a task.
+type TaskJSON struct {
+	ID        string            `json:"id" about:"ID of the task"`
+	Namespace string            `json:"namespace,omitempty" about:"its namespace; none for a private task"`
+	Job       string            `json:"job,omitempty" about:"its job"`
+	Parent    string            `json:"parent,omitempty" about:"task that submitted it; none if a client did"`
+	Imports   []string          `json:"imports,omitempty" about:"namespaces that it uses besides its own"`
+	RerunBy   string            `json:"rerun_by,omitempty" about:"namespace that caused its newest rerun"`
+	Blocked   bool              `json:"blocked,omitempty" about:"whether it waits in farm.Wait"`
+	By        string            `json:"by,omitempty" about:"token whose rights it has; none in an open farm"`
+	Handler   string            `json:"handler,omitempty" about:"handler that it calls; none for a cell"`
+	State     tasks.State       `json:"state" about:"queued, running, succeeded, failed, cancelled"`
+	Attempt   int               `json:"attempt,omitempty" about:"number of the current or last attempt, from 1"`
+	Worker    string            `json:"worker,omitempty" about:"worker that runs it, or ran it last"`
+	Value     json.RawMessage   `json:"value,omitempty" about:"value of the last expression"`
+	Type      string            `json:"type,omitempty" about:"Go type of the value"`
+	Results   []json.RawMessage `json:"results,omitempty" about:"results of a call with several inputs, in their order"`
+	Missing   string            `json:"missing,omitempty" about:"reason why the value is missing: it is too large, or has no JSON form"`
+	Stdout    *string           `json:"stdout,omitempty" about:"standard output of the last attempt, after the end of the task"`
+	Stderr    *string           `json:"stderr,omitempty" about:"standard error of the last attempt, after the end of the task"`
+	StdoutGap int64             `json:"stdout_missing,omitempty" about:"number of bytes that are missing at the end of stdout, because farm keeps fewer; -1: unknown number"`
+	StderrGap int64             `json:"stderr_missing,omitempty" about:"the same for stderr"`
+	StdoutCut bool              `json:"stdout_cut,omitempty" about:"whether the task printed more to stdout than farm keeps"`
+	StderrCut bool              `json:"stderr_cut,omitempty" about:"the same for stderr"`
+	Error     *ErrorJSON        `json:"error,omitempty" about:"reason why it failed or was cancelled"`
+	Causes    []string          `json:"causes,omitempty" about:"reasons of unsuccessful attempts"`
+	Progress  *ProgressJSON     `json:"progress,omitempty" about:"last progress of a running task; only in task show and task wait"`
+	Submitted string            `json:"submitted,omitempty" about:"time of its submission"`
+	Started   string            `json:"started,omitempty" about:"start of the current or last attempt"`
+	Finished  string            `json:"finished,omitempty" about:"time of its end"`
+	NotBefore string            `json:"not_before,omitempty" about:"time until which a queued task waits, because of its delay or a failed attempt"`
+	Deadline  string            `json:"deadline,omitempty" about:"time at which it fails if it has not finished"`
+	Keep      string            `json:"keep,omitempty" about:"retention after its end, such as 48h0m0s; none: the default"`
+	After     []string          `json:"after,omitempty" about:"tasks on which it depends"`
+	AfterWhen tasks.When        `json:"after_when,omitempty" about:"condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"`
+	Awaits    []string          `json:"awaits,omitempty" about:"those of after that have not finished"`
+	Labels    map[string]string `json:"labels,omitempty" about:"labels that its worker needs"`
+	Queue     string            `json:"queue,omitempty" about:"its queue"`
+	Key       string            `json:"key,omitempty" about:"its key for the limits per key of the queue"`
+	Unique    string            `json:"unique,omitempty" about:"its unique key"`
+	Waiting   string            `json:"waiting,omitempty" about:"reason why a queued task waits"`
+}
+
+// ProgressJSON is the progress of an attempt.
+type ProgressJSON struct {
+	Done    int64  `json:"done" about:"finished amount"`
+	Total   int64  `json:"total,omitempty" about:"total amount, if known"`
+	Message string `json:"message,omitempty" about:"description of the current step"`
+}
+
+// ErrorJSON is the reason for a failure.
+type ErrorJSON struct {
+	Kind    string   `json:"kind" about:"compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency, interrupted or internal; for a handler also error (a returned error) and stuck"`
+	Message string   `json:"message" about:"text for people; positions in a cell are line:column"`
+	Stack   []string `json:"stack,omitempty" about:"stack of a panic, innermost function first"`
+}
+
+// Task returns the object for a task.
+func Task(i *tasks.Info) TaskJSON {
+	t := TaskJSON{ID: i.ID, Namespace: i.Namespace, Job: i.Job, Parent: i.Parent, By: i.By, Handler: i.Handler, State: i.State, Attempt: i.Attempt, Worker: i.Worker, Value: i.Value, Type: i.Type,
+		Results: i.Results, Causes: i.Causes, Submitted: Time(i.Submitted), Started: Time(i.Started), Finished: Time(i.Finished),
+		Labels: nilIfEmpty(i.Labels), Waiting: i.Waiting, Queue: i.Queue, Key: i.Key, Unique: i.UniqueKey, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked}
+	t.NotBefore, t.Deadline, t.After, t.AfterWhen, t.Awaits = Time(i.NotBefore), Time(i.Deadline), i.After, i.AfterWhen, i.Awaits
+	if i.Keep > 0 {
+		t.Keep = i.Keep.String()
+	}
+	if i.State.Final() { // the output is known only after the end
+		t.Stdout, t.Stderr = &i.Stdout, &i.Stderr
+		t.StdoutGap, t.StderrGap = unkeptBytes(i.StdoutCut, i.StdoutBytes, i.Stdout), unkeptBytes(i.StderrCut, i.StderrBytes, i.Stderr)
+		t.StdoutCut, t.StderrCut = i.StdoutCut, i.StderrCut
+	}
+	if p := i.Progress; p != nil {
+		t.Progress = &ProgressJSON{p.Done, p.Total, p.Message}
+	}
+	t.Missing = i.Missing
+	if e := i.Error; e != nil {
+		t.Error = &ErrorJSON{e.Kind, e.Message, e.Stack}
+	}
+	return t
+}
+
+// unkeptBytes returns the number of bytes of an output that farm has not kept, or -1 if it is
+// unknown.
+func unkeptBytes(cut bool, wrote int64, kept string) int64 {
+	switch {
+	case !cut:
+		return 0
+	case wrote == 0:
+		return -1
+	}
+	return wrote - int64(len(kept))
+}
+
+// Time returns a time in UTC, or "" for the zero time.
+func Time(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.UTC().Format(time.RFC3339Nano)
+}
+
+// VariableJSON is a variable with its value.
+type VariableJSON struct {
+	Namespace string          `json:"namespace" about:"its namespace"`
+	Key       string          `json:"key" about:"name of the variable"`
+	Value     json.RawMessage `json:"value" about:"its value"`
+	Type      string          `json:"type" about:"its Go type"`
+	Version   uint64          `json:"version" about:"version of the namespace that changed it last"`
+	Index     uint64          `json:"index,omitempty" about:"log index to which all printed values belong"`
+}
+
+// NamespaceJSON is a namespace.
+type NamespaceJSON struct {
+	Name         string            `json:"name" about:"name of the namespace"`
+	Version      uint64            `json:"version" about:"number of committed changes"`
+	Epoch        uint64            `json:"epoch" about:"number of its placements on workers"`
+	Worker       string            `json:"worker,omitempty" about:"worker that holds it"`
+	Engine       string            `json:"engine,omitempty" about:"engine of its cells: ssa, which is vm, or yaegi; only in ns show"`
+	Items        int               `json:"items" about:"number of variables, declarations and imports, and the entry for the engine"`
+	Bytes        int64             `json:"bytes" about:"encoded size of all items"`
+	Queue        int               `json:"queue" about:"number of unfinished tasks"`
+	Created      string            `json:"created,omitempty" about:"time of its first change"`
+	Changed      string            `json:"changed,omitempty" about:"time of its last change"`
+	Variables    []VarInfoJSON     `json:"variables,omitempty" about:"variables, ordered by name; only in ns show"`
+	Declarations []DeclarationJSON `json:"declarations,omitempty" about:"declarations, in the order of their dependencies; only in ns show"`
+}
+
+// VersionJSON is a version of a namespace.
+type VersionJSON struct {
+	Version    uint64 `json:"version" about:"number of the version"`
+	Made       string `json:"made" about:"time of the change"`
+	Task       string `json:"task" about:"task that made the change"`
+	Changed    int    `json:"changed" about:"number of changed and removed items"`
+	Restorable bool   `json:"restorable" about:"whether farm ns restore can bring it back"`
+}
+
+// ExportJSON describes the file of an exported namespace.
+type ExportJSON struct {
+	Namespace string `json:"namespace" about:"exported namespace"`
+	Version   uint64 `json:"version" about:"its version"`
+	Items     int    `json:"items" about:"number of variables and declarations"`
+	Bytes     int    `json:"bytes" about:"size of the file"`
+	File      string `json:"file" about:"name of the file"`
+}
+
+// VarInfoJSON is a variable without its value.
+type VarInfoJSON struct {
+	Name    string `json:"name" about:"name of the variable"`
+	Type    string `json:"type" about:"its Go type"`
+	Bytes   int64  `json:"bytes" about:"encoded size of its value"`
+	Version uint64 `json:"version" about:"version of the namespace that changed it last"`
+}
+
+// DeclarationJSON is a declaration of a namespace.
+type DeclarationJSON struct {
+	Name   string `json:"name" about:"name of the declaration"`
+	Kind   string `json:"kind" about:"import, const, var, type, func, …"`
+	Source string `json:"source" about:"Go source; the path of an import"`
+}
+
+// Namespace returns the object for a namespace.
+func Namespace(n *tasks.NamespaceInfo) NamespaceJSON {
+	out := NamespaceJSON{Name: n.Name, Version: n.Version, Epoch: n.Epoch, Worker: n.Worker, Engine: n.Engine, Items: n.Items, Bytes: n.Bytes, Queue: n.Queue,
+		Created: Time(n.Created), Changed: Time(n.Changed)}
+	for _, v := range n.Variables {
+		out.Variables = append(out.Variables, VarInfoJSON(v))
+	}
+	for _, d := range n.Declarations {
+		out.Declarations = append(out.Declarations, DeclarationJSON(d))
+	}
+	return out
+}
+
+// StatusJSON is the status of a farm.
+type StatusJSON struct {
+	Leader  string       `json:"leader" about:"ID of the leader; empty while there is none"`
+	Term    uint64       `json:"term" about:"term of the leader"`
+	Nodes   []NodeJSON   `json:"nodes" about:"members of the cluster"`
+	Workers []WorkerJSON `json:"workers" about:"known workers"`
+	Tasks   CountsJSON   `json:"tasks" about:"numbers of tasks"`
+	Queues  []QueueJSON  `json:"queues" about:"queues, as in queue list"`
+	Level   int          `json:"level" about:"feature level of the farm"`
+	// HeldBackBy is absent if nothing prevents a higher level.
+	HeldBackBy []string `json:"held_back_by,omitempty" about:"nodes that prevent a higher level: older versions of farm, started with --hold-level, or not reachable"`
+	Confirmed  bool     `json:"confirmed" about:"whether a majority of the nodes confirms this status; if not, nodes has the view of each node, and the other fields are empty"`
+	Full       string   `json:"full,omitempty" about:"reason why the farm accepts no new tasks: nodes, their folders and their free space"`
+	Security   string   `json:"security,omitempty" about:"open, secured, or mixed if clients with and without a token are accepted"`
+
+	RestoredFrom string        `json:"restored_from,omitempty" about:"time of the backup from which the farm was created"`
+	Problems     []ProblemJSON `json:"problems,omitempty" about:"reasons why work fails, has stopped or is about to stop"`
+}
+
+// ProblemJSON is a problem in the status.
+type ProblemJSON struct {
+	Kind    string `json:"kind" about:"node, disk, limit, stuck, paused, waiting, schedule, token, job, retrying or failed"`
+	Subject string `json:"subject" about:"text that identifies the problem among those of its kind"`
+	Message string `json:"message" about:"description for people"`
+	Remedy  string `json:"remedy" about:"advice for people"`
+	Task    string `json:"task,omitempty" about:"ID of one affected task"`
+	Error   string `json:"error,omitempty" about:"first line of the error of that task"`
+}
+
+// NodeJSON is a node.
+type NodeJSON struct {
+	ID         string            `json:"id" about:"ID of the node"`
+	Raft       string            `json:"raft" about:"address for replication"`
+	API        string            `json:"api" about:"address for clients"`
+	PID        int               `json:"pid,omitempty" about:"process ID"`
+	Role       string            `json:"role" about:"leader, follower, candidate, unknown"`
+	Voter      bool              `json:"voter" about:"whether it counts for a majority"`
+	Applied    uint64            `json:"applied" about:"last log entry that it has applied"`
+	Hash       string            `json:"hash" about:"hash of its state after that entry; equal on all nodes"`
+	Reachable  bool              `json:"reachable" about:"whether it answered"`
+	Version    string            `json:"version,omitempty" about:"version of its binary"`
+	Refused    uint64            `json:"refused" about:"number of refused reports of replaced attempts since its start"`
+	Withdrawn  uint64            `json:"withdrawn" about:"number of attempts that returning workers still had, but that belonged to others"`
+	Goroutines int               `json:"goroutines" about:"number of goroutines"`
+	Labels     map[string]string `json:"labels,omitempty" about:"labels of its worker"`
+	Level      int               `json:"level,omitempty" about:"highest feature level that it supports"`
+	ClockAhead string            `json:"clock_ahead,omitempty" about:"how far its clock is ahead of the farm's calendar, such as 5h0m0s or -1m30s; absent if it is right"`
+
+	// The fields below are set only if no majority confirms the status of the cluster.
+	Unconfirmed bool     `json:"unconfirmed,omitempty" about:"whether this is only the view of the node, which no majority confirms"`
+	Leader      string   `json:"leader,omitempty" about:"only in an unconfirmed status: the leader in the view of this node"`
+	Reaches     []string `json:"reaches,omitempty" about:"only in an unconfirmed status: other members that answer this node"`
+	Silent      []string `json:"silent,omitempty" about:"only in an unconfirmed status: other members that do not answer this node"`
+	Problem     string   `json:"problem,omitempty" about:"only in an unconfirmed status: reason why the node did not answer"`
+}
+
+// WorkerJSON is a worker.
+type WorkerJSON struct {
+	ID        string            `json:"id" about:"ID of the worker"`
+	Node      string            `json:"node" about:"its node; empty for a worker of your own"`
+	Slots     int               `json:"slots" about:"number of attempts that it can run at the same time"`
+	Busy      int               `json:"busy" about:"number of used slots"`
+	Assigned  int               `json:"assigned" about:"number of attempts that it has, running or waiting"`
+	State     string            `json:"state" about:"ready, draining, away"`
+	Isolation string            `json:"isolation,omitempty" about:"protection of its child processes: full, or the missing parts"`
+	Labels    map[string]string `json:"labels,omitempty" about:"its labels"`
+	Handlers  []string          `json:"handlers,omitempty" about:"its handlers; a worker with handlers runs no cells"`
+}
+
+// CountsJSON has the numbers of tasks in each state.
+type CountsJSON struct {
+	Queued    uint64 `json:"queued" about:"tasks that wait now"`
+	Running   uint64 `json:"running" about:"tasks that run now"`
+	Succeeded uint64 `json:"succeeded" about:"tasks that have succeeded since the start of the farm"`
+	Failed    uint64 `json:"failed" about:"tasks that have failed since then"`
+	Cancelled uint64 `json:"cancelled" about:"tasks that were cancelled since then"`
+}
+
+// Status returns the object for a confirmed status.
+func Status(s *tasks.Status) StatusJSON {
+	out := StatusJSON{Leader: s.Leader, Term: s.Term, Nodes: []NodeJSON{}, Workers: []WorkerJSON{}, Tasks: CountsJSON(s.Tasks), Queues: []QueueJSON{}, Level: s.Level, HeldBackBy: s.HeldBackBy, Confirmed: true, Full: s.Full, Security: string(s.Security.Mode)}
+	out.RestoredFrom = Time(s.RestoredFrom)
+	for _, p := range s.Problems {
+		out.Problems = append(out.Problems, ProblemJSON(p))
+	}
+	labels := LabelsOfNodes(s)
+	for _, n := range s.Nodes {
+		out.Nodes = append(out.Nodes, Node(n, labels[n.ID]))
+	}
+	for _, w := range s.Workers {
+		out.Workers = append(out.Workers, Worker(w))
+	}
+	for _, q := range s.Queues {
+		out.Queues = append(out.Queues, Queue(q))
+	}
+	return out
+}
+
+// Node returns the object for a node whose worker has these labels.
+func Node(n tasks.NodeStatus, labels map[string]string) NodeJSON {
+	return NodeJSON{ID: n.ID, Raft: n.Raft, API: n.API, PID: n.PID, Role: n.Role, Voter: n.Voter, Applied: n.Applied, Hash: n.Hash, Reachable: n.Reachable, Version: n.Version,
+		Refused: n.Refused, Withdrawn: n.Withdrawn, Goroutines: n.Goroutines, Labels: labels, Level: n.Level, ClockAhead: clockAhead(n)}
+}
+
+// Worker returns the object for a worker.
+func Worker(w tasks.WorkerStatus) WorkerJSON {
+	return WorkerJSON{w.ID, w.Node, w.Slots, w.Busy, w.Assigned, w.State, w.Isolation, nilIfEmpty(w.Labels), w.Handlers}
+}
+
+// JobJSON is a job.
+type JobJSON struct {
+	ID         string `json:"id" about:"ID of the job"`
+	State      string `json:"state" about:"open (its client still submits tasks), running, succeeded, failed, cancelled"`
+	Total      uint64 `json:"total" about:"number of its tasks; a task has many inputs"`
+	Spawned    uint64 `json:"spawned,omitempty" about:"number of these tasks that other tasks submitted"`
+	By         string `json:"by,omitempty" about:"token that opened the job"`
+	Succeeded  uint64 `json:"succeeded" about:"number of successful tasks"`
+	Failed     uint64 `json:"failed" about:"number of failed and cancelled tasks"`
+	Folds      uint64 `json:"folds,omitempty" about:"number of tasks that fold results"`
+	Folded     uint64 `json:"folded,omitempty" about:"number of successful ones"`
+	FoldFailed uint64 `json:"fold_failed,omitempty" about:"number of failed ones"`
+	LastFold   string `json:"last_fold,omitempty" about:"newest successful fold task; its value is the value of the fold"`
+	FirstError string `json:"first_error,omitempty" about:"first unsuccessful task"`
+	Inputs     uint64 `json:"inputs,omitempty" about:"number of inputs"`
+	Done       uint64 `json:"done,omitempty" about:"number of inputs with a result"`
+	Retries    uint64 `json:"retries,omitempty" about:"number of retries of the job"`
+	Created    string `json:"created" about:"time of its creation"`
+	Finished   string `json:"finished,omitempty" about:"end of its last task"`
+	Incomplete string `json:"incomplete,omitempty" about:"if it has not received the end of its input: a sentence that says so, and how to continue it"`
+}
+
+// FailureJSON is a failed input of a job.
+type FailureJSON struct {
+	Task     string          `json:"task" about:"task that had the input"`
+	Position uint64          `json:"position" about:"position of the input in the job, from 0"`
+	Input    json.RawMessage `json:"input,omitempty" about:"the input"`
+	Fold     bool            `json:"fold,omitempty" about:"whether it is a fold task, which has no input"`
+	Error    *ErrorJSON      `json:"error" about:"reason why it failed or was cancelled"`
+}
+
+// Failure returns the object for a failed input.
+func Failure(f *tasks.InputError) FailureJSON {
+	e := f.Err
+	if e == nil {
+		e = &tasks.TaskError{}
+	}
+	return FailureJSON{f.Task, f.Position, f.Input, f.Fold, &ErrorJSON{e.Kind, e.Message, e.Stack}}
+}
+
+// Job returns the object for a job.
+func Job(j *tasks.Job) JobJSON {
+	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
+		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete}
+}
+
+// IDJSON is the ID of a task.
+type IDJSON struct {
+	ID        string `json:"id" about:"ID of the task"`
+	Duplicate bool   `json:"duplicate,omitempty" about:"whether this is an existing task with the same unique key"`
+}
+
+// QueueJSON is a queue.
+type QueueJSON struct {
+	Name           string         `json:"name" about:"name of the queue"`
+	Paused         bool           `json:"paused" about:"whether it is paused"`
+	Waiting        int            `json:"waiting" about:"number of tasks that wait for a worker, for their turn in a namespace, or for a limit"`
+	Running        int            `json:"running" about:"number of attempts on workers"`
+	Delayed        int            `json:"delayed" about:"number of tasks that wait for a time or for other tasks"`
+	Parked         *int           `json:"parked,omitempty" about:"number of failed tasks that farm keeps; none in farms that an early version founded"`
+	By             string         `json:"by,omitempty" about:"token that last changed the settings"`
+	Limited        int            `json:"limited" about:"number of waiting tasks that only a limit or a pause delays"`
+	Concurrency    int            `json:"concurrency" about:"largest number of attempts at the same time; 0: no limit"`
+	Rate           string         `json:"rate" about:"largest rate of starts, such as 10/s; none: no limit"`
+	Burst          int            `json:"burst,omitempty" about:"number of starts at once after a pause"`
+	KeyConcurrency int            `json:"key_concurrency" about:"the same for each key"`
+	KeyRate        string         `json:"key_rate" about:"the same for each key"`
+	KeyBurst       int            `json:"key_burst,omitempty" about:"the same for each key"`
+	Keys           int            `json:"keys" about:"number of known keys"`
+	Busiest        []QueueKeyJSON `json:"busiest,omitempty" about:"keys with the most running and waiting tasks; only in queue show and after changes"`
+}
+
+// QueueKeyJSON is a key of a queue.
+type QueueKeyJSON struct {
+	Key     string `json:"key" about:"the key"`
+	Running int    `json:"running" about:"number of attempts on workers"`
+	Waiting int    `json:"waiting" about:"number of tasks that wait for a worker or a limit"`
+}
+
+// Queue returns the object for a queue.
+func Queue(q *tasks.Queue) QueueJSON {
+	out := QueueJSON{q.Name, q.Paused, q.Waiting, q.Running, q.Delayed, nil, q.By, q.Limited, q.Concurrency, q.Rate.String(), q.Rate.Burst,
+		q.KeyConcurrency, q.KeyRate.String(), q.KeyRate.Burst, q.Keys, nil}
+	if q.Parked >= 0 {
+		out.Parked = new(q.Parked)
+	}
+	for _, k := range q.Busiest {
+		out.Busiest = append(out.Busiest, QueueKeyJSON(k))
+	}
+	return out
+}
+
+// ScatterJSON is the result of "farm scatter".
+type ScatterJSON struct {
+	Key        string   `json:"key" about:"name of the variable"`
+	Elements   int      `json:"elements" about:"length of the list"`
+	Namespaces []string `json:"namespaces" about:"namespaces in the order of their runs"`
+}
+
+// GatherJSON is the result of "farm gather".
+type GatherJSON struct {
+	Key        string            `json:"key" about:"name of the variable"`
+	Elements   int               `json:"elements" about:"length of the list"`
+	Namespaces []string          `json:"namespaces" about:"namespaces in the order of their runs"`
+	Values     []json.RawMessage `json:"values" about:"the list"`
+}
+
+// nilIfEmpty returns m, or nil if m is empty, so that JSON omits the field.
+func nilIfEmpty(m map[string]string) map[string]string {
+	if len(m) == 0 {
+		return nil
+	}
+	return m
+}
+
+// ScheduleJSON is a schedule.
+type ScheduleJSON struct {
+	Name      string        `json:"name" about:"name of the schedule"`
+	Spec      string        `json:"spec" about:"specification of its times"`
+	Zone      string        `json:"zone,omitempty" about:"time zone of the specification; none: UTC"`
+	CatchUp   tasks.CatchUp `json:"catch_up" about:"missed times for which it submits tasks: none, one, all"`
+	Paused    bool          `json:"paused" about:"whether it is paused"`
+	Created   string        `json:"created" about:"time of its creation"`
+	Next      string        `json:"next,omitempty" about:"next time; none while it is paused"`
+	Last      string        `json:"last,omitempty" about:"newest time for which it submitted a task"`
+	LastTask  string        `json:"last_task,omitempty" about:"newest task"`
+	Submitted int           `json:"submitted" about:"number of submitted tasks"`
+	Problem   string        `json:"problem,omitempty" about:"reason why it could not submit the newest task"`
+	By        string        `json:"by,omitempty" about:"token whose rights its tasks have"`
+	Expires   string        `json:"token_expires,omitempty" about:"time at which that token expires, which stops the schedule"`
+	TemplateJSON
+}
+
+// TemplateJSON describes the task that a schedule submits.
+type TemplateJSON struct {
+	Namespace   string            `json:"namespace,omitempty" about:"namespace of its task; none for a private one"`
+	Source      string            `json:"source,omitempty" about:"source of its task; not in cron list"`
+	Engine      string            `json:"engine,omitempty" about:"engine of its task: ssa, which is vm, or yaegi; not in cron list"`
+	Handler     string            `json:"handler,omitempty" about:"handler that its task calls"`
+	Input       json.RawMessage   `json:"input,omitempty" about:"input of the handler; not in cron list"`
+	Queue       string            `json:"queue,omitempty" about:"queue of its task; none: default"`
+	Key         string            `json:"key,omitempty" about:"key of its task for the limits per key of the queue"`
+	Unique      string            `json:"unique,omitempty" about:"unique key of its task"`
+	UniqueWhile string            `json:"unique_while,omitempty" about:"period in which a task holds this key: queued, running, or a time such as 1h0m0s"`
+	Labels      map[string]string `json:"labels,omitempty" about:"labels that the worker must have"`
+	Priority    int               `json:"priority,omitempty" about:"priority of its task"`
+	Retries     int               `json:"retries,omitempty" about:"number of retries of its task"`
+	Timeout     string            `json:"timeout,omitempty" about:"time limit of an attempt, such as 1m0s; none: the default"`
+	Delay       string            `json:"delay,omitempty" about:"time from the submission of a task to its start"`
+	Deadline    string            `json:"deadline,omitempty" about:"time limit from the submission of a task, such as 1h0m0s"`
+	Keep        string            `json:"keep,omitempty" about:"retention after the end of a task; none: the default"`
+}
+
+func jsonTemplate(t *tasks.Task) TemplateJSON {
+	text := func(d time.Duration) string {
+		if d <= 0 {
+			return ""
+		}
+		return d.String()
+	}
+	return TemplateJSON{Namespace: t.Namespace, Source: t.Source, Engine: t.Engine, Handler: t.Handler, Input: t.Input, Queue: t.Queue, Key: t.Key,
+		Unique: t.Unique.Key, UniqueWhile: cmp.Or(text(t.Unique.For), string(t.Unique.While)), Labels: nilIfEmpty(t.Labels), Priority: t.Priority, Retries: t.Retries,
+		Timeout: text(t.Timeout), Delay: text(t.Delay), Deadline: text(t.Within), Keep: text(t.Keep)}
+}
+
+// Schedule returns the object for a schedule, or nil if i is nil.
+func Schedule(i *tasks.ScheduleInfo) any {
+	if i == nil {
+		return nil
+	}
+	return ScheduleJSON{i.Name, i.Spec, i.Zone, i.CatchUp, i.Paused, Time(i.Created), Time(i.Next), Time(i.Last), i.LastTask, i.Submitted, i.Problem, i.By, Time(i.TokenExpires),
+		jsonTemplate(&i.Task)}
+}
+
+// VerifyJSON is the result of "farm verify".
+type VerifyJSON struct {
+	Applied  uint64 `json:"applied" about:"last log entry in the state"`
+	Hash     string `json:"hash" about:"hash of the state"`
+	First    uint64 `json:"first" about:"first log entry in the folder"`
+	Last     uint64 `json:"last" about:"last log entry in the folder"`
+	Replayed bool   `json:"replayed" about:"whether the log is complete, and its replay gives the same state"`
+}

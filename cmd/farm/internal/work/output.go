@@ -1,0 +1,200 @@
+package work
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/view"
+	"farm/tasks"
+)
+
+// Follow waits for the end of a task. With show it also prints the output as it arrives.
+func Follow(ctx context.Context, streams *console.Streams, conn *connect.Connection, id string, show bool) (*tasks.Info, error) {
+	if !show {
+		info, err := conn.Wait(ctx, id)
+		if info != nil {
+			err = nil // info has the error of the task
+		}
+		return info, err
+	}
+	out := NewOutput(streams)
+	for e, err := range conn.Watch(ctx, id) {
+		switch {
+		case err != nil:
+			return nil, err
+		case e.Output != nil:
+			out.Add(e.Output)
+		case e.Progress != nil:
+			out.progress(e.Progress)
+		case e.Task != nil:
+			out.Finish(e.Task)
+			return e.Task, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: the connection ended before task %s; \"farm task wait\" waits for it", tasks.ErrUnavailable, id)
+}
+
+// Output prints the output of a task as it arrives. At the end it prints the rest, so that
+// each byte appears once.
+type Output struct {
+	io            *console.Streams
+	out, err      *console.LineWriter
+	attempt       int
+	shown         [2][]byte // printed bytes of the current attempt: standard output, standard error
+	progressShown bool      // whether a progress line is visible
+}
+
+// NewOutput returns the output of one task.
+func NewOutput(streams *console.Streams) *Output {
+	return &Output{io: streams, out: &console.LineWriter{W: streams.Out}, err: &console.LineWriter{W: streams.Err}}
+}
+
+// progress shows the progress of a task on a terminal. The next output replaces this line.
+func (o *Output) progress(p *tasks.Progress) {
+	if !o.io.CanReplaceLine() || p.Attempt < o.attempt {
+		return
+	}
+	fmt.Fprintf(o.io.Err, "%s%s", console.EraseLine, console.Visible(console.ProgressText(p)))
+	o.progressShown = true
+}
+
+func (o *Output) clear() {
+	if o.progressShown {
+		fmt.Fprint(o.io.Err, console.EraseLine)
+		o.progressShown = false
+	}
+}
+
+// Add prints a piece of output.
+func (o *Output) Add(p *tasks.Output) {
+	o.clear()
+	if p.Attempt < o.attempt {
+		return // output of an attempt that has been replaced
+	}
+	if p.Attempt > o.attempt {
+		if o.attempt > 0 {
+			o.EndLines()
+			o.io.Message("attempt %d", p.Attempt)
+		}
+		o.attempt, o.shown = p.Attempt, [2][]byte{}
+	}
+	i, w := 0, o.out
+	if p.Stderr {
+		i, w = 1, o.err
+	}
+	o.shown[i] = append(o.shown[i], p.Data...)
+	fmt.Fprintf(w, "%s", p.Data)
+}
+
+// Finish prints the output of a finished task that has not arrived yet.
+func (o *Output) Finish(t *tasks.Info) {
+	o.clear()
+	if t.Attempt != o.attempt {
+		o.shown = [2][]byte{}
+	}
+	o.printRest(o.out, t.Stdout, string(o.shown[0]))
+	o.printRest(o.err, t.Stderr, string(o.shown[1]))
+	missing := missingOutput(t.StdoutCut, t.StdoutBytes, len(t.Stdout), len(o.shown[0])) + missingOutput(t.StderrCut, t.StderrBytes, len(t.Stderr), len(o.shown[1]))
+	if o.io.OutTerm || t.Value != nil || t.Missing != "" {
+		o.out.EndLine() // the next text begins on a new line
+	}
+	if o.io.ErrTerm || missing > 0 || t.State != tasks.Succeeded {
+		o.err.EndLine()
+	}
+	if missing > 0 {
+		o.io.Message("%d bytes of the output are missing, because the task printed more than farm keeps", missing)
+	}
+}
+
+// missingOutput returns how many bytes of a stream were neither shown nor kept. If the
+// number is unknown, it returns 1.
+func missingOutput(cut bool, wrote int64, kept, shown int) int64 {
+	if !cut {
+		return 0
+	}
+	if wrote == 0 { // workers of older versions do not report the number
+		return 1
+	}
+	return max(wrote-int64(max(kept, shown)), 0)
+}
+
+// printRest prints the kept output that follows the shown output. If the beginning was not
+// shown, it names the command that prints everything.
+func (o *Output) printRest(w *console.LineWriter, kept, shown string) {
+	switch {
+	case strings.HasPrefix(kept, shown):
+		fmt.Fprint(w, kept[len(shown):])
+	case strings.HasPrefix(shown, kept): // everything was shown, and farm kept only the beginning
+	default:
+		o.EndLines()
+		o.io.Message("some output was lost during a reconnect; \"farm logs\" prints all of it")
+	}
+}
+
+// EndLines ends the last line of both streams.
+func (o *Output) EndLines() {
+	o.out.EndLine()
+	o.err.EndLine()
+}
+
+// ShowOutcome shows a finished task: as a JSON object, or its value or failure as text.
+func ShowOutcome(streams *console.Streams, src Source, info *tasks.Info, asJSON bool, prefix string) error {
+	err := info.Err()
+	if !asJSON {
+		return TaskEnd(streams, src, info, err, prefix)
+	}
+	if e := streams.PrintJSON(view.Task(info)); e != nil || err == nil {
+		return e
+	}
+	return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+}
+
+// TaskEnd shows the value of a task, or the reason for its failure. info may be nil.
+func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, prefix string) error {
+	var failure *tasks.TaskError
+	if errors.As(err, &failure) {
+		PrintFailure(streams, src, failure, prefix)
+		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+	}
+	if err != nil {
+		return err
+	}
+	if info != nil {
+		return streams.ShowTaskValue(info, prefix)
+	}
+	return nil
+}
+
+// PrintFailure prints the reason for a task's failure, with positions that editors and
+// terminals can open.
+func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, prefix string) {
+	msg := src.addName(err.Message)
+	if err.Kind != "compile" && err.Kind != "not-allowed" || msg == "" {
+		msg = strings.TrimSuffix(err.Kind+": "+msg, ": ")
+		msg = strings.ReplaceAll(msg, "panic: panic: ", "panic: ")
+	}
+	var b strings.Builder
+	fmt.Fprintln(&b, msg)
+	for _, frame := range err.Stack {
+		frame = barePosition.ReplaceAllString(frame, strings.ReplaceAll(src.Name, "$", "$$")+":$1")
+		fmt.Fprintf(&b, "\tat %s\n", frame)
+	}
+	if prefix == "" {
+		fmt.Fprint(streams.Err, console.Visible(b.String()))
+		return
+	}
+	console.Prefixed(streams.Err, prefix, console.Visible(b.String()))
+}
+
+// ReportWorkContinues tells the user after Ctrl-C that the work continues, and which
+// command returns to it.
+func ReportWorkContinues(ctx context.Context, streams *console.Streams, what, how string) {
+	if errors.Is(context.Cause(ctx), cmdline.ErrInterrupted) {
+		streams.Message("%s continues; use \"%s\" to return to it", what, how)
+	}
+}

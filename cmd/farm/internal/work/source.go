@@ -1,0 +1,195 @@
+// Package work has the steps that commands share when they run a task: it reads and checks the
+// source and the options, follows the output, and shows the outcome. It defines no command.
+package work
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/nsimport"
+	"farm/internal/records"
+	"farm/namespace"
+	"farm/tasks"
+)
+
+// MaxSource is the largest number of bytes that the command reads as source. Namespaces
+// accept fewer; their check reports the exact limit.
+const MaxSource = 4 << 20
+
+// Source is a cell or program, with the name that stands before positions in messages.
+type Source struct {
+	Name, Text string
+	Engine     string // engine that the user has set, or ""
+}
+
+// ReadSource reads a file, or standard input if path is "-".
+func ReadSource(streams *console.Streams, path string) (Source, error) {
+	in, name := streams.In, "stdin"
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return Source{}, cmdline.MissingFile(err)
+		}
+		defer f.Close()
+		in, name = f, path
+	} else if streams.InTerm {
+		streams.Message("reading Go from the terminal; Ctrl-D ends it")
+	}
+	b, err := io.ReadAll(io.LimitReader(records.FromUTF16(in), MaxSource+1))
+	if err != nil {
+		return Source{}, fmt.Errorf("read %s: %w", name, err)
+	}
+	if len(b) > MaxSource {
+		return Source{}, fmt.Errorf("%s: %w", name, &namespace.LimitError{What: "source", Limit: MaxSource, Got: int64(len(b))})
+	}
+	return Source{Name: name, Text: string(b)}, nil
+}
+
+var (
+	leadingPosition = regexp.MustCompile(`(?m)^(\d+:\d+: )`)
+	barePosition    = regexp.MustCompile(`^(?:cell )?(\d+:\d+)\b`)
+)
+
+// addName puts the name of the source before each position in msg.
+func (s Source) addName(msg string) string {
+	return leadingPosition.ReplaceAllString(msg, strings.ReplaceAll(s.Name, "$", "$$")+":$1")
+}
+
+// check checks the source as the farm would, before anything is submitted. It returns the
+// *tasks.TaskError that the task would have.
+func (s Source) check(items map[string][]byte) error {
+	return checkError(namespace.CheckForEngine(items, s.Engine, s.Text))
+}
+
+func checkError(err error) error {
+	var compile *namespace.CompileError
+	var notAllowed *namespace.NotAllowedError
+	var limit *namespace.LimitError
+	var engine *namespace.EngineError
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &compile):
+		return &tasks.TaskError{Kind: "compile", Message: err.Error()}
+	case errors.As(err, &notAllowed):
+		return &tasks.TaskError{Kind: "not-allowed", Message: err.Error()}
+	case errors.As(err, &limit):
+		return &tasks.TaskError{Kind: "limit", Message: err.Error()}
+	case errors.As(err, &engine):
+		return &tasks.TaskError{Kind: "conflict", Message: err.Error()}
+	}
+	return nil // the check itself failed, so the farm decides
+}
+
+// EngineFlag returns the flag that selects the engine of a cell.
+func EngineFlag(to *string) cli.Flag {
+	return &cli.GenericFlag{Name: "engine", Usage: "run the code with `ENGINE`, vm or yaegi. A namespace keeps the engine of its first cell (default for new ones: vm)", Value: EngineSetter(to)}
+}
+
+// EngineSetter stores the name that the API uses for an engine.
+func EngineSetter(to *string) cmdline.Setter {
+	return func(text string) error {
+		switch text {
+		case "vm":
+			text = namespace.EngineVM
+		case "", namespace.EngineVM, namespace.EngineYaegi:
+		default:
+			return errors.New("is unknown: the engines are vm and yaegi")
+		}
+		*to = text
+		return nil
+	}
+}
+
+// ImportsNamespaces reports whether the source imports a namespace.
+func (s Source) ImportsNamespaces() bool { return len(nsimport.List(s.Text)) > 0 }
+
+// maxCheckedNamespaces is the number of namespaces that a command reads to check a cell.
+const maxCheckedNamespaces = 8
+
+// CheckIn checks the source against the current content of a namespace and of its imports. ns is
+// empty for a private namespace. The farm decides instead if the namespaces are too large to read, or
+// if unfinished tasks can change them.
+func (s Source) CheckIn(ctx context.Context, conn *connect.Connection, ns string) error {
+	var names []string
+	for _, im := range nsimport.List(s.Text) {
+		names = append(names, im.Namespace)
+	}
+	if len(names) > maxCheckedNamespaces || slices.Contains(names, ns) {
+		return nil
+	}
+	if ns != "" {
+		names = append(names, ns)
+	}
+	for again := false; ; again = true {
+		stored := namespace.Imports{}
+		for _, name := range names {
+			items, err := conn.Namespace(name).Items(ctx)
+			if errors.Is(err, tasks.ErrLimit) {
+				return nil
+			}
+			if err != nil && !errors.Is(err, tasks.ErrNotFound) {
+				return err
+			}
+			stored[name] = items
+		}
+		own := stored[ns]
+		delete(stored, ns)
+		_, err := stored.Compile(own, s.Engine, s.Text)
+		if bad := checkError(err); bad == nil || again {
+			return bad
+		}
+		// A task that finished after the read can have declared the missing name. If no
+		// task is unfinished now, the second check is final.
+		if busy, err := haveUnfinishedTasks(ctx, conn, names); busy || err != nil {
+			return err
+		}
+	}
+}
+
+func haveUnfinishedTasks(ctx context.Context, conn *connect.Connection, namespaces []string) (bool, error) {
+	for _, name := range namespaces {
+		for _, state := range []tasks.State{tasks.Queued, tasks.Running} {
+			if live, err := conn.List(ctx, tasks.Filter{Namespace: name, State: state, Limit: 1}); err != nil || len(live) > 0 {
+				return len(live) > 0, err
+			}
+		}
+	}
+	return false, nil
+}
+
+// CheckProgram checks a program before anything is submitted. The program must declare the
+// functions call and fold. CheckProgram returns the type of the inputs of call.
+func (s Source) CheckProgram(call, fold string) (*records.Type, error) {
+	if err := s.check(nil); err != nil {
+		return nil, err
+	}
+	var inputs *records.Type
+	for _, fn := range []string{call, fold} {
+		if fn == "" {
+			continue
+		}
+		sig, err := namespace.FunctionSignature(s.Engine, s.Text, fn)
+		if _, imports := errors.AsType[*namespace.MissingImportsError](err); imports {
+			return nil, nil // the inputs keep the types that they have in their file
+		}
+		if err != nil {
+			return nil, cmdline.UsageErrorf("%s declares no function %s that can be called", s.Name, fn)
+		}
+		if fn == call {
+			inputs = records.Parameters(sig)
+		}
+	}
+	return inputs, nil
+}

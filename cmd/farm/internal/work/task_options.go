@@ -1,0 +1,148 @@
+package work
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/datafile"
+	"farm/internal/records"
+	"farm/tasks"
+)
+
+// TaskOptions describe a task for "farm submit" and "farm cron add".
+type TaskOptions struct {
+	Task    tasks.Task
+	File    string // path of the source, or "-" for standard input
+	Code    string // source itself, instead of file
+	HasCode bool   // whether code is set. It can be empty
+	input   string // input of a handler: JSON, or "-" for standard input
+	files   []string
+}
+
+// Flags returns the flags that fill o.
+func (o *TaskOptions) Flags() []cli.Flag {
+	t := &o.Task
+	return append([]cli.Flag{
+		&cli.GenericFlag{Name: "c", Usage: "run `CODE` instead of a file", Value: cmdline.Setter(func(text string) error {
+			o.Code, o.HasCode = text, true
+			return nil
+		})},
+		&cli.StringFlag{Name: "ns", Usage: "run the code in `NAMESPACE`, which keeps its variables and functions", Destination: &t.Namespace},
+		EngineFlag(&t.Engine),
+		ArgFlag(&t.Args),
+		FileFlag(&o.files),
+		&cli.StringFlag{Name: "handler", Usage: "call the handler `NAME` instead of running code", Destination: &t.Handler},
+		&cli.StringFlag{Name: "json-input", Usage: "pass `JSON` to the handler; - reads it from standard input", Destination: &o.input},
+		&cli.StringFlag{Name: "unique", Usage: "if another task holds the unique `KEY`, follow that task instead of creating a new one", Destination: &t.Unique.Key},
+		uniqueWhileFlag(&t.Unique),
+	}, cmdline.OptionFlags(t)...)
+}
+
+// ArgFlag returns --arg, which fills a map.
+func ArgFlag(to *map[string]string) cli.Flag {
+	return &cli.GenericFlag{Name: "arg", Usage: "pass `KEY=VALUE` to the code, which reads VALUE with farm.Arg(\"KEY\"); may be repeated", Value: cmdline.Setter(func(text string) error {
+		k, v, ok := strings.Cut(text, "=")
+		if !ok || k == "" {
+			return errors.New("is not KEY=VALUE")
+		}
+		if *to == nil {
+			*to = map[string]string{}
+		}
+		(*to)[k] = v
+		return nil
+	})}
+}
+
+func uniqueWhileFlag(to *tasks.Unique) cli.Flag {
+	return &cli.GenericFlag{Name: "unique-while", Usage: "with --unique: hold the key for `PERIOD`. The word queued means until the task starts, running means until it has finished, and 1h means one hour after its submission (default: running)",
+		Value: cmdline.Setter(func(text string) error {
+			to.While, to.For = "", 0
+			switch while := tasks.While(text); while {
+			case "":
+			case tasks.WhileQueued, tasks.WhileRunning:
+				to.While = while
+			default:
+				d, err := time.ParseDuration(text)
+				if err != nil || d <= 0 {
+					return errors.New("is not queued, running, or a time such as 1h")
+				}
+				to.For = d
+			}
+			return nil
+		})}
+}
+
+// Validate checks the options without a farm. verb is the command for messages.
+func (o *TaskOptions) Validate(verb string) error {
+	t, hasCode := &o.Task, o.HasCode || o.File != ""
+	switch {
+	case t.Handler == "" && o.input != "":
+		return cmdline.UsageErrorf("%s: --json-input needs --handler; code receives data through --arg and --file", verb)
+	case t.Handler == "" && (!hasCode || o.HasCode && o.File != ""):
+		return cmdline.UsageErrorf("%s: give one of FILE.go, -c CODE and - (standard input), or --handler NAME", verb)
+	case t.Handler != "" && hasCode:
+		return cmdline.UsageErrorf("%s: give code or --handler, not both", verb)
+	case t.Handler != "" && (t.Namespace != "" || len(o.files) > 0 || t.Engine != ""):
+		return cmdline.UsageErrorf("%s: a handler runs in its worker's own process: it has no --ns, no --file and no --engine", verb)
+	case t.Unique.Key == "" && t.Unique != (tasks.Unique{}):
+		return cmdline.UsageErrorf("%s: --unique-while needs --unique", verb)
+	case o.input != "" && o.input != "-":
+		if err := datafile.CheckJSON(o.input); err != nil {
+			return cmdline.UsageErrorf("%s: --json-input: %v", verb, err)
+		}
+	}
+	return cmdline.CheckOptions(verb, t)
+}
+
+// LoadTask reads the source, the files and the input of the task into o.task. It also checks the
+// source of a task with a private namespace, so that the command finds mistakes before it connects.
+// The returned source has its name for messages.
+func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (src Source, err error) {
+	t := &o.Task
+	if t.Handler != "" {
+		t.Input, err = handlerInput(ctx, streams, o.input)
+		return Source{Name: "handler " + t.Handler}, err
+	}
+	if t.Files, err = ReadFiles(o.files); err != nil {
+		return src, err
+	}
+	src = Source{Name: "cell", Text: o.Code}
+	if o.File != "" {
+		if src, err = ReadSource(streams, o.File); err != nil {
+			return src, err
+		}
+	}
+	src.Engine, t.Source = t.Engine, src.Text
+	if t.Namespace == "" {
+		err = TaskEnd(streams, src, nil, src.check(nil), "")
+	}
+	return src, err
+}
+
+// handlerInput returns the value of --json-input, or the JSON value on standard input.
+func handlerInput(ctx context.Context, streams *console.Streams, flag string) (json.RawMessage, error) {
+	switch flag {
+	case "":
+		return nil, nil
+	case "-":
+	default:
+		return json.RawMessage(flag), nil
+	}
+	in := datafile.Reader{Streams: streams, Paths: []string{records.Stdin}}
+	in.Format, in.Arrays, in.MaxRecord = records.Lines, records.ArraysWhole, tasks.MaxInput
+	list, err := in.Sequence(ctx, tasks.MaxInput)
+	switch {
+	case err != nil || len(list) == 0:
+		return nil, err
+	case len(list) > 1:
+		return nil, cmdline.UsageErrorf("--json-input: standard input has %d JSON values, not one", len(list))
+	}
+	return list[0], nil
+}
