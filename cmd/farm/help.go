@@ -30,7 +30,7 @@ func init() {
 // helpOfSubcommand turns "farm help ns export" into "farm ns --help export", because the help of the
 // library reads only one word. It returns other command lines unchanged.
 func helpOfSubcommand(c *cli.App, args []string) []string {
-	if len(args) > 3 && slices.Contains([]string{"help", "h", "--help", "-h"}, args[1]) {
+	if len(args) > 3 && slices.Contains([]string{"help", "h", "--help", "-h"}, args[1]) && !strings.HasPrefix(args[3], "-") {
 		if noun := c.Command(args[2]); noun != nil && len(noun.Subcommands) > 0 {
 			return []string{args[0], args[2], "--help", args[3]}
 		}

@@ -74,10 +74,13 @@ func TestRetryOfAJob(t *testing.T) {
 	if want := "7\t7\tcall: not yet\tp.0\n107\t107\tcall: not yet\tp.100\n207\t207\tcall: not yet\tp.200\n250\t250\tcall: panic: never (at Picky:6:8)\tp.250\n"; r.out != want {
 		t.Errorf("failures: %+v, want %q", r, want)
 	}
+	// Otherwise retried inputs can finish before the command reads the numbers.
+	runProcess(t, dir, "", "queue", "pause", "default").check(t, 0, "", "")
 	if err := farm.Kill(findLeader(t, farm)); err != nil {
 		t.Fatal(err)
 	}
 	runProcess(t, dir, "", "job", "retry", "p").check(t, 0, "", "farm: job p is running: 296/300 inputs done\n")
+	runProcess(t, dir, "", "queue", "resume", "default").check(t, 0, "", "")
 	if r := runProcess(t, dir, "", "job", "wait", "p"); r.code != exitFailed {
 		t.Errorf("wait: %+v", r)
 	}

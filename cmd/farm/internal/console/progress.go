@@ -27,7 +27,7 @@ const EraseLine = "\r\x1b[K"
 // progressEvery is the interval between two updates of the progress line.
 const progressEvery = 200 * time.Millisecond
 
-// Progress shows the text that line returns, until the caller calls end.
+// Progress shows the text that line returns, until the caller calls End.
 func (s *Streams) Progress(line func() string) *Progress {
 	p := &Progress{s: s, stop: make(chan struct{})}
 	if !s.CanReplaceLine() {

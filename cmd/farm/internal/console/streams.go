@@ -19,10 +19,10 @@ import (
 type Streams struct {
 	In       io.Reader
 	Out, Err io.Writer
-	InTerm   bool // in is a terminal
-	OutTerm  bool // out is a terminal: tables are aligned
-	ErrTerm  bool // err is a terminal: progress is visible
-	Width    int  // columns of the terminal of out, 0 if unknown
+	InTerm   bool // In is a terminal
+	OutTerm  bool // Out is a terminal: tables are aligned
+	ErrTerm  bool // Err is a terminal: progress is visible
+	Width    int  // columns of the terminal of Out, 0 if unknown
 	Color    bool
 	bar      *Progress // the latest progress line; nil if there was none
 
