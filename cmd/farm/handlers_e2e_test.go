@@ -92,8 +92,8 @@ func (w *userWorker) signal(t *testing.T, sig syscall.Signal) {
 }
 
 // Real nodes must pass the same tests for handlers as the in-memory farm of taskstest.
+// Some of them measure time, so they do not run in parallel with other farms.
 func TestHandlersOnRealNodes(t *testing.T) {
-	t.Parallel()
 	dir := t.TempDir()
 	c := startFarm(t, dir)
 	conform.Run(t, c.Addrs()...)
