@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/cmd/farm/internal/view"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -39,7 +40,7 @@ func Picky(n int) (int, error) {
 `
 
 // onlyJob returns the only job of the farm in dir.
-func onlyJob(t *testing.T, dir string) (j jobJSON) {
+func onlyJob(t *testing.T, dir string) (j view.JobJSON) {
 	t.Helper()
 	r := runProcess(t, dir, "", "job", "list", "--json")
 	if err := json.Unmarshal([]byte(r.out), &j); err != nil || r.code != 0 {
@@ -51,6 +52,7 @@ func onlyJob(t *testing.T, dir string) (j jobJSON) {
 // TestRetryOfAJob checks that failed inputs do not affect the others, and that a retry runs
 // and folds each failed input once, although the leader was killed.
 func TestRetryOfAJob(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	farm := startFarm(t, dir)
 	if err := os.WriteFile(filepath.Join(dir, "picky.go"), []byte(pickyProgram), 0o600); err != nil {
@@ -72,10 +74,13 @@ func TestRetryOfAJob(t *testing.T) {
 	if want := "7\t7\tcall: not yet\tp.0\n107\t107\tcall: not yet\tp.100\n207\t207\tcall: not yet\tp.200\n250\t250\tcall: panic: never (at Picky:6:8)\tp.250\n"; r.out != want {
 		t.Errorf("failures: %+v, want %q", r, want)
 	}
+	// Otherwise retried inputs can finish before the command reads the numbers.
+	runProcess(t, dir, "", "queue", "pause", "default").check(t, 0, "", "")
 	if err := farm.Kill(findLeader(t, farm)); err != nil {
 		t.Fatal(err)
 	}
 	runProcess(t, dir, "", "job", "retry", "p").check(t, 0, "", "farm: job p is running: 296/300 inputs done\n")
+	runProcess(t, dir, "", "queue", "resume", "default").check(t, 0, "", "")
 	if r := runProcess(t, dir, "", "job", "wait", "p"); r.code != exitFailed {
 		t.Errorf("wait: %+v", r)
 	}
