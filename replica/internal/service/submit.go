@@ -51,14 +51,25 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 
 // submitAndWait submits a task and passes it to then when it has finished.
 func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
-	w := n.waiters.add(cmd.ID, c.Stream, func(e ending) { then(e.task) })
+	w := n.waiters.hold(cmd.ID, c.Stream, func(e ending) { then(e.task) })
 	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
 		switch {
 		case r.Code == scheduler.OK && err == nil:
-			return // the waiter will call then
+			switch t := n.waiters.release(w); {
+			case t == nil: // the waiter will call then
+			case t.Order != r.Order: // it can be an earlier task with this ID
+				n.thenIfFinished(cmd.ID, w, then)
+			case n.waiters.remove(w):
+				then(t)
+			}
 		case r.Code == scheduler.Duplicate && r.Detail == "" && err == nil:
-			if other := n.otherWork(cmd); other != "" && n.waiters.remove(w) {
+			if other := n.otherWork(cmd); other != "" {
+				n.waiters.remove(w)
 				c.Fail(api.Code_CONFLICT, "%s", other)
+				return
+			}
+			if t := n.waiters.release(w); t != nil && t.Order == r.Order && n.waiters.remove(w) {
+				then(t)
 				return
 			}
 			n.thenIfFinished(cmd.ID, w, then)

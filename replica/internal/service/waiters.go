@@ -1,6 +1,7 @@
 package service
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,6 +23,9 @@ type waiter struct {
 	then   func(ending)
 	timer  *time.Timer // set by limit; otherwise nil
 	gone   bool
+
+	held  bool                  // see hold
+	early *scheduler.TaskRecord // newest task that has ended while the waiter was held
 }
 
 // ending holds the finished task or job.
@@ -41,13 +45,30 @@ func jobKey(id string) string { return "\xff" + id }
 // add registers then for the end of the task or job with this key. then is called once, on the
 // apply path and while the state is locked, so it must neither block nor read the state.
 func (ws *waiters) add(key string, s *route.Stream, then func(ending)) *waiter {
-	w := &waiter{key: key, stream: s, then: then}
+	return ws.insert(&waiter{key: key, stream: s, then: then})
+}
+
+// hold is like add, for a task whose submission has no result yet. Until release, the waiter is not
+// called, because the ID can belong to a task with other work or of another token.
+func (ws *waiters) hold(id string, s *route.Stream, then func(ending)) *waiter {
+	return ws.insert(&waiter{key: id, stream: s, then: then, held: true})
+}
+
+// release lets a held waiter be called. It returns the task that has ended meanwhile, or nil.
+func (ws *waiters) release(w *waiter) *scheduler.TaskRecord {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	w.held = false
+	return w.early
+}
+
+func (ws *waiters) insert(w *waiter) *waiter {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.byKey == nil {
 		ws.byKey = map[string][]*waiter{}
 	}
-	ws.byKey[key] = append(ws.byKey[key], w)
+	ws.byKey[w.key] = append(ws.byKey[w.key], w)
 	return w
 }
 
@@ -98,13 +119,21 @@ func (ws *waiters) remove(w *waiter) bool {
 // ended calls the waiters for key.
 func (ws *waiters) ended(key string, e ending) {
 	ws.mu.Lock()
-	list := ws.byKey[key]
-	delete(ws.byKey, key)
-	for _, w := range list {
+	due := make([]*waiter, 0, 4) // small enough for the stack
+	held := slices.DeleteFunc(ws.byKey[key], func(w *waiter) bool {
+		if w.held {
+			w.early = e.task
+			return false
+		}
 		ws.markGone(w)
+		due = append(due, w)
+		return true
+	})
+	if delete(ws.byKey, key); len(held) > 0 {
+		ws.byKey[key] = held
 	}
 	ws.mu.Unlock()
-	for _, w := range list {
+	for _, w := range due {
 		w.then(e)
 	}
 }
