@@ -20,6 +20,7 @@ import (
 	"farm/cmd/farm/internal/datafile"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/kinds"
 	"farm/internal/records"
 	"farm/namespace"
 	"farm/tasks"
@@ -50,11 +51,13 @@ func (a *actions) mapCommand() *cli.Command {
 	o := mapOptions{data: datafile.Reader{Streams: a.io}}
 	return &cli.Command{
 		Name:      "map",
-		Usage:     "call a function for each record of data files",
-		UsageText: "farm map --call FUNC [--in FILE] [--out FILE] [--fold NS:FUNC] [flags] FILE.go",
+		Usage:     "call a function or a handler for each record of data files",
+		UsageText: "farm map --call FUNC [--in FILE] [--out FILE] [--fold NS:FUNC] [flags] FILE.go\nfarm map --handler NAME [--in FILE] [--out FILE] [flags] [--fold NS:FUNC FILE.go]",
 		Description: "Each record of the input is an argument for FUNC: a JSON value, a row of a table, or a line of text. If FUNC has " +
 			"several parameters, a record is an array of them, or a row with columns of their names. docs/files.md describes " +
 			"the formats, and --preview shows the first records.\n\n" +
+			"With --handler each record is the input of a task for that handler, and FILE.go is needed only for a fold. farm does not " +
+			"know the type of this input, so a row of a CSV file is an object of strings.\n\n" +
 			"Results appear in the order of the inputs, one JSON value per line. --out replaces its file when all results have " +
 			"arrived, so it may be the input file.\n\n" +
 			"With --fold each result goes to FUNC in the namespace NS, exactly once and in the order of the inputs, and the " +
@@ -74,7 +77,7 @@ func (a *actions) mapCommand() *cli.Command {
 				return err
 			}
 			least := 1
-			if o.data.Preview {
+			if o.data.Preview || o.Handler != "" {
 				least = 0
 			}
 			if c.NArg() > 1 && c.IsSet("in") {
@@ -100,6 +103,7 @@ func (a *actions) mapCommand() *cli.Command {
 func (o *mapOptions) flags() []cli.Flag {
 	return slices.Concat([]cli.Flag{
 		&cli.StringFlag{Name: "call", Usage: "call the function `FUNC` of FILE.go", Destination: &o.Call},
+		&cli.StringFlag{Name: "handler", Usage: "call the handler `NAME` instead of a function", Destination: &o.Handler},
 		&cli.StringSliceFlag{Name: "in", Usage: "read inputs from `FILE`, or from all files that match a pattern such as 'data/*.csv'; may be repeated (default: standard input)", KeepSpace: true},
 		outFlag(&o.outOptions),
 		rawCSVFlag(&o.outOptions),
@@ -129,7 +133,9 @@ func (o *mapOptions) setFold(text string) error {
 
 // readData reads the flags that describe the inputs.
 func (o *mapOptions) readData(c *cli.Context) error {
-	o.data.MaxRecord = maxLine
+	if o.data.MaxRecord = maxLine; o.Handler != "" {
+		o.data.MaxRecord = tasks.MaxInput
+	}
 	if o.data.Paths = c.StringSlice("in"); len(o.data.Paths) == 0 {
 		o.data.Paths = []string{records.Stdin}
 	}
@@ -155,8 +161,14 @@ func (a *actions) previewMap(ctx context.Context, o *mapOptions) error {
 // validate checks the options without a farm.
 func (o *mapOptions) validate() error {
 	switch {
-	case o.Call == "":
-		return cmdline.UsageErrorf("map: --call is needed: it names the function")
+	case o.Call == "" && o.Handler == "":
+		return cmdline.UsageErrorf("map: --call is needed: it names the function. For a handler, use --handler")
+	case o.Handler != "" && (o.Call != "" || o.Strict || o.Chunk > 1):
+		return cmdline.UsageErrorf("map: a handler gets one input in each task and decodes it itself: --handler has no --call, no --chunk and no --strict")
+	case o.Handler != "" && o.FoldCall == "" && (o.file != "" || len(o.files) > 0 || o.Engine != ""):
+		return cmdline.UsageErrorf("map: with --handler, FILE.go, --file and --engine are only for --fold; name the inputs with --in")
+	case o.FoldCall != "" && o.file == "":
+		return cmdline.UsageErrorf("map: --fold needs FILE.go, which declares the function %s", o.FoldCall)
 	case o.Chunk < 0 || o.Chunk > tasks.MaxChunk:
 		return cmdline.UsageErrorf("map: --chunk must be 1 to %d", tasks.MaxChunk)
 	case o.file == "-" && slices.Contains(o.data.Paths, records.Stdin):
@@ -167,19 +179,31 @@ func (o *mapOptions) validate() error {
 	return cmdline.CheckOptions("map", &o.Map)
 }
 
-func (a *actions) runMap(ctx context.Context, o *mapOptions) error {
+// loadProgram reads and checks the program of a map, and reads its files. A map of a handler has a
+// program only for its fold.
+func (a *actions) loadProgram(o *mapOptions) (work.Source, error) {
+	if o.file == "" && o.Handler != "" {
+		return work.Source{Name: kinds.Of("", o.Handler).Title(o.Handler)}, nil
+	}
 	src, err := work.ReadSource(a.io, o.file)
 	if err != nil {
-		return err
+		return src, err
 	}
 	src.Engine = o.Engine
 	if o.data.Type, err = src.CheckProgram(o.Call, o.FoldCall); err != nil {
-		return work.TaskEnd(a.io, src, nil, err, "")
+		return src, work.TaskEnd(a.io, src, nil, err, "")
 	}
-	o.Source = src.Text
-	o.explained = a.reportHiddenResult(src, o.Call)
-	a.warnOfVariables(o)
-	if o.Files, err = work.ReadFiles(o.files); err != nil {
+	if o.Source = src.Text; o.Call != "" {
+		o.explained = a.reportHiddenResult(src, o.Call)
+		a.warnOfVariables(o)
+	}
+	o.Files, err = work.ReadFiles(o.files)
+	return src, err
+}
+
+func (a *actions) runMap(ctx context.Context, o *mapOptions) error {
+	src, err := a.loadProgram(o)
+	if err != nil {
 		return err
 	}
 	reading, stop := context.WithCancel(ctx)
@@ -252,7 +276,9 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, results *resultFile, total int64, o *mapOptions) error {
 	bar := a.io.Progress((&mapProgress{run: run, total: total, begun: time.Now(), end: "waiting for the end of the job"}).line)
 	defer bar.End()
+	stopExplaining := work.ExplainWaiting(ctx, a.io, conn, run.ID+".0") // the task of the first input
 	failed, err := a.writeResults(results, o.results(ctx, run), o.maxFailures)
+	stopExplaining()
 	if err != nil {
 		bar.End()
 		var input *tasks.InputError

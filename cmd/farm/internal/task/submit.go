@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -147,7 +146,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	duplicate := err == nil && h.Duplicate
 	if err == nil {
 		a.reportDuplicate(h)
-		stopExplaining := a.explainWaiting(ctx, conn, h.ID)
+		stopExplaining := work.ExplainWaiting(ctx, a.io, conn, h.ID)
 		info, err = work.Follow(ctx, a.io, conn, h.ID, !json)
 		stopExplaining()
 	}
@@ -167,44 +166,9 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 // user.
 func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t tasks.Task) (*tasks.Submitted, error) {
 	if t.WaitForRoom {
-		defer a.callIfSlow(ctx, func(context.Context) { a.io.Message("the submission waits until its queue has room") })()
+		defer work.CallIfSlow(ctx, a.io, func(context.Context) { a.io.Message("the submission waits until its queue has room") })()
 	}
 	return conn.Submit(ctx, t)
-}
-
-// slowAfter is the time after which the command explains why a task or submission still
-// waits.
-const slowAfter = 2 * time.Second
-
-// explainWaiting explains why a task has not started if it still waits after slowAfter. The
-// caller must call end.
-func (a *actions) explainWaiting(ctx context.Context, conn *connect.Connection, id string) (end func()) {
-	return a.callIfSlow(ctx, func(ctx context.Context) {
-		if i, err := conn.Get(ctx, id); err == nil && i.State == tasks.Queued && i.Waiting != "" {
-			a.io.Message("task %s waits for: %s", id, i.Waiting)
-		}
-	})
-}
-
-// callIfSlow calls tell after slowAfter if standard error is a terminal. The function end
-// prevents the call, or waits until tell has returned.
-func (a *actions) callIfSlow(ctx context.Context, tell func(context.Context)) (end func()) {
-	if !a.io.ErrTerm {
-		return func() {}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var told sync.WaitGroup
-	told.Go(func() {
-		select {
-		case <-time.After(slowAfter):
-			tell(ctx)
-		case <-ctx.Done():
-		}
-	})
-	return func() {
-		cancel()
-		told.Wait()
-	}
 }
 
 // reportDuplicate reports that the farm created no task, because another one has the unique

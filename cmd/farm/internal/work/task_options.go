@@ -12,6 +12,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/datafile"
+	"farm/internal/kinds"
 	"farm/internal/records"
 	"farm/tasks"
 )
@@ -108,7 +109,7 @@ func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (sr
 	t := &o.Task
 	if t.Handler != "" {
 		t.Input, err = handlerInput(ctx, streams, o.input)
-		return Source{Name: "handler " + t.Handler}, err
+		return Source{Name: kinds.Of("", t.Handler).Title(t.Handler)}, err
 	}
 	if t.Files, err = ReadFiles(o.files); err != nil {
 		return src, err
