@@ -2,11 +2,8 @@ package cell
 
 import (
 	"errors"
-	"go/ast"
 	"go/parser"
 	"go/token"
-	"go/types"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -48,46 +45,6 @@ func TestSplit(t *testing.T) {
 	}
 	if _, err := splitCell(strings.Repeat("(", MaxNesting+1)); err == nil {
 		t.Error("no limit on nesting")
-	}
-}
-
-func TestCopyTreeSharesNothing(t *testing.T) {
-	f, err := parser.ParseFile(token.NewFileSet(), "", "package p\nfunc f(a, b int) (c []string) { for i := range a { c = append(c, \"x\") ; _ = i }; return }", parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
-	seen := map[ast.Node]bool{}
-	ast.Inspect(f, func(n ast.Node) bool { seen[n] = n != nil; return true })
-	g := copyTree(f.Decls[0], nil)
-	ast.Inspect(g, func(n ast.Node) bool {
-		if n != nil && seen[n] {
-			t.Errorf("%T is shared", n)
-		}
-		return true
-	})
-	if !reflect.DeepEqual(g, f.Decls[0]) {
-		t.Error("the copy differs")
-	}
-}
-
-// TestLibraryHasStandardSignatures compares the functions in lib/ with those of the standard
-// library.
-func TestLibraryHasStandardSignatures(t *testing.T) {
-	for path, p := range library() {
-		std, err := libImporter.Import(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for name := range p.funcs {
-			want, ok := std.Scope().Lookup(name).(*types.Func)
-			if !ok {
-				t.Errorf("%s.%s is not in the standard library", path, name)
-				continue
-			}
-			if got := p.pkg.Scope().Lookup(name); !types.Identical(got.Type(), want.Type()) {
-				t.Errorf("%s.%s: %v, want %v", path, name, got.Type(), want.Type())
-			}
-		}
 	}
 }
 

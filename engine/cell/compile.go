@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/engine/internal/gosrc"
 	"farm/engine/typeinfo"
 )
 
@@ -22,9 +23,8 @@ const (
 	// GeneratedDir is the folder name of code that the front end generated.
 	GeneratedDir = "__run"
 	cellFuncName = "__cell" // name of the function that contains the statements
-	goVersion    = "go1.26"
-	// Reserved is the prefix of names that cells cannot declare.
-	Reserved = "__"
+	// Reserved is the prefix of names that cells cannot declare: two underscores.
+	Reserved = gosrc.Reserved
 )
 
 // Compiler parses and checks cells. It is not safe for concurrent use. It keeps the positions of

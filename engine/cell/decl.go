@@ -6,6 +6,8 @@ import (
 	"go/parser"
 	"strconv"
 	"strings"
+
+	"farm/engine/internal/gosrc"
 )
 
 // DeclKind is the kind of a declaration.
@@ -47,7 +49,7 @@ type Decl struct {
 
 // newDecl returns the description of a parsed declaration, or nil if it declares no name.
 func newDecl(n ast.Decl, src string, ordinal int) *Decl {
-	d := &Decl{Source: src, Ordinal: ordinal, node: n, mentioned: mentions(n)}
+	d := &Decl{Source: src, Ordinal: ordinal, node: n, mentioned: gosrc.Mentions(n)}
 	switch x := n.(type) {
 	case *ast.FuncDecl:
 		d.Kind, d.names = KindFunc, []string{x.Name.Name}
@@ -120,55 +122,6 @@ func receiverName(fd *ast.FuncDecl) string {
 			return "?"
 		}
 	}
-}
-
-// mentions returns all identifiers under a node. They include names of fields and local variables.
-func mentions(n ast.Node) map[string]bool {
-	m := map[string]bool{}
-	ast.Inspect(n, func(n ast.Node) bool {
-		if id, ok := n.(*ast.Ident); ok {
-			m[id.Name] = true
-		}
-		return true
-	})
-	return m
-}
-
-// isGeneric reports whether a declaration has type parameters.
-func (d *Decl) isGeneric() bool {
-	switch x := d.node.(type) {
-	case *ast.FuncDecl:
-		if x.Recv == nil {
-			return x.Type.TypeParams != nil
-		}
-		g := false
-		ast.Inspect(x.Recv, func(n ast.Node) bool {
-			switch n.(type) {
-			case *ast.IndexExpr, *ast.IndexListExpr:
-				g = true
-			}
-			return true
-		})
-		return g
-	case *ast.GenDecl:
-		for _, s := range x.Specs {
-			if t, ok := s.(*ast.TypeSpec); ok && t.TypeParams != nil {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// withoutBody returns the declaration without its function body, which suffices to check its users.
-func (d *Decl) withoutBody() ast.Decl {
-	fd, ok := d.node.(*ast.FuncDecl)
-	if !ok || d.isGeneric() {
-		return d.node
-	}
-	x := *fd
-	x.Body = nil
-	return &x
 }
 
 // signature returns the source of a function declaration without its body.

@@ -11,9 +11,9 @@
 //  3. Type-check the package as it will be after the cell. When the cell redefines a name, check
 //     the bodies of all functions, so that an incompatible change shows at the callers.
 //  4. Refuse packages and members that cells may not use.
-//  5. For yaegi: replace generic declarations by one instance for each list of type arguments.
-//  6. For yaegi: rewrite ("lower") code that yaegi executes wrongly, or refuse it.
-//  7. Emit the declarations that the cell reaches, and one function with its statements.
+//  5. Emit the declarations that the cell reaches, and one function with its statements. The vm gets
+//     their syntax trees. For yaegi, package engine/internal/lower rewrites ("lowers") code that
+//     yaegi executes wrongly, or refuses it.
 //
 // The front end finds the declarations and variables that a cell reaches by comparing identifiers,
 // so the set can be too large but never too small. Engines load nothing else, and variables outside

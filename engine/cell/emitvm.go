@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"farm/engine/internal/gosrc"
+	"farm/engine/internal/lower"
 	"farm/internal/nsimport"
 )
 
@@ -22,7 +24,7 @@ func (cc *checkedCell) emitTrees(u *Unit) {
 	}
 	u.Imports = map[string]string{}
 	for _, d := range u.Trees {
-		maps.Copy(u.Imports, cc.usedImports(mentions(d)))
+		maps.Copy(u.Imports, cc.usedImports(gosrc.Mentions(d)))
 	}
 	u.Defs = cc.treeDefs(slices.Concat(u.Vars, u.Out))
 	u.Literals = cc.findLiterals()
@@ -33,10 +35,10 @@ func (cc *checkedCell) emitTrees(u *Unit) {
 // markChecked records which declarations have been checked, so that later cells need not check them
 // again.
 func (cc *checkedCell) markChecked() {
-	same := len(cc.replaced)+len(cc.changedVars) == 0
+	same := !cc.redefines()
 	for _, d := range cc.after.Decls {
 		if cc.bodyChecked(d) && !cc.after.mentionsGuest(d) {
-			cc.after.lowered[d.Key] = &engineDecl{}
+			cc.after.lowered[d.Key] = &lower.Code{}
 		}
 		if same && cc.after.lowered[d.Key] != nil && cc.before.Find(d.names[0]) == d {
 			cc.before.lowered[d.Key] = cc.after.lowered[d.Key]
@@ -49,16 +51,10 @@ func assignTreeResult(list []ast.Stmt, results []Var) []ast.Stmt {
 	if len(results) == 0 || len(list) == 0 {
 		return list
 	}
-	var value ast.Expr
-	switch s := list[len(list)-1].(type) {
-	case *ast.ExprStmt:
-		value = s.X
-	case *ast.AssignStmt:
-		value = s.Rhs[0]
-	}
+	value := gosrc.ValueOf(list[len(list)-1])
 	var out []ast.Expr
 	for _, v := range results {
-		out = append(out, ident(v.Name, value.Pos()))
+		out = append(out, &ast.Ident{Name: v.Name, NamePos: value.Pos()})
 	}
 	return append(slices.Clone(list[:len(list)-1]), &ast.AssignStmt{Lhs: out, Tok: token.ASSIGN, TokPos: value.Pos(), Rhs: []ast.Expr{value}})
 }
@@ -96,7 +92,7 @@ func (cc *checkedCell) treeDefs(vars []Var) []Def {
 				}
 			}
 		}
-		def.Hash = hashOf(append(parts, importHashParts(def.Imports)...)...)
+		def.Hash = gosrc.HashOf(append(parts, importHashParts(def.Imports)...)...)
 		out = append(out, def)
 	}
 	for _, v := range vars {
@@ -119,13 +115,13 @@ func (cc *checkedCell) varTreeDef(v Var) Def {
 	if _, ok := cc.after.Vars[v.Name]; ok {
 		t = cc.after.varType(v.Name)
 	} else {
-		t = mustParseExpr(v.Expr, cc.c.noPos)
+		t = gosrc.MustParseExpr(v.Expr, cc.c.noPos)
 	}
 	spec := &ast.ValueSpec{Names: []*ast.Ident{{Name: v.Name, NamePos: cc.c.noPos}}, Type: t}
-	uses := cc.usedImports(mentions(t))
+	uses := cc.usedImports(gosrc.Mentions(t))
 	return Def{
 		Key: v.Name, Names: []string{v.Name}, Imports: uses,
-		Hash:  hashOf(append([]string{"var", v.Expr}, importHashParts(uses)...)...),
+		Hash:  gosrc.HashOf(append([]string{"var", v.Expr}, importHashParts(uses)...)...),
 		Trees: []ast.Decl{&ast.GenDecl{Tok: token.VAR, TokPos: cc.c.noPos, Specs: []ast.Spec{spec}}},
 	}
 }
@@ -133,19 +129,10 @@ func (cc *checkedCell) varTreeDef(v Var) Def {
 // File returns the definitions and the unit's functions as one file for the vm.
 func (c *Compiler) File(u *Unit, defs []Def) *ast.File {
 	uses := maps.Clone(u.Imports)
-	f := &ast.File{Name: ast.NewIdent("main"), Package: c.noPos}
 	var decls []ast.Decl
 	for _, d := range defs {
 		maps.Copy(uses, d.Imports)
 		decls = append(decls, d.Trees...)
 	}
-	decls = append(decls, u.Trees...)
-	if g := c.importDecl(uses); len(g.Specs) > 0 {
-		f.Decls = append(f.Decls, g)
-		for _, s := range g.Specs {
-			f.Imports = append(f.Imports, s.(*ast.ImportSpec))
-		}
-	}
-	f.Decls = append(f.Decls, decls...)
-	return f
+	return gosrc.File(uses, append(decls, u.Trees...), c.noPos)
 }

@@ -2,8 +2,6 @@ package cell
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -11,8 +9,10 @@ import (
 	"go/types"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
+
+	"farm/engine/internal/gosrc"
+	"farm/engine/internal/lower"
 )
 
 // Env holds the declarations, imports and variable types of a namespace: everything that the front
@@ -29,24 +29,11 @@ type Env struct {
 	hash     Hash
 	types    *types.Package            // see Types
 	asGuest  map[string]*types.Package // its types for cells that import it, by alias
-	lowered  map[string]*engineDecl    // declarations that have been checked and lowered, by key
+	lowered  map[string]*lower.Code    // checked declarations, by key; their code is empty for the vm
 }
 
 // Hash identifies an Env or a definition by its content.
 type Hash [16]byte
-
-func hashOf(parts ...string) (h Hash) {
-	d := sha256.New()
-	var n [8]byte
-	for _, p := range parts {
-		binary.LittleEndian.PutUint64(n[:], uint64(len(p)))
-		d.Write(n[:])
-		d.Write([]byte(p))
-	}
-	d.Sum(n[:0:0])
-	copy(h[:], d.Sum(nil))
-	return h
-}
 
 // Env returns the environment of a stored namespace. It uses only Key, Kind, Ordinal and Source of
 // decls, and returns an error if a part does not parse.
@@ -81,7 +68,7 @@ func (c *Compiler) newEnv(imports map[string]string, decls []*Decl, vars map[str
 	e := &Env{
 		Imports: imports, Decls: decls, Vars: vars, compiler: c,
 		byName: map[string]*Decl{}, methods: map[string][]*Decl{}, varTypes: map[string]ast.Expr{},
-		lowered: map[string]*engineDecl{},
+		lowered: map[string]*lower.Code{},
 	}
 	parts := make([]string, 0, 2*len(imports)+2*len(decls)+2*len(vars)+2)
 	for _, n := range slices.Sorted(maps.Keys(imports)) {
@@ -102,7 +89,7 @@ func (c *Compiler) newEnv(imports map[string]string, decls []*Decl, vars map[str
 	for _, n := range slices.Sorted(maps.Keys(vars)) {
 		parts = append(parts, n, vars[n])
 	}
-	e.hash = hashOf(parts...)
+	e.hash = gosrc.HashOf(parts...)
 	return e
 }
 
@@ -111,20 +98,6 @@ func (e *Env) Hash() Hash { return e.hash }
 
 // Find returns the declaration of name ("T.M" for a method), or nil.
 func (e *Env) Find(name string) *Decl { return e.byName[name] }
-
-func (e *Env) importDecl() ast.Decl { return e.compiler.importDecl(e.Imports) }
-
-// importDecl returns a declaration of the given imports (local name → path).
-func (c *Compiler) importDecl(list map[string]string) *ast.GenDecl {
-	g := &ast.GenDecl{Tok: token.IMPORT, TokPos: c.noPos, Lparen: c.noPos, Rparen: c.noPos}
-	for _, n := range slices.Sorted(maps.Keys(list)) {
-		g.Specs = append(g.Specs, &ast.ImportSpec{
-			Name: ast.NewIdent(n),
-			Path: &ast.BasicLit{Kind: token.STRING, Value: strconv.Quote(list[n])},
-		})
-	}
-	return g
-}
 
 // varDecl returns a declaration of all variables, or nil if there are none.
 func (e *Env) varDecl() ast.Decl {

@@ -3,6 +3,8 @@ package cell
 import (
 	"go/token"
 	"go/types"
+
+	"farm/engine/internal/gosrc"
 )
 
 // farmSource declares package farm for cells. The engine's host contains the function bodies.
@@ -148,7 +150,7 @@ func Input(args ...any) string
 func FarmPackage(imp types.Importer) *types.Package {
 	fset := token.NewFileSet()
 	conf := types.Config{IgnoreFuncBodies: true, Importer: imp}
-	pkg, err := conf.Check("farm", fset, mustParse(fset, "farm.go", farmSource), nil)
+	pkg, err := conf.Check("farm", fset, gosrc.MustParse(fset, "farm.go", farmSource), nil)
 	if err != nil {
 		panic(err) // the source is a constant
 	}

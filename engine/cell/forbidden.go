@@ -6,6 +6,7 @@ import (
 	"go/types"
 	"strings"
 
+	"farm/engine/internal/gosrc"
 	"farm/engine/typeinfo/packages"
 )
 
@@ -19,12 +20,9 @@ const (
 var forbiddenMembers = map[string]string{
 	"time.AfterFunc":                    runsLater,
 	"context.AfterFunc":                 runsLater,
-	"sync.WaitGroup.Go":                 "the engine yaegi cannot stop its goroutines: use Add, a go statement and Done",
 	"fmt.Scan":                          "a cell has no standard input",
 	"fmt.Scanf":                         "a cell has no standard input",
 	"fmt.Scanln":                        "a cell has no standard input",
-	"sync/atomic.Pointer":               "the engine yaegi does not support it",
-	"sync.OnceFunc":                     "the engine yaegi does not support it",
 	"text/template.ParseFS":             noFiles,
 	"text/template.ParseGlob":           noFiles,
 	"text/template.ParseFiles":          noFiles,
@@ -124,7 +122,7 @@ func (c *Compiler) checkAllowedIn(info *types.Info, pkg *types.Package, file *as
 		if o.Pkg() == types.Unsafe && unsafeMembers[o.Name()] {
 			continue
 		}
-		name := memberName(o)
+		name := gosrc.MemberName(o)
 		why := c.target.whyMemberForbidden(o.Pkg().Path() + "." + name)
 		if why == "" {
 			if why = c.missingReason(o); why == "" {
@@ -155,24 +153,4 @@ func (c *Compiler) missingReason(o types.Object) string {
 		return "the engine yaegi does not support it"
 	}
 	return ""
-}
-
-// memberName returns "F" for a function and "T.M" for a method.
-func memberName(o types.Object) string {
-	f, ok := o.(*types.Func)
-	if !ok {
-		return o.Name()
-	}
-	recv := f.Signature().Recv()
-	if recv == nil {
-		return o.Name()
-	}
-	t := recv.Type()
-	if p, ok := t.(*types.Pointer); ok {
-		t = p.Elem()
-	}
-	if n, ok := t.(*types.Named); ok {
-		return n.Obj().Name() + "." + o.Name()
-	}
-	return o.Name()
 }

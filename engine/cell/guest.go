@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/engine/internal/gosrc"
 	"farm/internal/nsimport"
 )
 
@@ -63,13 +64,11 @@ func (im *cellImporter) guest(name string) *types.Package {
 	return p
 }
 
-func isGuest(p *types.Package) bool { return p != nil && p.Path() == "main" && p.Name() != "main" }
-
 func isGuestPath(path string) bool { return strings.HasPrefix(path, nsimport.Prefix) }
 
 // isGuestMember reports whether an imported namespace declares o at top level.
 func isGuestMember(o types.Object) bool {
-	return o != nil && isGuest(o.Pkg()) && o.Parent() == o.Pkg().Scope()
+	return o != nil && gosrc.IsGuest(o.Pkg()) && o.Parent() == o.Pkg().Scope()
 }
 
 // Aliases returns the namespaces that a cell of e can name, by their names in the cell. imports are

@@ -4,6 +4,8 @@ import (
 	"go/ast"
 	"go/types"
 	"slices"
+
+	"farm/engine/internal/gosrc"
 )
 
 // Each namespace must be complete in itself: its variables and types cannot depend on the
@@ -28,7 +30,7 @@ func DeclaredTypes(t types.Type, fn func(*types.TypeName)) {
 
 // HasGuestType reports whether t names a type of an imported namespace.
 func HasGuestType(t types.Type) (found bool) {
-	DeclaredTypes(t, func(o *types.TypeName) { found = found || isGuest(o.Pkg()) })
+	DeclaredTypes(t, func(o *types.TypeName) { found = found || gosrc.IsGuest(o.Pkg()) })
 	return found
 }
 
@@ -48,7 +50,7 @@ func (cc *checkedCell) checkGuestRules() (unkeepable, err error) {
 			case v == nil || !types.IsInterface(cc.info.TypeOf(target)): // the type checker covers the others
 			case v.Pkg() == cc.pkg && unkeepable == nil:
 				unkeepable = cc.checkStore(target, v, cc.info.TypeOf(a.Rhs[i]))
-			case isGuest(v.Pkg()) && err == nil:
+			case gosrc.IsGuest(v.Pkg()) && err == nil:
 				err = cc.checkStore(target, v, cc.info.TypeOf(a.Rhs[i]))
 			}
 		}
@@ -85,7 +87,7 @@ func (cc *checkedCell) checkStore(at ast.Expr, v types.Object, t types.Type) (er
 			return
 		}
 		name := o.Name()
-		if isGuest(o.Pkg()) {
+		if gosrc.IsGuest(o.Pkg()) {
 			name = o.Pkg().Name() + "." + name
 		}
 		err = cc.errorAt(at.Pos(), "%s cannot store a value of type %s, which another namespace declares: convert the value, or use a variable inside a block",
@@ -105,7 +107,7 @@ func (cc *checkedCell) checkKept() (err error) {
 	for _, d := range cc.added {
 		var fixed ast.Node = d.node
 		if d.Kind == KindFunc {
-			fixed = d.withoutBody()
+			fixed = gosrc.WithoutBody(d.node)
 		}
 		ast.Inspect(fixed, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok && err == nil && isGuestMember(cc.info.Uses[s.Sel]) {

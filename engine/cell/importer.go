@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"farm/coord"
+	"farm/engine/internal/gosrc"
 	"farm/engine/typeinfo"
 	"farm/engine/typeinfo/packages"
 	"farm/internal/nsimport"
@@ -57,8 +58,8 @@ func LibraryFiles() map[string]string {
 func (im *cellImporter) importLibrary() (_ *types.Package, err error) {
 	if im.library == nil {
 		fset := token.NewFileSet()
-		conf := types.Config{IgnoreFuncBodies: true, GoVersion: goVersion}
-		im.library, err = conf.Check(nsimport.Library, fset, mustParse(fset, "coord.go", coord.Source), nil)
+		conf := types.Config{IgnoreFuncBodies: true, GoVersion: gosrc.GoVersion}
+		im.library, err = conf.Check(nsimport.Library, fset, gosrc.MustParse(fset, "coord.go", coord.Source), nil)
 	}
 	return im.library, err
 }

@@ -8,6 +8,8 @@ import (
 	"go/types"
 	"maps"
 	"strings"
+
+	"farm/engine/internal/gosrc"
 )
 
 // LiteralPrefix begins the names of declarations that store function literals.
@@ -77,7 +79,7 @@ func (cc *checkedCell) describeLiteral(lit *ast.FuncLit) *Literal {
 	}
 	maps.DeleteFunc(imports, func(n, _ string) bool { return cc.after.Imports[n] != "" })
 	rest := "(" + strings.Join(params, ", ") + literalReturn + src + " }"
-	h := hashOf("literal", rest)
+	h := gosrc.HashOf("literal", rest)
 	name := LiteralPrefix + hex.EncodeToString(h[:8])
 	return &Literal{Name: name, Source: "func " + name + rest, Imports: imports}
 }

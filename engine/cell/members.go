@@ -5,6 +5,8 @@ import (
 	"go/types"
 	"slices"
 	"strings"
+
+	"farm/engine/internal/gosrc"
 )
 
 // Members lists the names that can follow "path." in a cell of env, sorted: the allowed members of
@@ -107,7 +109,7 @@ func memberPath(o types.Object) string {
 	if o.Pkg() == nil {
 		return o.Name()
 	}
-	return o.Pkg().Path() + "." + memberName(o)
+	return o.Pkg().Path() + "." + gosrc.MemberName(o)
 }
 
 // collectMembers adds the names of the fields and methods of t to found, including those of

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"farm/engine/internal/gosrc"
 	"farm/engine/typeinfo/packages"
 )
 
@@ -37,8 +38,8 @@ var partialPackages = sync.OnceValue(func() []*types.Package {
 			panic(err) // the file is embedded
 		}
 		fset := token.NewFileSet()
-		conf := types.Config{IgnoreFuncBodies: true, GoVersion: goVersion}
-		pkg, err := conf.Check(p, fset, mustParse(fset, p, worker.Replace(string(src))), nil)
+		conf := types.Config{IgnoreFuncBodies: true, GoVersion: gosrc.GoVersion}
+		pkg, err := conf.Check(p, fset, gosrc.MustParse(fset, p, worker.Replace(string(src))), nil)
 		if err != nil {
 			panic(err) // the source is embedded
 		}

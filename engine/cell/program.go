@@ -9,6 +9,8 @@ import (
 	"go/types"
 	"maps"
 	"slices"
+
+	"farm/engine/internal/gosrc"
 )
 
 // program is a cell that is a whole program: a file of package main with a func main. Like "go
@@ -157,7 +159,7 @@ func (pc *parsedCell) addProgram(p *program, pieces []piece) error {
 			if err != nil {
 				return pc.errorAt(o.Pos(), "%s: %v", n, err)
 			}
-			pc.stmts = append(pc.stmts, varToAssignments(&ast.ValueSpec{Names: []*ast.Ident{{Name: n, NamePos: o.Pos()}}, Type: mustParseExpr(text, o.Pos())})...)
+			pc.stmts = append(pc.stmts, gosrc.VarToAssignments(&ast.ValueSpec{Names: []*ast.Ident{{Name: n, NamePos: o.Pos()}}, Type: gosrc.MustParseExpr(text, o.Pos())})...)
 		}
 	}
 	for _, in := range p.info.InitOrder {
@@ -167,7 +169,7 @@ func (pc *parsedCell) addProgram(p *program, pieces []piece) error {
 	}
 	for _, f := range pc.runOnce {
 		pos := f.Name.Pos()
-		pc.stmts = append(pc.stmts, &ast.ExprStmt{X: &ast.CallExpr{Fun: ident(f.Name.Name, pos), Lparen: pos, Rparen: pos}})
+		pc.stmts = append(pc.stmts, &ast.ExprStmt{X: &ast.CallExpr{Fun: &ast.Ident{Name: f.Name.Name, NamePos: pos}, Lparen: pos, Rparen: pos}})
 	}
 	return nil
 }
@@ -178,30 +180,13 @@ func initAssignment(in *types.Initializer) ast.Stmt {
 	var lhs []ast.Expr
 	some := false
 	for _, v := range in.Lhs {
-		lhs = append(lhs, ident(v.Name(), v.Pos()))
+		lhs = append(lhs, &ast.Ident{Name: v.Name(), NamePos: v.Pos()})
 		some = some || v.Name() != "_"
 	}
-	if !some && !mayHaveEffects(in.Rhs) {
+	if !some && !gosrc.MayHaveEffects(in.Rhs) {
 		return nil
 	}
 	return &ast.AssignStmt{Lhs: lhs, TokPos: in.Lhs[0].Pos(), Tok: token.ASSIGN, Rhs: []ast.Expr{in.Rhs}}
-}
-
-// mayHaveEffects reports whether evaluating an expression may have side effects or panic.
-func mayHaveEffects(x ast.Expr) bool {
-	found := false
-	ast.Inspect(x, func(n ast.Node) bool {
-		switch n := n.(type) {
-		case *ast.FuncLit:
-			return false
-		case *ast.CallExpr, *ast.IndexExpr, *ast.SliceExpr, *ast.StarExpr, *ast.TypeAssertExpr:
-			found = true
-		case *ast.UnaryExpr:
-			found = found || n.Op == token.ARROW
-		}
-		return !found
-	})
-	return found
 }
 
 // hoistProgramVars makes the package variables of a program variables of the namespace.

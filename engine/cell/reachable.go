@@ -1,6 +1,10 @@
 package cell
 
-import "go/ast"
+import (
+	"go/ast"
+
+	"farm/engine/internal/gosrc"
+)
 
 // reachable is the part of a namespace that some code can use. It can contain too much, because it
 // results from comparing identifiers.
@@ -44,7 +48,7 @@ func (e *Env) reachableFrom(names map[string]bool) reachable {
 			if _, ok := e.Vars[n]; ok && !r.vars[n] {
 				r.vars[n] = true
 				x := e.varType(n)
-				visit(mentions(x))
+				visit(gosrc.Mentions(x))
 				all = all || mayHoldAnyType(x)
 			}
 		}

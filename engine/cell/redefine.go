@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"farm/engine/internal/gosrc"
 )
 
 // retypedVars lists the existing variables whose types refer to a type that the cell changes. It
@@ -124,7 +126,7 @@ func assignmentSides(s ast.Stmt) (lhs, rhs []ast.Expr) {
 		if s.Tok == token.ASSIGN {
 			return s.Lhs, s.Rhs
 		}
-	case *ast.BlockStmt: // varToAssignments produces such a block for a variable without a value
+	case *ast.BlockStmt: // gosrc.VarToAssignments produces such a block for a variable without a value
 		if len(s.List) != 2 {
 			return nil, nil
 		}
@@ -160,7 +162,7 @@ func (r *references) visit(n ast.Node) {
 			r.names[o.Name()] = true
 			r.visitDecl(r.cell.after.Find(o.Name()))
 		case isFunc:
-			r.visitDecl(r.cell.after.Find(memberName(f)))
+			r.visitDecl(r.cell.after.Find(gosrc.MemberName(f)))
 		}
 		return true
 	})

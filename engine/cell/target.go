@@ -1,10 +1,12 @@
 package cell
 
 import (
+	"cmp"
 	"go/token"
 	"go/types"
 	"slices"
 
+	"farm/engine/internal/lower"
 	"farm/engine/typeinfo"
 	"farm/engine/typeinfo/packages"
 )
@@ -20,23 +22,13 @@ const (
 	VM
 )
 
-// forbiddenForInterpreter lists members that yaegi lacks or executes wrongly.
-var forbiddenForInterpreter = map[string]bool{
-	"sync.WaitGroup.Go":   true,
-	"sync/atomic.Pointer": true,
-	"sync.OnceFunc":       true,
-}
-
 // whyMemberForbidden explains why cells cannot use a member ("path.F" or "path.T.M"). It returns ""
 // for allowed members.
 func (t Target) whyMemberForbidden(name string) string {
-	if t == VM && forbiddenForInterpreter[name] {
-		return ""
-	}
-	if why := packages.GonumForbidden[name]; why != "" {
+	if why := lower.WhyForbidden(name); t == Yaegi && why != "" {
 		return why
 	}
-	return forbiddenMembers[name]
+	return cmp.Or(packages.GonumForbidden[name], forbiddenMembers[name])
 }
 
 // whyPackageForbidden explains why cells cannot import a package.
@@ -55,7 +47,7 @@ func (t Target) whyPackageForbidden(path string) string {
 
 // lacks reports whether the engine lacks an exported member of a package.
 func (t Target) lacks(path, name string) bool {
-	return t == Yaegi && typeinfo.MissingInYaegi(path, name) && !inLibrary(path, name)
+	return t == Yaegi && lower.Lacks(path, name)
 }
 
 // FileSet returns the positions of everything that the compiler has parsed.

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"farm/engine/internal/gosrc"
 )
 
 // findTopVars finds the variables that top-level statements define. They become package variables.
@@ -254,7 +256,7 @@ func toAssignments(s ast.Stmt) []ast.Stmt {
 		}
 		var out []ast.Stmt
 		for _, sp := range g.Specs {
-			out = append(out, varToAssignments(sp.(*ast.ValueSpec))...)
+			out = append(out, gosrc.VarToAssignments(sp.(*ast.ValueSpec))...)
 		}
 		if len(out) == 0 {
 			out = []ast.Stmt{&ast.EmptyStmt{Semicolon: s.Pos()}}
@@ -262,31 +264,6 @@ func toAssignments(s ast.Stmt) []ast.Stmt {
 		return out
 	}
 	return []ast.Stmt{s}
-}
-
-// varToAssignments turns "var x T = v" into an assignment. Without a value, it assigns the zero
-// value.
-func varToAssignments(vs *ast.ValueSpec) []ast.Stmt {
-	var lhs []ast.Expr
-	for _, n := range vs.Names {
-		lhs = append(lhs, n)
-	}
-	if len(vs.Values) > 0 {
-		return []ast.Stmt{&ast.AssignStmt{Lhs: lhs, Tok: token.ASSIGN, TokPos: vs.Pos(), Rhs: vs.Values}}
-	}
-	var out []ast.Stmt
-	for _, n := range vs.Names {
-		if n.Name == "_" {
-			continue
-		}
-		zero := &ast.Ident{Name: "__zero", NamePos: n.Pos()}
-		out = append(out, &ast.BlockStmt{Lbrace: n.Pos(), Rbrace: n.Pos(), List: []ast.Stmt{
-			&ast.DeclStmt{Decl: &ast.GenDecl{Tok: token.VAR, TokPos: n.Pos(), Specs: []ast.Spec{
-				&ast.ValueSpec{Names: []*ast.Ident{{Name: "__zero", NamePos: n.Pos()}}, Type: vs.Type}}}},
-			&ast.AssignStmt{Lhs: []ast.Expr{n}, Tok: token.ASSIGN, TokPos: n.Pos(), Rhs: []ast.Expr{zero}},
-		}})
-	}
-	return out
 }
 
 func cellFuncDecl(body []ast.Stmt) *ast.FuncDecl {

@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"go/ast"
-	"go/token"
 	"go/types"
 	"maps"
 	"runtime"
 	"slices"
 	"strings"
+
+	"farm/engine/internal/gosrc"
 )
 
 // checkedCell is a cell after the type check.
@@ -20,11 +21,10 @@ type checkedCell struct {
 	nodesToLower map[*Decl]ast.Decl // copies of declarations, which lowering may modify
 	bodyChecked  func(*Decl) bool   // reports whether a declaration's body was checked
 
-	file           *ast.File // everything that was type-checked
-	pkg            *types.Package
-	info           *types.Info
-	structFieldSet map[*ast.Field]bool // see structFields
-	resultImports  map[string]string   // imports that only the type of the result needs
+	file          *ast.File // everything that was type-checked
+	pkg           *types.Package
+	info          *types.Info
+	resultImports map[string]string // imports that only the type of the result needs
 }
 
 // check is the third pass of the compiler. It type-checks the package as it will be after the cell. It checks the bodies of new
@@ -43,12 +43,12 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 		seeds[n] = true
 	}
 	for _, s := range cc.stmts {
-		for n := range mentions(s) {
+		for n := range gosrc.Mentions(s) {
 			seeds[n] = true
 		}
 	}
 	for _, f := range cc.runOnce {
-		maps.Copy(seeds, mentions(f))
+		maps.Copy(seeds, gosrc.Mentions(f))
 	}
 	for _, d := range cc.added {
 		for _, n := range d.names {
@@ -65,7 +65,7 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 		if !emitted(d) || cc.c.target == VM {
 			return d.node
 		}
-		cc.nodesToLower[d] = copyTree(d.node, nil) // lowering modifies the tree
+		cc.nodesToLower[d] = gosrc.CopyTree(d.node, nil) // lowering modifies the tree
 		return cc.nodesToLower[d]
 	}
 	cc.stmts = bindTrailing(cc.stmts, cc.trailing)
@@ -90,56 +90,32 @@ func (cc *checkedCell) checkedNode(d *Decl) ast.Decl {
 	return d.node
 }
 
-// structFields returns the fields of all struct types in the checked file.
-func (cc *checkedCell) structFields() map[*ast.Field]bool {
-	if cc.structFieldSet == nil {
-		cc.structFieldSet = map[*ast.Field]bool{}
-		ast.Inspect(cc.file, func(n ast.Node) bool {
-			if s, ok := n.(*ast.StructType); ok {
-				for _, f := range s.Fields.List {
-					cc.structFieldSet[f] = true
-				}
-			}
-			return true
-		})
-	}
-	return cc.structFieldSet
-}
-
 // buildFile builds the file to type-check. withBody reports whether a declaration needs its
 // function body. node, if set, returns the syntax tree to use for such a declaration. funcs are
 // additional functions.
 func (c *Compiler) buildFile(env *Env, withBody func(*Decl) bool, node func(*Decl) ast.Decl, funcs ...*ast.FuncDecl) *ast.File {
-	f := &ast.File{Name: ast.NewIdent("main"), Package: c.noPos}
-	f.Decls = append(f.Decls, env.importDecl())
+	var decls []ast.Decl
 	for _, d := range env.Decls {
 		switch {
 		case !withBody(d):
-			f.Decls = append(f.Decls, d.withoutBody())
+			decls = append(decls, gosrc.WithoutBody(d.node))
 		case node != nil:
-			f.Decls = append(f.Decls, node(d))
+			decls = append(decls, node(d))
 		default:
-			f.Decls = append(f.Decls, d.node)
+			decls = append(decls, d.node)
 		}
 	}
 	if v := env.varDecl(); v != nil {
-		f.Decls = append(f.Decls, v)
+		decls = append(decls, v)
 	}
 	for _, d := range funcs {
-		f.Decls = append(f.Decls, d)
+		decls = append(decls, d)
 	}
-	for _, d := range f.Decls {
-		if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.IMPORT {
-			for _, s := range g.Specs {
-				f.Imports = append(f.Imports, s.(*ast.ImportSpec))
-			}
-		}
-	}
-	return f
+	return gosrc.File(env.Imports, decls, c.noPos)
 }
 
 func (c *Compiler) config() types.Config {
-	return types.Config{Importer: c.importer, DisableUnusedImportCheck: true, GoVersion: goVersion, Sizes: types.SizesFor("gc", runtime.GOARCH)}
+	return types.Config{Importer: c.importer, DisableUnusedImportCheck: true, GoVersion: gosrc.GoVersion, Sizes: types.SizesFor("gc", runtime.GOARCH)}
 }
 
 func (c *Compiler) typecheck(f *ast.File) (*types.Package, *types.Info, []types.Error) {
@@ -153,17 +129,9 @@ func (c *Compiler) typecheckWith(conf types.Config, f *ast.File) (*types.Package
 			list = append(list, te)
 		}
 	}
-	info := newInfo()
+	info := gosrc.NewInfo()
 	pkg, _ := conf.Check("main", c.fset, []*ast.File{f}, info)
 	return pkg, info, append(allowUnexported(list, info), laterInferences(f, info)...)
-}
-
-func newInfo() *types.Info {
-	return &types.Info{
-		Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{},
-		Uses: map[*ast.Ident]types.Object{}, Selections: map[*ast.SelectorExpr]*types.Selection{},
-		Instances: map[*ast.Ident]types.Instance{}, Implicits: map[ast.Node]types.Object{},
-	}
 }
 
 // checkError returns the error for a file that does not type-check. If the cause is a member that

@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"go/ast"
@@ -6,6 +6,8 @@ import (
 	"go/types"
 	"maps"
 	"slices"
+
+	"farm/engine/internal/gosrc"
 )
 
 // zeroResults sets named results to zero. Yaegi stores them directly in the caller's destination,
@@ -31,11 +33,11 @@ func zeroResults(ft *ast.FuncType, sig *types.Signature) []ast.Stmt {
 				out = append(out, assign(copyIdent(id), lit))
 				continue
 			}
-			typ := copyTree(f.Type, nil)
-			if slices.ContainsFunc(slices.Collect(maps.Keys(mentions(typ))), func(n string) bool { return localNames[n] }) {
+			typ := gosrc.CopyTree(f.Type, nil)
+			if slices.ContainsFunc(slices.Collect(maps.Keys(gosrc.Mentions(typ))), func(n string) bool { return localNames[n] }) {
 				continue
 			}
-			out = append(out, varToAssignments(&ast.ValueSpec{Names: []*ast.Ident{copyIdent(id)}, Type: typ})...)
+			out = append(out, gosrc.VarToAssignments(&ast.ValueSpec{Names: []*ast.Ident{copyIdent(id)}, Type: typ})...)
 		}
 	}
 	return out

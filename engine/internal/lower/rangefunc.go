@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"go/ast"
@@ -6,6 +6,8 @@ import (
 	"go/types"
 
 	"golang.org/x/tools/go/ast/astutil"
+
+	"farm/engine/internal/gosrc"
 )
 
 // rangeFunc lowers a range over a function. The loop body becomes a function that is called for
@@ -36,7 +38,7 @@ func (s *stmtLowerer) rangeFunc(x *ast.RangeStmt, sig *types.Signature) []ast.St
 			return []ast.Stmt{x}
 		}
 		p := s.l.newTemp(pos)
-		params.List = append(params.List, &ast.Field{Names: []*ast.Ident{p}, Type: mustParseExpr(text, pos)})
+		params.List = append(params.List, &ast.Field{Names: []*ast.Ident{p}, Type: gosrc.MustParseExpr(text, pos)})
 		e := []ast.Expr{x.Key, x.Value}[i]
 		if id, ok := e.(*ast.Ident); e == nil || ok && id.Name == "_" {
 			continue

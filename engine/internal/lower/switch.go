@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 	"go/types"
 	"strconv"
 	"strings"
+
+	"farm/engine/internal/gosrc"
 )
 
 // switchStmt replaces a switch by comparisons where yaegi would find no match.
@@ -180,7 +182,7 @@ func (s *stmtLowerer) clauseValue(c *ast.CaseClause, value, all ast.Expr, from t
 		fn, _ := s.l.assertFunc("to", from, t, c.Pos())
 		return callFunc(fn, value, c.Pos())
 	}
-	return &ast.TypeAssertExpr{X: value, Lparen: c.Pos(), Type: copyTree(c.List[0], nil), Rparen: c.Pos()}
+	return &ast.TypeAssertExpr{X: value, Lparen: c.Pos(), Type: gosrc.CopyTree(c.List[0], nil), Rparen: c.Pos()}
 }
 
 // caseFinder generates the function that finds the case of a type switch.

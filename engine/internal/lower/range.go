@@ -1,10 +1,12 @@
-package cell
+package lower
 
 import (
 	"go/ast"
 	"go/token"
 	"go/types"
 	"strconv"
+
+	"farm/engine/internal/gosrc"
 )
 
 // rangeStmt lowers a range statement. It evaluates calls in the range expression once, before the
@@ -112,7 +114,7 @@ func (s *stmtLowerer) rangeInt(x *ast.RangeStmt, t types.Type) []ast.Stmt {
 		}
 	}
 	conv := func(e ast.Expr) ast.Expr {
-		return &ast.CallExpr{Fun: &ast.ParenExpr{X: mustParseExpr(text, pos)}, Lparen: pos, Args: []ast.Expr{e}, Rparen: pos}
+		return &ast.CallExpr{Fun: &ast.ParenExpr{X: gosrc.MustParseExpr(text, pos)}, Lparen: pos, Args: []ast.Expr{e}, Rparen: pos}
 	}
 	f := &ast.ForStmt{
 		For:  pos,
@@ -193,7 +195,7 @@ func (s *stmtLowerer) assignKeyAndValue(x *ast.RangeStmt, k, v *ast.Ident) []ast
 // arrayLenOnly returns the length of an array, or of an array behind a pointer, if the range
 // statement does not use the elements. Go does not read the array then, so the pointer may be nil.
 func (s *stmtLowerer) arrayLenOnly(x *ast.RangeStmt, t types.Type) (int64, bool) {
-	if id, ok := x.Value.(*ast.Ident); x.Value != nil && (!ok || id.Name != "_") || mayHaveEffects(x.X) && !isVarDereference(x.X) {
+	if id, ok := x.Value.(*ast.Ident); x.Value != nil && (!ok || id.Name != "_") || gosrc.MayHaveEffects(x.X) && !isVarDereference(x.X) {
 		return 0, false
 	}
 	if p, ok := t.Underlying().(*types.Pointer); ok {
@@ -209,5 +211,5 @@ func (s *stmtLowerer) arrayLenOnly(x *ast.RangeStmt, t types.Type) (int64, bool)
 // isVarDereference reports whether an expression is *p for a variable p.
 func isVarDereference(x ast.Expr) bool {
 	p, ok := ast.Unparen(x).(*ast.StarExpr)
-	return ok && !mayHaveEffects(p.X)
+	return ok && !gosrc.MayHaveEffects(p.X)
 }

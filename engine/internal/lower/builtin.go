@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"encoding/hex"
@@ -8,6 +8,8 @@ import (
 	"runtime"
 
 	"golang.org/x/tools/go/ast/astutil"
+
+	"farm/engine/internal/gosrc"
 )
 
 func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string) {
@@ -59,7 +61,7 @@ func (l *lowerer) lowerAppend(cur *astutil.Cursor, n *ast.CallExpr) {
 	}
 	reads := false
 	for _, a := range n.Args[2:] {
-		reads = reads || mayHaveEffects(a)
+		reads = reads || gosrc.MayHaveEffects(a)
 	}
 	s, ok := l.info.TypeOf(n).Underlying().(*types.Slice)
 	if !reads || !ok {
@@ -111,8 +113,8 @@ func (l *lowerer) lowerMake(cur *astutil.Cursor, n *ast.CallExpr) {
 		l.refuse(n.Pos(), "a one-directional channel of this type", cannotRun)
 		return
 	}
-	n.Args[0] = mustParseExpr("chan ("+elem+")", n.Pos())
-	out := &ast.CallExpr{Fun: &ast.ParenExpr{X: mustParseExpr(text, n.Pos())}, Lparen: n.Pos(), Args: []ast.Expr{n}, Rparen: n.Pos()}
+	n.Args[0] = gosrc.MustParseExpr("chan ("+elem+")", n.Pos())
+	out := &ast.CallExpr{Fun: &ast.ParenExpr{X: gosrc.MustParseExpr(text, n.Pos())}, Lparen: n.Pos(), Args: []ast.Expr{n}, Rparen: n.Pos()}
 	l.setType(out, t)
 	cur.Replace(out)
 }
@@ -171,8 +173,8 @@ func (l *lowerer) lowerPrint(cur *astutil.Cursor, n *ast.CallExpr, name string) 
 
 // minMaxFunc returns the name of a generated function for min or max.
 func (l *lowerer) minMaxFunc(name, typ string) string {
-	h := hashOf(name, typ)
-	fn := Reserved + name + "_" + hex.EncodeToString(h[:5])
+	h := gosrc.HashOf(name, typ)
+	fn := gosrc.Reserved + name + "_" + hex.EncodeToString(h[:5])
 	// If one operand is NaN, so is the result.
 	op := map[string]string{"min": "<", "max": ">"}[name]
 	l.addHelper(fn, h, fmt.Sprintf("func %s(a, b %s) %s {\n\tif a != a { return a }\n\tif b != b || b %s a { return b }\n\treturn a\n}", fn, typ, typ, op))

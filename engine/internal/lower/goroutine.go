@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"go/ast"
@@ -6,6 +6,8 @@ import (
 	"go/types"
 
 	"golang.org/x/tools/go/ast/astutil"
+
+	"farm/engine/internal/gosrc"
 )
 
 // goStmt calls the engine's host to start a goroutine. The host counts goroutines, and turns a
@@ -31,7 +33,7 @@ func (s *stmtLowerer) goStmt(x *ast.GoStmt) []ast.Stmt {
 			return e
 		}
 		p := s.l.newTemp(pos)
-		params.List = append(params.List, &ast.Field{Names: []*ast.Ident{p}, Type: mustParseExpr(text, pos)})
+		params.List = append(params.List, &ast.Field{Names: []*ast.Ident{p}, Type: gosrc.MustParseExpr(text, pos)})
 		args = append(args, e)
 		return copyIdent(p)
 	}
@@ -76,7 +78,7 @@ func (s *stmtLowerer) deferStmt(x *ast.DeferStmt) []ast.Stmt {
 	// Yaegi also creates a deferred function literal only when it calls it, so the literal would
 	// see the variables of the last iteration. A literal that is created here sees the right ones,
 	// but then recover returns nil in it.
-	if mentions(lit)["recover"] {
+	if gosrc.Mentions(lit)["recover"] {
 		if s.usesLoopVars(lit) {
 			s.l.refuse(x.Pos(), "a deferred function literal that calls recover and uses variables of a loop", "the engine yaegi does not support it: pass them as arguments")
 		}
@@ -150,7 +152,7 @@ func isolateFuncLits(n ast.Node) {
 		pos := lit.Pos()
 		made := &ast.FuncLit{
 			Type: &ast.FuncType{Func: pos, Params: &ast.FieldList{Opening: pos, Closing: pos},
-				Results: &ast.FieldList{List: []*ast.Field{{Type: copyTree(lit.Type, nil)}}}},
+				Results: &ast.FieldList{List: []*ast.Field{{Type: gosrc.CopyTree(lit.Type, nil)}}}},
 			Body: &ast.BlockStmt{Lbrace: pos, List: []ast.Stmt{&ast.ReturnStmt{Return: pos, Results: []ast.Expr{lit}}}, Rbrace: pos},
 		}
 		c.Replace(&ast.CallExpr{Fun: made, Lparen: pos, Rparen: pos})

@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"encoding/hex"
@@ -9,6 +9,8 @@ import (
 	"go/types"
 	"strconv"
 	"strings"
+
+	"farm/engine/internal/gosrc"
 )
 
 // Compiled Go code sees values of a cell's types without type names, and without the methods of
@@ -37,7 +39,7 @@ func (l *lowerer) lowerPackageCall(n *ast.CallExpr, sel *ast.SelectorExpr) {
 	if !ok || f.Pkg() == nil || f.Pkg() == l.pkg {
 		return
 	}
-	full := f.Pkg().Path() + "." + memberName(f)
+	full := f.Pkg().Path() + "." + gosrc.MemberName(f)
 	if i, ok := reflectors[full]; ok && i < len(n.Args) {
 		l.refuseMisread(full, n.Args[i])
 		return
@@ -330,8 +332,8 @@ func (l *lowerer) formatElements(a ast.Expr, t types.Type, v verb) ast.Expr {
 		l.refuse(a.Pos(), "formatting this type", "the engine yaegi hides the methods of nested values: format the parts")
 		return a
 	}
-	h := hashOf("strings", text, method)
-	fn := Reserved + "strings_" + hex.EncodeToString(h[:5])
+	h := gosrc.HashOf("strings", text, method)
+	fn := gosrc.Reserved + "strings_" + hex.EncodeToString(h[:5])
 	l.addHelper(fn, h, fmt.Sprintf("func %s(a %s) []string {\n\tvar out []string\n\tfor i := 0; i < len(a); i++ {\n\t\tout = append(out, a[i].%s())\n\t}\n\treturn out\n}", fn, text, method))
 	return callFunc(fn, a, a.Pos())
 }

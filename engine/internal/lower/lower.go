@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"encoding/hex"
@@ -8,13 +8,14 @@ import (
 	"strconv"
 
 	"golang.org/x/tools/go/ast/astutil"
+
+	"farm/engine/internal/gosrc"
 )
 
 // lowerer rewrites type-checked code so that yaegi executes it correctly, or refuses it. It
 // modifies the tree: first the expressions, while every node still has its type, then the
 // statements, from the innermost outwards.
 type lowerer struct {
-	compiler    *Compiler
 	info        *types.Info
 	pkg         *types.Package
 	err         error
@@ -41,7 +42,7 @@ func (l *lowerer) lowerDecl(n ast.Decl) error {
 
 func (l *lowerer) refuse(pos token.Pos, what, why string) {
 	if l.err == nil {
-		l.err = &NotAllowedError{What: what, Why: why, Pos: l.compiler.positionText(pos)}
+		l.err = &RefusedError{What: what, Why: why, Pos: pos}
 	}
 }
 
@@ -62,7 +63,7 @@ func (l *lowerer) setType(x ast.Expr, t types.Type) {
 // newTemp returns a new variable name.
 func (l *lowerer) newTemp(pos token.Pos) *ast.Ident {
 	l.temps++
-	return &ast.Ident{Name: Reserved + "t" + strconv.Itoa(l.temps), NamePos: pos}
+	return &ast.Ident{Name: gosrc.Reserved + "t" + strconv.Itoa(l.temps), NamePos: pos}
 }
 
 func ident(name string, pos token.Pos) *ast.Ident { return &ast.Ident{Name: name, NamePos: pos} }
@@ -80,8 +81,8 @@ func copyIdent(id *ast.Ident) *ast.Ident { return &ast.Ident{Name: id.Name, Name
 // typeSource returns the source of a type in lowered code. ok is false if the type cannot be
 // written there.
 func (l *lowerer) typeSource(t types.Type) (text string, ok bool) {
-	ok = checkWritable(t, l.pkg, map[types.Type]bool{}) == nil
-	text = typeString(t, func(p *types.Package) string {
+	ok = gosrc.CheckWritable(t, l.pkg) == nil
+	text = gosrc.TypeString(t, func(p *types.Package) string {
 		if p == l.pkg || p.Path() == "main" {
 			return ""
 		}
@@ -146,13 +147,13 @@ func (l *lowerer) capturedVars(n ast.Node) map[types.Object]bool {
 }
 
 // helperName returns the name and hash of a generated function.
-func helperName(what string, parts ...string) (string, Hash) {
-	h := hashOf(append([]string{what}, parts...)...)
-	return Reserved + what + "_" + hex.EncodeToString(h[:5]), h
+func helperName(what string, parts ...string) (string, [16]byte) {
+	h := gosrc.HashOf(append([]string{what}, parts...)...)
+	return gosrc.Reserved + what + "_" + hex.EncodeToString(h[:5]), h
 }
 
 // addHelper adds a generated function that lowered code calls.
-func (l *lowerer) addHelper(name string, h Hash, code string) {
+func (l *lowerer) addHelper(name string, h [16]byte, code string) {
 	l.usesHelpers = true
 	if l.helperAdded == nil {
 		l.helperAdded = map[string]bool{}

@@ -1,10 +1,12 @@
-package cell
+package lower
 
 import (
 	"go/ast"
 	"go/token"
 	"go/types"
 	"strconv"
+
+	"farm/engine/internal/gosrc"
 )
 
 // selectStmt calls the engine's host to execute a select, and replaces it by a switch on the number
@@ -111,7 +113,7 @@ func (s *stmtLowerer) evaluateNow(pre *[]ast.Stmt, x ast.Expr) ast.Expr {
 
 // declareVar returns "var name T = value", or "var name T" if v is nil.
 func declareVar(name *ast.Ident, typ string, v ast.Expr) ast.Stmt {
-	x := mustParseExpr(typ, name.Pos())
+	x := gosrc.MustParseExpr(typ, name.Pos())
 	spec := &ast.ValueSpec{Names: []*ast.Ident{name}, Type: x}
 	if v != nil {
 		spec.Values = []ast.Expr{v}

@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 	"go/types"
 
 	"golang.org/x/tools/go/ast/astutil"
+
+	"farm/engine/internal/gosrc"
 )
 
 // lowerBinary lowers shifts and comparisons.
@@ -56,7 +58,7 @@ func (l *lowerer) unifyOperandTypes(n *ast.BinaryExpr) {
 		if !ok {
 			return e
 		}
-		c := &ast.CallExpr{Fun: &ast.ParenExpr{X: mustParseExpr(text, e.Pos())}, Lparen: e.Pos(), Args: []ast.Expr{e}, Rparen: e.Pos()}
+		c := &ast.CallExpr{Fun: &ast.ParenExpr{X: gosrc.MustParseExpr(text, e.Pos())}, Lparen: e.Pos(), Args: []ast.Expr{e}, Rparen: e.Pos()}
 		l.setType(c, t)
 		return c
 	}
@@ -124,7 +126,7 @@ func (l *lowerer) typeNilKey(n *ast.IndexExpr) {
 		return
 	}
 	if text, ok := l.typeSource(m.Key()); ok {
-		n.Index = &ast.CallExpr{Fun: &ast.ParenExpr{X: mustParseExpr(text, n.Pos())}, Lparen: n.Pos(), Args: []ast.Expr{n.Index}, Rparen: n.Pos()}
+		n.Index = &ast.CallExpr{Fun: &ast.ParenExpr{X: gosrc.MustParseExpr(text, n.Pos())}, Lparen: n.Pos(), Args: []ast.Expr{n.Index}, Rparen: n.Pos()}
 		l.setType(n.Index, m.Key())
 	}
 }

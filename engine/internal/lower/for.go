@@ -1,9 +1,11 @@
-package cell
+package lower
 
 import (
 	"go/ast"
 	"go/token"
 	"slices"
+
+	"farm/engine/internal/gosrc"
 )
 
 // forStmt gives each iteration its own copy of captured loop variables.
@@ -41,7 +43,7 @@ func (s *stmtLowerer) copyPerIteration(x *ast.ForStmt, id *ast.Ident) {
 		ast.Inspect(part, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.FuncLit:
-				if mentions(n)[inner.Name] {
+				if gosrc.Mentions(n)[inner.Name] {
 					s.l.refuse(n.Pos(), "a function literal in a for clause that captures the loop variable", "the engine yaegi does not support it")
 				}
 				return false

@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"encoding/hex"
@@ -9,8 +9,9 @@ import (
 	"go/types"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
+
+	"farm/engine/internal/gosrc"
 )
 
 // maxInstances limits the number of instances that a cell may need, because instantiation can recur
@@ -21,11 +22,12 @@ const maxInstances = 200
 // that yaegi never sees type parameters. It copies the source of a declaration and replaces the
 // type parameters. The copies are type-checked again, because lowering needs exact types.
 type specializer struct {
-	cell         *checkedCell
+	cell         *sourceEmitter
 	extraImports map[string]string // imports that only instances need: local name → path
 	names        map[string]string // instance ("path.F[int]") → name of its declaration
 	queue        []instance
 	instances    []specializedDecl
+	fields       map[*ast.Field]bool // see isField
 	err          error
 }
 
@@ -38,7 +40,7 @@ type instance struct {
 
 type specializedDecl struct {
 	key   string
-	hash  Hash
+	hash  [16]byte
 	nodes []ast.Decl
 }
 
@@ -55,35 +57,34 @@ func (se *sourceEmitter) specialize() error {
 	if !se.usesGenerics() {
 		return nil
 	}
-	m := &specializer{cell: &se.checkedCell, extraImports: map[string]string{}, names: map[string]string{}}
+	m := &specializer{cell: se, extraImports: map[string]string{}, names: map[string]string{}}
 	se.mono = m
-	sc := &sourceScope{info: se.info, pkg: se.pkg}
-	f := &ast.File{Name: ast.NewIdent("main"), Package: se.c.noPos}
-	for _, d := range se.after.Decls {
+	sc := &sourceScope{info: se.Info, pkg: se.Pkg}
+	var decls []ast.Decl
+	for _, d := range se.Decls {
 		if d.isGeneric() {
 			continue
 		}
-		n := se.nodesToLower[d]
-		emitted := n != nil
-		if !emitted {
-			n = d.withoutBody()
+		n := d.Node
+		if !d.Rewrite {
+			n = gosrc.WithoutBody(n)
 		}
 		before := len(m.names)
-		n = copyTree(n, m.replacer(sc))
-		if emitted {
-			se.nodesToLower[d] = n
+		n = gosrc.CopyTree(n, m.replacer(sc))
+		if d.Rewrite {
+			d.Node = n
 			se.usesInstances[d] = len(m.names) > before
 		}
-		f.Decls = append(f.Decls, n)
+		decls = append(decls, n)
 	}
-	se.cellFunc = copyTree(se.cellFunc, m.replacer(sc))
-	f.Decls = append(f.Decls, se.cellFunc)
-	for i, x := range se.runOnce {
-		se.runOnce[i] = copyTree(x, m.replacer(sc))
-		f.Decls = append(f.Decls, se.runOnce[i])
+	se.Stmts = gosrc.CopyTree(se.Stmts, m.replacer(sc))
+	decls = append(decls, se.Stmts)
+	for i, x := range se.RunOnce {
+		se.RunOnce[i] = gosrc.CopyTree(x, m.replacer(sc))
+		decls = append(decls, se.RunOnce[i])
 	}
 	vars := m.varDecls(sc)
-	f.Decls = append(f.Decls, vars...)
+	decls = append(decls, vars...)
 	for len(m.queue) > 0 && m.err == nil {
 		in := m.queue[0]
 		m.queue = m.queue[1:]
@@ -93,55 +94,47 @@ func (se *sourceEmitter) specialize() error {
 		return m.err
 	}
 	for _, in := range m.instances {
-		f.Decls = append(f.Decls, in.nodes...)
+		decls = append(decls, in.nodes...)
 	}
-	imports := se.after.importDecl().(*ast.GenDecl)
-	for _, n := range slices.Sorted(maps.Keys(m.extraImports)) {
-		imports.Specs = append(imports.Specs, importSpec(n, m.extraImports[n]))
-	}
-	f.Decls = append([]ast.Decl{imports}, f.Decls...)
-	for _, s := range imports.Specs {
-		f.Imports = append(f.Imports, s.(*ast.ImportSpec))
-	}
-	pkg, info, list := se.c.typecheck(f)
+	imports := maps.Clone(m.extraImports)
+	maps.Copy(imports, se.Imports)
+	pkg, info, list := se.Check(gosrc.File(imports, decls, se.NoPos))
 	for _, e := range list {
-		if se.trailing != nil && e.Pos == se.trailing.Pos() && strings.Contains(e.Msg, "is not used") {
+		if se.Trailing != nil && e.Pos == se.Trailing.Pos() && strings.Contains(e.Msg, "is not used") {
 			continue
 		}
-		return &NotAllowedError{What: "this use of generic code", Why: "the engine yaegi does not support it: " + e.Msg, Pos: se.c.positionText(e.Pos)}
+		return &RefusedError{What: "this use of generic code", Why: cannotRun + ": " + e.Msg, Pos: e.Pos}
 	}
-	se.pkg, se.info = pkg, info
+	se.Pkg, se.Info = pkg, info
 	return nil
 }
 
-func importSpec(name, path string) *ast.ImportSpec {
-	return &ast.ImportSpec{Name: ast.NewIdent(name), Path: &ast.BasicLit{Kind: token.STRING, Value: strconv.Quote(path)}}
-}
-
 // usesGenerics reports whether the code for the engine uses generic declarations.
-func (cc *checkedCell) usesGenerics() bool {
-	if len(cc.info.Instances) == 0 {
+func (se *sourceEmitter) usesGenerics() bool {
+	if len(se.Info.Instances) == 0 {
 		return false
 	}
-	for d := range cc.reachable.decls {
-		if d.isGeneric() {
+	for _, d := range se.Decls {
+		if d.Reached && d.isGeneric() {
 			return true
 		}
 	}
 	found := false
 	see := func(n ast.Node) bool {
 		if id, ok := n.(*ast.Ident); ok {
-			if _, ok := cc.info.Instances[id]; ok {
+			if _, ok := se.Info.Instances[id]; ok {
 				found = true
 			}
 		}
 		return !found
 	}
-	for _, n := range cc.nodesToLower {
-		ast.Inspect(n, see)
+	for _, d := range se.Decls {
+		if d.Rewrite {
+			ast.Inspect(d.Node, see)
+		}
 	}
-	ast.Inspect(cc.cellFunc, see)
-	for _, f := range cc.runOnce {
+	ast.Inspect(se.Stmts, see)
+	for _, f := range se.RunOnce {
 		ast.Inspect(f, see)
 	}
 	return found
@@ -150,16 +143,16 @@ func (cc *checkedCell) usesGenerics() bool {
 // varDecls declares all variables of the namespace with their specialized types.
 func (m *specializer) varDecls(sc *sourceScope) []ast.Decl {
 	var out []ast.Decl
-	for _, n := range slices.Sorted(maps.Keys(m.cell.after.Vars)) {
-		x := m.parseType(m.typeSource(m.cell.pkg.Scope().Lookup(n).Type(), sc), m.cell.c.noPos)
-		out = append(out, &ast.GenDecl{Tok: token.VAR, TokPos: m.cell.c.noPos, Specs: []ast.Spec{
+	for _, n := range slices.Sorted(maps.Keys(m.cell.VarTypes)) {
+		x := m.parseType(m.typeSource(m.cell.Pkg.Scope().Lookup(n).Type(), sc), m.cell.NoPos)
+		out = append(out, &ast.GenDecl{Tok: token.VAR, TokPos: m.cell.NoPos, Specs: []ast.Spec{
 			&ast.ValueSpec{Names: []*ast.Ident{ast.NewIdent(n)}, Type: x}}})
 	}
 	return out
 }
 
-// replacer returns the function that copyTree uses to replace generic code in trees of the given
-// scope.
+// replacer returns the function that gosrc.CopyTree uses to replace generic code in trees of the
+// given scope.
 func (m *specializer) replacer(sc *sourceScope) func(ast.Node) ast.Node {
 	return func(n ast.Node) ast.Node {
 		switch n := n.(type) {
@@ -199,18 +192,31 @@ func (m *specializer) refuseEmbedded(f *ast.Field, sc *sourceScope) ast.Node {
 		return nil
 	}
 	if o, ok := sc.info.Uses[id].(*types.TypeName); ok && o.Pkg() == sc.pkg && m.isField(f) {
-		m.fail(f.Pos(), "an embedded generic type", "the engine yaegi does not support it: give the field a name")
+		m.fail(f.Pos(), "an embedded generic type", cannotRun+": give the field a name")
 	}
 	return nil
 }
 
 // isField distinguishes an embedded field from an unnamed parameter or result, which may have a
 // generic type.
-func (m *specializer) isField(f *ast.Field) bool { return m.cell.structFields()[f] }
+func (m *specializer) isField(f *ast.Field) bool {
+	if m.fields == nil {
+		m.fields = map[*ast.Field]bool{}
+		ast.Inspect(m.cell.File, func(n ast.Node) bool {
+			if s, ok := n.(*ast.StructType); ok {
+				for _, f := range s.Fields.List {
+					m.fields[f] = true
+				}
+			}
+			return true
+		})
+	}
+	return m.fields[f]
+}
 
 func (m *specializer) fail(pos token.Pos, what, why string) {
 	if m.err == nil {
-		m.err = &NotAllowedError{What: what, Why: why, Pos: m.cell.c.positionText(pos)}
+		m.err = &RefusedError{What: what, Why: why, Pos: pos}
 	}
 }
 
@@ -278,11 +284,11 @@ func (m *specializer) instanceName(path, generic string, args []string) string {
 	if n, ok := m.names[key]; ok {
 		return n
 	}
-	h := hashOf(key)
-	name := Reserved + generic + "_" + hex.EncodeToString(h[:5])
+	h := gosrc.HashOf(key)
+	name := gosrc.Reserved + generic + "_" + hex.EncodeToString(h[:5])
 	m.names[key] = name
 	if len(m.names) > maxInstances {
-		m.fail(m.cell.c.noPos, "this use of generic code", fmt.Sprintf("it needs more than %d instances", maxInstances))
+		m.fail(m.cell.NoPos, "this use of generic code", fmt.Sprintf("it needs more than %d instances", maxInstances))
 		return name
 	}
 	m.queue = append(m.queue, instance{name: name, pkgPath: path, generic: generic, args: args})
@@ -294,32 +300,32 @@ func (m *specializer) specializeNext(in instance) {
 		m.specializeLibraryFunc(in)
 		return
 	}
-	d := m.cell.after.Find(in.generic)
+	d := m.cell.byName[in.generic]
 	if d == nil {
-		m.fail(m.cell.c.noPos, in.generic, "its declaration is missing")
+		m.fail(m.cell.NoPos, in.generic, "its declaration is missing")
 		return
 	}
-	if len(d.names) > 1 {
-		m.fail(d.node.Pos(), "a generic type in a group", "declare it on its own")
+	if len(d.Names) > 1 {
+		m.fail(d.Node.Pos(), "a generic type in a group", "declare it on its own")
 		return
 	}
-	sc := &sourceScope{info: m.cell.info, pkg: m.cell.pkg}
+	sc := &sourceScope{info: m.cell.Info, pkg: m.cell.Pkg}
 	hash := []string{"instance", in.name, d.Source}
 	var nodes []ast.Decl
-	switch n := m.cell.checkedNode(d).(type) {
+	switch n := d.Node.(type) {
 	case *ast.FuncDecl:
 		nodes = []ast.Decl{m.specializeFunc(n, in, sc)}
 	case *ast.GenDecl:
 		spec := n.Specs[0].(*ast.TypeSpec)
 		sc.params = bindTypeParams(spec.TypeParams, in.args, sc.info)
 		nodes = []ast.Decl{&ast.GenDecl{Tok: token.TYPE, TokPos: n.TokPos, Specs: []ast.Spec{&ast.TypeSpec{
-			Name: &ast.Ident{Name: in.name, NamePos: spec.Name.Pos()}, Type: copyTree(spec.Type, m.replacer(sc))}}}}
-		for _, md := range m.cell.after.methods[in.generic] {
+			Name: &ast.Ident{Name: in.name, NamePos: spec.Name.Pos()}, Type: gosrc.CopyTree(spec.Type, m.replacer(sc))}}}}
+		for _, md := range m.cell.methods[in.generic] {
 			hash = append(hash, md.Source)
-			nodes = append(nodes, m.specializeMethod(m.cell.checkedNode(md).(*ast.FuncDecl), in))
+			nodes = append(nodes, m.specializeMethod(md.Node.(*ast.FuncDecl), in))
 		}
 	}
-	m.instances = append(m.instances, specializedDecl{key: in.name, hash: hashOf(hash...), nodes: nodes})
+	m.instances = append(m.instances, specializedDecl{key: in.name, hash: gosrc.HashOf(hash...), nodes: nodes})
 }
 
 func (m *specializer) specializeFunc(fd *ast.FuncDecl, in instance, sc *sourceScope) *ast.FuncDecl {
@@ -327,14 +333,14 @@ func (m *specializer) specializeFunc(fd *ast.FuncDecl, in instance, sc *sourceSc
 	x := *fd
 	ft := *fd.Type
 	ft.TypeParams = nil
-	x.Type = copyTree(&ft, m.replacer(sc))
-	x.Body = copyTree(fd.Body, m.replacer(sc))
+	x.Type = gosrc.CopyTree(&ft, m.replacer(sc))
+	x.Body = gosrc.CopyTree(fd.Body, m.replacer(sc))
 	x.Name = &ast.Ident{Name: in.name, NamePos: fd.Name.Pos()}
 	return &x
 }
 
 func (m *specializer) specializeMethod(fd *ast.FuncDecl, in instance) *ast.FuncDecl {
-	sc := &sourceScope{info: m.cell.info, pkg: m.cell.pkg, params: map[*types.TypeParam]string{}}
+	sc := &sourceScope{info: m.cell.Info, pkg: m.cell.Pkg, params: map[*types.TypeParam]string{}}
 	var recv ast.Expr = &ast.Ident{Name: in.name, NamePos: fd.Pos()}
 	t := ast.Unparen(fd.Recv.List[0].Type)
 	if s, ok := t.(*ast.StarExpr); ok {
@@ -359,8 +365,8 @@ func (m *specializer) specializeMethod(fd *ast.FuncDecl, in instance) *ast.FuncD
 	}
 	x := *fd
 	x.Recv = &ast.FieldList{List: []*ast.Field{{Names: copyIdents(fd.Recv.List[0].Names), Type: recv}}}
-	x.Type = copyTree(fd.Type, m.replacer(sc))
-	x.Body = copyTree(fd.Body, m.replacer(sc))
+	x.Type = gosrc.CopyTree(fd.Type, m.replacer(sc))
+	x.Body = gosrc.CopyTree(fd.Body, m.replacer(sc))
 	return &x
 }
 
@@ -399,14 +405,14 @@ func (m *specializer) specializeLibraryFunc(in instance) {
 		fd = p.funcs[in.generic]
 	}
 	if fd == nil {
-		m.fail(m.cell.c.noPos, in.pkgPath+"."+in.generic, "the engine yaegi does not support it")
+		m.fail(m.cell.NoPos, in.pkgPath+"."+in.generic, cannotRun)
 		return
 	}
 	sc := &sourceScope{info: p.info, pkg: p.pkg, library: true}
 	n := m.specializeFunc(fd, in, sc)
-	n = copyTree(n, func(n ast.Node) ast.Node { return nil })
-	setPositions(n, m.cell.c.noPos)
-	m.instances = append(m.instances, specializedDecl{key: in.name, hash: hashOf("library", in.name), nodes: []ast.Decl{n}})
+	n = gosrc.CopyTree(n, func(n ast.Node) ast.Node { return nil })
+	gosrc.SetPositions(n, m.cell.NoPos)
+	m.instances = append(m.instances, specializedDecl{key: in.name, hash: gosrc.HashOf("library", in.name), nodes: []ast.Decl{n}})
 }
 
 // parseType parses the source of a type and sets all its positions to pos.
@@ -416,18 +422,18 @@ func (m *specializer) parseType(text string, pos token.Pos) ast.Expr {
 		m.fail(pos, "the type "+text, "its source cannot be written")
 		return &ast.Ident{Name: "int", NamePos: pos}
 	}
-	setPositions(x, pos)
+	gosrc.SetPositions(x, pos)
 	return x
 }
 
 // packageName returns the local name of a package in specialized code.
 func (m *specializer) packageName(p *types.Package) string {
-	for _, n := range slices.Sorted(maps.Keys(m.cell.after.Imports)) {
-		if m.cell.after.Imports[n] == p.Path() {
+	for _, n := range slices.Sorted(maps.Keys(m.cell.Imports)) {
+		if m.cell.Imports[n] == p.Path() {
 			return n
 		}
 	}
-	n := Reserved + "p_" + strings.NewReplacer("/", "_", ".", "_").Replace(p.Path())
+	n := gosrc.Reserved + "p_" + strings.NewReplacer("/", "_", ".", "_").Replace(p.Path())
 	m.extraImports[n] = p.Path()
 	return n
 }
@@ -435,9 +441,9 @@ func (m *specializer) packageName(p *types.Package) string {
 // typeSource returns the source of a type with type arguments instead of type parameters, and with
 // the names of instances.
 func (m *specializer) typeSource(t types.Type, sc *sourceScope) string {
-	w := &typeWriter{
-		named: func(w *typeWriter, t *types.Named) { m.writeNamed(w, t, sc) },
-		param: func(w *typeWriter, t *types.TypeParam) {
+	w := &gosrc.TypeWriter{
+		Named: func(w *gosrc.TypeWriter, t *types.Named) { m.writeNamed(w, t, sc) },
+		Param: func(w *gosrc.TypeWriter, t *types.TypeParam) {
 			text, ok := sc.params[t]
 			if !ok {
 				m.fail(t.Obj().Pos(), "the type parameter "+t.Obj().Name(), "its type argument is unknown")
@@ -445,13 +451,13 @@ func (m *specializer) typeSource(t types.Type, sc *sourceScope) string {
 			}
 			w.WriteString(text)
 		},
-		bad: func(t types.Type) { m.fail(m.cell.c.noPos, "the type "+t.String(), "its source cannot be written") },
+		Bad: func(t types.Type) { m.fail(m.cell.NoPos, "the type "+t.String(), "its source cannot be written") },
 	}
-	w.write(t)
+	w.WriteType(t)
 	return w.String()
 }
 
-func (m *specializer) writeNamed(b *typeWriter, t *types.Named, sc *sourceScope) {
+func (m *specializer) writeNamed(b *gosrc.TypeWriter, t *types.Named, sc *sourceScope) {
 	o := t.Obj()
 	if t.TypeArgs().Len() == 0 {
 		if o.Pkg() != nil && o.Pkg().Path() != "main" {
@@ -461,7 +467,7 @@ func (m *specializer) writeNamed(b *typeWriter, t *types.Named, sc *sourceScope)
 		return
 	}
 	if o.Pkg().Path() == "iter" { // iter.Seq and iter.Seq2 have no methods, so their underlying types suffice
-		b.write(t.Underlying())
+		b.WriteType(t.Underlying())
 		return
 	}
 	var args []string

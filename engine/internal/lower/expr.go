@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"go/ast"

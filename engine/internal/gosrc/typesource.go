@@ -1,56 +1,18 @@
-package cell
+package gosrc
 
 import (
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"go/types"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// typeExpr returns the source of a type at package level of env, and adds the imports that it
-// needs. self is the package of the namespace. typeExpr returns an error if the type cannot be
-// written there.
-func typeExpr(t types.Type, self *types.Package, env *Env, imports map[string]string) (string, error) {
-	if err := checkWritable(t, self, map[types.Type]bool{}); err != nil {
-		return "", err
-	}
-	return typeString(t, func(p *types.Package) string {
-		if p == self {
-			return ""
-		}
-		if isGuest(p) {
-			return p.Name()
-		}
-		return importName(p, env, imports)
-	}), nil
+// CheckWritable returns an error if the source of a type cannot be written at package level of self.
+func CheckWritable(t types.Type, self *types.Package) error {
+	return checkWritable(t, self, map[types.Type]bool{})
 }
 
-// importName returns the local name of a package. If the package is not imported yet, importName
-// adds an import with an unused name.
-func importName(p *types.Package, env *Env, imports map[string]string) string {
-	for _, n := range slices.Sorted(maps.Keys(imports)) {
-		if imports[n] == p.Path() {
-			return n
-		}
-	}
-	name := p.Name()
-	for i := 2; ; i++ {
-		_, isImport := imports[name]
-		_, isVar := env.Vars[name]
-		if !isImport && !isVar && env.Find(name) == nil {
-			imports[name] = p.Path()
-			return name
-		}
-		name = p.Name() + strconv.Itoa(i)
-	}
-}
-
-// checkWritable returns an error if the source of a type cannot be written at package level.
 func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) error {
 	if seen[t] {
 		return nil
@@ -72,7 +34,7 @@ func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) 
 		if o.Pkg() != nil && o.Parent() != o.Pkg().Scope() {
 			return fmt.Errorf("its type %s is declared inside a function: declare it at top level", o.Name())
 		}
-		if o.Pkg() != nil && o.Pkg() != self && !isGuest(o.Pkg()) && !o.Exported() {
+		if o.Pkg() != nil && o.Pkg() != self && !IsGuest(o.Pkg()) && !o.Exported() {
 			return fmt.Errorf("its type %s is not exported by its package: convert the value to another type", t)
 		}
 		return each(slices.Collect(t.TypeArgs().Types())...)
@@ -96,7 +58,7 @@ func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) 
 		}
 	case *types.Struct:
 		for f := range t.Fields() {
-			if !f.Exported() && f.Pkg() != self && !isGuest(f.Pkg()) {
+			if !f.Exported() && f.Pkg() != self && !IsGuest(f.Pkg()) {
 				return fmt.Errorf("its type has the unexported field %s of another package", f.Name())
 			}
 			if err := each(f.Type()); err != nil {
@@ -113,22 +75,22 @@ func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) 
 	return nil
 }
 
-// typeWriter writes types as Go source. It omits parameter names, because a parameter may have the
+// TypeWriter writes types as Go source. It omits parameter names, because a parameter may have the
 // name of a variable or type. The callbacks write named types and type parameters.
-type typeWriter struct {
+type TypeWriter struct {
 	strings.Builder
-	named func(w *typeWriter, t *types.Named)
-	param func(w *typeWriter, t *types.TypeParam)
-	bad   func(t types.Type) // called for a type that cannot be written
+	Named func(w *TypeWriter, t *types.Named)
+	Param func(w *TypeWriter, t *types.TypeParam)
+	Bad   func(t types.Type) // called for a type that cannot be written
 }
 
-// typeString returns the source of a type. pkg returns the name of a package, or "" to omit it.
-func typeString(t types.Type, pkg func(*types.Package) string) string {
-	w := &typeWriter{
-		param: func(w *typeWriter, t *types.TypeParam) { w.WriteString(t.Obj().Name()) },
-		bad:   func(types.Type) {},
+// TypeString returns the source of a type. pkg returns the name of a package, or "" to omit it.
+func TypeString(t types.Type, pkg func(*types.Package) string) string {
+	w := &TypeWriter{
+		Param: func(w *TypeWriter, t *types.TypeParam) { w.WriteString(t.Obj().Name()) },
+		Bad:   func(types.Type) {},
 	}
-	w.named = func(w *typeWriter, t *types.Named) {
+	w.Named = func(w *TypeWriter, t *types.Named) {
 		o := t.Obj()
 		if o.Pkg() != nil {
 			if n := pkg(o.Pkg()); n != "" {
@@ -138,44 +100,45 @@ func typeString(t types.Type, pkg func(*types.Package) string) string {
 		w.WriteString(o.Name())
 		for i := range t.TypeArgs().Len() {
 			w.WriteString([]string{"[", ", "}[min(i, 1)])
-			w.write(t.TypeArgs().At(i))
+			w.WriteType(t.TypeArgs().At(i))
 		}
 		if t.TypeArgs().Len() > 0 {
 			w.WriteByte(']')
 		}
 	}
-	w.write(t)
+	w.WriteType(t)
 	return w.String()
 }
 
-func (b *typeWriter) write(t types.Type) {
+// WriteType writes the source of t.
+func (b *TypeWriter) WriteType(t types.Type) {
 	switch t := t.(type) {
 	case *types.Basic:
 		b.WriteString(types.Default(t).(*types.Basic).Name())
 	case *types.Alias:
-		b.write(types.Unalias(t))
+		b.WriteType(types.Unalias(t))
 	case *types.TypeParam:
-		b.param(b, t)
+		b.Param(b, t)
 	case *types.Named:
-		b.named(b, t)
+		b.Named(b, t)
 	case *types.Pointer:
 		b.WriteByte('*')
-		b.write(t.Elem())
+		b.WriteType(t.Elem())
 	case *types.Slice:
 		b.WriteString("[]")
-		b.write(t.Elem())
+		b.WriteType(t.Elem())
 	case *types.Array:
 		fmt.Fprintf(b, "[%d]", t.Len())
-		b.write(t.Elem())
+		b.WriteType(t.Elem())
 	case *types.Map:
 		b.WriteString("map[")
-		b.write(t.Key())
+		b.WriteType(t.Key())
 		b.WriteByte(']')
-		b.write(t.Elem())
+		b.WriteType(t.Elem())
 	case *types.Chan:
 		b.WriteString([]string{"chan ", "chan<- ", "<-chan "}[t.Dir()])
 		b.WriteByte('(')
-		b.write(t.Elem())
+		b.WriteType(t.Elem())
 		b.WriteByte(')')
 	case *types.Signature:
 		b.WriteString("func")
@@ -185,12 +148,12 @@ func (b *typeWriter) write(t types.Type) {
 	case *types.Interface:
 		b.writeInterface(t)
 	default:
-		b.bad(t)
+		b.Bad(t)
 		b.WriteString("int")
 	}
 }
 
-func (b *typeWriter) writeSignature(t *types.Signature) {
+func (b *TypeWriter) writeSignature(t *types.Signature) {
 	b.WriteByte('(')
 	for i := range t.Params().Len() {
 		if i > 0 {
@@ -201,7 +164,7 @@ func (b *typeWriter) writeSignature(t *types.Signature) {
 			b.WriteString("...")
 			pt = pt.(*types.Slice).Elem()
 		}
-		b.write(pt)
+		b.WriteType(pt)
 	}
 	b.WriteString(")")
 	if t.Results().Len() == 0 {
@@ -212,12 +175,12 @@ func (b *typeWriter) writeSignature(t *types.Signature) {
 		if i > 0 {
 			b.WriteString(", ")
 		}
-		b.write(t.Results().At(i).Type())
+		b.WriteType(t.Results().At(i).Type())
 	}
 	b.WriteByte(')')
 }
 
-func (b *typeWriter) writeStruct(t *types.Struct) {
+func (b *TypeWriter) writeStruct(t *types.Struct) {
 	b.WriteString("struct{")
 	for i := range t.NumFields() {
 		if i > 0 {
@@ -227,7 +190,7 @@ func (b *typeWriter) writeStruct(t *types.Struct) {
 		if !f.Embedded() {
 			b.WriteString(f.Name() + " ")
 		}
-		b.write(f.Type())
+		b.WriteType(f.Type())
 		if t.Tag(i) != "" {
 			b.WriteString(" " + strconv.Quote(t.Tag(i)))
 		}
@@ -235,7 +198,7 @@ func (b *typeWriter) writeStruct(t *types.Struct) {
 	b.WriteByte('}')
 }
 
-func (b *typeWriter) writeInterface(t *types.Interface) {
+func (b *TypeWriter) writeInterface(t *types.Interface) {
 	if t.NumExplicitMethods() == 0 && t.NumEmbeddeds() == 0 {
 		b.WriteString("any")
 		return
@@ -253,16 +216,7 @@ func (b *typeWriter) writeInterface(t *types.Interface) {
 		if i > 0 || t.NumExplicitMethods() > 0 {
 			b.WriteString("; ")
 		}
-		b.write(t.EmbeddedType(i))
+		b.WriteType(t.EmbeddedType(i))
 	}
 	b.WriteByte('}')
-}
-
-func mustParseExpr(text string, pos token.Pos) ast.Expr {
-	x, err := parser.ParseExpr(text)
-	if err != nil {
-		panic("cell: " + err.Error()) // the text was generated here
-	}
-	setPositions(x, pos)
-	return x
 }

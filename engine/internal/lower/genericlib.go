@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"embed"
@@ -7,6 +7,7 @@ import (
 	"go/types"
 	"sync"
 
+	"farm/engine/internal/gosrc"
 	"farm/engine/typeinfo"
 )
 
@@ -34,9 +35,9 @@ var library = sync.OnceValue(func() map[string]*libPackage {
 			panic(err) // embedded
 		}
 		fset := token.NewFileSet()
-		files := mustParse(fset, path, string(src))
-		p := &libPackage{funcs: map[string]*ast.FuncDecl{}, info: newInfo()}
-		conf := types.Config{Importer: imp, GoVersion: goVersion}
+		files := gosrc.MustParse(fset, path, string(src))
+		p := &libPackage{funcs: map[string]*ast.FuncDecl{}, info: gosrc.NewInfo()}
+		conf := types.Config{Importer: imp, GoVersion: gosrc.GoVersion}
 		if p.pkg, err = conf.Check(path, fset, files, p.info); err != nil {
 			panic(err) // embedded
 		}

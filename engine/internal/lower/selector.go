@@ -1,4 +1,4 @@
-package cell
+package lower
 
 import (
 	"fmt"
@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/tools/go/ast/astutil"
+
+	"farm/engine/internal/gosrc"
 )
 
 // writeEmbeddedFields writes the embedded fields on the path to a promoted field or method if the
@@ -119,7 +121,7 @@ func (l *lowerer) lowerMethodExpr(cur *astutil.Cursor, n *ast.SelectorExpr) {
 		l.refuse(n.Pos(), "this method expression", "the engine yaegi does not support it")
 		return
 	}
-	setPositions(x, n.Pos())
+	gosrc.SetPositions(x, n.Pos())
 	l.setType(x, sig)
 	cur.Replace(x)
 }
@@ -157,7 +159,7 @@ func (l *lowerer) lowerMethodValue(cur *astutil.Cursor, n *ast.SelectorExpr) {
 		body = "return " + body
 	}
 	text := fmt.Sprintf("func(__r %s) %s { return func(%s) %s { %s } }", recv, fn, strings.Join(params, ", "), results, body)
-	out := &ast.CallExpr{Fun: mustParseExpr(text, n.Pos()), Lparen: n.Pos(), Args: []ast.Expr{x}, Rparen: n.Pos()}
+	out := &ast.CallExpr{Fun: gosrc.MustParseExpr(text, n.Pos()), Lparen: n.Pos(), Args: []ast.Expr{x}, Rparen: n.Pos()}
 	l.setType(out, sig)
 	cur.Replace(out)
 }
@@ -204,7 +206,7 @@ func (l *lowerer) funcLiteralFor(id *ast.Ident, sig *types.Signature) ast.Expr {
 	if sig.Results().Len() > 0 {
 		body = "return " + body
 	}
-	return mustParseExpr(fmt.Sprintf("func(%s) %s { %s }", strings.Join(params, ", "), results, body), id.Pos())
+	return gosrc.MustParseExpr(fmt.Sprintf("func(%s) %s { %s }", strings.Join(params, ", "), results, body), id.Pos())
 }
 
 func (l *lowerer) resultList(sig *types.Signature) (string, bool) {

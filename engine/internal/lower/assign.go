@@ -1,10 +1,12 @@
-package cell
+package lower
 
 import (
 	"go/ast"
 	"go/token"
 	"go/types"
 	"slices"
+
+	"farm/engine/internal/gosrc"
 )
 
 // needsOwnCopy reports whether each iteration needs a new copy of the variable that id defines.
@@ -226,7 +228,7 @@ func (s *stmtLowerer) assignThroughTemps(list []ast.Stmt) []ast.Stmt {
 			return list
 		}
 		// Go evaluates a value even if it is assigned to _, so a nil pointer must still panic.
-		if _, call := ast.Unparen(x.Rhs[0]).(*ast.CallExpr); !call && mayHaveEffects(x.Rhs[0]) && len(x.Lhs) == 1 {
+		if _, call := ast.Unparen(x.Rhs[0]).(*ast.CallExpr); !call && gosrc.MayHaveEffects(x.Rhs[0]) && len(x.Lhs) == 1 {
 			t := s.l.newTemp(x.Pos())
 			list = slices.Insert(list, len(list)-1, define(t, x.Rhs[0]))
 			x.Rhs[0] = copyIdent(t)

@@ -1,4 +1,4 @@
-package cell
+package gosrc
 
 import (
 	"go/ast"
@@ -6,10 +6,10 @@ import (
 	"reflect"
 )
 
-// copyTree returns a copy of a syntax tree. If replace is set and returns a node, the copy contains
+// CopyTree returns a copy of a syntax tree. If replace is set and returns a node, the copy contains
 // that node instead of a copy of the original. The tree must not contain resolved objects
 // (parser.SkipObjectResolution).
-func copyTree[N ast.Node](n N, replace func(ast.Node) ast.Node) N {
+func CopyTree[N ast.Node](n N, replace func(ast.Node) ast.Node) N {
 	v := copyValue(reflect.ValueOf(n), replace)
 	out, _ := v.Interface().(N)
 	return out
@@ -53,8 +53,8 @@ func copyValue(v reflect.Value, replace func(ast.Node) ast.Node) reflect.Value {
 	return v
 }
 
-// setPositions sets all positions in a tree to pos.
-func setPositions(n ast.Node, pos token.Pos) {
+// SetPositions sets all positions in a tree to pos.
+func SetPositions(n ast.Node, pos token.Pos) {
 	ast.Inspect(n, func(n ast.Node) bool {
 		if n == nil {
 			return false
