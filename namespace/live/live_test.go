@@ -215,6 +215,10 @@ func transaction(t *testing.T, engine string) {
 		{"source limit", "n = 11 //" + strings.Repeat("x", ns.DefaultMaxSource), func(err error) bool { _, ok := errors.AsType[*ns.LimitError](err); return ok }},
 	} {
 		t.Run(x.name, func(t *testing.T) {
+			// yaegi cannot stop this goroutine, so it uses a core until its process ends.
+			if x.name == "goroutine" && !inOwnProcess(t) {
+				return
+			}
 			l := newOn(t, engine, LoadOptions{Limits: ns.Limits{Value: 1 << 20}})
 			mustRun(t, l, "n := 1\nxs := make([]int, 2, 10)")
 			before := maps.Clone(l.Items())

@@ -56,7 +56,8 @@ func f() int { return 1 }`, func(i int) string {
 
 // TestMemoryIsFlat runs thousands of cells of each kind in one namespace, on each engine.
 // Kinds that need a new instance for each cell run fewer cells. After the live namespace
-// has emptied its caches, the remaining memory must not grow with the number of cells.
+// has emptied its caches, the remaining memory must not grow with the number of cells. Each
+// measurement has its own process, because the heap also holds what other tests leave behind.
 //
 //	go test ./namespace/live -run TestMemoryIsFlat/.*/ssa -v -timeout 0 -cells 100000
 //
@@ -65,6 +66,9 @@ func TestMemoryIsFlat(t *testing.T) {
 	for _, kind := range cellKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			onEngines(t, func(t *testing.T, engine string) {
+				if !inOwnProcess(t, "-cells", strconv.Itoa(*memoryCells)) {
+					return
+				}
 				n := *memoryCells / kind.share
 				if engine == ns.EngineYaegi && kind.share > 1 {
 					n /= 2

@@ -4,9 +4,12 @@ import (
 	"context"
 	"encoding/gob"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"regexp"
+	"strings"
 	"testing"
 
 	ns "farm/namespace"
@@ -24,6 +27,29 @@ func TestMain(m *testing.M) {
 		return
 	}
 	os.Exit(m.Run())
+}
+
+// aloneEnv is the environment variable that marks a process of inOwnProcess.
+const aloneEnv = "FARM_LIVE_TEST_ALONE"
+
+// inOwnProcess reports whether the test has a process to itself. If not, it runs the test in a new
+// process with the given flags and takes over the result, and the caller must return.
+func inOwnProcess(t *testing.T, flags ...string) bool {
+	t.Helper()
+	if os.Getenv(aloneEnv) != "" {
+		return true
+	}
+	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
+	cmd := exec.CommandContext(t.Context(), os.Args[0], append(flags, "-test.v", "-test.run", only)...)
+	cmd.Env = append(os.Environ(), aloneEnv+"=1")
+	out, err := cmd.CombinedOutput()
+	for line := range strings.Lines(string(out)) {
+		fmt.Fprint(t.Output(), "| ", line) // the mark keeps the go command from reading these lines as results
+	}
+	if err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()+" (") {
+		t.Errorf("the test did not pass in its own process: %v", err)
+	}
+	return false
 }
 
 // cellAsked is a request to run a cell in a namespace, and cellGiven is the answer.
