@@ -142,6 +142,7 @@ import ("context"; "fmt"; "sort"; "sync"; "time")
 var _ = []any{context.Background, sort.Ints, time.Now, &sync.Mutex{}}
 
 func main() {
+	time.AfterFunc(time.Hour, func() {}) // without a timer, the vm may report a deadlock before the cancel
 	fmt.Println("started")
 	` + body + `
 }
