@@ -48,8 +48,8 @@ type Fsync struct {
 	P99       float64 `json:"p99_ms"`
 }
 
-// CaseResult is the result of one case with one number of simultaneous calls. The figures are
-// medians over the runs.
+// CaseResult is the result of one case with one number of simultaneous calls. Rates, times
+// and CPU are medians over the runs.
 type CaseResult struct {
 	Case      string  `json:"case"`
 	InFlight  int     `json:"in_flight"`
@@ -64,6 +64,11 @@ type CaseResult struct {
 	// stable the result is.
 	Slowest float64 `json:"slowest_per_second"`
 	Fastest float64 `json:"fastest_per_second"`
+	// Allocations and AllocatedBytes are the number and size of the objects that all nodes together
+	// allocate on their Go heaps during the runs, divided by Calls. They include background work, but
+	// not child processes, the client or its handlers. They are 0 if a node serves no metrics.
+	Allocations    float64 `json:"allocations_per_call"`
+	AllocatedBytes float64 `json:"allocated_bytes_per_call"`
 }
 
 // Memory contains the peak resident memory in bytes: of the largest node process, and of
@@ -141,6 +146,7 @@ func (r *Measurement) measure(ctx context.Context, o *Settings, farm *localfarm.
 	}
 	procs := watchProcesses(pids)
 	defer procs.stop()
+	metrics := nodeMetrics{farm.HTTPAddrs(), farm.Token()}
 	for _, c := range cases {
 		if len(o.Only) > 0 && !slices.Contains(o.Only, c.name) {
 			continue
@@ -150,7 +156,7 @@ func (r *Measurement) measure(ctx context.Context, o *Settings, farm *localfarm.
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 		for _, n := range o.InFlight {
-			res, err := measureCase(ctx, o, procs, load, n)
+			res, err := measureCase(ctx, o, procs, metrics, load, n)
 			if err != nil {
 				return fmt.Errorf("%s with %d in flight: %w", c.name, n, err)
 			}
@@ -176,12 +182,13 @@ type measurement struct {
 	firstError               error
 }
 
-func measureCase(ctx context.Context, o *Settings, procs *processes, load asyncCall, inFlight int) (CaseResult, error) {
+func measureCase(ctx context.Context, o *Settings, procs *processes, metrics nodeMetrics, load asyncCall, inFlight int) (CaseResult, error) {
 	if _, err := measureRun(ctx, procs, load, inFlight, o.Run/2); err != nil { // warm up
 		return CaseResult{}, err
 	}
 	var runs []measurement
 	res := CaseResult{InFlight: inFlight}
+	allocated := metrics.start(ctx)
 	for range o.Runs {
 		x, err := measureRun(ctx, procs, load, inFlight, o.Run)
 		if err != nil {
@@ -191,6 +198,11 @@ func measureCase(ctx context.Context, o *Settings, procs *processes, load asyncC
 		res.Calls += x.calls
 		res.Errors += x.errors
 	}
+	used, err := allocated()
+	if err != nil {
+		o.Logf("allocations are not counted: %v", err)
+	}
+	res.Allocations, res.AllocatedBytes = used.objects/float64(res.Calls), used.bytes/float64(res.Calls)
 	of := func(f func(measurement) float64) []float64 {
 		out := make([]float64, len(runs))
 		for i, x := range runs {

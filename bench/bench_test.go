@@ -3,10 +3,16 @@ package bench
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -47,7 +53,10 @@ func TestProcessesAreCounted(t *testing.T) {
 	defer child.Process.Kill()
 	p := watchProcesses([]int{os.Getpid()})
 	p.sample()
-	for begun := time.Now(); time.Since(begun) < 50*time.Millisecond; {
+	for own := (syscall.Rusage{}); time.Duration(own.Utime.Nano()+own.Stime.Nano()) < 60*time.Millisecond; {
+		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &own); err != nil {
+			t.Fatal(err)
+		}
 	}
 	p.stop()
 	if m := p.peaks(); m.Node < 1<<20 || m.Children < 1<<10 {
@@ -142,5 +151,51 @@ func TestFsync(t *testing.T) {
 func TestUnknownCase(t *testing.T) {
 	if _, err := Run(t.Context(), Settings{Only: []string{"nonsense"}}); err == nil {
 		t.Error("accepted")
+	}
+}
+
+// countingNode serves metrics with the counters of the Go runtime. Each answer costs 1,000 objects.
+// An object has 100,000 bytes, so that the size is written with an exponent.
+func countingNode(t *testing.T, objects *atomic.Int64) string {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/metrics" || r.Header.Get("Authorization") != "Bearer secret" {
+			http.Error(w, "no", http.StatusUnauthorized)
+			return
+		}
+		n := float64(objects.Add(1000))
+		fmt.Fprintf(w, "# TYPE go_memstats_alloc_bytes_total counter\ngo_memstats_alloc_bytes 5\ngo_memstats_alloc_bytes_total %g\ngo_memstats_mallocs_total %g\n", n*1e5, n)
+	}))
+	t.Cleanup(s.Close)
+	return s.Listener.Addr().String()
+}
+
+func TestAllocationsAreCountedForEachCall(t *testing.T) {
+	var leader, follower atomic.Int64
+	load := func(_ context.Context, done func(error)) error {
+		leader.Add(5)
+		follower.Add(2)
+		go done(nil)
+		return nil
+	}
+	metrics := nodeMetrics{[]string{countingNode(t, &leader), countingNode(t, &follower)}, "secret"}
+	var logged string
+	o := &Settings{Run: 200 * time.Millisecond, Runs: 2, Logf: func(format string, args ...any) { logged = fmt.Sprintf(format, args...) }}
+	r, err := measureCase(t.Context(), o, watch(t), metrics, load, 1)
+	if err != nil || r.Allocations != 7 || r.AllocatedBytes != 7e5 || logged != "" {
+		t.Errorf("%+v, %v, %q", r, err, logged)
+	}
+
+	metrics.token = ""
+	r, err = measureCase(t.Context(), o, watch(t), metrics, load, 1)
+	if err != nil || r.Calls == 0 || r.Allocations != 0 || r.AllocatedBytes != 0 || !strings.Contains(logged, "401 Unauthorized") {
+		t.Errorf("without metrics: %+v, %v, %q", r, err, logged)
+	}
+}
+
+func TestIncompleteMetricsAreRefused(t *testing.T) {
+	for _, text := range []string{"", "go_memstats_mallocs_total 1\n", "go_memstats_mallocs_total 1\ngo_memstats_alloc_bytes_total many\n"} {
+		if a, err := parseAllocations(strings.NewReader(text)); err == nil {
+			t.Errorf("%q gives %+v", text, a)
+		}
 	}
 }
