@@ -11,7 +11,7 @@ import (
 // storeReader is a read transaction. Only one goroutine at a time uses it.
 type storeReader struct {
 	tx      *bbolt.Tx
-	records *bbolt.Bucket
+	records *bbolt.Cursor // one for all searches, because a new one allocates for each level of the tree
 }
 
 func (s *store) acquire() *storeReader {
@@ -27,7 +27,7 @@ func (s *store) acquire() *storeReader {
 	if err != nil {
 		s.reportAndPanic(fmt.Errorf("fsm: read state: %w", err))
 	}
-	return &storeReader{tx, tx.Bucket(recordsBucket)}
+	return &storeReader{tx, tx.Bucket(recordsBucket).Cursor()}
 }
 
 func (s *store) release(r *storeReader) {
@@ -68,7 +68,7 @@ func (s *store) get(key string) []byte {
 	}
 	r := s.acquire()
 	defer s.release(r)
-	k, v := s.seek(r.records.Cursor(), []byte(key))
+	k, v := s.seek(r.records, []byte(key))
 	if string(k) != key {
 		return nil
 	}
@@ -127,7 +127,7 @@ func (s *store) lastWithPrefix(prefix string) string {
 	}
 	r := s.acquire()
 	defer s.release(r)
-	last = s.findLastKey(r.records.Cursor(), prefix)
+	last = s.findLastKey(r.records, prefix)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastKeys[strings.Clone(prefix)] = last
@@ -155,7 +155,7 @@ func (s *store) findLastKey(c *bbolt.Cursor, prefix string) string {
 func (s *store) scan(prefix, from string, fn func(key string, value func() []byte) bool) bool {
 	r := s.acquire()
 	defer s.release(r)
-	c := r.records.Cursor()
+	c := r.records
 	for k, v := s.seek(c, []byte(max(prefix, from))); k != nil && bytes.HasPrefix(k, []byte(prefix)); k, v = s.checked(c.Next()) {
 		if !fn(string(k), func() []byte { return append([]byte{}, v...) }) {
 			return false

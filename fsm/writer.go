@@ -19,6 +19,7 @@ const (
 // totals. The memory that it passes to bbolt must stay unchanged until the transaction ends.
 type writer struct {
 	records *bbolt.Bucket
+	cursor  *bbolt.Cursor // of records; only for Seek, because a write makes its position invalid
 	totals  *totals
 
 	key    []byte // key of the current record; bbolt copies it
@@ -31,7 +32,7 @@ type writer struct {
 
 func newWriter(records *bbolt.Bucket, t *totals) *writer {
 	records.FillPercent = flushFill
-	return &writer{records: records, totals: t}
+	return &writer{records: records, cursor: records.Cursor(), totals: t}
 }
 
 // write stores a record, or deletes it if value is nil. The error is ErrCorrupt if the previous
@@ -40,7 +41,7 @@ func (w *writer) write(key string, value []byte) error {
 	w.key = append(w.key[:0], key...)
 	old := w.stored()
 	if old != nil {
-		v, err := unseal(key, old)
+		v, err := unseal(w.key, old)
 		if err != nil {
 			return err
 		}
@@ -64,7 +65,7 @@ func (w *writer) stored() []byte {
 	if w.nextKnown && (w.next == nil || bytes.Compare(w.key, w.next) < 0) {
 		return nil
 	}
-	k, v := w.records.Cursor().Seek(w.key)
+	k, v := w.cursor.Seek(w.key)
 	w.next, w.nextKnown = k, true
 	if !bytes.Equal(k, w.key) {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"sync"
 )
 
 // Limits of a pattern.
@@ -91,13 +92,16 @@ func parseBraces(s string) (items []string, n int, err error) {
 }
 
 var (
-	sequenceSyntax = regexp.MustCompile(`^(?:(-?\d{1,18})\.\.(-?\d{1,18})|([a-zA-Z])\.\.([a-zA-Z]))(?:\.\.-?(\d{1,18}))?$`)
-	leadingZero    = regexp.MustCompile(`^-?0\d`)
+	// sequenceSyntax is compiled at its first use, because that would delay each start of the program.
+	sequenceSyntax = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^(?:(-?\d{1,18})\.\.(-?\d{1,18})|([a-zA-Z])\.\.([a-zA-Z]))(?:\.\.-?(\d{1,18}))?$`)
+	})
+	leadingZero = regexp.MustCompile(`^-?0\d`)
 )
 
 // sequence returns the items of a range such as 01..12, a..e or 0..100..10, or none for other text.
 func sequence(s string) (items []string, err error) {
-	m := sequenceSyntax.FindStringSubmatch(s)
+	m := sequenceSyntax().FindStringSubmatch(s)
 	if m == nil {
 		return nil, nil
 	}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/internal/nsimport"
@@ -98,14 +100,25 @@ func Condition(c *api.Condition) scheduler.Condition {
 	return scheduler.Condition{Guard: c.GetGuard(), GuardIn: c.GetGuardIn(), Channel: c.GetChannel(), Closes: c.GetCloses(), Room: c.GetRoom(), Sent: c.GetSent()}
 }
 
+// readAtField is the number of api.Work.ReadAt.
+const readAtField = 262
+
 // ReadAt returns the pinned log index at which a task reads its imports, or 0. The task can be nil.
-func ReadAt(t *scheduler.TaskRecord) uint64 {
+// The leader asks twice for each transaction while it locks the state, so ReadAt skips the other fields.
+func ReadAt(t *scheduler.TaskRecord) (index uint64) {
 	if t == nil || t.Kind != scheduler.Run || !t.IsTransaction() {
 		return 0
 	}
-	w, err := Work(t)
-	if err != nil {
-		return 0
+	for b := t.Body; len(b) > 0; {
+		field, kind, n := protowire.ConsumeField(b)
+		if n < 0 {
+			return 0
+		}
+		if field == readAtField && kind == protowire.VarintType {
+			_, _, tag := protowire.ConsumeTag(b)
+			index, _ = protowire.ConsumeVarint(b[tag:])
+		}
+		b = b[n:]
 	}
-	return w.ReadAt
+	return index
 }
