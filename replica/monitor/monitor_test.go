@@ -290,6 +290,7 @@ func TestObservingAllocatesNothing(t *testing.T) {
 func BenchmarkObserveTask(b *testing.B) {
 	o := newObserved(b)
 	entry := wholeTask(o)
+	b.ReportAllocs()
 	for b.Loop() {
 		o.observer.Observe(entry, true)
 	}

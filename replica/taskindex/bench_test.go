@@ -23,6 +23,7 @@ func BenchmarkTask(b *testing.B) {
 			if !indexed {
 				f.state.Observe(nil)
 			}
+			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				f.pass(time.Microsecond)
 				if f.run(benchID(i), "", inMail); i%1000 == 0 {
