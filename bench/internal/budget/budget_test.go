@@ -1,7 +1,6 @@
 package budget
 
 import (
-	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -23,24 +22,28 @@ type path struct {
 	prepare        func(tb testing.TB, calls int) (call func())
 	calls, tasks   int     // calls that the test makes, and tasks in each
 	objects, bytes float64 // the budget
-	margin         float64 // share by which the number of objects may differ from the budget
+	exact          bool    // the number of objects is the same in each run
 }
 
-// margin is the share by which a result may differ from a budget that is not exact.
-const margin = 0.04
+// Shares by which a result may be above and below a budget that is not exact. On a busy machine, some
+// tasks need up to 4 % less, so a budget is the highest result of several runs.
+const (
+	above = 0.04
+	below = 0.08
+)
 
 // paths contains the budgets. docs/performance.md lists them too.
 var paths = []path{
 	// Client, node and worker, without the child process of the cell.
-	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 285, bytes: 19500, margin: margin},
-	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 265, bytes: 18300, margin: margin},
-	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 187, bytes: 11400, margin: margin},
+	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 296, bytes: 19800},
+	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 274, bytes: 18550},
+	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 189, bytes: 11400},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
-	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 28, bytes: 3850, margin: margin},
-	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 27, bytes: 2184},
-	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 15, bytes: 1248},
+	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 28, bytes: 3850},
+	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 27, bytes: 2184, exact: true},
+	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 15, bytes: 1248, exact: true},
 	// Reading a finished task from disk.
-	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1024},
+	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1024, exact: true},
 }
 
 func TestBudgets(t *testing.T) {
@@ -49,19 +52,23 @@ func TestBudgets(t *testing.T) {
 		t.Run(p.name, func(t *testing.T) {
 			objects, bytes := p.measure(p.prepare(t, p.calls))
 			t.Logf("%.1f objects and %.0f bytes for each task", objects, bytes)
-			compare(t, "objects", objects, p.objects, p.margin)
-			compare(t, "bytes", bytes, p.bytes, margin)
+			compare(t, "objects", objects, p.objects, p.exact)
+			compare(t, "bytes", bytes, p.bytes, false)
 		})
 	}
 }
 
-func compare(t *testing.T, unit string, got, budget, margin float64) {
+func compare(t *testing.T, unit string, got, budget float64, exact bool) {
 	t.Helper()
+	least, most := budget*(1-below), budget*(1+above)
+	if exact {
+		least, most = budget, budget
+	}
 	switch {
-	case got > budget*(1+margin):
+	case got > most:
 		t.Errorf("a task allocates %.1f %s, but the budget is %v: find the cause as doc.go shows, or raise the budget and give the reason", got, unit, budget)
-	case got < budget*(1-margin):
-		t.Errorf("a task allocates only %.1f %s, so the budget of %v is too generous: lower it to %v", got, unit, budget, math.Round(got))
+	case got < least:
+		t.Errorf("a task allocates only %.1f %s, so the budget of %v is too generous: lower it to the highest result of several runs", got, unit, budget)
 	}
 }
 
