@@ -27,6 +27,7 @@ func inFlight(b *testing.B, n int, op func(i int, done func(error)) error) {
 		slots <- struct{}{}
 	}
 	i := 0
+	b.ReportAllocs()
 	cpu := processTime(b)
 	for b.Loop() {
 		<-slots

@@ -880,6 +880,7 @@ func BenchmarkRun(b *testing.B) {
 			}
 			defer c.Close()
 			room := make(chan struct{}, flight)
+			b.ReportAllocs()
 			for b.Loop() {
 				room <- struct{}{}
 				c.RunAsync(context.Background(), Task{Source: "1"}, func(*Info, error) { <-room })

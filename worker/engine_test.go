@@ -316,6 +316,7 @@ func bench(b *testing.B, outstanding int, next func(l *leader, i int) *api.Instr
 		return out
 	}
 	before, children := ownCPU(), l.childCPU()
+	b.ReportAllocs()
 	b.ResetTimer()
 	var first []*api.Instruction
 	l.mu.Lock()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"farm/internal/confine"
+	"farm/internal/gcpace"
 	"farm/internal/threadstack"
 	"farm/internal/wire"
 	"farm/internal/zones"
@@ -87,7 +88,7 @@ func childEnvironment(l Limits) []string {
 	return []string{
 		fmt.Sprintf("%s=%d,%d,%d,%d", childEnv, l.MemoryBytes, l.StackBytes, l.ValueBytes, l.DeltaBytes),
 		"TZ=UTC", "GOTRACEBACK=none", fmt.Sprint("GOMAXPROCS=", runtime.GOMAXPROCS(0)),
-		"MALLOC_ARENA_MAX=1", threadstack.Setting,
+		"MALLOC_ARENA_MAX=1", threadstack.Setting, gcpace.Setting,
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -208,6 +209,22 @@ func testCellsStayOnNodes(t *testing.T, c *localfarm.Cluster) {
 }
 
 // "farm submit --handler" behaves like "farm submit" with a cell.
+func testMapOfHandler(t *testing.T, dir string) {
+	runProcess(t, dir, "1\n2\n3\n", "map", "--handler", "square").check(t, 0, "1\n4\n9\n", "")
+	if err := os.WriteFile(filepath.Join(dir, "sum.go"), []byte("var sum int\n\nfunc Add(n int) int { sum += n; return sum }"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	runProcess(t, dir, "1\n2\n3\n", "map", "--handler", "square", "--fold", "squares:Add", "sum.go").check(t, 0, "14\n", "")
+	const results = "4\nnull\n16\n"
+	if r := runProcess(t, dir, "2\n\"x\"\n4\n", "map", "--handler", "square", "--id", "mixed", "--max-failures", "1"); r.code != 1 || r.out != results {
+		t.Errorf("%+v", r)
+	}
+	runProcess(t, dir, "", "job", "failures", "-o", "{{.position}} {{.input}} {{.error.kind}}", "mixed").check(t, 0, "1 x invalid\n", "")
+	if r := runProcess(t, dir, "", "job", "results", "--max-failures", "1", "mixed"); r.code != 1 || r.out != results {
+		t.Errorf("%+v", r)
+	}
+}
+
 func testHandlerCommand(t *testing.T, c *localfarm.Cluster, dir string) {
 	startUserWorker(t, c, "u5")
 	runProcess(t, dir, "", "submit", "--handler", "square", "--json-input", "7").check(t, 0, "49\n", "")
@@ -216,6 +233,7 @@ func testHandlerCommand(t *testing.T, c *localfarm.Cluster, dir string) {
 		t.Errorf("%+v", r)
 	}
 	runProcess(t, dir, "", "task", "show", "-o", "{{.handler}} {{.state}}", "by-hand").check(t, 0, "square succeeded\n", "")
+	testMapOfHandler(t, dir)
 	if r := runProcess(t, dir, "", "status"); r.code != 0 || !strings.Contains(r.out, "u5\t\t4\t0\tready") || !strings.Contains(r.out, "square") {
 		t.Errorf("%+v", r)
 	}

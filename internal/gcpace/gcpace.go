@@ -8,6 +8,7 @@ package gcpace
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -29,6 +30,10 @@ const (
 	idleChecks    = 5        // idle checks in a row before memory is returned to the system
 	minFreeable   = 16 << 20 // bytes allocated since memory was last returned, below which returning it again is useless
 )
+
+// Setting is the entry for the environment of a process that will call AdjustEachCycle. Without it, the
+// process collects garbage while it initializes its packages.
+var Setting = fmt.Sprint("GOGC=", maxPercent)
 
 // AdjustEachCycle sets GOGC after each collection, based on the live heap. It costs nothing
 // between collections. A memory limit still applies: near it, Go collects earlier.

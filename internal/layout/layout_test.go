@@ -42,6 +42,8 @@ var places = []place{
 	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "values"), "worker")},
 	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "folder", "values", "watch", "dispatch", "route"), "namespace")},
 	{pkg: "replica/...", uses: []string{"replica/...", "fsm", "scheduler", "worker", "namespace", "api", "leaf"}, tests: []string{"tasks"}},
+	{pkg: "engine/internal/gosrc"},
+	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo"}},
 	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport", "internal/celljson", "internal/unicode15"}, tests: []string{"namespace", "namespace/live", "internal/gcpace"}},
 	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport", "internal/celljson", "internal/unicode15", "internal/plainjson"}, tests: []string{"internal/testcells"}},
 	{pkg: "worker/...", uses: []string{"worker/...", "namespace/...", "engine/cell", "api", "leaf"}},
@@ -49,6 +51,7 @@ var places = []place{
 	{pkg: "tasks/...", uses: []string{"tasks/...", "namespace/value", "api", "leaf"}},
 	{pkg: "localfarm", uses: []string{"tasks", "api", "leaf"}},
 	{pkg: "bench", uses: []string{"localfarm", "tasks", "api", "leaf"}},
+	{pkg: "bench/internal/budget", tests: []string{"replica", "worker", "tasks", "fsm", "scheduler", "leaf"}},
 	{pkg: "internal/chunk/transfer", uses: []string{"api", "leaf"}},
 	{pkg: "internal/leaderstream", uses: []string{"api"}},
 	{pkg: "internal/agent", uses: []string{"api", "internal/attempts", "internal/leaderstream", "internal/kinds", "internal/chunk/...", "internal/text"}},
@@ -89,7 +92,7 @@ func isLeaf(pkg string) bool {
 // outside lists the packages that can import each external module. Every module in the
 // source code must have an entry. docs/develop/why/dependencies.md explains why farm uses the module.
 var outside = map[string][]string{
-	"github.com/hashicorp/raft":           {"fsm", "replica/...", "chaos/sim"},
+	"github.com/hashicorp/raft":           {"fsm", "replica/...", "chaos/sim", "bench/internal/budget"},
 	"github.com/hashicorp/go-hclog":       {"fsm", "replica/consensus"},
 	"go.etcd.io/bbolt":                    {"fsm", "replica/consensus", "internal/boltfile"},
 	"github.com/hashicorp/raft-boltdb":    {"replica/consensus"},

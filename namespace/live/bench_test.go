@@ -18,7 +18,10 @@ func contextAfter(t *testing.T, l *Loaded) (context.Context, context.CancelFunc)
 // benchOn runs a benchmark on each engine.
 func benchOn(b *testing.B, bench func(b *testing.B, engine string)) {
 	for _, engine := range ns.Engines() {
-		b.Run(engine, func(b *testing.B) { bench(b, engine) })
+		b.Run(engine, func(b *testing.B) {
+			b.ReportAllocs()
+			bench(b, engine)
+		})
 	}
 }
 

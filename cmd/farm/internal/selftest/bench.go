@@ -42,7 +42,7 @@ func (a *actions) benchCommand() *cli.Command {
 		Name:        "bench",
 		Usage:       "measure farm on this machine",
 		UsageText:   "farm bench [--seconds N] [--json] [--nodes 3] [--only CASE,...]",
-		Description: "Start a new farm in a temporary folder, and measure how many calls it completes per second. Cases: " + strings.Join(bench.Cases(), ", ") + ". Each figure is the median of several short runs. CPU is the time that nodes and their children used.",
+		Description: "Start a new farm in a temporary folder, and measure how many calls it completes per second. Cases: " + strings.Join(bench.Cases(), ", ") + ". Rates and times are medians of several short runs. CPU is the time that nodes and their children used. ALLOCS and BYTES are the objects that all nodes together allocate for one call, without their children and the client.",
 		Flags: append([]cli.Flag{
 			&cli.Float64Flag{Name: "seconds", Usage: "measure for `N` seconds in each run", Value: 1, Destination: &o.seconds},
 			&cli.IntFlag{Name: "runs", Usage: "repeat each measurement `N` times and print the median", Value: 3, Destination: &o.Runs},
@@ -119,10 +119,11 @@ func (a *actions) runBench(ctx context.Context, o *benchOptions) error {
 }
 
 func (a *actions) showBench(r *bench.Measurement) {
-	t := a.io.Table("CASE", "IN FLIGHT", "PER SECOND", "P50 MS", "P99 MS", "CPU S/10,000", "ERRORS", "SLOWEST", "FASTEST")
+	t := a.io.Table("CASE", "IN FLIGHT", "PER SECOND", "P50 MS", "P99 MS", "CPU S/10,000", "ERRORS", "SLOWEST", "FASTEST", "ALLOCS", "BYTES")
 	for _, x := range r.Results {
 		t.Row(x.Case, x.InFlight, fmt.Sprintf("%.0f", x.PerSecond), fmt.Sprintf("%.2f", x.P50), fmt.Sprintf("%.2f", x.P99),
-			fmt.Sprintf("%.2f", x.CPU), x.Errors, fmt.Sprintf("%.0f", x.Slowest), fmt.Sprintf("%.0f", x.Fastest))
+			fmt.Sprintf("%.2f", x.CPU), x.Errors, fmt.Sprintf("%.0f", x.Slowest), fmt.Sprintf("%.0f", x.Fastest),
+			fmt.Sprintf("%.0f", x.Allocations), fmt.Sprintf("%.0f", x.AllocatedBytes))
 	}
 	t.Print()
 	const mib = 1 << 20
