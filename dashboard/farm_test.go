@@ -87,7 +87,6 @@ func sharedFarm(t testing.TB) *sampleFarm {
 	dir := must(os.MkdirTemp("", "farm-dashboard-"))(t)
 	atExit = append(atExit, func() { os.RemoveAll(dir) })
 	check(t, os.Setenv("FARM_CONFIG_DIR", dir))
-	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -ldflags=-s") // links faster
 	ctx, cancel := context.WithCancel(context.Background())
 	atExit = append(atExit, cancel)
 	f := &sampleFarm{binary: must(localfarm.Build(dir))(t), lines: make(chan string, 1)}
