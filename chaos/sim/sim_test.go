@@ -13,15 +13,15 @@ import (
 )
 
 var (
-	seed    = flag.Uint64("seed", 1, "seed of the first history of TestSearch")
-	seconds = flag.Int("seconds", 8, "duration of TestSearch in seconds")
+	seed      = flag.Uint64("seed", 1, "seed of the first history of TestSearch")
+	histories = flag.Int("histories", 80, "number of histories of TestSearch")
 )
 
-// TestSearch checks that no promise is broken in as many histories as fit into the given
-// time.
+// TestSearch checks that no promise is broken. It runs a fixed number of histories, so that a slow
+// machine also sees each kind of event.
 func TestSearch(t *testing.T) {
 	t.Logf("seed %d", *seed)
-	f := sim.Search{Seed: *seed, For: time.Duration(*seconds) * time.Second, Shrink: 30 * time.Second}.Run()
+	f := sim.Search{Seed: *seed, Limit: *histories, For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
 	var b strings.Builder
 	f.Report(&b)
 	t.Log(b.String())
