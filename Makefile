@@ -3,8 +3,10 @@
 # everything else, in the versions that go.mod, tools/go.mod and tools/dist/go.mod name.
 
 GO     ?= go
+# Flags of "go test" for "make test" and "make test-long", such as "-p 4".
+TEST   ?=
 # Packages for "make test-race". The race detector is slow, so it checks only concurrent code.
-RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... $(filter-out %/records %/tablefile %/glob %/unicode15,$(shell $(GO) list ./internal/...))
+RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... $(filter-out %/records %/tablefile %/glob %/unicode15 %/validate %/cron %/suite,$(shell $(GO) list ./internal/...))
 # Flags for "make bench", such as --json.
 BENCH  ?=
 # Number of measurements in "make bench-engines".
@@ -35,6 +37,10 @@ NEXT_GO ?= go1.27.3
 # New module path for "make module-path".
 MODULE ?=
 LINT   := $(GO) tool -modfile=tools/go.mod golangci-lint
+CHECKPTR := -gcflags=all=-d=checkptr
+# Packages whose results depend on the Go version.
+VERSIONED := ./engine/vm/... ./engine/cell ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker/... ./tasks \
+  ./internal/records ./internal/unicode15
 
 .DEFAULT_GOAL := help
 
@@ -53,7 +59,7 @@ packages: ## build packages, archives and images into dist: PLATFORMS=host VERSI
 
 .PHONY: test-packages
 test-packages: ## test the packages of this platform, the unit, the manifests and the Go module: FULL=1
-	$(GO) -C tools/dist test -count=1 -timeout 30m ./packages ./modulepath $(if $(FULL),-full)
+	$(GO) -C tools/dist test -count=1 -vet=off -timeout 30m ./packages ./modulepath $(if $(FULL),-full)
 
 # The descriptor in api/farm.pb.go contains the module path and its length.
 .PHONY: module-path
@@ -66,24 +72,25 @@ deps: # download the modules of go.mod
 	$(GO) mod download
 
 .PHONY: test
-test: deps ## vet, then run every test
-	$(GO) vet ./...
-	$(GO) test -timeout 30m ./...
+test: deps ## run all tests but the long ones, in about five minutes
+	$(GO) run ./internal/suite short $(TEST)
 
-# TestAllNodesMove runs only in "make test". When the address of a member changes, hashicorp/raft
+.PHONY: test-long
+test-long: deps ## run the long tests, mostly fault scenarios; internal/suite/long.txt lists them
+	$(GO) run ./internal/suite long $(TEST)
+
+# TestAllNodesMove runs only without the race detector. When the address of a member changes, hashicorp/raft
 # writes the member's unchanged ID again, which its function updateLastAppended reads without the lock.
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
-	$(GO) test -race -timeout 30m -skip '^TestAllNodesMove$$' $(RACE)
+	$(GO) test -race -vet=off -timeout 30m -skip '^TestAllNodesMove$$' $(RACE)
 
-# The tests of namespace/live that measure memory or run yaegi on large samples are left to "make test".
+# The tests of namespace/live that measure memory or run yaegi on large samples run only with the installed Go.
 .PHONY: test-next-go
 test-next-go: ## test what depends on the Go version with NEXT_GO, and a farm with nodes of both versions
-	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -timeout 30m -skip '^(TestMemoryIsFlat|TestZoo.*)$$' \
-	  ./engine/vm/... ./engine/cell ./engine/yaegi ./namespace ./namespace/value ./namespace/live ./worker ./tasks \
-	  ./internal/records ./internal/unicode15
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -timeout 30m -skip '^(TestMemoryIsFlat|TestZoo.*)$$' $(VERSIONED)
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -run GoVersion ./scheduler
-	FARM_TEST_NEXT_GO=$(NEXT_GO) $(GO) test -count=1 -run '^TestMixedGoVersions$$' ./compat
+	FARM_TEST_NEXT_GO=$(NEXT_GO) $(GO) test -count=1 -vet=off -run '^TestMixedGoVersions$$' ./compat
 
 .PHONY: gotest
 gotest: ## run Go's own test programs: SAMPLE=10 for every tenth, ENGINE=yaegi; the list is in bin/gotest.json
@@ -93,11 +100,20 @@ gotest: ## run Go's own test programs: SAMPLE=10 for every tenth, ENGINE=yaegi; 
 
 .PHONY: test-unsafe
 test-unsafe: ## run the tests of the vm with checked pointers, and with freed memory overwritten
-	$(GO) test -count=1 -gcflags=all=-d=checkptr ./engine/vm/...
-	GOGC=1 GODEBUG=clobberfree=1 $(GO) test -count=1 ./engine/vm/...
+	$(GO) test -count=1 -vet=off $(CHECKPTR) ./engine/vm/...
+	GOGC=1 GODEBUG=clobberfree=1 $(GO) test -count=1 -vet=off ./engine/vm/...
+
+# .ci/run calls this target while the fault tests wait. It only fills the build cache.
+.PHONY: precompile
+precompile: # compile the packages that test-race, test-next-go, test-unsafe and test-packages need
+	$(GO) list -export -test -race $(RACE)
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) list -export -test $(VERSIONED)
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) list -export ./cmd/farm
+	$(GO) list -export -test $(CHECKPTR) ./engine/vm/...
+	$(GO) -C tools/dist list -export -test ./packages ./modulepath tool
 
 .PHONY: lint
-lint: ## run golangci-lint and gofmt; the first run builds the linter
+lint: ## run golangci-lint with vet and gofmt; the first run builds the linter
 	$(LINT) run
 	lint=$$($(GO) tool -modfile=tools/go.mod -n golangci-lint) && cd tools/dist && "$$lint" run
 

@@ -52,9 +52,20 @@ func buildAndRun(m *testing.M) int {
 // slow contains the scenarios that take much longer than the others.
 var slow = []string{"versions", "oldest", "snapshots"}
 
-// TestScenarios runs every scenario and injects each of its faults once. Log stores and
+// short contains the scenarios that "make test" runs.
+var short = []string{"nodes"}
+
+func TestShortScenarios(t *testing.T) {
+	runScenarios(t, func(name string) bool { return slices.Contains(short, name) })
+}
+
+func TestLongScenarios(t *testing.T) {
+	runScenarios(t, func(name string) bool { return !slices.Contains(short, name) })
+}
+
+// runScenarios runs the chosen scenarios and injects each of their faults once. Log stores and
 // engines alternate, so that four consecutive seeds cover all combinations.
-func TestScenarios(t *testing.T) {
+func runScenarios(t *testing.T, chosen func(name string) bool) {
 	s := *seed
 	if s == 0 {
 		s = uint64(time.Now().UnixNano()) % 1_000_000
@@ -66,6 +77,9 @@ func TestScenarios(t *testing.T) {
 		return slices.Index(slow, b.Name) - slices.Index(slow, a.Name)
 	})
 	for i, sc := range all {
+		if !chosen(sc.Name) {
+			continue
+		}
 		if sc.Name == "storm" || sc.Name == "failover" {
 			continue // they repeat the faults of other scenarios
 		}
@@ -111,6 +125,11 @@ func TestFaultsAreUsed(t *testing.T) {
 			if _, ok := faults[f]; !ok {
 				t.Errorf("scenario %s: there is no fault %s", s.Name, f)
 			}
+		}
+	}
+	for _, name := range short {
+		if _, ok := Find(name); !ok {
+			t.Errorf("there is no scenario %s", name)
 		}
 	}
 	for f := range faults {
