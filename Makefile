@@ -110,7 +110,8 @@ precompile: # compile the packages that test-race, test-next-go, test-unsafe and
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) list -export -test $(VERSIONED)
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) list -export ./cmd/farm
 	$(GO) list -export -test $(CHECKPTR) ./engine/vm/...
-	$(GO) -C tools/dist list -export -test ./packages ./modulepath tool
+	$(GO) -C tools/dist list -export -test ./packages ./modulepath
+	$(GO) -C tools/dist list -export tool
 
 .PHONY: lint
 lint: ## run golangci-lint with vet and gofmt; the first run builds the linter

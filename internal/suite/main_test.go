@@ -71,7 +71,7 @@ func TestSuiteFails(t *testing.T) {
 	}{
 		{name: "stale test", source: sampleTests, list: "TestA TestGone", want: "there is no test TestGone;"},
 		{name: "stale subtest", source: sampleTests, list: "TestParts/gone", long: true, want: "there is no test TestParts/gone;"},
-		{name: "error", source: sampleTests, fault: "error", list: "TestA", want: "the cause"},
+		{name: "error", source: sampleTests, fault: "error", list: "TestA", want: "s)\n    p_test.go:16: the cause"},
 		{name: "exit", source: sampleTests, fault: "exit", list: "TestB", long: true, want: "the cause"},
 		{name: "compiler", source: sampleTests + "var _ = missing\n", list: "TestA", want: "undefined: missing"},
 	} {

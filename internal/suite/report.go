@@ -84,7 +84,11 @@ func (r *report) add(line string) {
 
 func (r *report) endTest(p *runningPackage, e event) {
 	if e.Action == "fail" {
-		r.print(p.output[e.Test]...)
+		// The messages follow the name of the test, as they do without -json.
+		r.print(fmt.Sprintf("--- FAIL: %s (%.2fs)\n", e.Test, e.Elapsed))
+		r.print(slices.DeleteFunc(p.output[e.Test], func(line string) bool {
+			return strings.HasPrefix(line, "=== ") || strings.HasPrefix(line, "--- FAIL: "+e.Test+" ")
+		})...)
 	}
 	delete(p.output, e.Test)
 	if !strings.Contains(e.Test, "/") {
