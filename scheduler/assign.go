@@ -1,6 +1,8 @@
 package scheduler
 
-// enqueueNamespace makes a namespace a candidate if it has waiting tasks and none that run. If
+import "farm/scheduler/internal/placement"
+
+// enqueueNamespace makes the first task of a namespace a candidate if none of its tasks runs. If
 // some run, their worker may get more.
 func (s *State) enqueueNamespace(n *NamespaceRecord) {
 	if n.gone || n.running == len(n.tasks) {
@@ -14,10 +16,33 @@ func (s *State) enqueueNamespace(n *NamespaceRecord) {
 	case s.delayNamespace(n):
 	case n.tasks[0].Kind != Run:
 		s.workerless = append(s.workerless, n)
-	case n.heapIndex < 0:
-		s.placement.enqueueCandidate(candidate{namespace: n})
+	case !n.tasks[0].placing.IsCandidate():
+		s.addCandidate(n.tasks[0])
 	}
 }
+
+// dequeueNamespace is the opposite of enqueueNamespace. Call it before the first task of a line changes.
+func (s *State) dequeueNamespace(n *NamespaceRecord) {
+	if len(n.tasks) > 0 && !n.tasks[0].IsTransaction() {
+		s.placement.Dequeue(&n.tasks[0].placing)
+	}
+}
+
+// joinPlacement tells the placement about a live task, unless the task needs no worker.
+func (s *State) joinPlacement(t *TaskRecord) {
+	if t.Kind != Run {
+		return
+	}
+	var d placement.Demand
+	if o := t.Options; o != nil {
+		d = placement.Demand{Needs: o.Needs, Queue: o.Queue, Key: o.Key}
+	}
+	t.placing.Owner = t
+	s.placement.Join(&t.placing, d)
+}
+
+// addCandidate lets a task start as soon as a worker and the limits allow it.
+func (s *State) addCandidate(t *TaskRecord) { s.placement.Enqueue(&t.placing, t.Priority, t.Order) }
 
 // assignReady carries out tasks that need no worker. Then it assigns the others.
 func (s *State) assignReady() {
@@ -30,17 +55,31 @@ func (s *State) assignReady() {
 // the rest.
 func (s *State) assignCandidates() {
 	for s.full == "" {
-		c, w := s.placement.next(s.Level)
-		switch {
-		case w == nil:
+		next := s.placement.Next(s.Level >= FairKeys)
+		if next == nil {
 			return
-		case c.namespace != nil:
-			s.placeNamespace(c.namespace, w)
+		}
+		t := next.Owner.(*TaskRecord)
+		n := s.namespaces[t.Home()]
+		switch w := s.placement.Take(next, placement.Preference{Holder: s.holder(n), Alone: t.suspect(s.Level)}); {
+		case w == nil:
+		case n != nil:
+			s.placeNamespace(n, w.Owner.(*Worker))
 		default:
-			s.assign(c.task, w)
-			w.load++
+			s.assign(t, w.Owner.(*Worker), false)
 		}
 	}
+}
+
+// holder returns the worker on which a namespace is placed, or nil. n can be nil.
+func (s *State) holder(n *NamespaceRecord) *placement.Worker {
+	if n == nil || n.Worker == "" {
+		return nil
+	}
+	if w := s.workers.get(n.Worker); w != nil && w.Incarnation == n.Incarnation {
+		return &w.place
+	}
+	return nil
 }
 
 // followUp takes one step that needs no worker, and returns false if there is none.
@@ -80,21 +119,20 @@ func (s *State) placeNamespace(n *NamespaceRecord, w *Worker) {
 		n.Worker, n.Incarnation = w.ID, w.Incarnation
 		s.touchNamespace(n)
 	}
-	w.load++
 	s.assignMore(n)
 }
 
 // assignMore assigns more tasks of a namespace to its holder. It stops at the limit for tasks
 // in advance, and at a task that has limits, needs no worker, or needs another one.
 func (s *State) assignMore(n *NamespaceRecord) {
-	w := s.placement.worker(n.Worker)
+	w := s.workers.get(n.Worker)
 	for n.running < len(n.tasks) && n.running <= w.ahead() && n.tasks[n.running].Kind == Run {
 		t := n.tasks[n.running]
-		if n.running > 0 && (s.full != "" || w.Drain || w.suspect || !t.bucket.unlimited() || !t.bucket.subqueue.needs.group.has(w) || !s.canFollow(t, n.tasks[n.running-1])) {
+		if n.running > 0 && (s.full != "" || !w.place.CanFollow(&t.placing) || !s.canFollow(t, n.tasks[n.running-1])) {
 			return
 		}
 		n.running++
-		s.assign(t, w)
+		s.assign(t, w, n.running > 1)
 	}
 }
 
@@ -112,7 +150,8 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 	return !t.IsTransaction() && t.Order > before.Order && !s.inBackoff(t) && (t.Attempt < maxInAdvance || woken)
 }
 
-func (s *State) assign(t *TaskRecord, w *Worker) {
+// assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace.
+func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	s.Seq++
 	t.seq = s.Seq
 	t.State = Running
@@ -122,11 +161,16 @@ func (s *State) assign(t *TaskRecord, w *Worker) {
 	if t.Home() != "" {
 		t.Epoch = s.namespaces[t.Namespace].Epoch
 	}
-	w.addTask(t)
-	w.suspect = w.suspect || t.suspect(s.Level)
-	s.running++
-	s.placement.countStart(t)
+	s.placement.Book(s.attach(t, w, shared))
 	s.uniqueKeys.release(t, true)
 	s.touch(t)
 	s.emit(Effect{Kind: Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
+}
+
+// attach adds a running task to its worker, and returns the booking for the placement.
+func (s *State) attach(t *TaskRecord, w *Worker, shared bool) placement.Booking {
+	w.addTask(t)
+	w.place.Exclusive = w.place.Exclusive || t.suspect(s.Level)
+	s.running++
+	return placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared}
 }

@@ -1,5 +1,7 @@
 package scheduler
 
+import "farm/scheduler/internal/placement"
+
 func (s *State) complete(c *Complete) Result {
 	t := s.tasks[c.Task]
 	if t == nil || t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {
@@ -34,7 +36,7 @@ func (s *State) complete(c *Complete) Result {
 	if r.Code != OK {
 		c = &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
-	s.placement.measure(s.placement.worker(t.Worker), c.Duration)
+	s.measure(s.workers.get(t.Worker), c.Duration)
 	e := Effect{Kind: ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
 	if n != nil {
 		if c.Status == Success && !rerun {
@@ -138,14 +140,15 @@ func (s *State) snooze(t *TaskRecord, wait int64) {
 }
 
 func (s *State) returnAttempts(c *Return) Result {
-	w := s.placement.worker(c.Worker)
+	w := s.workers.get(c.Worker)
 	if w == nil || w.Incarnation != c.Incarnation {
 		return refuse(Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
 	}
 	if !c.LacksNamespace {
 		// The worker had more than it could start, so it gets no more work in advance.
 		w.Average = max(w.Average, lookahead)
-		s.placement.touchWorker(w)
+		w.place.StopAhead()
+		s.workers.touch(w)
 	}
 	for _, a := range c.Attempts {
 		t := s.tasks[a.Task]
@@ -188,26 +191,24 @@ func (s *State) cancelTask(t *TaskRecord) {
 // unless it is a transaction.
 func (s *State) unassign(t *TaskRecord) {
 	s.observe().Unassigned(t)
-	w := s.placement.worker(t.Worker)
+	w := s.workers.get(t.Worker)
 	w.removeTask(t)
-	if w.suspect {
+	if w.place.Exclusive {
 		w.findSuspect(s.Level)
 	}
 	s.running--
 	served := uint64(0)
-	if s.Level >= FairKeys && t.bucket.key != nil {
+	if s.Level >= FairKeys && t.placing.HasKey() {
 		s.Order++
 		served = s.Order
 	}
-	s.placement.countEnd(t, served)
-	s.leavePlaces(t)
+	shared := false
 	if n := s.namespaces[t.Home()]; n != nil {
-		if n.running--; n.running > 0 {
-			return
-		}
+		n.running--
+		shared = n.running > 0
 	}
-	w.load--
-	s.placement.updateGroups(w)
+	s.placement.Release(placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared}, served)
+	s.leavePlaces(t)
 }
 
 // requeue changes a running task to queued. It keeps its position in its namespace. The caller
@@ -266,7 +267,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.dropCondition(t)
 	s.dequeue(t)
 	s.removeDeadline(t)
-	s.placement.leaveBucket(t)
+	s.placement.Leave(&t.placing)
 	s.uniqueKeys.release(t, false)
 	if t.Kind == PatchChunks {
 		s.chunks.unpinBody(t.Body)
@@ -310,18 +311,13 @@ func (s *State) dequeue(t *TaskRecord) {
 		s.stopWaiting(t)
 	}
 	if t.Home() == "" {
-		switch {
-		case t.heapIndex < 0:
-		case t.NotBefore > s.Clock:
-			s.delayed.remove(t)
-		default:
-			s.placement.dequeueCandidate(candidate{task: t})
-		}
+		s.delayed.remove(t)
+		s.placement.Dequeue(&t.placing)
 		s.leavePlaces(t)
 		return
 	}
 	n := s.namespaces[t.Home()]
-	if t.heapIndex >= 0 {
+	if t.isDelayed() {
 		s.delayed.remove(t)
 		if !s.inBackoff(t) {
 			n.delayed--
@@ -331,7 +327,7 @@ func (s *State) dequeue(t *TaskRecord) {
 		s.removeIfUnused(n)
 		return
 	}
-	s.placement.dequeueCandidate(candidate{namespace: n})
+	s.dequeueNamespace(n)
 	n.remove(t)
 	s.enqueueNamespace(n)
 	s.removeIfUnused(n)

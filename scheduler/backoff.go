@@ -54,8 +54,8 @@ func (s *State) delayNamespace(n *NamespaceRecord) bool {
 	if !s.inBackoff(t) {
 		return false
 	}
-	if t.heapIndex < 0 {
-		s.delayed.push(t)
+	if !t.isDelayed() {
+		s.delayed.add(t)
 	}
 	return true
 }

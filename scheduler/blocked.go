@@ -43,7 +43,7 @@ func (b *blockedTasks) allows(t *TaskRecord) Result {
 
 func (b *blockedTasks) add(t *TaskRecord) {
 	t.sharing().Blocked = true
-	t.bucket.subqueue.queue.awaiting++
+	t.placing.CountDeferred(1)
 	for _, name := range t.Namespaces() {
 		i, _ := slices.BinarySearchFunc(b.byNamespace[name], t, compareInLine)
 		b.byNamespace[name] = slices.Insert(b.byNamespace[name], i, t)
@@ -52,7 +52,7 @@ func (b *blockedTasks) add(t *TaskRecord) {
 
 func (b *blockedTasks) remove(t *TaskRecord) {
 	t.sharing().Blocked = false
-	t.bucket.subqueue.queue.awaiting--
+	t.placing.CountDeferred(-1)
 	for _, name := range t.Namespaces() {
 		list := b.byNamespace[name]
 		if i, found := slices.BinarySearchFunc(list, t, compareInLine); found && len(list) == 1 {

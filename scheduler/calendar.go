@@ -53,14 +53,14 @@ func (t *TaskRecord) hasDateDeadline() bool { return t.Deadline() > 0 && t.timin
 func (s *State) moveDates(t *TaskRecord, by int64) {
 	s.touch(t)
 	if t.awaitsDate(s.Clock) {
-		delayed := t.heapIndex >= 0 // not if it still waits for other tasks
+		delayed := t.isDelayed() // not if it still waits for other tasks
 		if delayed {
 			s.delayed.remove(t)
 		}
 		t.Options.At = max(t.Options.At+by, 1)
 		t.NotBefore = t.Options.At
 		if delayed {
-			s.delayed.push(t)
+			s.delayed.add(t)
 		}
 	}
 	if t.hasDateDeadline() {

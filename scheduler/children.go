@@ -227,20 +227,20 @@ func (b *batch) addOptions(c *Submit) Result {
 	if o == nil {
 		return Result{Code: OK}
 	}
-	p, name := &b.s.placement, cmp.Or(o.Queue, DefaultQueue)
-	if p.needsSets[needsKey(o.Needs)] == nil {
-		if b.needs[needsKey(o.Needs)] = true; len(p.needsSets)+len(b.needs) > MaxNeedsSets {
+	p, name := b.s.placement, o.queue()
+	if !p.HasNeeds(o.Needs) {
+		if b.needs[strings.Join(o.Needs, "\x00")] = true; p.NeedsSets()+len(b.needs) > MaxNeedsSets {
 			return refuse(Limit, "waiting and running tasks have %d different sets of needs, which is the limit", MaxNeedsSets)
 		}
 	}
-	q := p.queue(name)
+	q := p.Queue(name)
 	if q == nil {
-		if b.queues[name] = true; len(p.queues)+len(b.queues) > MaxQueues {
+		if b.queues[name] = true; len(p.Queues())+len(b.queues) > MaxQueues {
 			return refuse(Limit, "there would be more than %d queues, which is the limit", MaxQueues)
 		}
 	}
-	if o.Key != "" && (q == nil || q.keys[o.Key] == nil) {
-		if b.keys[keyKey(name, o.Key)] = true; p.keys+len(b.keys) > maxKeys(b.s.Level) {
+	if o.Key != "" && !q.HasKey(o.Key) {
+		if b.keys[keyKey(name, o.Key)] = true; p.Keys()+len(b.keys) > maxKeys(b.s.Level) {
 			return refuse(Limit, "more than %d keys would be in use, which is the limit", maxKeys(b.s.Level))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/wire"
+	"farm/scheduler/internal/heap"
 )
 
 // Limits of large values. A change with more than MaxChangeBytes must have values in chunks,
@@ -34,7 +35,7 @@ const (
 type chunkStore struct {
 	rec         Records
 	leases      map[chunk.Hash]*lease
-	leasesByEnd heap[*lease]
+	leasesByEnd heap.Heap[*lease]
 	leasedBytes uint64            // bytes of all chunks with a lease
 	uploaders   map[string]uint64 // the same by uploader
 	orphans     []chunk.Hash      // chunks that may have lost their last reference
@@ -54,19 +55,18 @@ type lease struct {
 	until     int64 // unix nanoseconds of log time
 	owner     string
 	size      uint64
-	heapIndex int // position in the heap of leases
+	heapIndex heap.Position // position in the heap of leases
 }
 
-// before orders leases by their end.
-func (l *lease) before(o *lease) bool {
+// Before orders leases by their end.
+func (l *lease) Before(o *lease) bool {
 	if l.until != o.until {
 		return l.until < o.until
 	}
 	return bytes.Compare(l.hash[:], o.hash[:]) < 0
 }
 
-func (l *lease) setPosition(i int) { l.heapIndex = i }
-func (l *lease) position() int     { return l.heapIndex }
+func (l *lease) Position() *heap.Position { return &l.heapIndex }
 
 func (l *lease) record() []byte {
 	b := wire.AppendInt([]byte{recordVersion}, l.until)
@@ -81,21 +81,21 @@ func (c *chunkStore) load(b []byte) error {
 	if v := r.Byte(); v != recordVersion {
 		return &VersionError{"lease record", v, recordVersion}
 	}
-	l := &lease{until: r.Int(), size: r.Uint(), owner: r.String(), hash: chunk.Hash(r.Fixed(chunk.HashBytes)), heapIndex: -1}
+	l := &lease{until: r.Int(), size: r.Uint(), owner: r.String(), hash: chunk.Hash(r.Fixed(chunk.HashBytes))}
 	c.addLease(l)
 	return r.Done()
 }
 
 func (c *chunkStore) addLease(l *lease) {
 	c.leases[l.hash] = l
-	c.leasesByEnd.push(l)
+	c.leasesByEnd.Push(l)
 	c.leasedBytes += l.size
 	c.uploaders[l.owner] += l.size
 }
 
 func (c *chunkStore) removeLease(l *lease) {
 	delete(c.leases, l.hash)
-	c.leasesByEnd.remove(l)
+	c.leasesByEnd.Remove(l)
 	c.leasedBytes -= l.size
 	if c.uploaders[l.owner] -= l.size; c.uploaders[l.owner] == 0 {
 		delete(c.uploaders, l.owner)
@@ -150,7 +150,7 @@ func (c *chunkStore) upload(u *Upload, now int64) Result {
 		}
 		c.rec.Put(chunkKey(u.Hash), append([]byte{recordVersion}, u.Bytes...))
 		c.putCount(u.Hash, counted{size: uint64(len(u.Bytes))})
-		l = &lease{hash: u.Hash, owner: u.Owner, size: uint64(len(u.Bytes)), heapIndex: -1}
+		l = &lease{hash: u.Hash, owner: u.Owner, size: uint64(len(u.Bytes))}
 	}
 	l.until = now + UploadLease
 	c.addLease(l)
@@ -173,8 +173,8 @@ func (c *chunkStore) uploadFits(u *Upload) Result {
 
 // expire ends the leases whose time is over, and removes their chunks.
 func (c *chunkStore) expire(now int64) {
-	for c.leasesByEnd.len() > 0 && c.leasesByEnd.min().until <= now {
-		l := c.leasesByEnd.min()
+	for c.leasesByEnd.Len() > 0 && c.leasesByEnd.Min().until <= now {
+		l := c.leasesByEnd.Min()
 		c.removeLease(l)
 		c.orphans = append(c.orphans, l.hash)
 	}

@@ -365,8 +365,8 @@ func checkParts(s *State) error {
 	}
 	s.rec.Scan("p/", "", func(string, []byte) bool { stored++; return true })
 	s.rec.Scan("c/", "", func(string, []byte) bool { stored++; return true })
-	if n, bytes := s.Uploads(); stored != 2*there || n != s.chunks.leasesByEnd.len() || bytes != size || !maps.Equal(owners, s.chunks.uploaders) {
-		return fmt.Errorf("%d records of %d parts; %d leases of %d bytes, counted %d %v of %d", stored, there, s.chunks.leasesByEnd.len(), size, n, s.chunks.uploaders, bytes)
+	if n, bytes := s.Uploads(); stored != 2*there || n != s.chunks.leasesByEnd.Len() || bytes != size || !maps.Equal(owners, s.chunks.uploaders) {
+		return fmt.Errorf("%d records of %d parts; %d leases of %d bytes, counted %d %v of %d", stored, there, s.chunks.leasesByEnd.Len(), size, n, s.chunks.uploaders, bytes)
 	}
 	return nil
 }

@@ -3,6 +3,8 @@ package scheduler
 import (
 	"slices"
 	"strings"
+
+	"farm/scheduler/internal/heap"
 )
 
 // A task fails if it is not final at its deadline. Step revokes it if it is running, and
@@ -11,15 +13,14 @@ import (
 // deadlineItem is a live task in the heap of deadlines.
 type deadlineItem struct{ *TaskRecord }
 
-func (d deadlineItem) before(o deadlineItem) bool {
+func (d deadlineItem) Before(o deadlineItem) bool {
 	if a, b := d.Options.Deadline, o.Options.Deadline; a != b {
 		return a < b
 	}
 	return d.ID < o.ID
 }
 
-func (d deadlineItem) setPosition(i int) { d.deadlineIndex = i }
-func (d deadlineItem) position() int     { return d.deadlineIndex }
+func (d deadlineItem) Position() *heap.Position { return &d.deadlineIndex }
 
 // Deadline returns the log time at which the task fails unless it is final; 0 means never.
 func (t *TaskRecord) Deadline() int64 { return t.timing().Deadline }
@@ -46,14 +47,14 @@ func (s *State) renewDeadline(t *TaskRecord) {
 // addDeadline adds a live task to the heap of deadlines if it has one.
 func (s *State) addDeadline(t *TaskRecord) {
 	if t.Deadline() > 0 {
-		s.deadlines.push(deadlineItem{t})
+		s.deadlines.Push(deadlineItem{t})
 	}
 }
 
 // removeDeadline is the opposite of addDeadline.
 func (s *State) removeDeadline(t *TaskRecord) {
 	if t.Deadline() > 0 {
-		s.deadlines.remove(deadlineItem{t})
+		s.deadlines.Remove(deadlineItem{t})
 	}
 }
 
@@ -61,9 +62,9 @@ func (s *State) removeDeadline(t *TaskRecord) {
 // the end of a task can start the next one in its namespace.
 func (s *State) failOverdue() {
 	var late []*TaskRecord
-	for s.deadlines.len() > 0 && s.deadlines.min().Options.Deadline <= s.Clock {
-		d := s.deadlines.min()
-		s.deadlines.remove(d)
+	for s.deadlines.Len() > 0 && s.deadlines.Min().Options.Deadline <= s.Clock {
+		d := s.deadlines.Min()
+		s.deadlines.Remove(d)
 		late = append(late, d.TaskRecord)
 	}
 	slices.SortFunc(late, func(a, b *TaskRecord) int { return compare(b.Order, a.Order) })

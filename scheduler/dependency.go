@@ -273,9 +273,7 @@ func (s *State) stopWaiting(t *TaskRecord) {
 // countAwaiting adds by to the numbers of tasks that wait for others, in the queue and in the
 // namespace of a task.
 func (s *State) countAwaiting(t *TaskRecord, by int) {
-	if t.bucket != nil {
-		t.bucket.subqueue.queue.awaiting += by
-	}
+	t.placing.CountDeferred(by)
 	if n := s.namespaces[t.Home()]; n != nil {
 		n.delayed += by
 	}

@@ -44,7 +44,9 @@
 // State holds the tasks, namespaces and jobs, and carries out the commands. It uses these types. They
 // do not know State or each other, and they load and write their own records:
 //
-//	placement       workers, queues with their limits, and the tasks that can start (bucket.go)
+//	placement       chooses the next task and its worker; has the queues and their limits (internal/placement)
+//	workerList      the workers with their tasks
+//	delayedTasks    the tasks that wait for their time
 //	dependencies    the tasks that wait for others
 //	blockedTasks    the tasks that wait for a change of a namespace
 //	uniqueKeys      the holders of unique keys

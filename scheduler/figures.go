@@ -7,7 +7,7 @@ import "slices"
 // Waiting reports whether a task could start if a worker had room, its turn had come and no limit
 // held it back. QueueInfo.Waiting counts these tasks.
 func (s *State) Waiting(t *TaskRecord) bool {
-	return t.State == Queued && t.bucket != nil && !t.awaiting && !t.Blocked() && t.NotBefore <= s.Clock
+	return t.State == Queued && t.placing.Joined() && !t.awaiting && !t.Blocked() && t.NotBefore <= s.Clock
 }
 
 // WaitingSince returns the log time at which a task began to wait for its next or current attempt.
@@ -24,33 +24,31 @@ type LostAttempt struct {
 }
 
 // noteLost records attempts for TakeLost. It drops attempts of earlier entries, in case nobody takes them.
-func (p *placement) noteLost(begun []*TaskRecord) {
-	if len(p.lost) > 0 && p.lost[0].Ended != p.now {
-		p.lost = nil
+func (s *State) noteLost(begun []*TaskRecord) {
+	if len(s.lost) > 0 && s.lost[0].Ended != s.Clock {
+		s.lost = nil
 	}
 	for _, t := range begun {
-		t.ready = p.now
-		p.lost = append(p.lost, LostAttempt{t, t.Attempt, t.Worker, t.Started, p.now})
+		t.ready = s.Clock
+		s.lost = append(s.lost, LostAttempt{t, t.Attempt, t.Worker, t.Started, s.Clock})
 	}
 }
 
 // TakeLost returns the lost attempts since the last call. Call it after each entry, like Effects.
 func (s *State) TakeLost() (lost []LostAttempt) {
-	lost, s.placement.lost = s.placement.lost, nil
+	lost, s.lost = s.lost, nil
 	return lost
 }
 
 // QueueCounts is like Queues, but only returns names, pauses and numbers of tasks, without Limited.
 // Its time does not depend on the number of keys.
 func (s *State) QueueCounts() (out []QueueInfo) {
-	for _, q := range s.placement.queues {
-		withoutKeys := *q
-		withoutKeys.keys = nil
-		i := s.queueInfo(&withoutKeys)
+	for _, q := range s.placement.Queues() {
+		i := s.queueInfo(q)
 		out = append(out, QueueInfo{Name: i.Name, Paused: i.Paused, Waiting: i.Waiting, Running: i.Running, Delayed: i.Delayed, Parked: i.Parked})
 	}
 	for i, name := range s.parked.queues() {
-		if s.placement.queue(name) == nil && i < MaxQueues {
+		if s.placement.Queue(name) == nil && i < MaxQueues {
 			out = append(out, s.Queue(name))
 		}
 	}
@@ -108,26 +106,27 @@ func (s *State) namespaceUsages(counts func(name string) bool) []LimitUsage {
 
 // LimitUsages returns the usage of the limits of the state.
 func (s *State) LimitUsages() []LimitUsage {
-	p := &s.placement
+	p := s.placement
 	queueTasks, queueKeys := Usage("queue_tasks", 0, MaxLive), Usage("queue_keys", 0, MaxKeys)
-	for _, q := range p.queues {
-		queueTasks.add(q.name, uint64(q.tasks))
-		queueKeys.add(q.name, uint64(len(q.keys)))
+	for _, q := range p.Queues() {
+		x := q.State()
+		queueTasks.add(x.Name, uint64(x.Tasks))
+		queueKeys.add(x.Name, uint64(x.Keys))
 	}
 	expires := func(name string, used, limit uint64) LimitUsage {
 		return LimitUsage{Name: name, Used: used, Max: limit, Expires: true}
 	}
 	return append(s.namespaceUsages(func(string) bool { return true }), queueTasks, queueKeys,
 		Usage("tasks", len(s.tasks), s.maxLive()),
-		Usage("queues", len(p.queues), MaxQueues),
-		Usage("keys", p.keys, maxKeys(s.Level)),
+		Usage("queues", len(p.Queues()), MaxQueues),
+		Usage("keys", p.Keys(), maxKeys(s.Level)),
 		Usage("unique_keys", s.uniqueKeys.held, maxUniques(s.Level)),
-		Usage("needs", len(p.needsSets), MaxNeedsSets),
+		Usage("needs", p.NeedsSets(), MaxNeedsSets),
 		Usage("namespaces", len(s.namespaces), MaxNamespaces),
 		Usage("upload_bytes", s.chunks.leasedBytes, MaxUploadBytes),
 		Usage("jobs", len(s.jobs), MaxJobs),
 		Usage("schedules", len(s.schedules.byName), MaxSchedules),
-		Usage("workers", len(p.workers), MaxWorkers),
+		Usage("workers", len(s.workers.list), MaxWorkers),
 		Usage("tokens", len(s.tokens.byID), MaxTokens),
 		Usage("node_keys", len(s.trust.Members), MaxMembers),
 		expires("finished_tasks", s.finished.next-s.finished.first, MaxFinished),
@@ -139,4 +138,4 @@ func (s *State) LimitUsages() []LimitUsage {
 }
 
 // ServesHandlers reports whether the worker runs handlers instead of cells.
-func (w *Worker) ServesHandlers() bool { return w.hasHandlers }
+func (w *Worker) ServesHandlers() bool { return w.place.HasHandlers() }

@@ -180,7 +180,7 @@ func (g *traffic) command() Command {
 }
 
 func (g *traffic) plainCommand() Command {
-	if len(g.s.placement.workers) == 0 && !g.one(4) {
+	if len(g.s.workers.list) == 0 && !g.one(4) {
 		return g.workerUp()
 	}
 	switch k := g.rnd.IntN(54); {

@@ -271,7 +271,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 		return refuse(Limit, "%d tasks are waiting or running, the limit is %d", len(s.tasks), s.maxLive())
 	}
 	if t.Options != nil {
-		if r := s.placement.hasRoomFor(t.Options, s.Level); r.Code != OK {
+		if r := s.roomForOptions(t.Options); r.Code != OK {
 			return r
 		}
 	}
@@ -320,7 +320,7 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement) {
 // copyTask returns a new task with the job and the options of t.
 func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 	n := &TaskRecord{ID: id, By: t.By, Namespace: t.Namespace, Job: t.Job, FoldOf: t.FoldOf, Kind: t.Kind, Body: slices.Clone(body),
-		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth, heapIndex: -1}
+		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth}
 	if t.Options != nil {
 		n.Options = t.Options.clone()
 		n.Options.request, n.Options.Unique, n.Options.Span = "", nil, Span{} // these belong only to the old task

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"farm/internal/wire"
+	"farm/scheduler/internal/heap"
 )
 
 // keptTasks contains the finished tasks with their own retention period. They are not in the list
@@ -13,7 +14,7 @@ import (
 type keptTasks struct {
 	rec      Records
 	byID     map[string]*kept
-	byExpiry heap[*kept]
+	byExpiry heap.Heap[*kept]
 	bytes    uint64
 }
 
@@ -29,19 +30,18 @@ type kept struct {
 	id        string
 	ended     int64
 	until     int64
-	size      uint64 // result of TaskRecord.retainedBytes
-	heapIndex int    // position in keptTasks.byExpiry
+	size      uint64        // result of TaskRecord.retainedBytes
+	heapIndex heap.Position // position in keptTasks.byExpiry
 }
 
-func (k *kept) before(o *kept) bool {
+func (k *kept) Before(o *kept) bool {
 	if k.until != o.until {
 		return k.until < o.until
 	}
 	return k.id < o.id
 }
 
-func (k *kept) setPosition(i int) { k.heapIndex = i }
-func (k *kept) position() int     { return k.heapIndex }
+func (k *kept) Position() *heap.Position { return &k.heapIndex }
 
 func (k *kept) record() []byte {
 	b := wire.AppendInt([]byte{recordVersion}, k.ended)
@@ -62,7 +62,7 @@ func (a *keptTasks) load(b []byte) error {
 
 func (a *keptTasks) index(k *kept) {
 	a.byID[k.id] = k
-	a.byExpiry.push(k)
+	a.byExpiry.Push(k)
 	a.bytes += k.size
 }
 
@@ -72,7 +72,7 @@ func (a *keptTasks) add(k *kept) {
 }
 
 func (a *keptTasks) remove(k *kept) {
-	a.byExpiry.remove(k)
+	a.byExpiry.Remove(k)
 	delete(a.byID, k.id)
 	a.bytes -= k.size
 	a.rec.Delete("k/" + k.id)
@@ -83,15 +83,15 @@ func (a *keptTasks) full() bool { return len(a.byID) > MaxKept || a.bytes > MaxK
 
 // extend changes the end of a retention period.
 func (a *keptTasks) extend(k *kept, until int64) {
-	a.byExpiry.remove(k)
+	a.byExpiry.Remove(k)
 	k.until = until
-	a.byExpiry.push(k)
+	a.byExpiry.Push(k)
 	a.rec.Put("k/"+k.id, k.record())
 }
 
 // byEnd returns the tasks, the newest first.
 func (a *keptTasks) byEnd() []*kept {
-	out := slices.Clone(a.byExpiry.items)
+	out := slices.Clone(a.byExpiry.Items())
 	slices.SortFunc(out, func(a, b *kept) int { return cmp.Or(cmp.Compare(b.ended, a.ended), strings.Compare(a.id, b.id)) })
 	return out
 }

@@ -23,6 +23,6 @@ func TestKeysOfOneQueueLeaveRoom(t *testing.T) {
 	submitted(t, s, unique, OK, "")
 	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Queue: "full", Key: "new"}}, Limit, "queue full")
 	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Queue: "full", Key: "7"}}, OK, "")
-	s.placement.keys = MaxKeysTotal
+	s.fillPlacement("other", MaxKeysTotal-s.placement.Keys(), true)
 	submitted(t, s, Submit{ID: "b", Options: &TaskOptions{Key: "new"}}, Limit, fmt.Sprint(MaxKeysTotal))
 }

@@ -39,7 +39,7 @@ const (
 	// OutdatedUncounted is the level from which Counts.Failed leaves out changes that were
 	// planned again (see TaskRecord.Outdated).
 	OutdatedUncounted = 2
-	// FairKeys is the level from which keys take turns, see turn.go.
+	// FairKeys is the level from which keys take turns, see turn.go in internal/placement.
 	FairKeys = 2
 	// KeptDependencies is the level from which a finished task is kept while a live task
 	// depends on it.
@@ -115,7 +115,7 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 		return Result{Code: Duplicate}
 	}
 	s.Level = c.Level
-	for _, w := range s.placement.workers {
+	for _, w := range s.workers.list {
 		w.findSuspect(s.Level)
 	}
 	return Result{Code: OK}

@@ -50,7 +50,7 @@ func TestFullNamespaceAndQueue(t *testing.T) {
 	submitted(t, s, Submit{ID: "more", Namespace: "n"}, Limit, fmt.Sprintf("%d tasks wait in namespace n", MaxNamespaceQueue))
 	submitted(t, s, Submit{ID: "more", Namespace: "m"}, OK, "")
 	for i := len(s.namespaces); i < MaxNamespaces; i++ {
-		s.namespaces[fmt.Sprint("x", i)] = &NamespaceRecord{heapIndex: -1}
+		s.namespaces[fmt.Sprint("x", i)] = &NamespaceRecord{}
 	}
 	submitted(t, s, Submit{ID: "another", Namespace: "new"}, Limit, fmt.Sprintf("%d namespaces", MaxNamespaces))
 	submitted(t, s, Submit{ID: "another", Namespace: "m"}, OK, "")
@@ -241,7 +241,7 @@ func TestFullQueueLeavesRoom(t *testing.T) {
 	s.Step(&RaiseLevel{Level: QueueLimits})
 	full := &TaskOptions{Queue: "full"}
 	submitted(t, s, Submit{ID: "first", Options: full}, OK, "")
-	s.placement.queue("full").tasks = MaxLive
+	s.fillPlacement("full", MaxLive-1, false)
 	for n := len(s.tasks); n < MaxLive; n++ {
 		s.tasks[fmt.Sprint("of full ", n)] = &TaskRecord{}
 	}

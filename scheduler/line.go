@@ -13,7 +13,7 @@ import "slices"
 func (s *State) openNamespace(name string) *NamespaceRecord {
 	n := s.namespaces[name]
 	if n == nil {
-		n = &NamespaceRecord{Name: name, Created: s.Clock, heapIndex: -1}
+		n = &NamespaceRecord{Name: name, Created: s.Clock}
 		s.namespaces[name] = n
 		s.touchNamespace(n)
 	}
@@ -64,13 +64,8 @@ func (n *NamespaceRecord) sortRequeued() {
 // joinLine adds a queued task to a line. A task that it overtakes is no longer a candidate.
 func (s *State) joinLine(n *NamespaceRecord, t *TaskRecord) {
 	if len(n.tasks) > 0 && compareInLine(t, n.tasks[0]) < 0 {
-		switch first := n.tasks[0]; {
-		case first.IsTransaction():
-			s.placement.dequeueCandidate(candidate{task: first})
-		case first.heapIndex >= 0: // see delayNamespace
-			s.delayed.remove(first)
-		}
-		s.placement.dequeueCandidate(candidate{namespace: n}) // also if startDelayed has not reached first yet
+		s.delayed.remove(n.tasks[0]) // see delayNamespace
+		s.placement.Dequeue(&n.tasks[0].placing)
 	}
 	n.insert(t)
 }
@@ -136,12 +131,12 @@ func (t *TaskRecord) behindIn() *NamespaceRecord {
 // enqueueIfFirst lets a transaction start if it is first in all of its lines.
 func (s *State) enqueueIfFirst(t *TaskRecord) {
 	switch {
-	case t.State != Queued || t.heapIndex >= 0 || t.behindIn() != nil:
+	case t.State != Queued || t.placing.IsCandidate() || t.behindIn() != nil:
 	case t.Reserves() && s.Level >= Reservations:
 		s.grant(t)
 	case t.Kind == Commit:
 		s.commits = append(s.commits, t)
 	default:
-		s.placement.enqueueCandidate(candidate{task: t})
+		s.addCandidate(t)
 	}
 }

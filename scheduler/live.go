@@ -22,7 +22,7 @@ const leastGaps = 64
 
 // add appends a task. Its Order must be the highest.
 func (l *liveList) add(t *TaskRecord) {
-	t.liveIndex = len(l.entries)
+	t.liveIndex = int32(len(l.entries))
 	l.entries = append(l.entries, liveEntry{t.Order, t})
 }
 
@@ -34,7 +34,7 @@ func (l *liveList) remove(t *TaskRecord) {
 	kept := l.entries[:0]
 	for _, e := range l.entries {
 		if e.task != nil {
-			e.task.liveIndex = len(kept)
+			e.task.liveIndex = int32(len(kept))
 			kept = append(kept, e)
 		}
 	}

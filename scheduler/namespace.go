@@ -20,13 +20,11 @@ type NamespaceRecord struct {
 	Created      int64  // unix nanoseconds, also Changed
 	Changed      int64
 
-	tasks     []*TaskRecord // the line, see line.go
-	running   int           // tasks that run on the holder, which excludes transactions
-	delayed   int           // tasks that wait for their time or for other tasks; they are not in tasks
-	heapIndex int           // position in the heap of its bucket, -1 if it is in none
-	bucket    *bucket
-	dirty     bool
-	gone      bool
+	tasks   []*TaskRecord // the line, see line.go
+	running int           // tasks that run on the holder, which excludes transactions
+	delayed int           // tasks that wait for their time or for other tasks; they are not in tasks
+	dirty   bool
+	gone    bool
 }
 
 // Exists reports whether a task has changed the namespace. Before that, the namespace only
@@ -43,7 +41,7 @@ func (s *State) loadNamespace(b []byte) error {
 		return &VersionError{"namespace record", v, partsVersion}
 	}
 	n := &NamespaceRecord{Name: r.String(), Version: r.Uint(), Epoch: r.Uint(), Worker: r.String(), Incarnation: r.Uint(),
-		Items: r.Uint(), Bytes: r.Uint(), Cleared: r.Uint(), Created: r.Int(), Changed: r.Int(), heapIndex: -1}
+		Items: r.Uint(), Bytes: r.Uint(), Cleared: r.Uint(), Created: r.Int(), Changed: r.Int()}
 	if v == partsVersion {
 		n.ChunkedBytes = r.Uint()
 	}
@@ -271,13 +269,9 @@ func (s *State) clearNamespace(n *NamespaceRecord) {
 
 // removeIfUnused removes a namespace that no task has changed and for which none waits.
 func (s *State) removeIfUnused(n *NamespaceRecord) {
-	if len(n.tasks) == 0 && n.delayed == 0 && !n.Exists() && !n.gone {
-		s.removeNamespace(n)
+	if len(n.tasks) > 0 || n.delayed > 0 || n.Exists() || n.gone {
+		return
 	}
-}
-
-func (s *State) removeNamespace(n *NamespaceRecord) {
-	s.placement.dequeueCandidate(candidate{namespace: n})
 	n.gone = true
 	delete(s.namespaces, n.Name)
 	s.rec.Delete("n/" + n.Name)

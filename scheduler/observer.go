@@ -58,8 +58,8 @@ func (s *State) ListedBefore(below uint64) (ids []string, next uint64) {
 // KeptIDs returns the IDs of the finished tasks that are not in that list. A task can move from the
 // list to these, but not back.
 func (s *State) KeptIDs() []string {
-	ids := make([]string, s.kept.byExpiry.len())
-	for i, k := range s.kept.byExpiry.items {
+	ids := make([]string, s.kept.byExpiry.Len())
+	for i, k := range s.kept.byExpiry.Items() {
 		ids[i] = k.id
 	}
 	return ids

@@ -27,19 +27,18 @@ func TestScopeKeyHasEachField(t *testing.T) {
 	}
 }
 
-// checkKeySummary compares the description of a queue with a plain scan of its keys.
-func checkKeySummary(s *State, q *queue) error {
+// checkKeySummary compares the description of a queue with a plain sort of its keys.
+func checkKeySummary(s *State, name string) error {
 	var keys []KeyInfo
-	held := 0
-	for _, k := range q.keysByName() {
-		if keys = append(keys, KeyInfo{k.name, k.limiter.running, k.limiter.waiting}); k.limiter.blocked {
-			held += k.limiter.waiting
-		}
+	for _, k := range s.keyStates(name) {
+		keys = append(keys, KeyInfo{k.Name, k.Running, k.Waiting})
 	}
-	slices.SortStableFunc(keys, func(a, b KeyInfo) int { return cmp.Compare(b.Running+b.Waiting, a.Running+a.Waiting) })
+	slices.SortFunc(keys, func(a, b KeyInfo) int {
+		return cmp.Or(cmp.Compare(b.Running+b.Waiting, a.Running+a.Waiting), cmp.Compare(a.Key, b.Key))
+	})
 	keys = keys[:min(len(keys), MaxBusiest)]
-	if got := s.Queue(q.name).Busiest; q.keyHeld != held || !slices.Equal(got, keys) {
-		return fmt.Errorf("queue %s: keys hold %d candidates and the busiest are %v, want %d and %v", q.name, q.keyHeld, got, held, keys)
+	if got := s.Queue(name).Busiest; !slices.Equal(got, keys) {
+		return fmt.Errorf("queue %s: the busiest keys are %v, want %v", name, got, keys)
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"farm/internal/wire"
+	"farm/scheduler/internal/placement"
 )
 
 // TaskOptions are the optional settings of a task. The zero value takes no space in the log and the
@@ -47,7 +48,7 @@ const (
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
 const (
 	NeedLabel   = "label:"
-	NeedHandler = "handler:"
+	NeedHandler = placement.NeedHandler
 )
 
 // Limits of labels and handlers: of a task, of a worker, and the bytes of one.
@@ -194,7 +195,7 @@ func (s *State) optionsAllowed(c *Submit) Result {
 	if c.Job != "" && o.Unique != nil {
 		return refuse(Invalid, "a task of a job cannot have a unique key")
 	}
-	return s.placement.hasRoomFor(o, s.Level)
+	return s.roomForOptions(o)
 }
 
 // propertiesAllowed checks a list of labels and handlers. what begins the messages.

@@ -42,7 +42,7 @@ func TestOptionsInCommandAndRecord(t *testing.T) {
 			t.Errorf("%+v: %+v, %v", c, got, err)
 		}
 	}
-	task := &TaskRecord{ID: "t", Kind: Run, State: Queued, Options: o, heapIndex: -1}
+	task := &TaskRecord{ID: "t", Kind: Run, State: Queued, Options: o}
 	if got, err := decodeTask(task.append(nil)); err != nil || !reflect.DeepEqual(got.Options, o) {
 		t.Errorf("%+v, %v", got, err)
 	}

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"slices"
 
 	"farm/internal/wire"
@@ -30,10 +29,7 @@ func (p *parkedTasks) add(t *TaskRecord, by int) {
 	if !t.parked() {
 		return
 	}
-	name := DefaultQueue
-	if t.Options != nil {
-		name = cmp.Or(t.Options.Queue, name)
-	}
+	name := t.Options.queue()
 	n := p.byQueue[name] + uint64(by)
 	if n == 0 {
 		delete(p.byQueue, name)

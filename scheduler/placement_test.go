@@ -3,15 +3,19 @@ package scheduler
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+
+	"farm/scheduler/internal/heap"
+	"farm/scheduler/internal/placement"
 )
 
 func checkWorkers(s *State) error {
-	if !slices.IsSortedFunc(s.placement.workers, func(a, b *Worker) int { return strings.Compare(a.ID, b.ID) }) {
+	if !slices.IsSortedFunc(s.workers.list, func(a, b *Worker) int { return strings.Compare(a.ID, b.ID) }) {
 		return fmt.Errorf("workers are not in order")
 	}
 	assigned := 0
-	for _, w := range s.placement.workers {
+	for _, w := range s.workers.list {
 		load := 0
 		for _, t := range w.tasks {
 			if t.State != Running || s.tasks[t.ID] != t || !w.has(t) {
@@ -22,12 +26,13 @@ func checkWorkers(s *State) error {
 			}
 		}
 		assigned += len(w.tasks)
-		if load != w.load {
-			return fmt.Errorf("worker %s has load %d, %d is counted", w.ID, load, w.load)
+		if load != w.place.Load() {
+			return fmt.Errorf("worker %s has load %d, %d is counted", w.ID, load, w.place.Load())
 		}
+		hasRoom := !w.Drain && !w.place.Exclusive && load < int(w.Slots)*(1+w.ahead())
 		for _, c := range waiting(s) {
-			if s.full == "" && w.hasRoom() && fitting(w, c.head()) && s.canStart(c.head()) {
-				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.head().ID)
+			if s.full == "" && hasRoom && fitting(w, c) && s.canStart(c) {
+				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.ID)
 			}
 		}
 		for _, t := range w.tasks {
@@ -42,12 +47,54 @@ func checkWorkers(s *State) error {
 	return nil
 }
 
-// waiting returns the candidates in all buckets.
-func waiting(s *State) (candidates []candidate) {
-	for _, b := range s.placement.buckets {
-		candidates = append(candidates, b.candidates.items...)
+// waiting returns the candidates.
+func waiting(s *State) []*TaskRecord {
+	return s.liveWhere(func(t *TaskRecord) bool { return t.placing.IsCandidate() })
+}
+
+// isDelayed reports whether a task is in the heap of delayed tasks.
+func (s *State) isDelayed(t *TaskRecord) bool {
+	return slices.Contains(s.delayed.byTime.Items(), delayedTask{t})
+}
+
+// inOrder reports whether item i of a heap knows its position and is not before its parent.
+func inOrder[T heap.Item[T]](h heap.Heap[T], i int) bool {
+	x := h.Items()[i]
+	return int(*x.Position()) == i+1 && (i == 0 || !x.Before(h.Items()[(i-1)/2]))
+}
+
+// checkNeeds checks that the placement knows the needs of exactly the live tasks that need a worker.
+func checkNeeds(s *State) error {
+	sets := map[string]bool{"[]": true}
+	for _, t := range s.tasks {
+		if t.placing.Joined() != (t.Kind == Run) {
+			return fmt.Errorf("task %s has joined the placement: %v", t.ID, t.placing.Joined())
+		}
+		if t.Kind == Run && t.placing.Served() != hasLivingWorker(s, t) {
+			return fmt.Errorf("task %s counts as served: %v", t.ID, t.placing.Served())
+		}
+		if t.Kind == Run && t.Options != nil {
+			if sets[fmt.Sprint(t.Options.Needs)] = true; !s.placement.HasNeeds(t.Options.Needs) {
+				return fmt.Errorf("the needs %q are not known", t.Options.Needs)
+			}
+		}
 	}
-	return candidates
+	if n := s.placement.NeedsSets(); n != len(sets) {
+		return fmt.Errorf("%d sets of needs, counted %d", len(sets), n)
+	}
+	return checkLive(s)
+}
+
+// fillPlacement adds n tasks with different keys, or without keys, that only the placement knows.
+func (s *State) fillPlacement(queue string, n int, keys bool) {
+	var t placement.Task
+	for i := range n {
+		d := placement.Demand{Queue: queue}
+		if keys {
+			d.Key = strconv.Itoa(i)
+		}
+		s.placement.Join(&t, d)
+	}
 }
 
 // fitting implements the documentation of TaskOptions.Needs.
@@ -64,102 +111,17 @@ func fitting(w *Worker, t *TaskRecord) bool {
 	return handler || !slices.ContainsFunc(w.Has, func(h string) bool { return strings.HasPrefix(h, "handler:") })
 }
 
-// checkBuckets compares the heaps above the candidates with the expected ones.
-func checkBuckets(s *State) error {
-	tasks, subqueues := map[*bucket]int{}, map[*subqueue]int{}
-	for _, t := range s.tasks {
-		if (t.bucket == nil) != (t.Kind != Run) {
-			return fmt.Errorf("task %s has a bucket: %v", t.ID, t.bucket != nil)
-		}
-		tasks[t.bucket]++
-	}
-	for at, b := range s.placement.buckets {
-		sub, g := b.subqueue, b.subqueue.needs.group
-		open := b.key == nil || !b.key.limiter.blocked
-		if at.subqueue != sub || at.key != b.key || s.placement.subqueues[subqueueKey{sub.queue, sub.needs}] != sub || tasks[b] != b.tasks || b.tasks == 0 && b != s.placement.defaultBucket {
-			return fmt.Errorf("the bucket of %q has %d tasks, counted %d", sub.needs.needs, tasks[b], b.tasks)
-		}
-		subqueues[sub]++
-		if (b.candidates.len() > 0 && open) != slices.Contains(sub.ready.items, b) || (sub.ready.len() > 0 && !sub.queue.limiter.blocked) != slices.Contains(g.ready.items, sub) ||
-			(g.ready.len() > 0 && !g.full) != slices.Contains(s.placement.readyGroups.items, g) {
-			return fmt.Errorf("the bucket of %q is in the wrong heaps", sub.needs.needs)
-		}
-		if (b.key != nil && b.candidates.len() > 0 && open) != slices.Contains(sub.turns.items, byTurn[*bucket]{b}) ||
-			(sub.turns.len() > 0 && !sub.queue.limiter.blocked) != slices.Contains(g.turns.items, byTurn[*subqueue]{sub}) ||
-			(g.turns.len() > 0 && !g.full) != slices.Contains(s.placement.turns.items, byTurn[*workerGroup]{g}) {
-			return fmt.Errorf("the bucket of %q is in the wrong heaps by turn", sub.needs.needs)
-		}
-		if !ordered(sub.turns) || !ordered(g.turns) || !ordered(s.placement.turns) {
-			return fmt.Errorf("the turns of %q are out of order", sub.needs.needs)
-		}
-		for i, c := range b.candidates.items {
-			if c.position() != i || c.bucket() != b || c.head().bucket != b || i > 0 && c.before(b.candidates.items[(i-1)/2]) {
-				return fmt.Errorf("the bucket of %q is out of order at %d", sub.needs.needs, i)
-			}
-		}
-	}
-	for sub, n := range subqueues {
-		if sub.bucketCount != n || !slices.Contains(sub.needs.subqueues, sub) || !slices.Contains(sub.queue.subqueues, sub) {
-			return fmt.Errorf("a subqueue of %q has %d buckets, counted %d", sub.needs.needs, n, sub.bucketCount)
-		}
-	}
-	if len(s.placement.subqueues) != len(subqueues) {
-		return fmt.Errorf("%d subqueues have buckets, %d are known", len(subqueues), len(s.placement.subqueues))
-	}
-	if err := checkLive(s); err != nil {
-		return err
-	}
-	return checkGroups(s)
-}
-
-// ordered reports whether a heap is in order.
-func ordered[T heapItem[T]](h heap[T]) bool {
-	for i, x := range h.items {
-		if x.position() != i || i > 0 && x.before(h.items[(i-1)/2]) {
-			return false
-		}
-	}
-	return true
-}
-
-func checkGroups(s *State) error {
-	if len(s.placement.needsSets) != len(s.placement.needsList) {
-		return fmt.Errorf("%d sets of needs, listed %d", len(s.placement.needsSets), len(s.placement.needsList))
-	}
-	sets := map[*workerGroup]int{}
-	for _, set := range s.placement.needsList {
-		if s.placement.needsSets[needsKey(set.needs)] != set || len(set.subqueues) == 0 {
-			return fmt.Errorf("the needs %q are not known, or have no subqueue", set.needs)
-		}
-		sets[set.group]++
-		for _, w := range s.placement.workers {
-			if w.fits(set.needs) != slices.Contains(set.group.workers, w) || w.fits(set.needs) != set.group.has(w) {
-				return fmt.Errorf("worker %s is in the group of %q: %v", w.ID, set.needs, set.group.has(w))
-			}
-		}
-	}
-	for i, g := range s.placement.groups {
-		if sets[g] != g.needsSets || g.needsSets == 0 || slices.ContainsFunc(s.placement.groups[:i], func(o *workerGroup) bool { return slices.Equal(o.workers, g.workers) }) {
-			return fmt.Errorf("worker group %d has %d sets of needs, counted %d, or exists twice", i, sets[g], g.needsSets)
-		}
-		if g.full && slices.ContainsFunc(g.workers, (*Worker).hasRoom) {
-			return fmt.Errorf("worker group %d is marked as full and has room", i)
-		}
-	}
-	return nil
-}
-
-// checkReady checks that the buckets contain exactly the tasks that can start if workers and
+// checkReady checks that the candidates are exactly the tasks that can start if workers and
 // limits allow it.
 func checkReady(s *State) error {
 	want := 0
 	for _, t := range s.tasks {
-		if t.Home() == "" && t.State == Queued && !t.awaiting && !t.Blocked() && !t.stranded && !t.Granted() && t.behindIn() == nil && !slices.Contains(s.delayed.items, t) {
+		if t.Home() == "" && t.State == Queued && !t.awaiting && !t.Blocked() && !t.stranded && !t.Granted() && t.behindIn() == nil && !s.isDelayed(t) {
 			want++
 		}
 	}
 	for _, n := range s.namespaces {
-		if len(n.tasks) > 0 && s.inBackoff(n.tasks[0]) != slices.Contains(s.delayed.items, n.tasks[0]) {
+		if len(n.tasks) > 0 && s.inBackoff(n.tasks[0]) != s.isDelayed(n.tasks[0]) {
 			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, s.inBackoff(n.tasks[0]))
 		}
 		if n.running == 0 && len(n.tasks) > 0 && !s.inBackoff(n.tasks[0]) && !n.tasks[0].IsTransaction() {
@@ -167,21 +129,21 @@ func checkReady(s *State) error {
 			if n.tasks[0].Kind != Run {
 				return fmt.Errorf("task %s needs no worker and waits", n.tasks[0].ID)
 			}
-			if n.heapIndex < 0 || n.bucket != n.tasks[0].bucket {
+			if !n.tasks[0].placing.IsCandidate() {
 				return fmt.Errorf("namespace %s can be assigned and is no candidate", n.Name)
 			}
-		} else if n.heapIndex >= 0 {
+		} else if len(n.tasks) > 0 && !n.tasks[0].IsTransaction() && n.tasks[0].placing.IsCandidate() {
 			return fmt.Errorf("namespace %s is a candidate without a reason", n.Name)
 		}
 	}
 	if is := len(waiting(s)); want != is {
-		return fmt.Errorf("%d candidates are in buckets, want %d", is, want)
+		return fmt.Errorf("there are %d candidates, want %d", is, want)
 	}
 	if len(s.workerless) != 0 {
 		return fmt.Errorf("a patch or drop was left undone")
 	}
-	for i, t := range s.delayed.items {
-		if t.position() != i || t.NotBefore <= s.Clock || i > 0 && t.before(s.delayed.items[(i-1)/2]) {
+	for i, t := range s.delayed.byTime.Items() {
+		if !inOrder(s.delayed.byTime, i) || t.NotBefore <= s.Clock {
 			return fmt.Errorf("the delayed heap is out of order at %d", i)
 		}
 	}

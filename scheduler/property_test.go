@@ -146,7 +146,7 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 
 // check compares all redundant data of the state.
 func (h *history) check(s *State) error {
-	for _, fn := range []func(*State) error{checkTasks, checkLines, checkBlocked, checkWorkers, checkReady, checkBuckets, h.checkFlow, checkDue, checkSchedules, h.checkDependents, h.checkNamespaces, checkParts, checkJobs, checkOrdered, checkRetained, checkParked} {
+	for _, fn := range []func(*State) error{checkTasks, checkLines, checkBlocked, checkWorkers, checkReady, checkNeeds, h.flow.check, checkDue, checkSchedules, h.checkDependents, h.checkNamespaces, checkParts, checkJobs, checkOrdered, checkRetained, checkParked} {
 		if err := fn(s); err != nil {
 			return err
 		}
@@ -169,16 +169,18 @@ func checkTasks(s *State) error {
 			places++
 		}
 		if n == nil || !s.inBackoff(t) {
-			places += count(s.delayed.items, func(x *TaskRecord) bool { return x == t })
+			places += count(s.delayed.byTime.Items(), func(x delayedTask) bool { return x.TaskRecord == t })
 		}
-		places += count(waiting(s), func(c candidate) bool { return c.task == t })
+		if n == nil && t.placing.IsCandidate() {
+			places++
+		}
 		switch t.State {
 		case Running:
 			running++
 			if n == nil {
 				places++
 			}
-			if w := s.placement.worker(t.Worker); w == nil || !w.has(t) || w.Incarnation != t.Incarnation {
+			if w := s.workers.get(t.Worker); w == nil || !w.has(t) || w.Incarnation != t.Incarnation {
 				return fmt.Errorf("running task %s is not with its worker", id)
 			}
 		case Queued:
@@ -204,7 +206,7 @@ func checkLive(s *State) error {
 		}
 		last = e.order
 		if t := e.task; t != nil {
-			if n++; s.tasks[t.ID] != t || t.liveIndex != i || t.Order != e.order {
+			if n++; s.tasks[t.ID] != t || int(t.liveIndex) != i || t.Order != e.order {
 				return fmt.Errorf("task %s is in the list of live tasks at %d", t.ID, i)
 			}
 		}
@@ -226,7 +228,7 @@ func (h *history) checkNamespaces(s *State) error {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if n.delayed != count(s.delayed.items, func(t *TaskRecord) bool { return t.Home() == name && !s.inBackoff(t) })+s.awaitingIn(name) {
+		if n.delayed != count(s.delayed.byTime.Items(), func(t delayedTask) bool { return t.Home() == name && !s.inBackoff(t.TaskRecord) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)
@@ -421,7 +423,7 @@ func drain(t interface{ Fatalf(string, ...any) }, seed uint64, sharing bool) {
 		if at := s.NextDeadline(); at > 0 {
 			s.Advance(at)
 		}
-		for _, w := range slices.Clone(s.placement.workers) {
+		for _, w := range slices.Clone(s.workers.list) {
 			for _, x := range s.assignedTo(w) {
 				c := &Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Success}
 				if n := s.namespaces[x.Namespace]; n != nil {

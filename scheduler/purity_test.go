@@ -7,6 +7,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,16 +19,31 @@ import (
 // allowedImports are the packages with which all replicas compute the same.
 var allowedImports = []string{"bytes", "cmp", "encoding/binary", "errors", "fmt", "math", "slices", "sort", "strconv", "strings", "farm/internal/chunk", "farm/internal/names", "farm/internal/unicode15", "farm/internal/wire"}
 
+// partPrefix begins the paths of the packages below this one, which TestPurity checks too.
+const partPrefix = "farm/scheduler/internal/"
+
 // sortedMark is the comment that allows to range over a map, because the code sorts the result.
 const sortedMark = "// sorted below"
 
 // maximaMark allows it for a loop that only computes maxima, which do not depend on the order.
 const maximaMark = "// only maxima"
 
-// TestPurity checks that the package is a pure function of the log.
+// TestPurity checks that the package and those below it are pure functions of the log.
 func TestPurity(t *testing.T) {
-	for _, problem := range parse(t, ".", isSource).impurities(t) {
-		t.Error(problem)
+	dirs := []string{"."}
+	err := filepath.WalkDir("internal", func(path string, _ fs.DirEntry, err error) error {
+		if dir := filepath.Dir(path); isSource(path) && !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range dirs {
+		for _, problem := range parse(t, dir, isSource).impurities(t) {
+			t.Errorf("%s/%s", dir, problem)
+		}
 	}
 }
 
@@ -56,6 +72,12 @@ func isSource(name string) bool {
 	return strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go")
 }
 
+// fileSet and sourceImporter are shared, so that each imported package is checked once.
+var (
+	fileSet        = token.NewFileSet()
+	sourceImporter = importer.ForCompiler(fileSet, "source", nil)
+)
+
 type sources struct {
 	set   *token.FileSet
 	files []*ast.File
@@ -63,7 +85,7 @@ type sources struct {
 
 func parse(t *testing.T, dir string, want func(name string) bool) *sources {
 	t.Helper()
-	s := &sources{set: token.NewFileSet()}
+	s := &sources{set: fileSet}
 	list, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +110,7 @@ func parse(t *testing.T, dir string, want func(name string) bool) *sources {
 func (s *sources) check(t *testing.T) *types.Info {
 	t.Helper()
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}}
-	conf := types.Config{Importer: importer.ForCompiler(s.set, "source", nil)}
+	conf := types.Config{Importer: sourceImporter}
 	if _, err := conf.Check("scheduler", s.set, s.files, info); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +127,7 @@ func (s *sources) impurities(t *testing.T) (found []string) {
 	for _, f := range s.files {
 		marked := s.marks(f)
 		for _, i := range f.Imports {
-			if path, _ := strconv.Unquote(i.Path.Value); !slices.Contains(allowedImports, path) {
+			if path, _ := strconv.Unquote(i.Path.Value); !slices.Contains(allowedImports, path) && !strings.HasPrefix(path, partPrefix) {
 				report(i, "import of "+path)
 			}
 		}

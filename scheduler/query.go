@@ -1,12 +1,12 @@
 package scheduler
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"strings"
 
 	"farm/internal/chunk"
+	"farm/scheduler/internal/placement"
 )
 
 // Task returns a live or finished task, or nil. The caller must not change it.
@@ -65,10 +65,10 @@ func (s *State) Namespaces(from string, limit int) []*NamespaceRecord {
 }
 
 // Workers returns the workers by ID.
-func (s *State) Workers() []*Worker { return s.placement.workers }
+func (s *State) Workers() []*Worker { return s.workers.list }
 
 // Worker returns a worker, or nil.
-func (s *State) Worker(id string) *Worker { return s.placement.worker(id) }
+func (s *State) Worker(id string) *Worker { return s.workers.get(id) }
 
 // Item returns the value of an item and the version that last changed it. The value is nil if
 // there is no such item. Item joins the chunks of a large value.
@@ -122,7 +122,7 @@ func (s *State) Finished(ns, job string, limit int) []*TaskRecord {
 
 // Assigned returns the tasks of a worker in the order of their assignment.
 func (s *State) Assigned(worker string) []*TaskRecord {
-	w := s.placement.worker(worker)
+	w := s.workers.get(worker)
 	if w == nil {
 		return nil
 	}
@@ -170,12 +170,12 @@ func (s *State) Uploads() (parts int, bytes uint64) {
 // Queues returns all queues that have live tasks, settings or parked tasks, by name. It returns
 // at most MaxQueues queues that have only parked tasks.
 func (s *State) Queues() []QueueInfo {
-	out := make([]QueueInfo, 0, len(s.placement.queues))
-	for _, q := range s.placement.queues {
+	out := make([]QueueInfo, 0, len(s.placement.Queues()))
+	for _, q := range s.placement.Queues() {
 		out = append(out, s.queueInfo(q))
 	}
 	for i, name := range s.parked.queues() {
-		if s.placement.queue(name) == nil && i < MaxQueues {
+		if s.placement.Queue(name) == nil && i < MaxQueues {
 			out = append(out, s.Queue(name))
 		}
 	}
@@ -185,31 +185,21 @@ func (s *State) Queues() []QueueInfo {
 
 // Queue returns a queue with its busiest keys. An unknown queue has no tasks.
 func (s *State) Queue(name string) QueueInfo {
-	q := s.placement.queue(name)
+	q := s.placement.Queue(name)
 	if q == nil {
 		return QueueInfo{Name: name, Parked: int(s.parked.byQueue[name])}
 	}
 	info := s.queueInfo(q)
-	busier := func(a, b KeyInfo) int {
-		return cmp.Or(cmp.Compare(b.Running+b.Waiting, a.Running+a.Waiting), strings.Compare(a.Key, b.Key))
-	}
-	for _, k := range q.keys { // sorted below
-		x := KeyInfo{k.name, k.limiter.running, k.limiter.waiting}
-		if len(info.Busiest) < MaxBusiest || busier(x, info.Busiest[MaxBusiest-1]) < 0 {
-			info.Busiest = append(info.Busiest[:min(len(info.Busiest), MaxBusiest-1)], x)
-			slices.SortFunc(info.Busiest, busier)
-		}
+	for _, k := range q.Busiest(MaxBusiest) {
+		info.Busiest = append(info.Busiest, KeyInfo{k.Name, k.Running, k.Waiting})
 	}
 	return info
 }
 
-func (s *State) queueInfo(q *queue) QueueInfo {
-	i := QueueInfo{Name: q.name, Parked: int(s.parked.byQueue[q.name]), By: q.by, Paused: q.paused, Limits: q.limits, KeyLimits: q.keyLimits, Waiting: q.tasks - q.limiter.running - q.delayed - q.awaiting,
-		Running: q.limiter.running, Delayed: q.delayed + q.awaiting, Keys: len(q.keys)}
-	if i.Limited = q.keyHeld; q.limiter.blocked {
-		i.Limited = q.limiter.waiting
-	}
-	return i
+func (s *State) queueInfo(queue *placement.Queue) QueueInfo {
+	q := queue.State()
+	return QueueInfo{Name: q.Name, Parked: int(s.parked.byQueue[q.Name]), By: q.By, Paused: q.Paused, Limits: settingsOf(q.Limits), KeyLimits: settingsOf(q.KeyLimits),
+		Waiting: q.Tasks - q.Running - q.Deferred, Running: q.Running, Delayed: q.Deferred, Limited: q.Limited, Keys: q.Keys}
 }
 
 // Cluster returns the ID of the cluster. It is empty until FoundCluster sets it.

@@ -1,15 +1,20 @@
 package scheduler
 
 import (
-	"cmp"
-	"slices"
-	"strings"
-
 	"farm/internal/wire"
+	"farm/scheduler/internal/placement"
 )
 
 // DefaultQueue is the queue of tasks that name none.
-const DefaultQueue = "default"
+const DefaultQueue = placement.DefaultQueue
+
+// queue returns the name of the queue of a task with these options. o can be nil.
+func (o *TaskOptions) queue() string {
+	if o == nil || o.Queue == "" {
+		return DefaultQueue
+	}
+	return o.Queue
+}
 
 // Limits of queues.
 const (
@@ -22,37 +27,6 @@ const (
 	// to all queues together.
 	MaxKeysTotal = 125_000
 )
-
-// queue is a named group of tasks with common limits.
-type queue struct {
-	name      string
-	by        string // token that last changed the settings; empty without settings
-	paused    bool
-	limits    LimiterSettings
-	keyLimits LimiterSettings // limits of each key
-	limiter   limiter
-	tasks     int // live tasks
-	delayed   int // tasks that wait for their time, included in tasks
-	awaiting  int // tasks that wait for other tasks, included in tasks
-	keyHeld   int // candidates whose key is at a limit
-	subqueues []*subqueue
-	keys      map[string]*key
-
-	dirty, stored, gone bool
-}
-
-// roomInQueue refuses a task with these options if its queue is full. Below the level
-// QueueLimits, MaxLive is the limit of all queues together.
-func (p *placement) roomInQueue(o *TaskOptions) Result {
-	name := DefaultQueue
-	if o != nil {
-		name = cmp.Or(o.Queue, name)
-	}
-	if q := p.queue(name); q != nil && q.tasks >= MaxLive {
-		return noRoom("%d tasks of queue %s are waiting or running, which is the limit of a queue", q.tasks, name)
-	}
-	return Result{Code: OK}
-}
 
 // QueueInfo describes a queue for people. It only counts tasks that need a worker.
 type QueueInfo struct {
@@ -146,27 +120,9 @@ func readSetQueue(r *wire.Reader) Command {
 	return c
 }
 
-func (r *Rate) append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(r.Count))
-	b = wire.AppendInt(b, r.Period)
-	return wire.AppendUint(b, uint64(r.Burst))
-}
-
-func readRate(r *wire.Reader) Rate {
-	return Rate{Count: uint32(r.Uint()), Period: r.Int(), Burst: uint32(r.Uint())}
-}
-
-func (b *LimiterSettings) append(to []byte) []byte {
-	return b.Rate.append(wire.AppendUint(to, uint64(b.Concurrency)))
-}
-
-func readLimits(r *wire.Reader) LimiterSettings {
-	return LimiterSettings{Concurrency: uint32(r.Uint()), Rate: readRate(r)}
-}
-
 // ---- commands ----
 
-func (p *placement) setQueue(c *SetQueue, by string) Result {
+func (s *State) setQueue(c *SetQueue) Result {
 	if !ValidName(c.Name) {
 		return refuse(Invalid, "%q is not a valid name of a queue: use 1 to %d letters, digits, '.', '_' and '-'", c.Name, MaxIDBytes)
 	}
@@ -183,187 +139,79 @@ func (p *placement) setQueue(c *SetQueue, by string) Result {
 			return r
 		}
 	}
-	if r := p.queueAllowed(c.Name); r.Code != OK {
+	if r := s.queueAllowed(c.Name); r.Code != OK {
 		return r
 	}
-	q := p.openQueue(c.Name)
-	q.by = by
+	var to placement.Settings
+	if q := s.placement.Queue(c.Name); q != nil {
+		to = q.State().Settings
+	}
+	to.By = s.actor
 	if c.Paused != nil {
-		q.paused = *c.Paused
+		to.Paused = *c.Paused
 	}
-	q.limits.set(c.Concurrency, c.Rate)
-	q.keyLimits.set(c.KeyConcurrency, c.KeyRate)
-	p.applyLimits(&q.limiter)
-	if c.KeyConcurrency != nil || c.KeyRate != nil {
-		for _, k := range q.keysByName() {
-			p.applyLimits(&k.limiter)
-			p.removeIdleKey(k)
-		}
-	}
-	p.removeIdleQueue(q)
+	setLimits(&to.Limits, c.Concurrency, c.Rate)
+	setLimits(&to.KeyLimits, c.KeyConcurrency, c.KeyRate)
+	s.placement.SetQueue(c.Name, to, c.KeyConcurrency != nil || c.KeyRate != nil)
 	return Result{Code: OK}
-}
-
-func (b *LimiterSettings) set(concurrency *uint32, rate *Rate) {
-	if concurrency != nil {
-		b.Concurrency = *concurrency
-	}
-	if rate != nil {
-		b.Rate = *rate
-	}
-}
-
-// queueAllowed checks that a queue exists or can be created.
-func (p *placement) queueAllowed(name string) Result {
-	if p.queue(name) == nil && len(p.queues) >= MaxQueues {
-		return refuse(Limit, "there are %d queues, which is the limit", len(p.queues))
-	}
-	return Result{Code: OK}
-}
-
-func (p *placement) queueIndex(name string) (int, bool) {
-	return slices.BinarySearchFunc(p.queues, name, func(q *queue, name string) int { return strings.Compare(q.name, name) })
-}
-
-// queue returns a queue, or nil if it is unknown.
-func (p *placement) queue(name string) *queue {
-	if i, there := p.queueIndex(name); there {
-		return p.queues[i]
-	}
-	return nil
-}
-
-func (p *placement) openQueue(name string) *queue {
-	i, there := p.queueIndex(name)
-	if there {
-		return p.queues[i]
-	}
-	q := &queue{name: name, keys: map[string]*key{}}
-	q.limiter = limiter{queue: q, heapIndex: -1}
-	p.queues = slices.Insert(p.queues, i, q)
-	return q
-}
-
-// plain reports whether the queue is not paused and has no limits.
-func (q *queue) plain() bool { return !q.paused && q.limits.none() && q.keyLimits.none() }
-
-// removeIdleQueue removes the record of a queue without settings. It removes the queue itself
-// if it has no tasks and keys either.
-func (p *placement) removeIdleQueue(q *queue) {
-	if !q.plain() {
-		return
-	}
-	q.by = ""
-	if q.stored {
-		q.stored = false
-		p.rec.Delete("Q/" + q.name)
-	}
-	if i, there := p.queueIndex(q.name); there && q.tasks == 0 && len(q.keys) == 0 && q.name != DefaultQueue {
-		q.gone = true
-		p.queues = slices.Delete(p.queues, i, i+1)
-	}
 }
 
 // ---- records ----
 
-func (p *placement) touchLimiter(l *limiter) {
-	if k := l.key; k != nil {
-		if !k.dirty {
-			k.dirty = true
-			p.dirtyKeys = append(p.dirtyKeys, k)
-		}
-		return
-	}
-	if q := l.queue; !q.dirty {
-		q.dirty = true
-		p.dirtyQueues = append(p.dirtyQueues, q)
-	}
+// queueRecords implements placement.Store.
+type queueRecords struct{ rec Records }
+
+func keyKey(queue, key string) string { return "K/" + queue + "/" + key }
+
+func (r queueRecords) DeleteQueue(name string) { r.rec.Delete("Q/" + name) }
+
+func (r queueRecords) DeleteKey(queue, name string) { r.rec.Delete(keyKey(queue, name)) }
+
+func (r queueRecords) PutQueue(q placement.QueueRecord) {
+	b := wire.AppendString(append(appendOwner(nil, q.By), recordVersion), q.Name)
+	b = wire.AppendBool(b, q.Paused)
+	b = appendLimits(appendLimits(b, q.Limits), q.KeyLimits)
+	r.rec.Put("Q/"+q.Name, wire.AppendInt(b, q.Next))
 }
 
-// settleQueues writes the changed queues and keys to the records.
-func (p *placement) settleQueues() {
-	for _, q := range p.dirtyQueues {
-		if q.dirty = false; !q.gone && !q.plain() {
-			p.rec.Put("Q/"+q.name, q.append(nil))
-			q.stored = true
-		}
-	}
-	for _, k := range p.dirtyKeys {
-		at := keyKey(k.limiter.queue.name, k.name)
-		switch k.dirty = false; {
-		case k.gone:
-		case k.limiter.next > 0 || k.served > 0:
-			p.rec.Put(at, k.append(nil))
-			k.stored = true
-		case k.stored:
-			p.rec.Delete(at)
-			k.stored = false
-		}
-	}
-	p.dirtyQueues, p.dirtyKeys = p.dirtyQueues[:0], p.dirtyKeys[:0]
-}
-
-func (q *queue) append(b []byte) []byte {
-	b = wire.AppendString(append(appendOwner(b, q.by), recordVersion), q.name)
-	b = wire.AppendBool(b, q.paused)
-	b = q.limits.append(b)
-	b = q.keyLimits.append(b)
-	return wire.AppendInt(b, q.limiter.next)
-}
-
-func (p *placement) loadQueue(b []byte) error {
+func (s *State) loadQueue(b []byte) error {
 	r := wire.NewReader(b)
 	by, v := readOwner(r)
 	if v != recordVersion {
 		return &VersionError{"queue record", v, recordVersion}
 	}
-	q := p.openQueue(r.String())
-	q.stored, q.by = true, by
-	q.paused, q.limits, q.keyLimits, q.limiter.next = r.Bool(), readLimits(r), readLimits(r), r.Int()
+	q := placement.QueueRecord{Name: r.String()}
+	q.By, q.Paused, q.Limits, q.KeyLimits, q.Next = by, r.Bool(), readLimits(r), readLimits(r), r.Int()
+	s.placement.LoadQueue(q)
 	return r.Done()
 }
 
 // servedVersion is the record format of a key that has had attempts since the level FairKeys.
 const servedVersion = 2
 
-func (k *key) append(b []byte) []byte {
-	if k.served > 0 {
-		b = append(b, servedVersion)
-	} else {
-		b = append(b, recordVersion)
+func (r queueRecords) PutKey(k placement.KeyRecord) {
+	version := byte(recordVersion)
+	if k.Served > 0 {
+		version = servedVersion
 	}
-	b = wire.AppendString(b, k.limiter.queue.name)
-	b = wire.AppendString(b, k.name)
-	b = wire.AppendInt(b, k.limiter.next)
-	if k.served > 0 {
-		b = wire.AppendUint(b, k.served)
+	b := wire.AppendString(append([]byte(nil), version), k.Queue)
+	b = wire.AppendInt(wire.AppendString(b, k.Name), k.Next)
+	if k.Served > 0 {
+		b = wire.AppendUint(b, k.Served)
 	}
-	return b
+	r.rec.Put(keyKey(k.Queue, k.Name), b)
 }
 
-func (p *placement) loadKey(b []byte) error {
+func (s *State) loadKey(b []byte) error {
 	r := wire.NewReader(b)
 	v := r.Byte()
 	if v != recordVersion && v != servedVersion {
 		return &VersionError{"key record", v, servedVersion}
 	}
-	k := p.openKey(p.openQueue(r.String()), r.String())
-	k.stored, k.limiter.next = true, r.Int()
+	k := placement.KeyRecord{Queue: r.String(), Name: r.String(), Next: r.Int()}
 	if v == servedVersion {
-		k.served = r.Uint()
+		k.Served = r.Uint()
 	}
+	s.placement.LoadKey(k)
 	return r.Done()
 }
-
-// loadLimiters blocks the limiters whose limits are reached. All other objects must be loaded.
-func (p *placement) loadLimiters() {
-	for _, q := range p.queues {
-		p.updateLimiter(&q.limiter)
-		for _, k := range q.keysByName() {
-			p.updateLimiter(&k.limiter)
-			p.removeIdleKey(k)
-		}
-	}
-}
-
-// ---- queries ----

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"farm/internal/wire"
+	"farm/scheduler/internal/placement"
 )
 
 // ---- random commands for queues ----
@@ -71,7 +73,7 @@ func (g *traffic) setQueue() Command {
 // settings, independently of the limiters.
 type flow struct {
 	starts  map[string][]int64 // start times since the current rate was set, by queue and by queue/key
-	rates   map[string]Rate
+	rates   map[string]placement.Rate
 	first   map[string]bool     // tasks that had an attempt
 	holders map[string]*heldKey // holders by unique key
 }
@@ -82,7 +84,7 @@ type heldKey struct {
 }
 
 func newFlow() flow {
-	return flow{map[string][]int64{}, map[string]Rate{}, map[string]bool{}, map[string]*heldKey{}}
+	return flow{map[string][]int64{}, map[string]placement.Rate{}, map[string]bool{}, map[string]*heldKey{}}
 }
 
 func namesOf(t *TaskRecord) (queue, key string) {
@@ -96,11 +98,20 @@ func namesOf(t *TaskRecord) (queue, key string) {
 	return queue, key
 }
 
-func (s *State) settings(name string) *queue {
-	if i, there := s.placement.queueIndex(name); there {
-		return s.placement.queues[i]
+// queueState describes a queue, which need not exist.
+func (s *State) queueState(name string) placement.QueueState {
+	if q := s.placement.Queue(name); q != nil {
+		return q.State()
 	}
-	return &queue{name: name}
+	return placement.QueueState{}
+}
+
+// keyStates returns all keys of a queue, the busiest first.
+func (s *State) keyStates(name string) []placement.KeyState {
+	if q := s.placement.Queue(name); q != nil {
+		return q.Busiest(MaxKeys)
+	}
+	return nil
 }
 
 // countRunningTasks counts the running tasks of a queue, or of a key.
@@ -114,23 +125,38 @@ func (s *State) countRunningTasks(name, key string) (n int) {
 	return n
 }
 
+// held reports whether limits stop further attempts of a queue or key. next is the memory of its
+// rate. until is the time at which the rate allows the next attempt, if nothing else holds it back.
+func (s *State) held(b placement.Limits, next int64, name, key string) (held bool, until int64) {
+	switch {
+	case key == "" && s.queueState(name).Paused, b.Concurrency > 0 && s.countRunningTasks(name, key) >= int(b.Concurrency):
+		return true, 0
+	case b.Rate.Count > 0 && next-b.Rate.Slack() > s.Clock:
+		return true, next - b.Rate.Slack()
+	}
+	return false, 0
+}
+
 // canStart reports whether a task can start as soon as a worker has room.
 func (s *State) canStart(t *TaskRecord) bool {
 	name, key := namesOf(t)
-	q := s.settings(name)
-	open := func(b LimiterSettings, l *limiter, key string) bool {
-		return (b.Concurrency == 0 || s.countRunningTasks(name, key) < int(b.Concurrency)) && (b.Rate.Count == 0 || l.next-b.Rate.slack() <= s.Clock)
+	q := s.queueState(name)
+	held, _ := s.held(q.Limits, q.Next, name, "")
+	for _, k := range s.keyStates(name) {
+		if k.Name == key && !held {
+			held, _ = s.held(q.KeyLimits, k.Next, name, key)
+		}
 	}
-	return !q.paused && open(q.limits, &q.limiter, "") && (key == "" || open(q.keyLimits, &q.keys[key].limiter, key))
+	return !held
 }
 
 // note records the effects of a command, which the state has already applied.
 func (f *flow) note(s *State, effects []Effect) error {
 	for name, rate := range f.rates { // forget the starts if the rate has changed
 		queue, key, _ := strings.Cut(name, "/")
-		is := s.settings(queue).limits.Rate
+		is := s.queueState(queue).Limits.Rate
 		if key != "" {
-			is = s.settings(queue).keyLimits.Rate
+			is = s.queueState(queue).KeyLimits.Rate
 		}
 		if is != rate {
 			delete(f.rates, name)
@@ -150,15 +176,15 @@ func (f *flow) note(s *State, effects []Effect) error {
 		}
 		f.first[e.Task.ID] = true
 		name, key := namesOf(e.Task)
-		q := s.settings(name)
-		if q.paused {
+		q := s.queueState(name)
+		if q.Paused {
 			return fmt.Errorf("task %s begins in queue %s, which is paused", e.Task.ID, name)
 		}
-		if err := f.checkLimits(s, q.limits, name, name, ""); err != nil {
+		if err := f.checkLimits(s, q.Limits, name, name, ""); err != nil {
 			return err
 		}
 		if key != "" {
-			if err := f.checkLimits(s, q.keyLimits, name+"/"+key, name, key); err != nil {
+			if err := f.checkLimits(s, q.KeyLimits, name+"/"+key, name, key); err != nil {
 				return err
 			}
 		}
@@ -167,7 +193,7 @@ func (f *flow) note(s *State, effects []Effect) error {
 }
 
 // checkLimits checks the limits of a queue or key after an attempt has started.
-func (f *flow) checkLimits(s *State, b LimiterSettings, id, name, key string) error {
+func (f *flow) checkLimits(s *State, b placement.Limits, id, name, key string) error {
 	if n := s.countRunningTasks(name, key); b.Concurrency > 0 && n > int(b.Concurrency) {
 		return fmt.Errorf("one more begins in %s, and %d run of at most %d", id, n, b.Concurrency)
 	}
@@ -178,7 +204,7 @@ func (f *flow) checkLimits(s *State, b LimiterSettings, id, name, key string) er
 	f.starts[id] = append(f.starts[id], s.Clock)
 	all := f.starts[id]
 	for i, from := range all {
-		if n, most := int64(len(all)-i), 1+(s.Clock-from+b.Rate.slack())/b.Rate.interval(); n > most {
+		if n, most := int64(len(all)-i), 1+(s.Clock-from+b.Rate.Slack())/b.Rate.Interval(); n > most {
 			return fmt.Errorf("%d attempts of %s in %d ns, at most %d by %+v", n, id, s.Clock-from, most, b.Rate)
 		}
 	}
@@ -188,7 +214,7 @@ func (f *flow) checkLimits(s *State, b LimiterSettings, id, name, key string) er
 // check compares the counters of queues, limiters and keys with the tasks, and checks the
 // unique keys.
 func (f *flow) check(s *State) error {
-	type numbers struct{ live, running, delayed, held, units int }
+	type numbers struct{ live, running, deferred, units int }
 	is := map[string]*numbers{}
 	of := func(name string) *numbers {
 		if is[name] == nil {
@@ -207,67 +233,64 @@ func (f *flow) check(s *State) error {
 			if t.State == Running {
 				n.running++
 			}
-			if slices.Contains(s.delayed.items, t) {
-				n.delayed++
-			}
-			if t.awaiting {
-				n.held++
+			if s.isDelayed(t) || t.awaiting || t.Blocked() {
+				n.deferred++
 			}
 		}
 	}
 	for _, c := range waiting(s) {
-		name, key := namesOf(c.head())
+		name, key := namesOf(c)
 		of(name).units++
 		if key != "" {
 			of(name+"/"+key).units++
 		}
 	}
-	check := func(l *limiter, id string) error {
-		n := of(id)
-		blocked, until := l.check(s.Clock)
-		timed := slices.Contains(s.placement.timers.items, l)
-		switch {
-		case l.running != n.running || l.waiting != n.units:
-			return fmt.Errorf("%s has %+v, counted %d and %d", id, *n, l.running, l.waiting)
-		case n.units > 0 && l.blocked != blocked:
-			return fmt.Errorf("limiter %s is blocked: %v, want %v", id, l.blocked, blocked)
-		case timed != (n.units > 0 && until > 0) || timed && l.until != until:
-			return fmt.Errorf("limiter %s should unblock at %d, unblocks at %d: %v", id, until, l.until, timed)
+	var deadline int64
+	// limited returns the number of candidates that the limits of a queue or key hold back.
+	limited := func(b placement.Limits, next int64, name, key string, candidates int) int {
+		held, until := s.held(b, next, name, key)
+		if candidates > 0 && until > 0 && (deadline == 0 || until < deadline) {
+			deadline = until
 		}
-		return nil
+		if !held {
+			return 0
+		}
+		return candidates
 	}
 	keys := 0
-	for _, q := range s.placement.queues {
-		n := of(q.name)
-		if q.tasks != n.live || q.delayed != n.delayed || q.awaiting != n.held || q.tasks == 0 && q.plain() && len(q.keys) == 0 && q.name != DefaultQueue {
-			return fmt.Errorf("queue %s has %+v, counted %d and %d", q.name, *n, q.tasks, q.delayed)
+	for _, queue := range s.placement.Queues() {
+		q := queue.State()
+		n := of(q.Name)
+		if q.Tasks != n.live || q.Running != n.running || q.Waiting != n.units || q.Deferred != n.deferred ||
+			q.Tasks == 0 && q.Settings == (placement.Settings{By: q.By}) && q.Keys == 0 && q.Name != DefaultQueue {
+			return fmt.Errorf("queue %s has %+v, counted %+v", q.Name, *n, q)
 		}
-		if err := check(&q.limiter, q.name); err != nil {
-			return err
-		}
-		if err := checkKeySummary(s, q); err != nil {
-			return err
-		}
-		for name, k := range q.keys {
+		byKeys := 0
+		for _, k := range s.keyStates(q.Name) {
 			keys++
-			id := q.name + "/" + name
-			if k.tasks != of(id).live || (k.tasks == 0) != slices.Contains(s.placement.idle.items, k) || k.tasks == 0 && k.limiter.next <= s.Clock {
-				return fmt.Errorf("key %s has %+v, counted %d, next at %d", id, *of(id), k.tasks, k.limiter.next)
+			id := q.Name + "/" + k.Name
+			if x := of(id); k.Running != x.running || k.Waiting != x.units || x.live == 0 && k.Next <= s.Clock {
+				return fmt.Errorf("key %s has %+v, counted %+v", id, *x, k)
 			}
-			if err := check(&k.limiter, id); err != nil {
-				return err
-			}
+			byKeys += limited(q.KeyLimits, k.Next, q.Name, k.Name, k.Waiting)
+			delete(is, id)
 		}
-		delete(is, q.name)
-	}
-	for id, n := range is {
-		queue, key, keyed := strings.Cut(id, "/")
-		if n.live > 0 && (!keyed || s.settings(queue).keys[key] == nil) {
-			return fmt.Errorf("%s has %+v and is not known", id, *n)
+		if want := max(byKeys, limited(q.Limits, q.Next, q.Name, "", q.Waiting)); q.Limited != want {
+			return fmt.Errorf("limits hold %d candidates of queue %s, counted %d", want, q.Name, q.Limited)
 		}
+		if err := checkKeySummary(s, q.Name); err != nil {
+			return err
+		}
+		delete(is, q.Name)
 	}
-	if keys != s.placement.keys {
-		return fmt.Errorf("%d keys, counted %d", keys, s.placement.keys)
+	if len(is) > 0 {
+		return fmt.Errorf("%q have tasks and are not known", slices.Sorted(maps.Keys(is)))
+	}
+	if keys != s.placement.Keys() {
+		return fmt.Errorf("%d keys, counted %d", keys, s.placement.Keys())
+	}
+	if at := s.placement.NextDeadline(); at != deadline {
+		return fmt.Errorf("the next rate should unblock at %d, unblocks at %d", deadline, at)
 	}
 	return f.checkUnique(s)
 }
@@ -400,7 +423,7 @@ func TestQueueLimits(t *testing.T) {
 		{1_000_000, second / 2, 0}} {
 		set("q", LimiterSettings{Rate: r}, Invalid)
 	}
-	if len(s.placement.queues) != 1 || len(s.settled()) != 1 {
+	if len(s.placement.Queues()) != 1 || len(s.settled()) != 1 {
 		t.Errorf("what was refused left something: %v", s.settled())
 	}
 	set("q", LimiterSettings{MaxLive, Rate{1, MaxRatePeriod, 1}}, OK)
@@ -413,7 +436,7 @@ func TestQueueLimits(t *testing.T) {
 	}
 	s.Step(&OpenJob{ID: "j"})
 	submitted(t, s, Submit{ID: "a", Job: "j", Options: &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileQueued}}}, Invalid, "job")
-	for i := len(s.placement.queues); i < MaxQueues; i++ {
+	for i := len(s.placement.Queues()); i < MaxQueues; i++ {
 		submitted(t, s, Submit{ID: fmt.Sprint("q", i), Options: &TaskOptions{Queue: fmt.Sprint("x", i)}}, OK, "")
 	}
 	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Queue: "more"}}, Limit, "queues")
@@ -432,7 +455,7 @@ func TestManyKeys(t *testing.T) {
 	s.Step(&SetQueue{Name: "q", KeyConcurrency: new(uint32(1))})
 	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	const keys = 2_000
-	s.placement.keys += MaxKeys - keys
+	s.fillPlacement("other", MaxKeys-keys, true)
 	for i := range keys {
 		submitted(t, s, Submit{ID: fmt.Sprint("t", i), Options: &TaskOptions{Queue: "q", Key: fmt.Sprint(i)}}, OK, "")
 	}
@@ -446,8 +469,8 @@ func TestManyKeys(t *testing.T) {
 	for _, x := range s.Assigned("w") {
 		s.Step(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: Stopped})
 	}
-	if s.placement.keys -= MaxKeys - keys; s.placement.keys != 0 || len(s.tasks) != 0 {
-		t.Errorf("%d keys of %d tasks are left", s.placement.keys, len(s.tasks))
+	if left := s.placement.Keys() - (MaxKeys - keys); left != 0 || len(s.tasks) != 0 {
+		t.Errorf("%d keys of %d tasks are left", left, len(s.tasks))
 	}
 }
 
@@ -492,7 +515,7 @@ func TestUniqueKeysInReports(t *testing.T) {
 		if r := s.Step(&Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: Success, Submits: submits, Duration: second}); r.Code != OK {
 			t.Fatalf("%s: %+v", id, r)
 		}
-		if err := checkBuckets(s); err != nil {
+		if err := checkNeeds(s); err != nil {
 			t.Fatal(err)
 		}
 	}

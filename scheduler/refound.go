@@ -87,7 +87,7 @@ func (s *State) forgetNodes() {
 	for _, w := range workers {
 		s.workerLost(&WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
 	}
-	s.placement.updateServed()
+	s.placement.UpdateServed()
 	s.reviewPlaces()
 	var starts []string
 	s.rec.Scan(startKey(""), "", func(key string, _ []byte) bool {

@@ -83,7 +83,7 @@ const maxExpiredTasks = 1000
 
 // expireKept removes the tasks whose own retention period is over.
 func (s *State) expireKept() {
-	for n := 0; n < maxExpiredTasks && s.kept.byExpiry.len() > 0 && s.kept.byExpiry.min().until <= s.Clock; n++ {
+	for n := 0; n < maxExpiredTasks && s.kept.byExpiry.Len() > 0 && s.kept.byExpiry.Min().until <= s.Clock; n++ {
 		s.expireSoonest()
 	}
 }
@@ -95,7 +95,7 @@ const neededExtension = 60 * second
 // expireSoonest removes the task whose own retention period ends first, and returns true. If the
 // task is still needed, it extends the period and returns false.
 func (s *State) expireSoonest() bool {
-	k := s.kept.byExpiry.min()
+	k := s.kept.byExpiry.Min()
 	if s.needed(k.id) {
 		s.kept.extend(k, max(k.until, s.Clock)+neededExtension)
 		return false

@@ -92,7 +92,7 @@ func checkKept(s *State) (n int, err error) {
 		size += retainedSize(s, "t/"+id)
 		return true
 	})
-	if err == nil && (n != len(s.kept.byID) || n != s.kept.byExpiry.len() || size != s.kept.bytes) {
+	if err == nil && (n != len(s.kept.byID) || n != s.kept.byExpiry.Len() || size != s.kept.bytes) {
 		err = fmt.Errorf("%d tasks of %d bytes are kept, %d of %d counted", n, size, len(s.kept.byID), s.kept.bytes)
 	}
 	return n, err

@@ -244,7 +244,7 @@ func (s *State) FeedsHandlerOf(t *Token, id string) bool {
 	if t.May(MayWork).Code != OK || !matchesAll(t.Queues) {
 		return false
 	}
-	for _, w := range s.placement.workers {
+	for _, w := range s.workers.list {
 		if namesHandler(w.Has) && t.coversHandlers(w.Has).Code == OK &&
 			slices.ContainsFunc(w.tasks, func(x *TaskRecord) bool {
 				return x != nil && slices.Contains(x.timing().After, id) && s.InputOf(x, id) != nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"farm/internal/wire"
+	"farm/scheduler/internal/heap"
 )
 
 // A schedule submits a task at times of a calendar. Only the leader computes these times,
@@ -50,18 +51,20 @@ type Schedule struct {
 	Fired    uint64 // number of submitted tasks
 	Problem  string // reason why the newest task could not be submitted, or empty
 
-	heapIndex int // position in scheduleList.due, -1 while paused
+	heapIndex heap.Position // position in scheduleList.due; a paused schedule has none
 }
 
-func (x *Schedule) before(o *Schedule) bool {
+// dueSchedule is a schedule in scheduleList.due.
+type dueSchedule struct{ *Schedule }
+
+func (x dueSchedule) Before(o dueSchedule) bool {
 	if x.Next != o.Next {
 		return x.Next < o.Next
 	}
 	return x.Name < o.Name
 }
 
-func (x *Schedule) setPosition(i int) { x.heapIndex = i }
-func (x *Schedule) position() int     { return x.heapIndex }
+func (x dueSchedule) Position() *heap.Position { return &x.heapIndex }
 
 // PutSchedule creates a schedule. With Replace, it changes an existing one.
 type PutSchedule struct {
@@ -199,7 +202,7 @@ func (x *Schedule) record() []byte {
 type scheduleList struct {
 	rec    Records
 	byName map[string]*Schedule
-	due    heap[*Schedule] // schedules that are not paused
+	due    heap.Heap[dueSchedule] // schedules that are not paused
 }
 
 func (l *scheduleList) load(b []byte) error {
@@ -208,7 +211,7 @@ func (l *scheduleList) load(b []byte) error {
 	if v != recordVersion {
 		return &VersionError{"schedule record", v, recordVersion}
 	}
-	x := &Schedule{By: by, Name: r.String(), Spec: r.String(), Zone: r.String(), CatchUp: CatchUp(r.Byte()), heapIndex: -1}
+	x := &Schedule{By: by, Name: r.String(), Spec: r.String(), Zone: r.String(), CatchUp: CatchUp(r.Byte())}
 	var err error
 	if x.Task, err = readTemplate(r); err != nil {
 		return err
@@ -225,22 +228,22 @@ func (l *scheduleList) load(b []byte) error {
 func (l *scheduleList) add(x *Schedule) {
 	l.byName[x.Name] = x
 	if !x.Paused {
-		l.due.push(x)
+		l.due.Push(dueSchedule{x})
 	}
 }
 
 // put adds a schedule or updates a changed one. x can be a copy of the existing schedule.
 func (l *scheduleList) put(x *Schedule) {
 	if old := l.byName[x.Name]; old != nil {
-		l.due.remove(old)
+		l.due.Remove(dueSchedule{old})
 	}
-	x.heapIndex = -1
+	x.heapIndex = 0
 	l.add(x)
 	l.rec.Put("s/"+x.Name, x.record())
 }
 
 func (l *scheduleList) remove(x *Schedule) {
-	l.due.remove(x)
+	l.due.Remove(dueSchedule{x})
 	delete(l.byName, x.Name)
 	l.rec.Delete("s/" + x.Name)
 }
@@ -444,10 +447,10 @@ func civil(days int64) (year, month, day int64) {
 
 // NextSchedule returns the calendar time at which the next schedule is due, or 0.
 func (s *State) NextSchedule() int64 {
-	if s.schedules.due.len() == 0 {
+	if s.schedules.due.Len() == 0 {
 		return 0
 	}
-	return s.schedules.due.min().Next
+	return s.schedules.due.Min().Next
 }
 
 // Schedule returns a schedule, or nil.

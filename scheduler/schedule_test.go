@@ -81,13 +81,13 @@ func checkSchedules(s *State) error {
 		}
 	}
 	s.rec.Scan("s/", "", func(string, []byte) bool { stored++; return true })
-	for i, x := range s.schedules.due.items {
-		if x.position() != i || x.Paused || s.schedules.byName[x.Name] != x || i > 0 && x.before(s.schedules.due.items[(i-1)/2]) {
+	for i, x := range s.schedules.due.Items() {
+		if !inOrder(s.schedules.due, i) || x.Paused || s.schedules.byName[x.Name] != x.Schedule {
 			return fmt.Errorf("the heap of schedules is wrong at %d", i)
 		}
 	}
-	if running != s.schedules.due.len() || stored != len(s.schedules.byName) {
-		return fmt.Errorf("%d schedules run, %d are in the heap; %d are stored", running, s.schedules.due.len(), stored)
+	if running != s.schedules.due.Len() || stored != len(s.schedules.byName) {
+		return fmt.Errorf("%d schedules run, %d are in the heap; %d are stored", running, s.schedules.due.Len(), stored)
 	}
 	return nil
 }
@@ -210,7 +210,7 @@ func TestScheduleRefused(t *testing.T) {
 		s.refused(&put, c.code, "")
 	}
 	for i := range MaxSchedules {
-		s.schedules.byName[fmt.Sprint("x", i)] = &Schedule{heapIndex: -1}
+		s.schedules.byName[fmt.Sprint("x", i)] = &Schedule{}
 	}
 	put := ok
 	put.Task = &Submit{Kind: Run}

@@ -169,18 +169,6 @@ func (h *history) followTransaction(t *TaskRecord, c Command) {
 	}
 }
 
-// checkFlow checks the queues. They also count their blocked tasks as awaiting.
-func (h *history) checkFlow(s *State) error {
-	add := func(n int) {
-		for _, t := range s.liveWhere((*TaskRecord).Blocked) {
-			t.bucket.subqueue.queue.awaiting += n
-		}
-	}
-	add(-1)
-	defer add(1)
-	return h.flow.check(s)
-}
-
 // checkLines checks that transactions stand in the right lines, and only in those.
 func checkLines(s *State) error {
 	for id, t := range s.tasks {
@@ -216,7 +204,7 @@ func checkLines(s *State) error {
 }
 
 func hasLivingWorker(s *State, t *TaskRecord) bool {
-	return slices.ContainsFunc(s.placement.workers, func(w *Worker) bool { return !w.Drain && w.Slots > 0 && w.fits(t.bucket.subqueue.needs.needs) })
+	return slices.ContainsFunc(s.workers.list, func(w *Worker) bool { return !w.Drain && w.Slots > 0 && fitting(w, t) })
 }
 
 func checkLineMembers(s *State) error {

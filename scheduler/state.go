@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"farm/internal/wire"
+	"farm/scheduler/internal/heap"
+	"farm/scheduler/internal/placement"
 )
 
 // Records is the durable part of the state: an ordered map. Neither side changes a value after
@@ -85,7 +87,8 @@ type State struct {
 	finished     finishedList
 	kept         keptTasks
 	parked       parkedTasks
-	placement    placement
+	workers      workerList
+	placement    *placement.Placement
 	tokens       tokenList
 	auditLog     auditLog
 
@@ -93,17 +96,18 @@ type State struct {
 	live       liveList // the same tasks by TaskRecord.Order
 	namespaces map[string]*NamespaceRecord
 	jobs       map[string]*Job
-	delayed    heap[*TaskRecord]
-	workerless []*NamespaceRecord // namespaces whose first task needs no worker
-	commits    []*TaskRecord      // tasks of the kind Commit that are first in their lines
-	dropped    int64              // see droppedKey
-	deadlines  heap[deadlineItem] // live tasks with a deadline
-	unfolded   map[string]bool    // finished tasks whose results wait to be folded in order
-	folding    map[string]bool    // ordered jobs that can create more fold tasks with the next entry
+	delayed    delayedTasks
+	workerless []*NamespaceRecord      // namespaces whose first task needs no worker
+	commits    []*TaskRecord           // tasks of the kind Commit that are first in their lines
+	dropped    int64                   // see droppedKey
+	deadlines  heap.Heap[deadlineItem] // live tasks with a deadline
+	unfolded   map[string]bool         // finished tasks whose results wait to be folded in order
+	folding    map[string]bool         // ordered jobs that can create more fold tasks with the next entry
 	running    int
 
 	effects    []Effect
-	taskBuffer []byte // buffer for the next records of tasks
+	lost       []LostAttempt // see TakeLost
+	taskBuffer []byte        // buffer for the next records of tasks
 
 	dirtyTasks      []*TaskRecord
 	dirtyNamespaces []*NamespaceRecord
@@ -123,7 +127,8 @@ func Load(rec Records) (*State, error) {
 		finished:     finishedList{rec: rec},
 		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
 		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
-		placement:    newPlacement(rec),
+		workers:      workerList{rec: rec},
+		placement:    placement.New(queueRecords{rec}),
 		tokens:       tokenList{rec: rec, byID: map[string]*Token{}, byKey: map[Fingerprint]*Token{}},
 		auditLog:     auditLog{rec: rec},
 		tasks:        map[string]*TaskRecord{},
@@ -150,7 +155,7 @@ func Load(rec Records) (*State, error) {
 			return nil, fmt.Errorf("record \"m\": %w", err)
 		}
 	}
-	s.placement.now = s.Clock
+	s.placement.SetTime(s.Clock)
 	if err = s.loadFull(); err != nil {
 		return nil, fmt.Errorf("record %q: %w", fullKey, err)
 	}
@@ -163,11 +168,10 @@ func Load(rec Records) (*State, error) {
 	s.finished.load()
 	each("T/", s.tokens.load)
 	s.tokens.findNextExpiry(s.Clock)
-	each("Q/", s.placement.loadQueue)
-	each("K/", s.placement.loadKey)
-	each("w/", s.placement.loadWorker)
-	s.placement.rebuildGroups()
-	s.placement.updateServed()
+	each("Q/", s.loadQueue)
+	each("K/", s.loadKey)
+	each("w/", s.workers.load)
+	s.placeWorkers()
 	each("n/", s.loadNamespace)
 	each(droppedKey, s.loadDropped)
 	each("j/", s.loadJob)
@@ -191,7 +195,7 @@ func Load(rec Records) (*State, error) {
 		}
 	}
 	s.loadCandidates(live)
-	s.placement.loadLimiters()
+	s.placement.Loaded()
 	s.loadFolding()
 	if err := s.parked.load(); err != nil {
 		return nil, fmt.Errorf("record \"P\": %w", err)
@@ -202,27 +206,35 @@ func Load(rec Records) (*State, error) {
 	return s, nil
 }
 
+// placeWorkers passes the loaded workers to the placement.
+func (s *State) placeWorkers() {
+	all := make([]*placement.Worker, len(s.workers.list))
+	for i, w := range s.workers.list {
+		s.placement.SetCapacity(&w.place, w.capacity())
+		all[i] = &w.place
+	}
+	s.placement.AddWorkers(all...)
+	s.placement.UpdateServed()
+}
+
 func (s *State) loadTask(t *TaskRecord) error {
 	t.stored = true
 	s.tasks[t.ID] = t
 	s.live.add(t)
 	s.dependencies.add(t, 1)
-	s.placement.joinBucket(t)
+	s.joinPlacement(t)
+	n := s.namespaces[t.Home()]
 	if t.State == Running {
-		w := s.placement.worker(t.Worker)
+		w := s.workers.get(t.Worker)
 		if w == nil || w.Incarnation != t.Incarnation {
 			return fmt.Errorf("runs on unknown worker %q", t.Worker)
 		}
-		w.addTask(t)
-		w.suspect = w.suspect || t.suspect(s.Level)
-		s.running++
-		s.placement.loadAttempt(t)
-		if t.Home() == "" {
-			w.load++
+		s.placement.LoadBooking(s.attach(t, w, n != nil && n.running > 0))
+		if n != nil {
+			n.running++
 		}
 	}
 	s.addDeadline(t)
-	n := s.namespaces[t.Home()]
 	switch {
 	case t.Home() != "" && n == nil:
 		return fmt.Errorf("belongs to unknown namespace %q", t.Namespace)
@@ -235,22 +247,11 @@ func (s *State) loadTask(t *TaskRecord) error {
 	case t.IsTransaction():
 		return s.loadPlaces(t)
 	case n == nil && t.State == Queued:
-		s.placement.enqueueCandidate(candidate{task: t})
+		s.addCandidate(t)
 	case n != nil:
-		s.loadIntoNamespace(n, t)
+		n.insert(t)
 	}
 	return nil
-}
-
-// loadIntoNamespace adds a task to its namespace while the state is loaded. Unlike enqueue it
-// assigns nothing.
-func (s *State) loadIntoNamespace(n *NamespaceRecord, t *TaskRecord) {
-	n.insert(t)
-	if t.State == Running {
-		if n.running++; n.running == 1 {
-			s.placement.worker(t.Worker).load++
-		}
-	}
 }
 
 // loadPlaces adds a transaction to its lines while the state is loaded.
@@ -339,14 +340,14 @@ func (s *State) Settle() {
 			s.rec.Put("n/"+n.Name, n.append(nil))
 		}
 	}
-	s.placement.settleWorkers()
+	s.workers.settle()
 	for _, j := range s.dirtyJobs {
 		if j.dirty = false; j.Finished == 0 {
 			s.rec.Put("j/"+j.ID, j.append(nil))
 			j.stored = true
 		}
 	}
-	s.placement.settleQueues()
+	s.placement.Settle()
 	s.finished.settle()
 	s.dirtyTasks, s.dirtyNamespaces, s.dirtyJobs = s.dirtyTasks[:0], s.dirtyNamespaces[:0], s.dirtyJobs[:0]
 	s.rec.Put("m", s.encodeCounters())
@@ -354,8 +355,7 @@ func (s *State) Settle() {
 
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
-	p := &s.placement
-	return len(s.dirtyTasks) + len(s.dirtyNamespaces) + len(s.dirtyJobs) + len(p.dirtyWorkers) + len(p.dirtyQueues) + len(p.dirtyKeys)
+	return len(s.dirtyTasks) + len(s.dirtyNamespaces) + len(s.dirtyJobs) + len(s.workers.dirty) + s.placement.Unsettled()
 }
 
 func (s *State) touch(t *TaskRecord) {

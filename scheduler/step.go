@@ -72,10 +72,9 @@ type Effect struct {
 // clock never runs backwards. Call Advance with the time of each log entry before its commands.
 func (s *State) Advance(now int64) {
 	s.Clock = max(s.Clock, now)
-	s.placement.now = s.Clock
+	s.placement.SetTime(s.Clock)
 	s.startDelayed()
-	s.placement.openLimiters()
-	s.placement.expireKeys()
+	s.placement.Expire()
 	s.uniqueKeys.expire(s.Clock)
 	if at := s.tokens.nextExpiry; at != 0 && at <= s.Clock {
 		s.tokens.findNextExpiry(s.Clock)
@@ -90,8 +89,7 @@ func (s *State) Advance(now int64) {
 
 // startDelayed queues the delayed tasks whose time has come.
 func (s *State) startDelayed() {
-	for s.delayed.len() > 0 && s.delayed.min().NotBefore <= s.Clock {
-		t := s.delayed.min()
+	for t := s.delayed.first(); t != nil && t.NotBefore <= s.Clock; t = s.delayed.first() {
 		s.delayed.remove(t)
 		first := t.Attempt == 0
 		if n := s.namespaces[t.Home()]; n != nil && first {
@@ -119,20 +117,20 @@ func (s *State) NextDeadline() (at int64) {
 			at = t
 		}
 	}
-	if s.delayed.len() > 0 {
-		next(s.delayed.min().NotBefore)
+	if t := s.delayed.first(); t != nil {
+		next(t.NotBefore)
 	}
-	if s.chunks.leasesByEnd.len() > 0 {
-		next(s.chunks.leasesByEnd.min().until)
+	if s.chunks.leasesByEnd.Len() > 0 {
+		next(s.chunks.leasesByEnd.Min().until)
 	}
-	if s.deadlines.len() > 0 {
-		next(s.deadlines.min().Options.Deadline)
+	if s.deadlines.Len() > 0 {
+		next(s.deadlines.Min().Options.Deadline)
 	}
-	if s.kept.byExpiry.len() > 0 {
-		next(s.kept.byExpiry.min().until)
+	if s.kept.byExpiry.Len() > 0 {
+		next(s.kept.byExpiry.Min().until)
 	}
-	if s.placement.timers.len() > 0 {
-		next(s.placement.timers.min().until)
+	if due := s.placement.NextDeadline(); due != 0 {
+		next(due)
 	}
 	if s.tokens.nextExpiry != 0 {
 		next(s.tokens.nextExpiry)
@@ -184,7 +182,7 @@ func (s *State) Step(c Command) Result {
 	case *Upload:
 		r = s.chunks.upload(c, s.Clock)
 	case *SetQueue:
-		r = s.placement.setQueue(c, s.actor)
+		r = s.setQueue(c)
 	case *Retry:
 		r = s.retry(c)
 	case *RemoveTask:

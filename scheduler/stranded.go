@@ -1,28 +1,11 @@
 package scheduler
 
-import "slices"
-
 // A transaction is stranded while no worker could run it. It then stands in no line, because it would
 // stop its namespaces, and through other transactions further ones. It keeps its Order.
 
-// takesWork reports whether a worker of the group accepts tasks, now or when it has a free slot.
-func (g *workerGroup) takesWork() bool {
-	return slices.ContainsFunc(g.workers, func(w *Worker) bool { return !w.Drain && w.Slots > 0 })
-}
-
 // strands reports whether a transaction must stay out of its lines.
 func (s *State) strands(t *TaskRecord) bool {
-	return s.Level >= strandedTransactions && t.State == Queued && t.bucket != nil && !t.bucket.subqueue.needs.served && len(t.placeNames()) > 0
-}
-
-// updateServed updates needsSet.served, and reports whether it has changed for a set.
-func (p *placement) updateServed() (changed bool) {
-	for _, set := range p.needsList {
-		was := set.served
-		set.served = set.group.takesWork()
-		changed = changed || set.served != was
-	}
-	return changed
+	return s.Level >= strandedTransactions && t.State == Queued && t.placing.Joined() && !t.placing.Served() && len(t.placeNames()) > 0
 }
 
 // reviewPlacesAfter calls reviewPlaces if a command has made that necessary.
@@ -31,7 +14,7 @@ func (s *State) reviewPlacesAfter(c Command) {
 	case *RaiseLevel:
 		s.reviewPlaces()
 	case *WorkerUp, *WorkerLost, *DrainWorker, *WorkerSlots:
-		if s.placement.updateServed() {
+		if s.placement.UpdateServed() {
 			s.reviewPlaces()
 		}
 	}

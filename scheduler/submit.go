@@ -28,7 +28,7 @@ func (s *State) submit(c *Submit, by string) Result {
 // it, or nil for a client's submission.
 func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord {
 	t := &TaskRecord{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: bytes.Clone(c.Body), Timeout: c.Timeout,
-		Retries: c.Retries, Priority: c.Priority, By: by, heapIndex: -1}
+		Retries: c.Retries, Priority: c.Priority, By: by}
 	if !c.Options.None() {
 		t.Options = c.Options.clone()
 	}
@@ -75,7 +75,7 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 		return r
 	}
 	if c.Kind == Run {
-		if r := s.placement.roomInQueue(c.Options); r.Code != OK {
+		if r := s.roomInQueue(c.Options); r.Code != OK {
 			return r
 		}
 	}
@@ -170,8 +170,8 @@ func (s *State) fullLine(name string, tasks int) string {
 // namespace.
 func (s *State) Room(queue, namespace string) int {
 	free := s.maxLive() - len(s.tasks)
-	if q := s.placement.queue(queue); q != nil {
-		free = min(free, MaxLive-q.tasks)
+	if q := s.placement.Queue(queue); q != nil {
+		free = min(free, MaxLive-q.Tasks())
 	}
 	if n := s.namespaces[namespace]; n != nil {
 		free = min(free, MaxNamespaceQueue-len(n.tasks))
@@ -193,7 +193,7 @@ func (s *State) makeLive(t *TaskRecord) {
 	s.tasks[t.ID] = t
 	s.live.add(t)
 	s.dependencies.add(t, 1)
-	s.placement.joinBucket(t)
+	s.joinPlacement(t)
 	s.touch(t)
 	if t.Home() != "" {
 		s.openNamespace(t.Namespace)
@@ -217,7 +217,7 @@ func (s *State) enqueueWhenDue(t *TaskRecord) {
 }
 
 func (s *State) delay(t *TaskRecord) {
-	s.delayed.push(t)
+	s.delayed.add(t)
 	if t.Home() != "" {
 		s.namespaces[t.Namespace].delayed++
 	}
@@ -230,7 +230,7 @@ func (s *State) enqueue(t *TaskRecord) {
 	case t.IsTransaction():
 		s.takePlaces(t)
 	case t.Namespace == "":
-		s.placement.enqueueCandidate(candidate{task: t})
+		s.addCandidate(t)
 	default:
 		n := s.openNamespace(t.Namespace)
 		s.joinLine(n, t)

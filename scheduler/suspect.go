@@ -17,7 +17,7 @@ func (t *TaskRecord) suspect(level uint64) bool {
 
 // findSuspect updates whether a worker has a suspect.
 func (w *Worker) findSuspect(level uint64) {
-	w.suspect = slices.ContainsFunc(w.tasks, func(t *TaskRecord) bool { return t.suspect(level) })
+	w.place.Exclusive = slices.ContainsFunc(w.tasks, func(t *TaskRecord) bool { return t.suspect(level) })
 }
 
 // blamed returns the tasks against which the loss of a worker counts: the suspects among those

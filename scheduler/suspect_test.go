@@ -38,8 +38,8 @@ func reloaded(t *testing.T, s *State) *State {
 	t.Helper()
 	other := mustLoad(s.settled())
 	for _, w := range s.Workers() {
-		if got := other.Worker(w.ID); got.suspect != w.suspect {
-			t.Fatalf("worker %s has a suspect: %v, and %v when the state is loaded", w.ID, w.suspect, got.suspect)
+		if got := other.Worker(w.ID); got.place.Exclusive != w.place.Exclusive {
+			t.Fatalf("worker %s has a suspect: %v, and %v when the state is loaded", w.ID, w.place.Exclusive, got.place.Exclusive)
 		}
 	}
 	return s

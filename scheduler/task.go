@@ -8,6 +8,8 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/wire"
+	"farm/scheduler/internal/heap"
+	"farm/scheduler/internal/placement"
 )
 
 // TaskState is the state of a task. The package documentation has a diagram of the changes.
@@ -84,20 +86,21 @@ type TaskRecord struct {
 	LargeResult *chunk.Manifest  // manifest of the result if it is too large for Outcome, see largeresult.go
 	Earlier     []EarlierAttempt // earlier attempts that have an outcome, oldest first
 
-	dirty         bool    // the record is not up to date
-	stored        bool    // the task has a record q/<task>
-	seq           uint64  // number of its assignment; orders the tasks of a worker
-	ready         int64   // log time at which it began to wait, or 0; only for WaitingSince
-	inputsDone    uint64  // inputs that have a result according to the last report
-	workerIndex   int     // index in the tasks of its worker
-	liveIndex     int     // index in State.live
-	deadlineIndex int     // position in the heap of deadlines
-	awaiting      bool    // waits for other tasks, so it is in no queue
-	heapIndex     int     // position in the heap of delayed tasks or of its bucket; -1 if it is in none
-	bucket        *bucket // bucket for its turn; nil if it needs no worker
+	seq        uint64             // number of its assignment; orders the tasks of a worker
+	ready      int64              // log time at which it began to wait, or 0; only for WaitingSince
+	inputsDone uint64             // inputs that have a result according to the last report
+	placing    placement.Task     // has not joined if the task needs no worker
+	places     []*NamespaceRecord // namespaces in whose lines a transaction stands
 
-	places   []*NamespaceRecord // namespaces in whose lines a transaction stands
-	stranded bool               // the transaction has left its lines for lack of a worker, see stranded.go
+	// The small fields are together, so that a task takes less memory.
+	workerIndex   int32         // index in the tasks of its worker
+	liveIndex     int32         // index in State.live
+	deadlineIndex heap.Position // position in the heap of deadlines
+	delayIndex    heap.Position // position in the heap of delayed tasks
+	dirty         bool          // the record is not up to date
+	stored        bool          // the task has a record q/<task>
+	awaiting      bool          // waits for other tasks, so it is in no queue
+	stranded      bool          // the transaction has left its lines for lack of a worker, see stranded.go
 }
 
 // Limits of a task. Step refuses more.
@@ -215,7 +218,7 @@ func decodeTask(b []byte) (*TaskRecord, error) {
 	if v < recordVersion || v > largeVersion {
 		return nil, &VersionError{What: "task record", Got: v, Want: largeVersion}
 	}
-	t := &TaskRecord{By: by, heapIndex: -1}
+	t := &TaskRecord{By: by}
 	t.ID, t.Namespace, t.Job, t.FoldOf = r.String(), r.String(), r.String(), r.String()
 	t.Kind, t.State = Kind(r.Byte()), TaskState(r.Byte())
 	t.Body = r.Bytes()

@@ -101,13 +101,13 @@ func checkDue(s *State) error {
 			return fmt.Errorf("task %s is live at %d after its deadline %d", id, s.Clock, d)
 		}
 	}
-	for i, d := range s.deadlines.items {
-		if d.position() != i || s.tasks[d.ID] != d.TaskRecord || i > 0 && d.before(s.deadlines.items[(i-1)/2]) {
+	for i, d := range s.deadlines.Items() {
+		if !inOrder(s.deadlines, i) || s.tasks[d.ID] != d.TaskRecord {
 			return fmt.Errorf("the heap of deadlines is wrong at %d", i)
 		}
 	}
-	if with != s.deadlines.len() {
-		return fmt.Errorf("%d live tasks have deadlines, %d are in the heap", with, s.deadlines.len())
+	if with != s.deadlines.Len() {
+		return fmt.Errorf("%d live tasks have deadlines, %d are in the heap", with, s.deadlines.Len())
 	}
 	return nil
 }

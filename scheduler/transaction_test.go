@@ -61,7 +61,7 @@ func TestImportLimits(t *testing.T) {
 	submitted(t, s, Submit{ID: "malformed", Kind: Commit, Body: []byte{9}, Options: with("a")}, OK, "")
 	wantRefusal(t, s.Task("malformed"), Invalid, "malformed")
 
-	s.namespaces["full"] = &NamespaceRecord{Name: "full", heapIndex: -1, tasks: make([]*TaskRecord, MaxNamespaceQueue)}
+	s.namespaces["full"] = &NamespaceRecord{Name: "full", tasks: make([]*TaskRecord, MaxNamespaceQueue)}
 	submitted(t, s, Submit{ID: "writer", Options: with("full")}, Limit, "wait in namespace full")
 	submitted(t, s, Submit{ID: "sender", Options: &TaskOptions{Sharing: importing([]string{"full"}, nil)}}, OK, "")
 	report := s.reportOf("sender", Success, &Access{Writes: []Write{writeOf("a", 1)}})

@@ -174,7 +174,7 @@ func BenchmarkKeys(b *testing.B) {
 			s.Effects()
 			b.ResetTimer()
 			for i := range b.N {
-				x := s.placement.workers[0].tasks[0]
+				x := s.workers.list[0].tasks[0]
 				s.Step(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: Success, Duration: 1e6})
 				submit(waiting + i)
 				s.Effects()

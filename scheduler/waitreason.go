@@ -1,6 +1,10 @@
 package scheduler
 
-import "cmp"
+import (
+	"cmp"
+
+	"farm/scheduler/internal/placement"
+)
 
 // WaitReason is the reason why a task waits. Unlike the result of WaitsFor it has no details that
 // differ from task to task, so it can name a group.
@@ -15,11 +19,11 @@ type WaitReason struct {
 // WaitReasons finds the reasons of many tasks cheaply. It is valid until the state changes.
 type WaitReasons struct {
 	state   *State
-	byNeeds map[*needsSet]WaitReason
+	byNeeds map[placement.NeedsID]WaitReason
 }
 
 // WaitReasons returns a WaitReasons for the present state.
-func (s *State) WaitReasons() WaitReasons { return WaitReasons{s, map[*needsSet]WaitReason{}} }
+func (s *State) WaitReasons() WaitReasons { return WaitReasons{s, map[placement.NeedsID]WaitReason{}} }
 
 // Of returns the reason of a task. It has a case for each case of WaitsFor.
 func (w WaitReasons) Of(t *TaskRecord) WaitReason {
@@ -40,29 +44,25 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 		return WaitReason{Text: "its start time", Delayed: true}
 	case s.full != "" && t.Kind == Run:
 		return WaitReason{Text: "free disk space", Stuck: true}
-	case t.bucket == nil, n != nil && len(n.tasks) > 0 && n.tasks[0] != t:
+	case !t.placing.Joined(), n != nil && len(n.tasks) > 0 && n.tasks[0] != t:
 		return WaitReason{Text: "its turn in its namespace"}
 	}
-	return w.ofBucket(t.bucket)
+	return w.ofPlacement(&t.placing)
 }
 
-func (w WaitReasons) ofBucket(b *bucket) WaitReason {
-	switch q := b.subqueue.queue; {
-	case q.paused:
+func (w WaitReasons) ofPlacement(t *placement.Task) WaitReason {
+	switch t.Obstacle() {
+	case placement.Paused:
 		return WaitReason{Text: "its queue, which is paused", Limited: true, Stuck: true}
-	case b.key != nil && b.key.limiter.blocked:
+	case placement.KeyLimit:
 		return WaitReason{Text: "a limit of its key", Limited: true}
-	case q.limiter.blocked:
+	case placement.QueueLimit:
 		return WaitReason{Text: "a limit of its queue", Limited: true}
 	}
-	set := b.subqueue.needs
-	reason, known := w.byNeeds[set]
+	reason, known := w.byNeeds[t.NeedsID()]
 	if !known {
-		reason = WaitReason{Text: set.missing(w.state.placement.workers), Stuck: true}
-		for _, worker := range set.group.workers {
-			reason.Stuck = reason.Stuck && (worker.Drain || worker.Slots == 0)
-		}
-		w.byNeeds[set] = reason
+		reason = WaitReason{Text: w.state.placement.WaitsFor(t), Stuck: !t.Served()}
+		w.byNeeds[t.NeedsID()] = reason
 	}
 	return reason
 }

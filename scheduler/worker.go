@@ -2,9 +2,8 @@ package scheduler
 
 import (
 	"slices"
-	"strings"
 
-	"farm/internal/wire"
+	"farm/scheduler/internal/placement"
 )
 
 // Worker is a worker in the state.
@@ -17,22 +16,19 @@ type Worker struct {
 	Average     int64    // smoothed duration of an attempt in nanoseconds
 	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
 
-	tasks       []*TaskRecord  // assigned tasks in no particular order
-	load        int            // private tasks plus namespaces with running tasks
-	groups      []*workerGroup // to which it belongs
-	hasHandlers bool           // offers handlers, so it runs no cells
-	suspect     bool           // runs a suspect, so it gets no other task, see suspect.go
-	dirty       bool
+	tasks []*TaskRecord    // assigned tasks in no particular order
+	place placement.Worker // see equip and workerChanged
+	dirty bool
 }
 
 // Busy returns the number of attempts that the worker may be running.
-func (w *Worker) Busy() int { return min(w.load, int(w.Slots)) }
+func (w *Worker) Busy() int { return min(w.place.Load(), int(w.Slots)) }
 
 // Assigned returns the number of attempts that are assigned to the worker.
 func (w *Worker) Assigned() int { return len(w.tasks) }
 
 func (w *Worker) addTask(t *TaskRecord) {
-	t.workerIndex = len(w.tasks)
+	t.workerIndex = int32(len(w.tasks))
 	w.tasks = append(w.tasks, t)
 }
 
@@ -46,25 +42,7 @@ func (w *Worker) removeTask(t *TaskRecord) {
 
 // has reports whether a task is assigned to the worker.
 func (w *Worker) has(t *TaskRecord) bool {
-	return t.workerIndex < len(w.tasks) && w.tasks[t.workerIndex] == t
-}
-
-func (w *Worker) append(b []byte) []byte {
-	if len(w.Has) > 0 {
-		b = append(b, optionsVersion)
-	} else {
-		b = append(b, recordVersion)
-	}
-	b = wire.AppendString(b, w.ID)
-	b = wire.AppendUint(b, w.Incarnation)
-	b = wire.AppendString(b, w.Node)
-	b = wire.AppendUint(b, uint64(w.Slots))
-	b = wire.AppendBool(b, w.Drain)
-	b = wire.AppendInt(b, w.Average)
-	if len(w.Has) > 0 {
-		b = appendStrings(b, w.Has)
-	}
-	return b
+	return int(t.workerIndex) < len(w.tasks) && w.tasks[t.workerIndex] == t
 }
 
 // The load of a worker is the number of its private tasks and of namespaces with running tasks.
@@ -82,30 +60,28 @@ func (w *Worker) ahead() int {
 	return int(min(max(lookahead/max(w.Average, 1)-1, 0), maxAhead))
 }
 
-// maxLoad returns the greatest load of the worker, including tasks in advance.
-func (w *Worker) maxLoad() int { return int(w.Slots) * (1 + w.ahead()) }
-
-func (w *Worker) hasRoom() bool { return !w.Drain && !w.suspect && w.load < w.maxLoad() }
-
-func (w *Worker) freeSlots() int { return int(w.Slots) - w.load }
-
-// fits reports whether a worker can run tasks with these needs. A worker with handlers is a
-// process of the user: it runs calls of its handlers, and no cells.
-func (w *Worker) fits(needs []string) bool {
-	calls := false
-	for _, n := range needs {
-		if _, has := slices.BinarySearch(w.Has, n); !has {
-			return false
-		}
-		calls = calls || strings.HasPrefix(n, NeedHandler)
-	}
-	return calls || !w.hasHandlers
-}
-
-// equip sets the labels and handlers of a worker.
+// equip sets the labels and handlers of a worker. placement.AddWorkers applies them.
 func (w *Worker) equip(has []string) {
 	w.Has = slices.Clone(has)
-	w.hasHandlers = slices.ContainsFunc(w.Has, func(h string) bool { return strings.HasPrefix(h, NeedHandler) })
+	w.place.Owner, w.place.ID, w.place.Has = w, w.ID, w.Has
+}
+
+func (w *Worker) capacity() placement.Capacity {
+	return placement.Capacity{Slots: w.Slots, Ahead: w.ahead(), Drain: w.Drain}
+}
+
+// workerChanged passes the capacity of a worker to the placement, and marks its record as changed.
+func (s *State) workerChanged(w *Worker) {
+	s.placement.SetCapacity(&w.place, w.capacity())
+	s.workers.touch(w)
+}
+
+// measure updates the average duration of a worker's attempts. It uses whole nanoseconds, so
+// that all replicas compute the same value.
+func (s *State) measure(w *Worker, took int64) {
+	took = min(max(took, 0), 3600*second)
+	w.Average += (took - w.Average) / 8
+	s.workerChanged(w)
 }
 
 func (s *State) workerUp(c *WorkerUp) Result {
@@ -115,59 +91,50 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	if r := propertiesAllowed("the worker has", c.Has, MaxHas); r.Code != OK {
 		return r
 	}
-	i, found := s.placement.workerIndex(c.Worker)
-	if !found {
-		if len(s.placement.workers) >= MaxWorkers {
-			return refuse(Limit, "there are %d workers, which is the limit", len(s.placement.workers))
-		}
-		w := &Worker{ID: c.Worker, Incarnation: c.Incarnation, Node: c.Node, Slots: c.Slots, Average: initialAverage}
-		w.equip(c.Has)
-		s.placement.workers = slices.Insert(s.placement.workers, i, w)
-		s.placement.rebuildGroups()
-		s.placement.touchWorker(w)
-		return Result{Code: OK}
-	}
-	old := s.placement.workers[i]
+	w := s.workers.get(c.Worker)
 	switch {
-	case c.Incarnation == old.Incarnation:
+	case w == nil && len(s.workers.list) >= MaxWorkers:
+		return refuse(Limit, "there are %d workers, which is the limit", len(s.workers.list))
+	case w == nil:
+		w = &Worker{ID: c.Worker, Average: initialAverage}
+		s.workers.add(w)
+	case c.Incarnation == w.Incarnation:
 		return Result{Code: Duplicate}
-	case c.Incarnation < old.Incarnation:
-		return refuse(Stale, "worker %s has a newer incarnation, %d", c.Worker, old.Incarnation)
+	case c.Incarnation < w.Incarnation:
+		return refuse(Stale, "worker %s has a newer incarnation, %d", c.Worker, w.Incarnation)
+	default:
+		s.loseWorker(w, nil, true, "the worker was started again")
 	}
-	s.loseWorker(old, nil, true, "the worker was started again")
-	old.Incarnation, old.Node, old.Slots, old.Drain = c.Incarnation, c.Node, c.Slots, false
-	old.equip(c.Has)
-	s.placement.rebuildGroups()
-	s.placement.touchWorker(old)
+	w.Incarnation, w.Node, w.Slots, w.Drain = c.Incarnation, c.Node, c.Slots, false
+	w.equip(c.Has)
+	s.workerChanged(w)
+	s.placement.AddWorkers(&w.place)
 	return Result{Code: OK}
 }
 
 func (s *State) workerLost(c *WorkerLost) Result {
-	w := s.placement.worker(c.Worker)
+	w := s.workers.get(c.Worker)
 	if w == nil || w.Incarnation != c.Incarnation {
 		return refuse(Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
 	}
 	s.loseWorker(w, c.Began, c.Guess, c.Cause)
-	i, _ := s.placement.workerIndex(c.Worker)
-	s.placement.workers = slices.Delete(s.placement.workers, i, i+1)
-	s.placement.rebuildGroups()
-	s.rec.Delete("w/" + c.Worker)
+	s.workers.remove(w)
+	s.placement.RemoveWorker(&w.place)
 	return Result{Code: OK}
 }
 
 func (s *State) workerIdle(c *DrainWorker) Result {
-	w := s.placement.worker(c.Worker)
+	w := s.workers.get(c.Worker)
 	if w == nil {
 		return refuse(NotFound, "there is no worker %s", c.Worker)
 	}
 	w.Drain = c.Drain
-	s.placement.updateGroups(w)
-	s.placement.touchWorker(w)
+	s.workerChanged(w)
 	return Result{Code: OK}
 }
 
 func (s *State) workerSlots(c *WorkerSlots) Result {
-	w := s.placement.worker(c.Worker)
+	w := s.workers.get(c.Worker)
 	switch {
 	case w == nil || w.Incarnation != c.Incarnation:
 		return refuse(Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
@@ -175,8 +142,7 @@ func (s *State) workerSlots(c *WorkerSlots) Result {
 		return refuse(Invalid, "a worker can have at most %d slots", MaxSlots)
 	}
 	w.Slots = c.Slots
-	s.placement.updateGroups(w)
-	s.placement.touchWorker(w)
+	s.workerChanged(w)
 	return Result{Code: OK}
 }
 
@@ -194,7 +160,7 @@ func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause stri
 			begun = append(begun, t)
 		}
 	}
-	s.placement.noteLost(begun)
+	s.noteLost(begun)
 	for _, t := range blamed(begun, s.Level) {
 		t.Losses++
 		t.addCause("worker " + w.ID + " was lost: " + cause)

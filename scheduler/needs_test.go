@@ -70,7 +70,7 @@ func TestNeedsSets(t *testing.T) {
 		t.Errorf("after one ended: %+v", r)
 	}
 	s = mustLoad(s.settled())
-	if err := checkBuckets(s); err != nil || len(s.placement.needsSets) != MaxNeedsSets {
-		t.Errorf("%d sets of needs after loading, %v", len(s.placement.needsSets), err)
+	if err := checkNeeds(s); err != nil || s.placement.NeedsSets() != MaxNeedsSets {
+		t.Errorf("%d sets of needs after loading, %v", s.placement.NeedsSets(), err)
 	}
 }

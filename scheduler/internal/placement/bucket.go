@@ -1,0 +1,118 @@
+package placement
+
+import (
+	"slices"
+
+	"farm/scheduler/internal/heap"
+)
+
+// subqueue is the part of a queue whose tasks have the same needs.
+type subqueue struct {
+	queue       *Queue
+	needs       *needsSet
+	bucketCount int // number of its buckets
+	ready       heap.Heap[*bucket]
+	turns       heap.Heap[byTurn[*bucket]]
+	heapIndex   heap.Position // position in workerGroup.ready
+	turnIndex   heap.Position // position in workerGroup.turns
+}
+
+// bucket is a group of candidates with the same needs, queue and key.
+type bucket struct {
+	subqueue   *subqueue
+	key        *key // nil: tasks without a key
+	tasks      int  // live tasks with these needs, queue and key, including those that are no candidates
+	candidates heap.Heap[candidate]
+	heapIndex  heap.Position // position in subqueue.ready
+	turnIndex  heap.Position // position in subqueue.turns
+}
+
+type subqueueKey struct {
+	queue *Queue
+	needs *needsSet
+}
+
+type bucketKey struct {
+	subqueue *subqueue
+	key      *key
+}
+
+// ---- order of the heaps ----
+
+func (b *bucket) best() candidate          { return b.candidates.Min() }
+func (b *bucket) Before(o *bucket) bool    { return b.best().Before(o.best()) }
+func (b *bucket) Position() *heap.Position { return &b.heapIndex }
+
+func (sub *subqueue) best() candidate          { return sub.ready.Min().best() }
+func (sub *subqueue) Before(o *subqueue) bool  { return sub.best().Before(o.best()) }
+func (sub *subqueue) Position() *heap.Position { return &sub.heapIndex }
+
+func (g *workerGroup) best() candidate            { return g.ready.Min().best() }
+func (g *workerGroup) Before(o *workerGroup) bool { return g.best().Before(o.best()) }
+func (g *workerGroup) Position() *heap.Position   { return &g.heapIndex }
+
+// updateBucket updates the heaps after a change of a bucket's candidates or key.
+func (p *Placement) updateBucket(b *bucket) {
+	b.subqueue.ready.Update(b, b.candidates.Len() > 0 && (b.key == nil || !b.key.limiter.blocked))
+	b.updateTurn()
+	p.updateSubqueue(b.subqueue)
+}
+
+func (p *Placement) updateSubqueue(sub *subqueue) {
+	g := sub.needs.group
+	g.ready.Update(sub, sub.ready.Len() > 0 && !sub.queue.limiter.blocked)
+	p.updateSubqueueTurn(sub)
+	p.updateGroup(g)
+}
+
+func (p *Placement) updateGroup(g *workerGroup) {
+	p.readyGroups.Update(g, g.ready.Len() > 0 && !g.full)
+	p.updateGroupTurn(g)
+}
+
+// ---- buckets of live tasks ----
+
+// openBucket returns a bucket, and creates it if necessary.
+func (p *Placement) openBucket(q *Queue, set *needsSet, k *key) *bucket {
+	sub := p.subqueues[subqueueKey{q, set}]
+	if sub == nil {
+		sub = &subqueue{queue: q, needs: set}
+		p.subqueues[subqueueKey{q, set}] = sub
+		set.subqueues = append(set.subqueues, sub)
+		q.subqueues = append(q.subqueues, sub)
+	}
+	b := p.buckets[bucketKey{sub, k}]
+	if b == nil {
+		b = &bucket{subqueue: sub, key: k}
+		p.buckets[bucketKey{sub, k}] = b
+		sub.bucketCount++
+		if k != nil {
+			k.buckets = append(k.buckets, b)
+		}
+	}
+	return b
+}
+
+// removeEmptyBucket removes a bucket without live tasks, and everything that is empty without it.
+func (p *Placement) removeEmptyBucket(b *bucket) {
+	sub := b.subqueue
+	if b.tasks > 0 || b == p.defaultBucket {
+		return
+	}
+	delete(p.buckets, bucketKey{sub, b.key})
+	if k := b.key; k != nil {
+		k.buckets = without(k.buckets, b)
+		p.removeIdleKey(k)
+	}
+	if sub.bucketCount--; sub.bucketCount == 0 {
+		delete(p.subqueues, subqueueKey{sub.queue, sub.needs})
+		sub.needs.subqueues = without(sub.needs.subqueues, sub)
+		sub.queue.subqueues = without(sub.queue.subqueues, sub)
+		p.removeEmptyNeedsSet(sub.needs)
+		p.removeIdleQueue(sub.queue)
+	}
+}
+
+func without[T comparable](list []T, x T) []T {
+	return slices.DeleteFunc(list, func(o T) bool { return o == x })
+}

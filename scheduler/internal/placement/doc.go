@@ -1,0 +1,31 @@
+// Package placement finds the next task that can start, and its worker. It knows the capacity and
+// the labels of workers, the queues and keys with their limits, and the needs of tasks.
+//
+// It never reads a clock, depends on map order, encodes a record, refuses a request or knows a
+// feature level or a namespace. Package scheduler does the last four, and calls it in this order:
+//
+//	Join      a task has become live
+//	Enqueue   it is a candidate: it can start as soon as a worker and the limits allow that
+//	Next      returns the best candidate, and Take chooses its worker
+//	Book      an attempt uses the worker and counts for the limits, until Release
+//	Leave     the task has ended
+//
+// worker.go decides whether a task fits on a worker, and booking.go counts what attempts use.
+//
+// # The tree of heaps
+//
+// Next must find the best task that can start, however many others wait for a label or a limit.
+// Candidates with the same needs, queue and key therefore share a bucket, and all of them can start
+// or none. The buckets are in a tree of heaps:
+//
+//	Placement.readyGroups    worker groups that have room for the needs of waiting tasks
+//	  workerGroup.ready      subqueues whose queue is below its limits
+//	    subqueue.ready       buckets whose key is below its limits
+//	      bucket.candidates  candidates
+//
+// Each heap is ordered by its best candidate, so the best one that can start is at the top. A
+// part of the tree that cannot start leaves its heap, and costs the others nothing. turn.go
+// describes how the keys of a queue take turns.
+//
+// The tree is not stored. Only queues and keys have a durable part, which goes to a Store.
+package placement

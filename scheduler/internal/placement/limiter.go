@@ -1,0 +1,164 @@
+package placement
+
+import "farm/scheduler/internal/heap"
+
+// grain is the precision of rates in nanoseconds. The leader checks the clock about this often, so
+// attempts that are due within this time can start together.
+const grain = int64(20e6)
+
+// Rate allows Count attempts in each Period, and up to Burst at once. A Count of 0 means no limit.
+type Rate struct {
+	Count  uint32
+	Period int64 // nanoseconds
+	Burst  uint32
+}
+
+// Limits are the limits of a queue, or of each key of a queue. The zero value has no limits.
+type Limits struct {
+	Concurrency uint32 // attempts that can be booked at the same time; 0: no limit
+	Rate        Rate
+}
+
+// Interval returns the nanoseconds between two attempts. It rounds up, so that a period never
+// has more than Count attempts, except for those that Slack allows.
+func (r *Rate) Interval() int64 { return (r.Period + int64(r.Count) - 1) / int64(r.Count) }
+
+// Slack returns the nanoseconds by which an attempt can be early. This makes bursts possible.
+func (r *Rate) Slack() int64 {
+	t := r.Interval()
+	slack := (max(int64(r.Burst), 1) - 1) * t
+	if t < grain {
+		slack = max(slack, grain)
+	}
+	return slack
+}
+
+func (b *Limits) none() bool { return b.Concurrency == 0 && b.Rate.Count == 0 }
+
+// limiter applies the limits of a queue or a key. While a limit is reached, it is blocked, and
+// its buckets are not in their heaps.
+type limiter struct {
+	queue   *Queue
+	key     *key // nil: limiter of the queue itself
+	running int  // booked attempts
+	waiting int  // candidates in its buckets
+	// next is the time at which the next attempt would be due if all had started evenly (the
+	// theoretical arrival time of the GCRA algorithm). 0 means that none has started.
+	next      int64
+	blocked   bool          // can be outdated while no candidate waits
+	until     int64         // if blocked: time at which it unblocks itself; 0: only an event unblocks it
+	heapIndex heap.Position // position in Placement.timers
+}
+
+// Before orders the limiters by the time at which they unblock, then by name.
+func (l *limiter) Before(o *limiter) bool {
+	switch {
+	case l.until != o.until:
+		return l.until < o.until
+	case l.queue != o.queue:
+		return l.queue.name < o.queue.name
+	case l.key == nil || o.key == nil:
+		return l.key == nil && o.key != nil
+	}
+	return l.key.name < o.key.name
+}
+
+func (l *limiter) Position() *heap.Position { return &l.heapIndex }
+
+func (l *limiter) limits() *Limits {
+	if l.key != nil {
+		return &l.queue.settings.KeyLimits
+	}
+	return &l.queue.settings.Limits
+}
+
+// check reports whether a limit is reached. until is the time at which a rate allows the next
+// attempt, or 0.
+func (l *limiter) check(now int64) (blocked bool, until int64) {
+	b := l.limits()
+	switch {
+	case l.key == nil && l.queue.settings.Paused:
+		return true, 0
+	case b.Concurrency > 0 && l.running >= int(b.Concurrency):
+		return true, 0
+	case b.Rate.Count > 0 && l.next-b.Rate.Slack() > now:
+		return true, l.next - b.Rate.Slack()
+	}
+	return false, 0
+}
+
+// startAttempt counts an attempt that was booked.
+func (p *Placement) startAttempt(l *limiter) {
+	l.running++
+	b := l.limits()
+	if b.none() {
+		return
+	}
+	if b.Rate.Count > 0 {
+		l.next = max(l.next, p.now) + b.Rate.Interval()
+		p.touchLimiter(l)
+	}
+	p.updateLimiter(l)
+}
+
+// endAttempt counts the end of an attempt. The rate is not restored, because the attempt may have
+// started.
+func (p *Placement) endAttempt(l *limiter) {
+	l.running--
+	if l.blocked {
+		p.updateLimiter(l)
+	}
+}
+
+// updateLimiter blocks or unblocks a limiter after a change, and updates the heaps of its
+// buckets.
+func (p *Placement) updateLimiter(l *limiter) {
+	blocked, until := l.check(p.now)
+	p.timers.Remove(l)
+	l.until = until
+	if until > 0 && l.waiting > 0 {
+		p.timers.Push(l)
+	}
+	if blocked == l.blocked {
+		return
+	}
+	l.countKeyHeld(-l.waiting)
+	l.blocked = blocked
+	l.countKeyHeld(l.waiting)
+	if l.key == nil {
+		for _, sub := range l.queue.subqueues {
+			p.updateSubqueue(sub)
+		}
+		return
+	}
+	for _, b := range l.key.buckets {
+		p.updateBucket(b)
+	}
+}
+
+func (p *Placement) countWaitingFor(l *limiter, by int) {
+	l.waiting += by
+	l.countKeyHeld(by)
+	if l.blocked {
+		p.updateLimiter(l)
+	}
+}
+
+// countKeyHeld adds by to Queue.keyHeld if the limiter belongs to a key and is blocked.
+func (l *limiter) countKeyHeld(by int) {
+	if l.key != nil && l.blocked {
+		l.queue.keyHeld += by
+	}
+}
+
+// applyLimits updates a limiter after its limits have changed. The next attempt waits no longer
+// than the new rate requires.
+func (p *Placement) applyLimits(l *limiter) {
+	if r := l.limits().Rate; r.Count == 0 {
+		l.next = 0
+	} else {
+		l.next = min(l.next, p.now+r.Slack()+r.Interval())
+	}
+	p.touchLimiter(l)
+	p.updateLimiter(l)
+}

@@ -1,0 +1,119 @@
+package placement
+
+import "farm/scheduler/internal/heap"
+
+// Placement contains the workers, the queues with their keys and limits, and the candidates. It is
+// not safe for concurrent use.
+type Placement struct {
+	store Store
+	now   int64 // log time
+
+	workers     []*Worker // by ID
+	groups      []*workerGroup
+	readyGroups heap.Heap[*workerGroup]
+	turns       heap.Heap[byTurn[*workerGroup]] // see turn.go
+
+	queues []*Queue // by name
+	keys   int      // number of keys in all queues
+	idle   heap.Heap[*key]
+	timers heap.Heap[*limiter] // limiters with waiting tasks that time will unblock
+
+	subqueues     map[subqueueKey]*subqueue
+	buckets       map[bucketKey]*bucket
+	defaultBucket *bucket              // bucket of tasks without needs, queue and key
+	needsSets     map[string]*needsSet // by needsKey
+	needsList     []*needsSet          // the same in the order of creation
+
+	dirtyQueues []*Queue
+	dirtyKeys   []*key
+}
+
+// New returns a Placement with no workers and only the default queue.
+func New(store Store) *Placement {
+	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{}}
+	p.defaultBucket = p.openBucket(p.openQueue(DefaultQueue), p.openNeedsSet(nil), nil)
+	return p
+}
+
+// SetTime sets the log time in nanoseconds. It must not run backwards.
+func (p *Placement) SetTime(now int64) { p.now = now }
+
+// Expire unblocks the queues and keys whose rates allow the next attempt. It also removes the keys
+// without tasks whose rates no longer matter.
+func (p *Placement) Expire() {
+	for p.timers.Len() > 0 && p.timers.Min().until <= p.now {
+		p.updateLimiter(p.timers.Min())
+	}
+	for p.idle.Len() > 0 && p.idle.Min().limiter.next <= p.now {
+		p.removeIdleKey(p.idle.Min())
+	}
+}
+
+// NextDeadline returns the next time at which a rate allows a candidate to start, or 0.
+func (p *Placement) NextDeadline() int64 {
+	if p.timers.Len() == 0 {
+		return 0
+	}
+	return p.timers.Min().until
+}
+
+// Next returns the best candidate that the limits allow and for which a worker may have room, or
+// nil. Keys take turns if fair is set. Pass the candidate to Take.
+func (p *Placement) Next(fair bool) *Task {
+	if p.readyGroups.Len() == 0 {
+		return nil
+	}
+	c := p.readyGroups.Min().best()
+	if fair && c.bucket.key != nil {
+		c = p.turns.Min().item.next().best()
+	}
+	return c.Task
+}
+
+// Preference influences the choice of a worker.
+type Preference struct {
+	Holder *Worker // worker that has the data of the task, or nil
+	Alone  bool    // the task must run alone
+}
+
+// Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no worker
+// has room. Next then skips the tasks for these workers until one of them gains room.
+func (p *Placement) Take(t *Task, prefer Preference) *Worker {
+	g := t.group()
+	w := g.chooseWorker(prefer)
+	if w == nil {
+		g.full = true
+		p.updateGroup(g)
+		return nil
+	}
+	p.Dequeue(t)
+	return w
+}
+
+// chooseWorker returns the worker for a candidate, or nil if none has room. A task stays
+// with its holder if that has a free slot, or if no worker has one. Otherwise the worker with
+// the most free slots gets the candidate, and the first one by ID among equals. A candidate that must
+// run alone gets the worker with the lowest load instead.
+func (g *workerGroup) chooseWorker(prefer Preference) *Worker {
+	var best *Worker
+	for _, w := range g.workers {
+		switch {
+		case !w.hasRoom():
+		case best == nil, prefer.Alone && w.load < best.load, !prefer.Alone && w.freeSlots() > best.freeSlots():
+			best = w
+		}
+	}
+	if h := prefer.Holder; h != nil && g.has(h) && h.hasRoom() && (h.freeSlots() > 0 || best.freeSlots() <= 0) {
+		return h
+	}
+	return best
+}
+
+// Keys returns the number of keys of all queues.
+func (p *Placement) Keys() int { return p.keys }
+
+// NeedsSets returns the number of different sets of needs of live tasks. The empty set always counts.
+func (p *Placement) NeedsSets() int { return len(p.needsSets) }
+
+// HasNeeds reports whether NeedsSets counts a set of needs.
+func (p *Placement) HasNeeds(needs []string) bool { return p.needsSets[needsKey(needs)] != nil }

@@ -1,0 +1,132 @@
+package placement
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"farm/scheduler/internal/heap"
+)
+
+// checkBuckets compares the heaps above the candidates with the expected ones.
+func checkBuckets(p *Placement, live []*Task) error {
+	tasks, subqueues := map[*bucket]int{}, map[*subqueue]int{}
+	for _, t := range live {
+		tasks[t.bucket]++
+	}
+	for at, b := range p.buckets {
+		sub, g := b.subqueue, b.subqueue.needs.group
+		open := b.key == nil || !b.key.limiter.blocked
+		if at.subqueue != sub || at.key != b.key || p.subqueues[subqueueKey{sub.queue, sub.needs}] != sub || tasks[b] != b.tasks || b.tasks == 0 && b != p.defaultBucket {
+			return fmt.Errorf("the bucket of %q has %d tasks, counted %d", sub.needs.needs, tasks[b], b.tasks)
+		}
+		subqueues[sub]++
+		if (b.candidates.Len() > 0 && open) != slices.Contains(sub.ready.Items(), b) || (sub.ready.Len() > 0 && !sub.queue.limiter.blocked) != slices.Contains(g.ready.Items(), sub) ||
+			(g.ready.Len() > 0 && !g.full) != slices.Contains(p.readyGroups.Items(), g) {
+			return fmt.Errorf("the bucket of %q is in the wrong heaps", sub.needs.needs)
+		}
+		if (b.key != nil && b.candidates.Len() > 0 && open) != slices.Contains(sub.turns.Items(), byTurn[*bucket]{b}) ||
+			(sub.turns.Len() > 0 && !sub.queue.limiter.blocked) != slices.Contains(g.turns.Items(), byTurn[*subqueue]{sub}) ||
+			(g.turns.Len() > 0 && !g.full) != slices.Contains(p.turns.Items(), byTurn[*workerGroup]{g}) {
+			return fmt.Errorf("the bucket of %q is in the wrong heaps by turn", sub.needs.needs)
+		}
+		if !ordered(sub.turns) || !ordered(g.turns) || !ordered(p.turns) {
+			return fmt.Errorf("the turns of %q are out of order", sub.needs.needs)
+		}
+		if !ordered(b.candidates) || !ordered(sub.ready) || !ordered(g.ready) || !ordered(p.readyGroups) {
+			return fmt.Errorf("the heaps of %q are out of order", sub.needs.needs)
+		}
+		if slices.ContainsFunc(b.candidates.Items(), func(c candidate) bool { return c.bucket != b }) {
+			return fmt.Errorf("the bucket of %q has a candidate of another one", sub.needs.needs)
+		}
+	}
+	for sub, n := range subqueues {
+		if sub.bucketCount != n || !slices.Contains(sub.needs.subqueues, sub) || !slices.Contains(sub.queue.subqueues, sub) {
+			return fmt.Errorf("a subqueue of %q has %d buckets, counted %d", sub.needs.needs, n, sub.bucketCount)
+		}
+	}
+	if len(p.subqueues) != len(subqueues) {
+		return fmt.Errorf("%d subqueues have buckets, %d are known", len(subqueues), len(p.subqueues))
+	}
+	return nil
+}
+
+// ordered reports whether a heap is in order.
+func ordered[T heap.Item[T]](h heap.Heap[T]) bool {
+	for i, x := range h.Items() {
+		if int(*x.Position()) != i+1 || i > 0 && x.Before(h.Items()[(i-1)/2]) {
+			return false
+		}
+	}
+	return true
+}
+
+func checkGroups(p *Placement) error {
+	if len(p.needsSets) != len(p.needsList) {
+		return fmt.Errorf("%d sets of needs, listed %d", len(p.needsSets), len(p.needsList))
+	}
+	sets := map[*workerGroup]int{}
+	for _, set := range p.needsList {
+		if p.needsSets[needsKey(set.needs)] != set || len(set.subqueues) == 0 {
+			return fmt.Errorf("the needs %q are not known, or have no subqueue", set.needs)
+		}
+		sets[set.group]++
+		for _, w := range p.workers {
+			if w.fits(set.needs) != slices.Contains(set.group.workers, w) || w.fits(set.needs) != set.group.has(w) {
+				return fmt.Errorf("worker %s is in the group of %q: %v", w.ID, set.needs, set.group.has(w))
+			}
+		}
+	}
+	for i, g := range p.groups {
+		if sets[g] != g.needsSets || g.needsSets == 0 || slices.ContainsFunc(p.groups[:i], func(o *workerGroup) bool { return slices.Equal(o.workers, g.workers) }) {
+			return fmt.Errorf("worker group %d has %d sets of needs, counted %d, or exists twice", i, sets[g], g.needsSets)
+		}
+		if g.full && slices.ContainsFunc(g.workers, (*Worker).hasRoom) {
+			return fmt.Errorf("worker group %d is marked as full and has room", i)
+		}
+	}
+	return nil
+}
+
+// checkLimiters checks the limiters, and the heaps of timers and idle keys.
+func checkLimiters(p *Placement) error {
+	check := func(l *limiter, id string) error {
+		blocked, until := l.check(p.now)
+		timed := slices.Contains(p.timers.Items(), l)
+		switch {
+		case l.waiting > 0 && l.blocked != blocked:
+			return fmt.Errorf("limiter %s is blocked: %v, want %v", id, l.blocked, blocked)
+		case timed != (l.waiting > 0 && until > 0) || timed && l.until != until:
+			return fmt.Errorf("limiter %s should unblock at %d, unblocks at %d: %v", id, until, l.until, timed)
+		}
+		return nil
+	}
+	if !ordered(p.timers) || !ordered(p.idle) {
+		return errors.New("the timers or the idle keys are out of order")
+	}
+	for _, q := range p.queues {
+		if err := check(&q.limiter, q.name); err != nil {
+			return err
+		}
+		held := 0
+		for name, k := range q.keys {
+			tasks := 0
+			for _, b := range k.buckets {
+				tasks += b.tasks
+			}
+			if k.tasks != tasks || (tasks == 0) != slices.Contains(p.idle.Items(), k) || tasks == 0 && k.limiter.next <= p.now {
+				return fmt.Errorf("key %s/%s has %d tasks, counted %d, next at %d", q.name, name, tasks, k.tasks, k.limiter.next)
+			}
+			if err := check(&k.limiter, q.name+"/"+name); err != nil {
+				return err
+			}
+			if k.limiter.blocked {
+				held += k.limiter.waiting
+			}
+		}
+		if held != q.keyHeld {
+			return fmt.Errorf("the keys of queue %s hold %d candidates, counted %d", q.name, held, q.keyHeld)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,131 @@
+package placement
+
+import "farm/scheduler/internal/heap"
+
+// Task is the part of a task that a Placement keeps. The owner embeds it, so it needs no allocation.
+// The zero value has not joined, like a task that needs no worker.
+type Task struct {
+	Owner any // for the caller, which gets the Task back from Next
+
+	bucket    *bucket // nil unless it has joined
+	order     uint64  // as given to Enqueue, like priority
+	priority  int32
+	heapIndex heap.Position // in bucket.candidates
+}
+
+// Demand describes where a task can run and which limits apply to it.
+type Demand struct {
+	Needs []string // labels and handlers that its worker must have, sorted
+	Queue string   // empty means DefaultQueue
+	Key   string   // empty: the limits of keys do not apply
+}
+
+// Join counts a live task in its queue and key, and creates these if necessary.
+func (p *Placement) Join(t *Task, d Demand) {
+	b := p.bucketFor(d)
+	t.bucket = b
+	b.tasks++
+	b.subqueue.queue.tasks++
+	if k := b.key; k != nil {
+		k.tasks++
+		p.idle.Remove(k)
+	}
+}
+
+func (p *Placement) bucketFor(d Demand) *bucket {
+	if len(d.Needs) == 0 && d.Queue == "" && d.Key == "" {
+		return p.defaultBucket
+	}
+	q := p.defaultBucket.subqueue.queue
+	if d.Queue != "" {
+		q = p.openQueue(d.Queue)
+	}
+	var k *key
+	if d.Key != "" {
+		k = p.openKey(q, d.Key)
+	}
+	return p.openBucket(q, p.openNeedsSet(d.Needs), k)
+}
+
+// Leave is the opposite of Join. The task must be neither a candidate nor booked. Leave does nothing
+// if the task has not joined.
+func (p *Placement) Leave(t *Task) {
+	b := t.bucket
+	if b == nil {
+		return
+	}
+	t.bucket = nil
+	b.tasks--
+	b.subqueue.queue.tasks--
+	if b.key != nil {
+		b.key.tasks--
+	}
+	p.removeEmptyBucket(b)
+}
+
+// Joined reports whether the task is between Join and Leave.
+func (t *Task) Joined() bool { return t.bucket != nil }
+
+// CountDeferred adds by to QueueState.Deferred of the task's queue, if the task has joined.
+func (t *Task) CountDeferred(by int) {
+	if t.bucket != nil {
+		t.bucket.subqueue.queue.deferred += by
+	}
+}
+
+// Served reports whether a worker with the needs of the task accepts tasks, now or when it has a
+// free slot. The task must have joined.
+func (t *Task) Served() bool { return t.bucket.subqueue.needs.served }
+
+func (t *Task) group() *workerGroup { return t.bucket.subqueue.needs.group }
+
+// ---- candidates ----
+
+// candidate is a task in the heap of its bucket.
+type candidate struct{ *Task }
+
+// Before orders candidates by priority, then by submission.
+func (c candidate) Before(o candidate) bool {
+	if c.priority != o.priority {
+		return c.priority > o.priority
+	}
+	return c.order < o.order
+}
+
+func (c candidate) Position() *heap.Position { return &c.heapIndex }
+
+// IsCandidate reports whether the task is between Enqueue and Dequeue or Take.
+func (t *Task) IsCandidate() bool { return t.heapIndex.InHeap() }
+
+// Enqueue makes a task that has joined a candidate. The highest priority starts first, and among
+// equals the lowest order. No two candidates can have the same order.
+func (p *Placement) Enqueue(t *Task, priority int32, order uint64) {
+	t.priority, t.order = priority, order
+	b := t.bucket
+	p.countWaiting(b, 1)
+	b.candidates.Push(candidate{t})
+	if t.heapIndex.First() { // otherwise the best candidate of the bucket is the same
+		p.updateBucket(b)
+	}
+}
+
+// Dequeue is the opposite of Enqueue. It does nothing if the task is no candidate.
+func (p *Placement) Dequeue(t *Task) {
+	if !t.IsCandidate() {
+		return
+	}
+	b, first := t.bucket, t.heapIndex.First()
+	b.candidates.Remove(candidate{t})
+	if first {
+		p.updateBucket(b)
+	}
+	p.countWaiting(b, -1)
+}
+
+// countWaiting adds by to the number of candidates that wait for the limiters of a bucket.
+func (p *Placement) countWaiting(b *bucket, by int) {
+	p.countWaitingFor(&b.subqueue.queue.limiter, by)
+	if b.key != nil {
+		p.countWaitingFor(&b.key.limiter, by)
+	}
+}

@@ -1,0 +1,85 @@
+package placement
+
+import "farm/scheduler/internal/heap"
+
+// Keys of a queue take turns. If the best candidate has a key, Next does not simply
+// return it. It returns a task of the key that has the fewest running attempts. Among equals, the
+// key that has waited longest is next. A key with many waiting tasks therefore does not delay
+// the others, and tasks without keys start as if there were no keys.
+//
+// These turns have heaps of their own beside those in bucket.go. They contain only buckets with
+// keys:
+//
+//	Placement.turns        worker groups
+//	  workerGroup.turns    subqueues
+//	    subqueue.turns     buckets with keys
+
+// byTurn is an item in a heap that is ordered by the turns of keys.
+type byTurn[T ranked[T]] struct{ item T }
+
+// ranked is an item of two heaps: one ordered by candidates, the other by turns.
+type ranked[T any] interface {
+	heap.Item[T]
+	turnBefore(T) bool            // reports whether its key is next before the key of the other item
+	turnPosition() *heap.Position // returns the position in the heap by turns
+}
+
+func (b byTurn[T]) Before(o byTurn[T]) bool  { return b.item.turnBefore(o.item) }
+func (b byTurn[T]) Position() *heap.Position { return b.item.turnPosition() }
+
+func (b *bucket) turnBefore(o *bucket) bool {
+	mine, other := b.best(), o.best()
+	if mine.priority != other.priority {
+		return mine.priority > other.priority
+	}
+	if b.key.limiter.running != o.key.limiter.running {
+		return b.key.limiter.running < o.key.limiter.running
+	}
+	if x, y := max(b.key.served, mine.order), max(o.key.served, other.order); x != y {
+		return x < y
+	}
+	return mine.order < other.order
+}
+
+func (b *bucket) turnPosition() *heap.Position { return &b.turnIndex }
+
+func (sub *subqueue) next() *bucket                { return sub.turns.Min().item }
+func (sub *subqueue) turnBefore(o *subqueue) bool  { return sub.next().turnBefore(o.next()) }
+func (sub *subqueue) turnPosition() *heap.Position { return &sub.turnIndex }
+
+func (g *workerGroup) next() *bucket                  { return g.turns.Min().item.next() }
+func (g *workerGroup) turnBefore(o *workerGroup) bool { return g.next().turnBefore(o.next()) }
+func (g *workerGroup) turnPosition() *heap.Position   { return &g.turnIndex }
+
+// changeRunning changes the number of running attempts of a key. The heaps by turns compare
+// this number, so the buckets of the key leave them during the change.
+func (p *Placement) changeRunning(k *key, change func()) {
+	k.counting = true
+	for _, b := range k.buckets {
+		b.updateTurn()
+		p.updateSubqueueTurn(b.subqueue)
+	}
+	change()
+	k.counting = false
+	for _, b := range k.buckets {
+		b.updateTurn()
+		p.updateSubqueueTurn(b.subqueue)
+	}
+}
+
+// updateTurn puts a bucket into the heap by turns of its subqueue, or removes it.
+func (b *bucket) updateTurn() {
+	if b.key != nil {
+		b.subqueue.turns.Update(byTurn[*bucket]{b}, b.candidates.Len() > 0 && !b.key.limiter.blocked && !b.key.counting)
+	}
+}
+
+func (p *Placement) updateSubqueueTurn(sub *subqueue) {
+	g := sub.needs.group
+	g.turns.Update(byTurn[*subqueue]{sub}, sub.turns.Len() > 0 && !sub.queue.limiter.blocked)
+	p.updateGroupTurn(g)
+}
+
+func (p *Placement) updateGroupTurn(g *workerGroup) {
+	p.turns.Update(byTurn[*workerGroup]{g}, g.turns.Len() > 0 && !g.full)
+}

@@ -1,0 +1,99 @@
+package placement
+
+import (
+	"slices"
+	"strings"
+)
+
+// NeedHandler is the prefix of a handler in Demand.Needs and Worker.Has.
+const NeedHandler = "handler:"
+
+// Worker is the part of a worker that a Placement keeps. The owner embeds it.
+type Worker struct {
+	Owner any // for the caller, which gets the Worker back from Take
+	ID    string
+	Has   []string // labels and handlers, sorted; a change takes effect with AddWorkers
+	// Exclusive means that the worker has a task that runs alone, so it gets no other. A change to false
+	// takes effect when a slot is released or the capacity is set.
+	Exclusive bool
+
+	capacity    Capacity
+	load        int            // booked slots, including those in advance
+	groups      []*workerGroup // to which it belongs
+	hasHandlers bool           // offers handlers, so it runs no cells
+}
+
+// Capacity is the amount of work that a worker takes.
+type Capacity struct {
+	Slots uint32 // attempts that it runs at the same time
+	Ahead int    // attempts that it gets in advance for each slot
+	Drain bool   // it gets no new tasks
+}
+
+// Load returns the number of booked slots. It exceeds Capacity.Slots if the worker has work in advance.
+func (w *Worker) Load() int { return w.load }
+
+// HasHandlers reports whether the worker runs handlers instead of cells.
+func (w *Worker) HasHandlers() bool { return w.hasHandlers }
+
+// ---- whether a task fits ----
+
+// fits reports whether a worker can run tasks with these needs. A worker with handlers is a
+// process of the user: it runs calls of its handlers, and no cells.
+func (w *Worker) fits(needs []string) bool {
+	calls := false
+	for _, n := range needs {
+		if _, has := slices.BinarySearch(w.Has, n); !has {
+			return false
+		}
+		calls = calls || strings.HasPrefix(n, NeedHandler)
+	}
+	return calls || !w.hasHandlers
+}
+
+// accepts reports whether the worker takes new tasks at all.
+func (w *Worker) accepts() bool { return !w.capacity.Drain && !w.Exclusive }
+
+// hasRoom reports whether one more slot of the worker can be booked, perhaps in advance.
+func (w *Worker) hasRoom() bool {
+	return w.accepts() && w.load < int(w.capacity.Slots)*(1+w.capacity.Ahead)
+}
+
+func (w *Worker) freeSlots() int { return int(w.capacity.Slots) - w.load }
+
+// CanFollow reports whether a task can share a slot that is booked on the worker, see Booking.Shared.
+// The task does not wait for its turn as a candidate, so no limit may apply to it.
+func (w *Worker) CanFollow(t *Task) bool {
+	q := t.bucket.subqueue.queue
+	unlimited := !q.settings.Paused && q.settings.Limits.none() && (t.bucket.key == nil || q.settings.KeyLimits.none())
+	return unlimited && w.accepts() && t.group().has(w)
+}
+
+// ---- changes ----
+
+// AddWorkers adds workers with different IDs. For one that it already has, it applies a change of Has.
+func (p *Placement) AddWorkers(workers ...*Worker) {
+	for _, w := range workers {
+		w.hasHandlers = slices.ContainsFunc(w.Has, func(h string) bool { return strings.HasPrefix(h, NeedHandler) })
+		i, found := slices.BinarySearchFunc(p.workers, w.ID, func(o *Worker, id string) int { return strings.Compare(o.ID, id) })
+		if !found {
+			p.workers = slices.Insert(p.workers, i, w)
+		}
+	}
+	p.rebuildGroups()
+}
+
+// RemoveWorker removes a worker without bookings.
+func (p *Placement) RemoveWorker(w *Worker) {
+	p.workers = without(p.workers, w)
+	p.rebuildGroups()
+}
+
+// SetCapacity changes the capacity of a worker, before or after AddWorkers. Its bookings remain.
+func (p *Placement) SetCapacity(w *Worker, c Capacity) {
+	w.capacity = c
+	p.updateGroups(w)
+}
+
+// StopAhead sets Capacity.Ahead to 0.
+func (w *Worker) StopAhead() { w.capacity.Ahead = 0 }
