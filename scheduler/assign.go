@@ -61,7 +61,7 @@ func (s *State) assignCandidates() {
 		}
 		t := next.Owner.(*TaskRecord)
 		n := s.namespaces[t.Home()]
-		switch w := s.placement.Take(next, placement.Preference{Holder: s.holder(n), Alone: t.suspect(s.Level)}); {
+		switch w := s.placement.Take(next, placement.Preference{Holder: s.workers.holder(n), Alone: t.suspect(s.Level)}); {
 		case w == nil:
 		case n != nil:
 			s.placeNamespace(n, w.Owner.(*Worker))
@@ -69,17 +69,6 @@ func (s *State) assignCandidates() {
 			s.assign(t, w.Owner.(*Worker), false)
 		}
 	}
-}
-
-// holder returns the worker on which a namespace is placed, or nil. n can be nil.
-func (s *State) holder(n *NamespaceRecord) *placement.Worker {
-	if n == nil || n.Worker == "" {
-		return nil
-	}
-	if w := s.workers.get(n.Worker); w != nil && w.Incarnation == n.Incarnation {
-		return &w.place
-	}
-	return nil
 }
 
 // followUp takes one step that needs no worker, and returns false if there is none.
@@ -161,16 +150,8 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	if t.Home() != "" {
 		t.Epoch = s.namespaces[t.Namespace].Epoch
 	}
-	s.placement.Book(s.attach(t, w, shared))
+	s.placement.Book(s.workers.attach(t, w, shared, s.Level))
 	s.uniqueKeys.release(t, true)
 	s.touch(t)
 	s.emit(Effect{Kind: Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
-}
-
-// attach adds a running task to its worker, and returns the booking for the placement.
-func (s *State) attach(t *TaskRecord, w *Worker, shared bool) placement.Booking {
-	w.addTask(t)
-	w.place.Exclusive = w.place.Exclusive || t.suspect(s.Level)
-	s.running++
-	return placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared}
 }

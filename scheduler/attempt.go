@@ -1,7 +1,5 @@
 package scheduler
 
-import "farm/scheduler/internal/placement"
-
 func (s *State) complete(c *Complete) Result {
 	t := s.tasks[c.Task]
 	if t == nil || t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {
@@ -36,7 +34,7 @@ func (s *State) complete(c *Complete) Result {
 	if r.Code != OK {
 		c = &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
-	s.measure(s.workers.get(t.Worker), c.Duration)
+	s.workers.measure(s.workers.get(t.Worker), c.Duration)
 	e := Effect{Kind: ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
 	if n != nil {
 		if c.Status == Success && !rerun {
@@ -191,12 +189,6 @@ func (s *State) cancelTask(t *TaskRecord) {
 // unless it is a transaction.
 func (s *State) unassign(t *TaskRecord) {
 	s.observe().Unassigned(t)
-	w := s.workers.get(t.Worker)
-	w.removeTask(t)
-	if w.place.Exclusive {
-		w.findSuspect(s.Level)
-	}
-	s.running--
 	served := uint64(0)
 	if s.Level >= FairKeys && t.placing.HasKey() {
 		s.Order++
@@ -207,7 +199,7 @@ func (s *State) unassign(t *TaskRecord) {
 		n.running--
 		shared = n.running > 0
 	}
-	s.placement.Release(placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared}, served)
+	s.placement.Release(s.workers.detach(t, shared, s.Level), served)
 	s.leavePlaces(t)
 }
 

@@ -44,8 +44,8 @@
 // State holds the tasks, namespaces and jobs, and carries out the commands. It uses these types. They
 // do not know State or each other, and they load and write their own records:
 //
-//	placement       chooses the next task and its worker; has the queues and their limits (internal/placement)
 //	workerList      the workers with their tasks
+//	queueList       the settings and limits of queues
 //	delayedTasks    the tasks that wait for their time
 //	dependencies    the tasks that wait for others
 //	blockedTasks    the tasks that wait for a change of a namespace
@@ -57,6 +57,9 @@
 //	chunkStore      the chunks of large values, with their references and leases
 //	tokenList       the tokens; role.go and rights.go define their rights
 //	auditLog        the newest changes of the farm, with their tokens
+//
+// Package internal/placement chooses the next task and its worker. workerList and queueList pass their
+// changes to it. State tells it which tasks can start, and assigns them (assign.go).
 //
 // # Namespaces
 //

@@ -24,19 +24,19 @@ type LostAttempt struct {
 }
 
 // noteLost records attempts for TakeLost. It drops attempts of earlier entries, in case nobody takes them.
-func (s *State) noteLost(begun []*TaskRecord) {
-	if len(s.lost) > 0 && s.lost[0].Ended != s.Clock {
-		s.lost = nil
+func (l *workerList) noteLost(begun []*TaskRecord, now int64) {
+	if len(l.lost) > 0 && l.lost[0].Ended != now {
+		l.lost = nil
 	}
 	for _, t := range begun {
-		t.ready = s.Clock
-		s.lost = append(s.lost, LostAttempt{t, t.Attempt, t.Worker, t.Started, s.Clock})
+		t.ready = now
+		l.lost = append(l.lost, LostAttempt{t, t.Attempt, t.Worker, t.Started, now})
 	}
 }
 
 // TakeLost returns the lost attempts since the last call. Call it after each entry, like Effects.
 func (s *State) TakeLost() (lost []LostAttempt) {
-	lost, s.lost = s.lost, nil
+	lost, s.workers.lost = s.workers.lost, nil
 	return lost
 }
 

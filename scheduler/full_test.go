@@ -14,7 +14,7 @@ func TestFullDisks(t *testing.T) {
 		return &Submit{ID: id, Namespace: "n", Kind: Patch, Body: c.Encode()}
 	}
 	s.do(set("set", "12345678"))
-	s.measure(s.Worker("w"), hour) // so that no task is assigned in advance
+	s.workers.measure(s.Worker("w"), hour) // so that no task is assigned in advance
 	s.submit("runs", "", Timing{})
 	s.submit("waits", "", Timing{})
 	s.wantState("runs", Running)

@@ -330,7 +330,7 @@ func (g *traffic) complete() Command {
 	if w == nil || len(w.tasks) == 0 {
 		return &Tick{}
 	}
-	tasks := g.s.assignedTo(w)
+	tasks := w.assigned()
 	t := tasks[g.rnd.IntN(len(tasks))]
 	if n := g.s.namespaces[t.Home()]; n != nil && !g.one(10) {
 		t = n.tasks[0]
@@ -453,7 +453,7 @@ func (g *traffic) giveBack() Command {
 	c := &Return{Worker: g.worker(), Incarnation: uint64(g.rnd.IntN(3))}
 	if w := g.s.Worker(c.Worker); w != nil {
 		c.Incarnation = w.Incarnation
-		for _, t := range g.s.assignedTo(w) {
+		for _, t := range w.assigned() {
 			if g.one(2) {
 				c.Attempts = append(c.Attempts, AttemptRef{t.ID, t.Attempt})
 			}
@@ -489,7 +489,7 @@ func (g *traffic) lost() Command {
 	c := &WorkerLost{Worker: g.worker(), Incarnation: 1, Guess: g.one(2), Cause: "gone"}
 	if w := g.s.Worker(c.Worker); w != nil {
 		c.Incarnation = w.Incarnation
-		for _, t := range g.s.assignedTo(w) {
+		for _, t := range w.assigned() {
 			if !c.Guess && g.one(2) {
 				c.Began = append(c.Began, AttemptRef{t.ID, t.Attempt - g.rnd.Uint32N(2)})
 			}

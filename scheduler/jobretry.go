@@ -271,7 +271,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 		return refuse(Limit, "%d tasks are waiting or running, the limit is %d", len(s.tasks), s.maxLive())
 	}
 	if t.Options != nil {
-		if r := s.roomForOptions(t.Options); r.Code != OK {
+		if r := s.queues.hasRoomFor(t.Options, s.Level); r.Code != OK {
 			return r
 		}
 	}

@@ -41,8 +41,8 @@ func checkWorkers(s *State) error {
 			}
 		}
 	}
-	if assigned != s.running {
-		return fmt.Errorf("%d tasks are assigned, %d run", assigned, s.running)
+	if assigned != s.workers.running {
+		return fmt.Errorf("%d tasks are assigned, %d run", assigned, s.workers.running)
 	}
 	return nil
 }

@@ -191,8 +191,8 @@ func checkTasks(s *State) error {
 			return fmt.Errorf("%s task %s is in %d places, want 1", t.State, id, places)
 		}
 	}
-	if running != s.running {
-		return fmt.Errorf("%d tasks run, %d are counted", running, s.running)
+	if running != s.workers.running {
+		return fmt.Errorf("%d tasks run, %d are counted", running, s.workers.running)
 	}
 	return nil
 }
@@ -424,7 +424,7 @@ func drain(t interface{ Fatalf(string, ...any) }, seed uint64, sharing bool) {
 			s.Advance(at)
 		}
 		for _, w := range slices.Clone(s.workers.list) {
-			for _, x := range s.assignedTo(w) {
+			for _, x := range w.assigned() {
 				c := &Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Success}
 				if n := s.namespaces[x.Namespace]; n != nil {
 					c.Epoch, c.BaseVersion = n.Epoch, n.Version

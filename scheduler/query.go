@@ -91,7 +91,7 @@ type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 
 // Counts returns the number of tasks by state.
 func (s *State) Counts() Counts {
-	run := uint64(s.running)
+	run := uint64(s.workers.running)
 	return Counts{uint64(len(s.tasks)) - run, run, s.Succeeded, s.Failed, s.Cancelled}
 }
 
@@ -126,10 +126,11 @@ func (s *State) Assigned(worker string) []*TaskRecord {
 	if w == nil {
 		return nil
 	}
-	return s.assignedTo(w)
+	return w.assigned()
 }
 
-func (s *State) assignedTo(w *Worker) []*TaskRecord {
+// assigned returns the tasks of the worker in the order of their assignment.
+func (w *Worker) assigned() []*TaskRecord {
 	out := slices.Clone(w.tasks)
 	slices.SortFunc(out, func(a, b *TaskRecord) int { return compare(a.seq, b.seq) })
 	return out

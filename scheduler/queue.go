@@ -120,9 +120,48 @@ func readSetQueue(r *wire.Reader) Command {
 	return c
 }
 
+// queueList carries out SetQueue, checks the limits of the queues in the placement, and loads them.
+type queueList struct{ placement *placement.Placement }
+
+// hasRoomFor checks that there is room for a task with these needs, queue and key.
+func (l queueList) hasRoomFor(o *TaskOptions, level uint64) Result {
+	p, name := l.placement, o.queue()
+	if r := l.queueAllowed(name); r.Code != OK {
+		return r
+	}
+	switch q := p.Queue(name); {
+	case o.Key == "" || q.HasKey(o.Key):
+	case p.Keys() >= maxKeys(level):
+		return refuse(Limit, "%d keys are in use, which is the limit", p.Keys())
+	case q != nil && q.State().Keys >= MaxKeys:
+		return refuse(Limit, "%d keys are in use in queue %s, which is the limit", q.State().Keys, name)
+	}
+	if p.NeedsSets() >= MaxNeedsSets && !p.HasNeeds(o.Needs) {
+		return refuse(Limit, "waiting and running tasks have %d different sets of needs, which is the limit", p.NeedsSets())
+	}
+	return Result{Code: OK}
+}
+
+// queueAllowed checks that a queue exists or can be created.
+func (l queueList) queueAllowed(name string) Result {
+	if n := len(l.placement.Queues()); n >= MaxQueues && l.placement.Queue(name) == nil {
+		return refuse(Limit, "there are %d queues, which is the limit", n)
+	}
+	return Result{Code: OK}
+}
+
+// roomInQueue refuses a task with these options if its queue is full. Below the level
+// QueueLimits, MaxLive is the limit of all queues together.
+func (l queueList) roomInQueue(o *TaskOptions) Result {
+	if n := l.placement.Queue(o.queue()).Tasks(); n >= MaxLive {
+		return noRoom("%d tasks of queue %s are waiting or running, which is the limit of a queue", n, o.queue())
+	}
+	return Result{Code: OK}
+}
+
 // ---- commands ----
 
-func (s *State) setQueue(c *SetQueue) Result {
+func (l queueList) setQueue(c *SetQueue, by string) Result {
 	if !ValidName(c.Name) {
 		return refuse(Invalid, "%q is not a valid name of a queue: use 1 to %d letters, digits, '.', '_' and '-'", c.Name, MaxIDBytes)
 	}
@@ -139,20 +178,20 @@ func (s *State) setQueue(c *SetQueue) Result {
 			return r
 		}
 	}
-	if r := s.queueAllowed(c.Name); r.Code != OK {
+	if r := l.queueAllowed(c.Name); r.Code != OK {
 		return r
 	}
 	var to placement.Settings
-	if q := s.placement.Queue(c.Name); q != nil {
+	if q := l.placement.Queue(c.Name); q != nil {
 		to = q.State().Settings
 	}
-	to.By = s.actor
+	to.By = by
 	if c.Paused != nil {
 		to.Paused = *c.Paused
 	}
 	setLimits(&to.Limits, c.Concurrency, c.Rate)
 	setLimits(&to.KeyLimits, c.KeyConcurrency, c.KeyRate)
-	s.placement.SetQueue(c.Name, to, c.KeyConcurrency != nil || c.KeyRate != nil)
+	l.placement.SetQueue(c.Name, to, c.KeyConcurrency != nil || c.KeyRate != nil)
 	return Result{Code: OK}
 }
 
@@ -174,7 +213,7 @@ func (r queueRecords) PutQueue(q placement.QueueRecord) {
 	r.rec.Put("Q/"+q.Name, wire.AppendInt(b, q.Next))
 }
 
-func (s *State) loadQueue(b []byte) error {
+func (l queueList) loadQueue(b []byte) error {
 	r := wire.NewReader(b)
 	by, v := readOwner(r)
 	if v != recordVersion {
@@ -182,7 +221,7 @@ func (s *State) loadQueue(b []byte) error {
 	}
 	q := placement.QueueRecord{Name: r.String()}
 	q.By, q.Paused, q.Limits, q.KeyLimits, q.Next = by, r.Bool(), readLimits(r), readLimits(r), r.Int()
-	s.placement.LoadQueue(q)
+	l.placement.LoadQueue(q)
 	return r.Done()
 }
 
@@ -202,7 +241,7 @@ func (r queueRecords) PutKey(k placement.KeyRecord) {
 	r.rec.Put(keyKey(k.Queue, k.Name), b)
 }
 
-func (s *State) loadKey(b []byte) error {
+func (l queueList) loadKey(b []byte) error {
 	r := wire.NewReader(b)
 	v := r.Byte()
 	if v != recordVersion && v != servedVersion {
@@ -212,6 +251,6 @@ func (s *State) loadKey(b []byte) error {
 	if v == servedVersion {
 		k.Served = r.Uint()
 	}
-	s.placement.LoadKey(k)
+	l.placement.LoadKey(k)
 	return r.Done()
 }

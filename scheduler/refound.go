@@ -82,7 +82,7 @@ func (s *State) RestoredFrom() int64 {
 func (s *State) forgetNodes() {
 	workers := slices.Clone(s.Workers())
 	for _, w := range workers { // so that none receives the tasks of another
-		s.workerIdle(&DrainWorker{Worker: w.ID, Drain: true})
+		s.workers.drain(&DrainWorker{Worker: w.ID, Drain: true})
 	}
 	for _, w := range workers {
 		s.workerLost(&WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})

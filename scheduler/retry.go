@@ -71,7 +71,7 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 		return r
 	}
 	if t.Options != nil {
-		if r := s.roomForOptions(t.Options); r.Code != OK {
+		if r := s.queues.hasRoomFor(t.Options, s.Level); r.Code != OK {
 			return r
 		}
 	}

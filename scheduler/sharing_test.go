@@ -60,7 +60,7 @@ func (g *traffic) sharingCommand() Command {
 		return &RaiseLevel{NewestLevel}
 	case g.s.Level >= Reservations && g.one(15):
 		return g.reservation()
-	case g.s.running > 0 && g.one(2):
+	case g.s.workers.running > 0 && g.one(2):
 		c = g.complete()
 	default:
 		c = g.plainCommand()

@@ -88,6 +88,7 @@ type State struct {
 	kept         keptTasks
 	parked       parkedTasks
 	workers      workerList
+	queues       queueList
 	placement    *placement.Placement
 	tokens       tokenList
 	auditLog     auditLog
@@ -103,11 +104,9 @@ type State struct {
 	deadlines  heap.Heap[deadlineItem] // live tasks with a deadline
 	unfolded   map[string]bool         // finished tasks whose results wait to be folded in order
 	folding    map[string]bool         // ordered jobs that can create more fold tasks with the next entry
-	running    int
 
 	effects    []Effect
-	lost       []LostAttempt // see TakeLost
-	taskBuffer []byte        // buffer for the next records of tasks
+	taskBuffer []byte // buffer for the next records of tasks
 
 	dirtyTasks      []*TaskRecord
 	dirtyNamespaces []*NamespaceRecord
@@ -117,6 +116,7 @@ type State struct {
 // Load builds the state from its records. Errors: *VersionError or wire.ErrCorrupt, wrapped
 // with the key of the record.
 func Load(rec Records) (*State, error) {
+	p := placement.New(queueRecords{rec})
 	s := &State{
 		rec:          rec,
 		uniqueKeys:   uniqueKeys{rec: rec},
@@ -127,8 +127,9 @@ func Load(rec Records) (*State, error) {
 		finished:     finishedList{rec: rec},
 		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
 		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
-		workers:      workerList{rec: rec},
-		placement:    placement.New(queueRecords{rec}),
+		workers:      workerList{rec: rec, placement: p},
+		queues:       queueList{p},
+		placement:    p,
 		tokens:       tokenList{rec: rec, byID: map[string]*Token{}, byKey: map[Fingerprint]*Token{}},
 		auditLog:     auditLog{rec: rec},
 		tasks:        map[string]*TaskRecord{},
@@ -168,10 +169,10 @@ func Load(rec Records) (*State, error) {
 	s.finished.load()
 	each("T/", s.tokens.load)
 	s.tokens.findNextExpiry(s.Clock)
-	each("Q/", s.loadQueue)
-	each("K/", s.loadKey)
+	each("Q/", s.queues.loadQueue)
+	each("K/", s.queues.loadKey)
 	each("w/", s.workers.load)
-	s.placeWorkers()
+	s.workers.loaded()
 	each("n/", s.loadNamespace)
 	each(droppedKey, s.loadDropped)
 	each("j/", s.loadJob)
@@ -206,17 +207,6 @@ func Load(rec Records) (*State, error) {
 	return s, nil
 }
 
-// placeWorkers passes the loaded workers to the placement.
-func (s *State) placeWorkers() {
-	all := make([]*placement.Worker, len(s.workers.list))
-	for i, w := range s.workers.list {
-		s.placement.SetCapacity(&w.place, w.capacity())
-		all[i] = &w.place
-	}
-	s.placement.AddWorkers(all...)
-	s.placement.UpdateServed()
-}
-
 func (s *State) loadTask(t *TaskRecord) error {
 	t.stored = true
 	s.tasks[t.ID] = t
@@ -229,7 +219,7 @@ func (s *State) loadTask(t *TaskRecord) error {
 		if w == nil || w.Incarnation != t.Incarnation {
 			return fmt.Errorf("runs on unknown worker %q", t.Worker)
 		}
-		s.placement.LoadBooking(s.attach(t, w, n != nil && n.running > 0))
+		s.placement.LoadBooking(s.workers.attach(t, w, n != nil && n.running > 0, s.Level))
 		if n != nil {
 			n.running++
 		}

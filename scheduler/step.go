@@ -164,9 +164,9 @@ func (s *State) Step(c Command) Result {
 	case *WorkerLost:
 		r = s.workerLost(c)
 	case *DrainWorker:
-		r = s.workerIdle(c)
+		r = s.workers.drain(c)
 	case *WorkerSlots:
-		r = s.workerSlots(c)
+		r = s.workers.setSlots(c)
 	case *OpenJob:
 		r = s.openJob(c)
 	case *SealJob:
@@ -182,7 +182,7 @@ func (s *State) Step(c Command) Result {
 	case *Upload:
 		r = s.chunks.upload(c, s.Clock)
 	case *SetQueue:
-		r = s.setQueue(c)
+		r = s.queues.setQueue(c, s.actor)
 	case *Retry:
 		r = s.retry(c)
 	case *RemoveTask:

@@ -75,7 +75,7 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 		return r
 	}
 	if c.Kind == Run {
-		if r := s.roomInQueue(c.Options); r.Code != OK {
+		if r := s.queues.roomInQueue(c.Options); r.Code != OK {
 			return r
 		}
 	}

@@ -17,7 +17,7 @@ type Worker struct {
 	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
 
 	tasks []*TaskRecord    // assigned tasks in no particular order
-	place placement.Worker // see equip and workerChanged
+	place placement.Worker // see equip and workerList.changed
 	dirty bool
 }
 
@@ -70,20 +70,6 @@ func (w *Worker) capacity() placement.Capacity {
 	return placement.Capacity{Slots: w.Slots, Ahead: w.ahead(), Drain: w.Drain}
 }
 
-// workerChanged passes the capacity of a worker to the placement, and marks its record as changed.
-func (s *State) workerChanged(w *Worker) {
-	s.placement.SetCapacity(&w.place, w.capacity())
-	s.workers.touch(w)
-}
-
-// measure updates the average duration of a worker's attempts. It uses whole nanoseconds, so
-// that all replicas compute the same value.
-func (s *State) measure(w *Worker, took int64) {
-	took = min(max(took, 0), 3600*second)
-	w.Average += (took - w.Average) / 8
-	s.workerChanged(w)
-}
-
 func (s *State) workerUp(c *WorkerUp) Result {
 	if !ValidName(c.Worker) || c.Slots == 0 || c.Slots > MaxSlots || len(c.Node) > MaxIDBytes {
 		return refuse(Invalid, "the worker needs a valid name and 1 to %d slots", MaxSlots)
@@ -107,7 +93,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	}
 	w.Incarnation, w.Node, w.Slots, w.Drain = c.Incarnation, c.Node, c.Slots, false
 	w.equip(c.Has)
-	s.workerChanged(w)
+	s.workers.changed(w)
 	s.placement.AddWorkers(&w.place)
 	return Result{Code: OK}
 }
@@ -119,37 +105,13 @@ func (s *State) workerLost(c *WorkerLost) Result {
 	}
 	s.loseWorker(w, c.Began, c.Guess, c.Cause)
 	s.workers.remove(w)
-	s.placement.RemoveWorker(&w.place)
-	return Result{Code: OK}
-}
-
-func (s *State) workerIdle(c *DrainWorker) Result {
-	w := s.workers.get(c.Worker)
-	if w == nil {
-		return refuse(NotFound, "there is no worker %s", c.Worker)
-	}
-	w.Drain = c.Drain
-	s.workerChanged(w)
-	return Result{Code: OK}
-}
-
-func (s *State) workerSlots(c *WorkerSlots) Result {
-	w := s.workers.get(c.Worker)
-	switch {
-	case w == nil || w.Incarnation != c.Incarnation:
-		return refuse(Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
-	case c.Slots > MaxSlots:
-		return refuse(Invalid, "a worker can have at most %d slots", MaxSlots)
-	}
-	w.Slots = c.Slots
-	s.workerChanged(w)
 	return Result{Code: OK}
 }
 
 // loseWorker takes all tasks from a lost worker. Only tasks that had started can be the cause
 // of the loss: those in began or, if guess is set, the first Slots assigned ones.
 func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause string) {
-	tasks := s.assignedTo(w)
+	tasks := w.assigned()
 	named := make(map[AttemptRef]bool, len(began)) // a map, because both lists can have tens of thousands of entries
 	for _, a := range began {
 		named[a] = true
@@ -160,7 +122,7 @@ func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause stri
 			begun = append(begun, t)
 		}
 	}
-	s.noteLost(begun)
+	s.workers.noteLost(begun, s.Clock)
 	for _, t := range blamed(begun, s.Level) {
 		t.Losses++
 		t.addCause("worker " + w.ID + " was lost: " + cause)

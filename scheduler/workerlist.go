@@ -5,13 +5,18 @@ import (
 	"strings"
 
 	"farm/internal/wire"
+	"farm/scheduler/internal/placement"
 )
 
-// workerList contains the workers. Each one has a record w/<worker>.
+// workerList contains the workers with their tasks, and tells the placement about their changes. Each
+// worker has a record w/<worker>.
 type workerList struct {
-	rec   Records
-	list  []*Worker // by ID
-	dirty []*Worker
+	rec       Records
+	placement *placement.Placement
+	list      []*Worker // by ID
+	dirty     []*Worker
+	running   int           // tasks of all workers
+	lost      []LostAttempt // see TakeLost
 }
 
 func (l *workerList) index(id string) (int, bool) {
@@ -32,8 +37,8 @@ func (l *workerList) add(w *Worker) {
 }
 
 func (l *workerList) remove(w *Worker) {
-	i, _ := l.index(w.ID)
-	l.list = slices.Delete(l.list, i, i+1)
+	l.list = slices.DeleteFunc(l.list, func(o *Worker) bool { return o == w })
+	l.placement.RemoveWorker(&w.place)
 	l.rec.Delete("w/" + w.ID)
 }
 
@@ -43,6 +48,75 @@ func (l *workerList) touch(w *Worker) {
 		l.dirty = append(l.dirty, w)
 	}
 }
+
+// changed passes the capacity of a worker to the placement, and marks its record as changed.
+func (l *workerList) changed(w *Worker) {
+	l.placement.SetCapacity(&w.place, w.capacity())
+	l.touch(w)
+}
+
+// measure updates the average duration of a worker's attempts. It uses whole nanoseconds, so
+// that all replicas compute the same value.
+func (l *workerList) measure(w *Worker, took int64) {
+	took = min(max(took, 0), 3600*second)
+	w.Average += (took - w.Average) / 8
+	l.changed(w)
+}
+
+func (l *workerList) drain(c *DrainWorker) Result {
+	w := l.get(c.Worker)
+	if w == nil {
+		return refuse(NotFound, "there is no worker %s", c.Worker)
+	}
+	w.Drain = c.Drain
+	l.changed(w)
+	return Result{Code: OK}
+}
+
+func (l *workerList) setSlots(c *WorkerSlots) Result {
+	w := l.get(c.Worker)
+	switch {
+	case w == nil || w.Incarnation != c.Incarnation:
+		return refuse(Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
+	case c.Slots > MaxSlots:
+		return refuse(Invalid, "a worker can have at most %d slots", MaxSlots)
+	}
+	w.Slots = c.Slots
+	l.changed(w)
+	return Result{Code: OK}
+}
+
+// holder returns the worker on which a namespace is placed, or nil. n can be nil.
+func (l *workerList) holder(n *NamespaceRecord) *placement.Worker {
+	if n == nil || n.Worker == "" {
+		return nil
+	}
+	if w := l.get(n.Worker); w != nil && w.Incarnation == n.Incarnation {
+		return &w.place
+	}
+	return nil
+}
+
+// attach adds a running task to its worker, and returns the booking for the placement.
+func (l *workerList) attach(t *TaskRecord, w *Worker, shared bool, level uint64) placement.Booking {
+	w.addTask(t)
+	w.place.Exclusive = w.place.Exclusive || t.suspect(level)
+	l.running++
+	return placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared}
+}
+
+// detach is the opposite of attach.
+func (l *workerList) detach(t *TaskRecord, shared bool, level uint64) placement.Booking {
+	w := l.get(t.Worker)
+	w.removeTask(t)
+	if w.place.Exclusive {
+		w.findSuspect(level)
+	}
+	l.running--
+	return placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared}
+}
+
+// ---- records ----
 
 // settle writes the changed workers to the records.
 func (l *workerList) settle() {
@@ -87,4 +161,15 @@ func (l *workerList) load(b []byte) error {
 	w.equip(has)
 	l.list = append(l.list, w)
 	return r.Done()
+}
+
+// loaded passes the loaded workers to the placement.
+func (l *workerList) loaded() {
+	all := make([]*placement.Worker, len(l.list))
+	for i, w := range l.list {
+		l.placement.SetCapacity(&w.place, w.capacity())
+		all[i] = &w.place
+	}
+	l.placement.AddWorkers(all...)
+	l.placement.UpdateServed()
 }

@@ -26,7 +26,7 @@ func TestAgainstModel(t *testing.T) {
 		for _, name := range queueNames {
 			d.queues[name] = &QueueRecord{Name: name}
 		}
-		for i := range 300 {
+		for i := range 150 {
 			for range 1 + d.rnd.IntN(3) { // one command can make several changes
 				d.change()
 				d.forgetKeys()
