@@ -17,14 +17,5 @@ func maxUniques(level uint64) int {
 	return MaxLiveTotal
 }
 
-// hasRoomForKey checks that a queue can take a task with this key. q is nil for a new queue.
-func (p *placement) hasRoomForKey(q *queue, key string, level uint64) Result {
-	switch {
-	case key == "" || q != nil && q.keys[key] != nil:
-	case p.keys >= maxKeys(level):
-		return refuse(Limit, "%d keys are in use, which is the limit", p.keys)
-	case q != nil && len(q.keys) >= MaxKeys:
-		return refuse(Limit, "%d keys are in use in queue %s, which is the limit", len(q.keys), q.name)
-	}
-	return Result{Code: OK}
-}
+// MaxNeedsSets is the number of different sets of needs that live tasks can have.
+const MaxNeedsSets = 1_000

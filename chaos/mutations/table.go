@@ -61,7 +61,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "map-order", what: "placement depends on the order of a Go map", promise: "one state", scenario: "nodes",
-		edits: []edit{{"scheduler/placement.go", "	var best *Worker\n	for _, w := range g.workers {\n", "	var best *Worker\n	any := map[string]*Worker{}\n	for _, w := range g.workers {\n		any[w.ID] = w\n	}\n	for _, w := range any {\n"}},
+		edits: []edit{{"scheduler/internal/placement/placement.go", "	var best *Worker\n	for _, w := range g.workers {\n", "	var best *Worker\n	any := map[string]*Worker{}\n	for _, w := range g.workers {\n		any[w.ID] = w\n	}\n	for _, w := range any {\n"}},
 	},
 	{
 		name: "submits", what: "farm accepts the submissions of a replaced attempt", promise: "exactly once", scenario: "zombies",
@@ -82,26 +82,28 @@ var mutations = append([]mutation{
 	{
 		name: "limit", what: "retries ignore the limits of queues", promise: "limits of queues", scenario: "queues",
 		edits: []edit{
-			{"scheduler/bucket.go", "func (p *placement) countStart(t *TaskRecord) {\n", "func (p *placement) countStart(t *TaskRecord) {\n\tif t.Attempt > 1 {\n\t\treturn\n\t}\n"},
-			{"scheduler/bucket.go", "func (p *placement) countEnd(t *TaskRecord, served uint64) {\n", "func (p *placement) countEnd(t *TaskRecord, served uint64) {\n\tif t.Attempt > 1 {\n\t\treturn\n\t}\n"},
-			{"scheduler/bucket.go", "func (p *placement) loadAttempt(t *TaskRecord) {\n", "func (p *placement) loadAttempt(t *TaskRecord) {\n\tif t.Attempt > 1 {\n\t\treturn\n\t}\n"},
+			{"scheduler/internal/placement/booking.go", "\tShared bool\n", "\tShared bool\n\tRetry bool\n"},
+			{"scheduler/internal/placement/booking.go", "count func(*limiter)) {\n", "count func(*limiter)) {\n\tif b.Retry {\n\t\tcount = func(*limiter) {}\n\t}\n"},
+			{"scheduler/internal/placement/booking.go", "served uint64) {\n", "served uint64) {\n\tif b.Retry {\n\t\tp.book(Booking{Task: b.Task, Shared: true}, func(l *limiter) { l.running++ })\n\t}\n"},
+			{"scheduler/workerlist.go", "l.running++\n\treturn placement.Booking{", "l.running++\n\treturn placement.Booking{Retry: t.Attempt > 1, "},
+			{"scheduler/workerlist.go", "l.running--\n\treturn placement.Booking{", "l.running--\n\treturn placement.Booking{Retry: t.Attempt > 1, "},
 		},
 	},
 	{
 		name: "rate", what: "tasks start faster than the rate of their queue", promise: "limits of queues", scenario: "queues",
-		edits: []edit{{"scheduler/limiter.go", "l.next = max(l.next, p.now) + b.Rate.interval()", "l.next = p.now + b.Rate.interval()/2"}},
+		edits: []edit{{"scheduler/internal/placement/limiter.go", "l.next = max(l.next, p.now) + b.Rate.Interval()", "l.next = p.now + b.Rate.Interval()/2"}},
 	},
 	{
 		name: "pause", what: "a paused queue continues while one of its tasks runs", promise: "limits of queues", scenario: "queues",
-		edits: []edit{{"scheduler/limiter.go", "case l.key == nil && l.queue.paused:", "case l.key == nil && l.queue.paused && l.running == 0:"}},
+		edits: []edit{{"scheduler/internal/placement/limiter.go", "case l.key == nil && l.queue.settings.Paused:", "case l.key == nil && l.queue.settings.Paused && l.running == 0:"}},
 	},
 	{
 		name: "rank", what: "the task with the lowest priority starts first", promise: "limits of queues", scenario: "queues",
-		edits: []edit{{"scheduler/heap.go", "return a.Priority > b.Priority", "return a.Priority < b.Priority"}},
+		edits: []edit{{"scheduler/internal/placement/task.go", "return c.priority > o.priority", "return c.priority < o.priority"}},
 	},
 	{
 		name: "delay", what: "a delayed task starts a little too early", promise: "times and dependencies", scenario: "queues",
-		edits: []edit{{"scheduler/step.go", "s.delayed.min().NotBefore <= s.Clock {", "s.delayed.min().NotBefore <= s.Clock+second/5 {"}},
+		edits: []edit{{"scheduler/step.go", "t.NotBefore <= s.Clock;", "t.NotBefore <= s.Clock+second/5;"}},
 	},
 	{
 		name: "after", what: "a task starts after its first dependency", promise: "times and dependencies", scenario: "queues",

@@ -33,7 +33,8 @@ type place struct {
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
 	{pkg: "api/..."},
-	{pkg: "scheduler", uses: []string{"internal/wire", "internal/chunk", "internal/kinds", "internal/names", "internal/unicode15"}},
+	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/kinds"}},
+	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/kinds", "internal/names", "internal/unicode15"}},
 	{pkg: "fsm", uses: []string{"scheduler", "leaf"}},
 	{pkg: "replica/consensus", uses: []string{"leaf"}, tests: []string{"fsm", "scheduler"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers")},
@@ -68,7 +69,7 @@ var places = []place{
 	{pkg: "compat", tests: []string{"localfarm", "tasks", "tasks/taskstest/conform", "scheduler", "api", "leaf"}},
 	{pkg: "coord"},
 	{pkg: "backup", uses: []string{"replica", "fsm", "scheduler", "tasks", "leaf"}, tests: []string{"worker", "localfarm"}},
-	{pkg: "dashboard", uses: []string{"tasks"}, tests: []string{"localfarm"}},
+	{pkg: "dashboard", uses: []string{"tasks", "internal/taskopts"}, tests: []string{"localfarm"}},
 	{pkg: "packaging/monitoring", tests: []string{"localfarm", "tasks", "leaf"}},
 	{pkg: "embedded", uses: []string{"replica", "worker", "tasks", "leaf"}},
 	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest"}},
@@ -207,7 +208,7 @@ func refusal(pkg, imp string, uses []string, test bool) string {
 		return ""
 	}
 	if !strings.Contains(strings.SplitN(imp, "/", 2)[0], ".") {
-		if !test && (pkg == "scheduler" || pkg == "internal/wire" || pkg == "internal/chunk" || pkg == "internal/kinds") && !slices.Contains(pure, imp) {
+		if !test && (fits("scheduler/...", pkg) || pkg == "internal/wire" || pkg == "internal/chunk" || pkg == "internal/kinds") && !slices.Contains(pure, imp) {
 			return "it must stay a pure function of its input"
 		}
 		return ""
@@ -336,6 +337,7 @@ func moduleRoot(t *testing.T) string {
 func TestViolationsAreSeen(t *testing.T) {
 	for _, c := range []struct{ pkg, imp, want string }{
 		{"scheduler", "time", "must stay a pure function"},
+		{"scheduler/internal/placement", "time", "must stay a pure function"},
 		{"scheduler", "farm/fsm", "may import of farm only"},
 		{"fsm", "farm/replica", "may import of farm only"},
 		{"fsm", "farm/localfarm", "may import of farm only"},
