@@ -3284,7 +3284,8 @@ func (x *Cancel) GetId() string {
 type GetTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Inputs        bool                   `protobuf:"varint,50,opt,name=inputs,proto3" json:"inputs,omitempty"` // include the work of the task with its inputs
+	Inputs        bool                   `protobuf:"varint,50,opt,name=inputs,proto3" json:"inputs,omitempty"`   // include the work of the task with its inputs
+	Options       bool                   `protobuf:"varint,51,opt,name=options,proto3" json:"options,omitempty"` // include the options of the task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3329,6 +3330,13 @@ func (x *GetTask) GetId() string {
 func (x *GetTask) GetInputs() bool {
 	if x != nil {
 		return x.Inputs
+	}
+	return false
+}
+
+func (x *GetTask) GetOptions() bool {
+	if x != nil {
+		return x.Options
 	}
 	return false
 }
@@ -4680,25 +4688,28 @@ type Task struct {
 	Whole *Manifest `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
 	// If value, results and missing are large, they are not in this message but in an Outcome that
 	// consists of these chunks. The farm keeps the chunks as long as the task.
-	LargeResult   *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
-	Progress      *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`               // last progress of the running attempt
-	Parent        string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                   // task that submitted this one; empty if a client did
-	Imports       []string      `protobuf:"bytes,260,rep,name=imports,proto3" json:"imports,omitempty"`                // namespaces that the task uses besides its own
-	RerunBy       string        `protobuf:"bytes,261,opt,name=rerun_by,json=rerunBy,proto3" json:"rerun_by,omitempty"` // namespace that caused the newest rerun
-	Blocked       bool          `protobuf:"varint,262,opt,name=blocked,proto3" json:"blocked,omitempty"`               // the task waits for a change of one of its namespaces
-	Queue         string        `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                    // only for tasks that a worker executes
-	Key           string        `protobuf:"bytes,111,opt,name=key,proto3" json:"key,omitempty"`
-	Needs         []string      `protobuf:"bytes,112,rep,name=needs,proto3" json:"needs,omitempty"`
-	Unique        string        `protobuf:"bytes,113,opt,name=unique,proto3" json:"unique,omitempty"`   // unique key
-	Waiting       string        `protobuf:"bytes,114,opt,name=waiting,proto3" json:"waiting,omitempty"` // reason why a queued task waits, for people
-	After         []string      `protobuf:"bytes,20,rep,name=after,proto3" json:"after,omitempty"`
-	AfterWhen     string        `protobuf:"bytes,21,opt,name=after_when,json=afterWhen,proto3" json:"after_when,omitempty"`
-	Awaits        []string      `protobuf:"bytes,22,rep,name=awaits,proto3" json:"awaits,omitempty"` // unfinished tasks of after, while the task waits for them
-	NotBefore     int64         `protobuf:"varint,23,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	Deadline      int64         `protobuf:"varint,24,opt,name=deadline,proto3" json:"deadline,omitempty"`
-	Keep          int64         `protobuf:"varint,25,opt,name=keep,proto3" json:"keep,omitempty"`
-	Earlier       []*AttemptLog `protobuf:"bytes,80,rep,name=earlier,proto3" json:"earlier,omitempty"` // output of earlier attempts; only in the reply to GetTask
-	By            string        `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`          // token whose rights the task has; empty in an open farm
+	LargeResult *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
+	Progress    *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`               // last progress of the running attempt
+	Parent      string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                   // task that submitted this one; empty if a client did
+	Imports     []string      `protobuf:"bytes,260,rep,name=imports,proto3" json:"imports,omitempty"`                // namespaces that the task uses besides its own
+	RerunBy     string        `protobuf:"bytes,261,opt,name=rerun_by,json=rerunBy,proto3" json:"rerun_by,omitempty"` // namespace that caused the newest rerun
+	Blocked     bool          `protobuf:"varint,262,opt,name=blocked,proto3" json:"blocked,omitempty"`               // the task waits for a change of one of its namespaces
+	Queue       string        `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                    // only for tasks that a worker executes
+	Key         string        `protobuf:"bytes,111,opt,name=key,proto3" json:"key,omitempty"`
+	Needs       []string      `protobuf:"bytes,112,rep,name=needs,proto3" json:"needs,omitempty"`
+	Unique      string        `protobuf:"bytes,113,opt,name=unique,proto3" json:"unique,omitempty"`   // unique key
+	Waiting     string        `protobuf:"bytes,114,opt,name=waiting,proto3" json:"waiting,omitempty"` // reason why a queued task waits, for people
+	After       []string      `protobuf:"bytes,20,rep,name=after,proto3" json:"after,omitempty"`
+	AfterWhen   string        `protobuf:"bytes,21,opt,name=after_when,json=afterWhen,proto3" json:"after_when,omitempty"`
+	Awaits      []string      `protobuf:"bytes,22,rep,name=awaits,proto3" json:"awaits,omitempty"` // unfinished tasks of after, while the task waits for them
+	NotBefore   int64         `protobuf:"varint,23,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	Deadline    int64         `protobuf:"varint,24,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	Keep        int64         `protobuf:"varint,25,opt,name=keep,proto3" json:"keep,omitempty"`
+	Earlier     []*AttemptLog `protobuf:"bytes,80,rep,name=earlier,proto3" json:"earlier,omitempty"` // output of earlier attempts; only in the reply to GetTask
+	By          string        `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`          // token whose rights the task has; empty in an open farm
+	// Only if GetTask.options is set: the options as in a submission, without the work. The fields
+	// not_before and deadline of this message take the place of delay, at and deadline.
+	Options       *Submit `protobuf:"bytes,340,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5060,6 +5071,13 @@ func (x *Task) GetBy() string {
 		return x.By
 	}
 	return ""
+}
+
+func (x *Task) GetOptions() *Submit {
+	if x != nil {
+		return x.Options
+	}
+	return nil
 }
 
 // AttemptLog is the output of one attempt.
@@ -12467,10 +12485,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\atimeout\x18\x02 \x01(\x03R\atimeout\"\x18\n" +
 	"\x06Cancel\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"1\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"K\n" +
 	"\aGetTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06inputs\x182 \x01(\bR\x06inputs\"\xf8\x01\n" +
+	"\x06inputs\x182 \x01(\bR\x06inputs\x12\x18\n" +
+	"\aoptions\x183 \x01(\bR\aoptions\"\xf8\x01\n" +
 	"\tListTasks\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x14\n" +
@@ -12563,7 +12582,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x03own\x18< \x01(\bR\x03own\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xcd\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xf9\n" +
 	"\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
@@ -12618,7 +12637,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bdeadline\x18\x18 \x01(\x03R\bdeadline\x12\x12\n" +
 	"\x04keep\x18\x19 \x01(\x03R\x04keep\x12-\n" +
 	"\aearlier\x18P \x03(\v2\x13.farm.v1.AttemptLogR\aearlier\x12\x0f\n" +
-	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"\x80\x01\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02by\x12*\n" +
+	"\aoptions\x18\xd4\x02 \x01(\v2\x0f.farm.v1.SubmitR\aoptions\"\x80\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -13539,130 +13559,131 @@ var file_farm_proto_depIdxs = []int32{
 	102, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
 	94,  // 102: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	52,  // 103: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	53,  // 104: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	53,  // 105: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	55,  // 106: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	55,  // 107: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	102, // 108: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	53,  // 109: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	57,  // 110: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	53,  // 111: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	51,  // 112: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	30,  // 113: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	150, // 114: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	62,  // 115: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	63,  // 116: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	64,  // 117: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	63,  // 118: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	67,  // 119: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	7,   // 120: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	151, // 121: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	72,  // 122: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	73,  // 123: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	102, // 124: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	77,  // 125: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	80,  // 126: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	81,  // 127: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	101, // 128: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	79,  // 129: farm.v1.History.versions:type_name -> farm.v1.Version
-	82,  // 130: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	88,  // 131: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	90,  // 132: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 133: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	132, // 134: farm.v1.Status.security:type_name -> farm.v1.Security
-	85,  // 135: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	89,  // 136: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	124, // 137: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	86,  // 138: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	93,  // 139: farm.v1.Event.output:type_name -> farm.v1.Output
-	94,  // 140: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 141: farm.v1.Event.task:type_name -> farm.v1.Task
-	97,  // 142: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	99,  // 143: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	98,  // 144: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	98,  // 145: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	93,  // 146: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	94,  // 147: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	96,  // 148: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	98,  // 149: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	98,  // 150: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	1,   // 151: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	101, // 152: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 153: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 154: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	118, // 155: farm.v1.Complete.access:type_name -> farm.v1.Access
-	100, // 156: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	102, // 157: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	102, // 158: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 159: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 160: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 161: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	110, // 162: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	111, // 163: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	112, // 164: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	98,  // 165: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	98,  // 166: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	98,  // 167: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	98,  // 168: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	42,  // 169: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	114, // 170: farm.v1.Assign.load:type_name -> farm.v1.Load
-	115, // 171: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	102, // 172: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	113, // 173: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	102, // 174: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	101, // 175: farm.v1.Load.items:type_name -> farm.v1.Item
-	116, // 176: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	117, // 177: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	101, // 178: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	117, // 179: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	119, // 180: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 181: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	101, // 182: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	118, // 183: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 184: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	117, // 185: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	117, // 186: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	123, // 187: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 188: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 189: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	124, // 190: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	124, // 191: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 192: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	133, // 193: farm.v1.Security.token:type_name -> farm.v1.Token
-	133, // 194: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	133, // 195: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	140, // 196: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 197: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 198: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 199: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	145, // 200: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 201: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	103, // 202: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	105, // 203: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	107, // 204: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	125, // 205: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	126, // 206: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	128, // 207: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	127, // 208: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	130, // 209: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 210: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 211: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 212: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	146, // 213: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	109, // 214: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	104, // 215: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	106, // 216: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	108, // 217: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 218: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	129, // 219: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	129, // 220: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	129, // 221: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	131, // 222: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	210, // [210:223] is the sub-list for method output_type
-	197, // [197:210] is the sub-list for method input_type
-	197, // [197:197] is the sub-list for extension type_name
-	197, // [197:197] is the sub-list for extension extendee
-	0,   // [0:197] is the sub-list for field type_name
+	8,   // 104: farm.v1.Task.options:type_name -> farm.v1.Submit
+	53,  // 105: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	53,  // 106: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	55,  // 107: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	55,  // 108: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	102, // 109: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	53,  // 110: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	57,  // 111: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	53,  // 112: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	51,  // 113: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	30,  // 114: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	150, // 115: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	62,  // 116: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	63,  // 117: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	64,  // 118: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	63,  // 119: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	67,  // 120: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	7,   // 121: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	151, // 122: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	72,  // 123: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	73,  // 124: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	102, // 125: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	77,  // 126: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	80,  // 127: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	81,  // 128: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	101, // 129: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	79,  // 130: farm.v1.History.versions:type_name -> farm.v1.Version
+	82,  // 131: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	88,  // 132: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	90,  // 133: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	25,  // 134: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	132, // 135: farm.v1.Status.security:type_name -> farm.v1.Security
+	85,  // 136: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	89,  // 137: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	124, // 138: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	86,  // 139: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	93,  // 140: farm.v1.Event.output:type_name -> farm.v1.Output
+	94,  // 141: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	51,  // 142: farm.v1.Event.task:type_name -> farm.v1.Task
+	97,  // 143: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	99,  // 144: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	98,  // 145: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	98,  // 146: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	93,  // 147: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	94,  // 148: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	96,  // 149: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	98,  // 150: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	98,  // 151: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	1,   // 152: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	101, // 153: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 154: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 155: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	118, // 156: farm.v1.Complete.access:type_name -> farm.v1.Access
+	100, // 157: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	102, // 158: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	102, // 159: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 160: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 161: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 162: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	110, // 163: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	111, // 164: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	112, // 165: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	98,  // 166: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	98,  // 167: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	98,  // 168: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	98,  // 169: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	42,  // 170: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	114, // 171: farm.v1.Assign.load:type_name -> farm.v1.Load
+	115, // 172: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	102, // 173: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	113, // 174: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	102, // 175: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	101, // 176: farm.v1.Load.items:type_name -> farm.v1.Item
+	116, // 177: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	117, // 178: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	101, // 179: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	117, // 180: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	119, // 181: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 182: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	101, // 183: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	118, // 184: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 185: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	117, // 186: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	117, // 187: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	123, // 188: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 189: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 190: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	124, // 191: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	124, // 192: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 193: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	133, // 194: farm.v1.Security.token:type_name -> farm.v1.Token
+	133, // 195: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	133, // 196: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	140, // 197: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 198: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 199: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 200: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	145, // 201: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 202: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	103, // 203: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	105, // 204: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	107, // 205: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	125, // 206: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	126, // 207: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	128, // 208: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	127, // 209: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	130, // 210: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 211: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 212: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 213: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	146, // 214: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	109, // 215: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	104, // 216: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	106, // 217: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	108, // 218: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 219: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	129, // 220: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	129, // 221: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	129, // 222: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	131, // 223: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	211, // [211:224] is the sub-list for method output_type
+	198, // [198:211] is the sub-list for method input_type
+	198, // [198:198] is the sub-list for extension type_name
+	198, // [198:198] is the sub-list for extension extendee
+	0,   // [0:198] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }

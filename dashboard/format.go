@@ -8,6 +8,9 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"farm/internal/taskopts"
+	"farm/tasks"
 )
 
 // Sizes at which pages cut text, in bytes. Each cut is visible.
@@ -127,6 +130,15 @@ func labelTexts(labels map[string]string) (texts []string) {
 		texts = append(texts, clip(key+"="+labels[key], maxLine))
 	}
 	return texts
+}
+
+// optionLines returns the options of a task, which can be nil, except for those with the given nouns.
+func optionLines(t *tasks.Task, except ...string) []taskopts.Line {
+	lines := taskopts.Of(t).Lines(except...)
+	for i, l := range lines {
+		lines[i] = taskopts.Line{Name: strings.ToUpper(l.Name[:1]) + l.Name[1:], Text: clip(l.Text, maxLine)}
+	}
+	return lines
 }
 
 // sentence turns a message of farm into a sentence.

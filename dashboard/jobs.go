@@ -67,6 +67,7 @@ func jobsPage(ctx context.Context, v *visit) (*screen, error) {
 
 type jobData struct {
 	jobRow
+	Options  *tasks.Task // see tasks.Client.MapOptions
 	Failures *jobFailures
 	Results  *jobResults // nil if the job is not a map, or farm no longer keeps its tasks
 }
@@ -96,6 +97,11 @@ func jobPage(ctx context.Context, v *visit) (*screen, error) {
 	}, func() (err error) {
 		d.Results, err = cached(ctx, v.account, address("results"+key, "cursor", v.arg("cursor"), "from", from), lifetime, func(ctx context.Context) (*jobResults, error) {
 			return loadResults(ctx, v.client, j, v.arg("cursor"), from)
+		})
+		return err
+	}, func() (err error) {
+		d.Options, err = cached(ctx, v.account, "options"+key, lifetime, func(ctx context.Context) (*tasks.Task, error) {
+			return v.client.MapOptions(ctx, j.ID)
 		})
 		return err
 	})

@@ -246,14 +246,24 @@ func (c *Client) Wait(ctx context.Context, id string) (*Info, error) {
 // Get returns the current description of a task. If the task failed, the reason is in Info.Error;
 // the returned error is about the call only.
 func (c *Client) Get(ctx context.Context, id string) (*Info, error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id}}}, false)
+	t, err := c.getWithOptions(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.readResult(ctx, t); err != nil {
+		return nil, err
+	}
+	i := newInfo(t)
+	i.Options = optionsOf(i, t.GetOptions())
+	return i, nil
+}
+
+func (c *Client) getWithOptions(ctx context.Context, id string) (*api.Task, error) {
+	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id, Options: true}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("task %s: %w", id, err)
 	}
-	if err := c.readResult(ctx, r.GetTask()); err != nil {
-		return nil, err
-	}
-	return newInfo(r.GetTask()), nil
+	return r.GetTask(), nil
 }
 
 // Cancel cancels a task. A queued task is cancelled at once. A worker stops a running task, which

@@ -169,7 +169,8 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 	}
 	s := &api.Submit{Id: t.ID, Namespace: t.Namespace, Job: t.Job, Wait: wait,
 		Work: &api.Work{Source: t.Source, Call: t.Call, Inputs: inputs, Args: t.Args, Files: t.Files, First: t.First, Handler: t.Handler, Input: t.Input, Engine: wireEngine(t.Engine)}}
-	o := t.options()
+	var o taskopts.Values
+	optionsOfTask.Copy(&o, t)
 	if err := o.FillRequest(s); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
@@ -179,23 +180,27 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 	return s, nil
 }
 
-// options returns the options that the task shares with other ways to submit one.
-func (t *Task) options() taskopts.Values {
-	return taskopts.Values{Timeout: t.Timeout, Delay: t.Delay, At: t.At, Deadline: t.Deadline, Within: t.Within, Retries: t.Retries,
-		Backoff: t.Backoff, BackoffMax: t.BackoffMax, Priority: t.Priority, Queue: t.Queue, Key: t.Key,
-		Unique: taskopts.UniqueKey{Key: t.Unique.Key, While: string(t.Unique.While), For: t.Unique.For},
-		After:  t.After, AfterWhen: string(t.AfterWhen), Keep: t.Keep, Labels: t.Labels}
+// These copiers carry the fields that taskopts.Table names.
+var (
+	optionsOfTask = taskopts.NewCopier[taskopts.Values, Task]()
+	optionsToTask = taskopts.NewCopier[Task, taskopts.Values]()
+	optionsOfMap  = taskopts.NewCopier[Task, Map]()
+	optionsOfInfo = taskopts.NewCopier[Task, Info]()
+)
+
+// readOptions sets the options of t to those of a request.
+func (t *Task) readOptions(s *api.Submit) {
+	o := taskopts.FromRequest(s)
+	optionsToTask.Copy(t, &o)
 }
 
-// setOptions sets the fields that options reads.
-func (t *Task) setOptions(o taskopts.Values) {
-	t.Timeout, t.Delay, t.At, t.Deadline, t.Within = o.Timeout, o.Delay, o.At, o.Deadline, o.Within
-	t.Retries, t.Backoff, t.BackoffMax, t.Priority = o.Retries, o.Backoff, o.BackoffMax, o.Priority
-	t.Queue, t.Key, t.Unique = o.Queue, o.Key, Unique{o.Unique.Key, While(o.Unique.While), o.Unique.For}
-	t.After, t.AfterWhen, t.Keep = o.After, When(o.AfterWhen), o.Keep
-	if len(o.Labels) > 0 {
-		t.Labels = o.Labels
-	}
+// optionsOf returns the value of Info.Options. Older nodes send only the options that are fields of i.
+func optionsOf(i *Info, s *api.Submit) *Task {
+	t := &Task{ID: i.ID}
+	t.readOptions(s)
+	optionsOfInfo.Copy(t, i)
+	t.Unique.Key = i.UniqueKey
+	return t
 }
 
 // Info describes a task. Fields without a value are zero.
@@ -245,6 +250,9 @@ type Info struct {
 	After     []string // IDs of the tasks on which it depends
 	AfterWhen When
 	Awaits    []string // tasks of After that have not ended, while the task waits for them
+	// Options has the ID and the options of the task, such as Timeout and Retries, but not its work.
+	// NotBefore takes the place of Delay and At. Only Client.Get returns it.
+	Options *Task
 
 	notJSON []*InputError // for each nil in Results that is not a failed input: why the result is not JSON
 

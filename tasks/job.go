@@ -93,6 +93,20 @@ func (c *Client) Job(ctx context.Context, id string) (*Job, error) {
 	return c.job(ctx, "get", id, false, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}})
 }
 
+// MapOptions returns the options of the map with an ID, in the form of Info.Options. Each task of a
+// job has its own options, and these are the ones of its first task. MapOptions returns nil if the
+// job is no map, if farm no longer keeps that task, or if the token cannot read it.
+func (c *Client) MapOptions(ctx context.Context, id string) (*Task, error) {
+	t, err := c.getWithOptions(ctx, mapTaskID(id, 0))
+	switch {
+	case err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrDenied):
+		return nil, err
+	case t.GetJob() != id:
+		return nil, nil
+	}
+	return optionsOf(newInfo(t), t.GetOptions()), nil
+}
+
 // WaitJob waits until all tasks of a sealed job have ended, including those of its fold. It also
 // waits for a job to be sealed. If the context ends before that, the error says so and matches
 // ErrIncomplete.

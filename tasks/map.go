@@ -609,9 +609,9 @@ func (m *mapper) request(wait bool) (*api.Submit, error) {
 	}
 	t := &Task{
 		ID: mapTaskID(m.ID, m.first), Job: m.ID, First: m.first, Call: m.spec.Call, Inputs: m.batch, Args: m.spec.Args,
-		Timeout: m.spec.Timeout, Retries: m.spec.Retries, Priority: m.spec.Priority, Labels: m.spec.Labels, Queue: m.spec.Queue, Key: m.spec.Key,
-		Backoff: m.spec.Backoff, BackoffMax: m.spec.BackoffMax, Keep: m.spec.Keep, WaitForRoom: true,
+		WaitForRoom: true,
 	}
+	optionsOfMap.Copy(t, &m.spec)
 	msg, err := t.request(wait)
 	if err == nil {
 		msg.Work.Divisible = true

@@ -66,12 +66,15 @@ type ScheduleInfo struct {
 // schedule has the name.
 func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error) {
 	switch {
-	case s.Task.ID != "" || s.Task.Job != "" || !s.Task.At.IsZero() || !s.Task.Deadline.IsZero() || len(s.Task.After) > 0:
-		return nil, fmt.Errorf("schedule %s: %w: its task cannot have an ID, Job, At, Deadline or After", s.Name, ErrInvalid)
+	case s.Task.ID != "" || s.Task.Job != "":
+		return nil, fmt.Errorf("schedule %s: %w: its task cannot have an ID or a Job", s.Name, ErrInvalid)
 	case s.Spec == "":
 		return nil, fmt.Errorf("schedule %s: %w: Spec is empty", s.Name, ErrInvalid)
 	}
 	task := s.Task
+	if err := taskopts.Of(&task).CheckSchedule(); err != nil {
+		return nil, fmt.Errorf("schedule %s: %w: %w", s.Name, ErrInvalid, err)
+	}
 	msg, err := task.request(false)
 	if err != nil {
 		return nil, fmt.Errorf("schedule %s: %w", s.Name, err)
@@ -166,7 +169,7 @@ func readTask(s *api.Submit) Task {
 	w := s.GetWork()
 	t := Task{Namespace: s.GetNamespace(), Source: w.GetSource(), Call: w.GetCall(), Args: w.GetArgs(), Files: w.GetFiles(), Handler: w.GetHandler(), Input: w.GetInput(),
 		Engine: w.GetEngine()}
-	t.setOptions(taskopts.FromRequest(s))
+	t.readOptions(s)
 	if _, handlers := label.SplitCapabilities(s.GetNeeds()); t.Handler == "" && len(handlers) > 0 { // a list omits the work, but the needs name the handler
 		t.Handler = handlers[0]
 	}

@@ -2,68 +2,78 @@ package taskopts
 
 import (
 	"math"
-	"reflect"
+	"time"
 )
 
-// Option describes a field of Values: its limits, and its flag on the command line.
+// Values are the options of one task. Zero values mean the defaults. Each field has a row in Table.
+type Values struct {
+	Timeout    time.Duration // for one attempt
+	Delay      time.Duration // before the task can start
+	At         time.Time     // earliest start, instead of Delay
+	Deadline   time.Time     // the task fails if it has not ended by then
+	Within     time.Duration // the same as Deadline, relative to the submission
+	Retries    int
+	Backoff    time.Duration // wait before the first retry; 0: DefaultBackoff; negative: none
+	BackoffMax time.Duration // longest wait; 0: see DefaultBackoffMax
+	Priority   int
+	Queue      string
+	Key        string
+	Unique     UniqueKey
+	After      []string // IDs of tasks that must end before
+	AfterWhen  string   // "all", "any" or "finished"; empty: "all"
+	Keep       time.Duration
+	Labels     map[string]string // the worker must have them
+}
+
+// UniqueKey is a unique key: only one task can hold it at a time.
+type UniqueKey struct {
+	Key   string
+	While string        // "queued" or "running"; empty: "running", unless For is given
+	For   time.Duration // holds the key for this time after the submission
+}
+
+// Option describes a field of Values.
 type Option struct {
-	Name        string // field of Values. Other structs that describe tasks use the same name
+	Name        string // field of Values, and of each other struct that has the option. JSON has it in snake case
+	Noun        string // name for people. Options with the same noun share a line, see Values.Lines
+	About       string // description of its field in JSON. Empty: JSON does not have the option
 	Flag        string // name of the flag
-	Help        string // help text of the flag, with the name of the value in backquotes
+	Help        string // help text of the flag, with the name of the value in backquotes. Empty: each command defines the flag
 	Least, Most int64  // limits of a number, or of a duration in nanoseconds
+	NoMap       bool   // tasks.Map does not have the option
+	NoSchedule  bool   // a schedule refuses the option
 }
 
 const ahead = int64(MaxAhead)
 
-// Table lists the options that all ways to submit a task have in common. The command line
-// takes its flags from here.
+// Table lists the options of a task, in the order in which the command line shows them.
 var Table = []Option{
-	{"Delay", "delay", "start the task `TIME` after its submission, for example 1h30m", 0, ahead},
-	{"Timeout", "timeout", "stop an attempt that takes longer than `TIME` (default: 10m)", 0, ahead},
-	{"Retries", "retries", "retry a failed task up to `N` times (default: 0)", 0, MaxRetries},
-	{"Backoff", "backoff", "wait `TIME` before the first retry, and twice as long before each further one; 0 means no wait (default: 1s)", math.MinInt64, math.MaxInt64},
-	{"BackoffMax", "backoff-max", "wait at most `TIME` before a retry (default: 5m, or 16 times --backoff if that is longer)", 0, ahead},
-	{"Priority", "priority", "set the priority to `N`. Among waiting tasks, the highest priority starts first (default: 0)", math.MinInt32, math.MaxInt32},
-	{"Queue", "queue", "submit to `QUEUE` (default: the queue that is called default)", 0, 0},
-	{"Key", "key", "submit with `KEY`, for example the name of a customer. Each key of a queue gets a fair share of the workers, and can have limits", 0, 0},
-	{"Labels", "label", "run only on workers with the label `KEY=VALUE`; may be repeated", 0, 0},
-	{"Keep", "keep", "keep finished tasks and their results for `TIME`, from 1s to 2160h (default: 168h)", 0, int64(MaxKeep)},
-	{"Within", "deadline", "", 0, ahead},
-}
-
-// CheckLimits returns an *Error if a number or duration in a struct is outside the limits of the
-// option with its name. task points to the struct, for example to a tasks.Task.
-func CheckLimits(task any) error {
-	v := reflect.ValueOf(task).Elem()
-	return checkLimits(v, fieldsOf(v.Type()))
-}
-
-// optionsFields is computed once, because clients check the options of every task.
-var optionsFields = fieldsOf(reflect.TypeFor[Values]())
-
-// fieldsOf returns the index of the field for each option of Table, or -1.
-func fieldsOf(t reflect.Type) []int {
-	fields := make([]int, len(Table))
-	for i, o := range Table {
-		fields[i] = -1
-		if f, ok := t.FieldByName(o.Name); ok {
-			fields[i] = f.Index[0]
-		}
-	}
-	return fields
-}
-
-func checkLimits(task reflect.Value, fields []int) error {
-	for i := range Table {
-		o := &Table[i]
-		if fields[i] < 0 || !task.Field(fields[i]).CanInt() {
-			continue
-		}
-		f := task.Field(fields[i])
-		if n := f.Int(); n < o.Least || n > o.Most {
-			least, most := reflect.ValueOf(o.Least).Convert(f.Type()), reflect.ValueOf(o.Most).Convert(f.Type())
-			return optionError(o.Name, "%v is out of range: use %v to %v", f, least, most)
-		}
-	}
-	return nil
+	{Name: "Delay", Noun: "delay", About: "time from the submission to the start; only for a schedule", Most: ahead, NoMap: true,
+		Flag: "delay", Help: "start the task `TIME` after its submission, for example 1h30m"},
+	{Name: "At", Noun: "start", NoMap: true, NoSchedule: true, Flag: "at"},
+	{Name: "Timeout", Noun: "timeout", About: "time limit of an attempt, such as 1m0s; none: the default", Most: ahead,
+		Flag: "timeout", Help: "stop an attempt that takes longer than `TIME` (default: 10m)"},
+	{Name: "Retries", Noun: "retries", About: "number of attempts that may follow failed ones", Most: MaxRetries,
+		Flag: "retries", Help: "retry a failed task up to `N` times (default: 0)"},
+	{Name: "Backoff", Noun: "backoff", About: "wait before the first retry, or 0s; only with retries", Least: math.MinInt64, Most: math.MaxInt64,
+		Flag: "backoff", Help: "wait `TIME` before the first retry, and twice as long before each further one; 0 means no wait (default: 1s)"},
+	{Name: "BackoffMax", Noun: "backoff", About: "longest wait before a retry", Most: ahead,
+		Flag: "backoff-max", Help: "wait at most `TIME` before a retry (default: 5m, or 16 times --backoff if that is longer)"},
+	{Name: "Priority", Noun: "priority", About: "priority of the task", Least: math.MinInt32, Most: math.MaxInt32,
+		Flag: "priority", Help: "set the priority to `N`. Among waiting tasks, the highest priority starts first (default: 0)"},
+	{Name: "Queue", Noun: "queue", About: "queue of the task; for a schedule, none means default",
+		Flag: "queue", Help: "submit to `QUEUE` (default: the queue that is called default)"},
+	{Name: "Key", Noun: "key", About: "key of the task for the limits per key of the queue",
+		Flag: "key", Help: "submit with `KEY`, for example the name of a customer. Each key of a queue gets a fair share of the workers, and can have limits"},
+	{Name: "Unique", Noun: "unique key", About: "unique key of the task", NoMap: true, Flag: "unique"},
+	{Name: "Labels", Noun: "labels", About: "labels that the worker must have",
+		Flag: "label", Help: "run only on workers with the label `KEY=VALUE`; may be repeated"},
+	{Name: "After", Noun: "after", About: "tasks on which the task depends", NoMap: true, NoSchedule: true, Flag: "after"},
+	{Name: "AfterWhen", Noun: "after", About: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)",
+		NoMap: true, NoSchedule: true},
+	{Name: "Deadline", Noun: "deadline", About: "time at which the task fails if it has not finished; for a schedule the same as within",
+		NoMap: true, NoSchedule: true, Flag: "deadline"},
+	{Name: "Within", Noun: "deadline", About: "time limit from the submission, such as 1h0m0s", Most: ahead, NoMap: true, Flag: "deadline"},
+	{Name: "Keep", Noun: "keep", About: "retention after the end of the task, such as 48h0m0s; none: the default", Most: int64(MaxKeep),
+		Flag: "keep", Help: "keep finished tasks and their results for `TIME`, from 1s to 2160h (default: 168h)"},
 }

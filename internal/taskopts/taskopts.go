@@ -1,7 +1,10 @@
 // Package taskopts defines the options of a task: when and where it runs, and how often.
-// Clients, handlers and cells use the same options. This package checks them and fills in
-// the defaults. Only the farm can check options that depend on its state, for example
-// whether a dependency exists.
+// Clients, handlers and cells use the same options. Table has a row for each. This package
+// checks, copies, compares and shows the options by these rows, and fills in the defaults.
+// Each struct that carries an option has a field with the name of its row.
+//
+// The package never contacts the farm. Only the farm can check options that depend on its
+// state, for example whether a dependency exists.
 package taskopts
 
 import (
@@ -43,33 +46,6 @@ const (
 	MaxKeep    = 90 * 24 * time.Hour  // retention of a finished task
 )
 
-// Values are the options of one task. Zero values mean the defaults.
-type Values struct {
-	Timeout    time.Duration // for one attempt
-	Delay      time.Duration // before the task can start
-	At         time.Time     // earliest start, instead of Delay
-	Deadline   time.Time     // the task fails if it has not ended by then
-	Within     time.Duration // the same as Deadline, relative to the submission
-	Retries    int
-	Backoff    time.Duration // wait before the first retry; 0: DefaultBackoff; negative: none
-	BackoffMax time.Duration // longest wait; 0: see DefaultBackoffMax
-	Priority   int
-	Queue      string
-	Key        string
-	Unique     UniqueKey
-	After      []string // IDs of tasks that must end before
-	AfterWhen  string   // "all", "any" or "finished"; empty: "all"
-	Keep       time.Duration
-	Labels     map[string]string // the worker must have them
-}
-
-// UniqueKey is a unique key: only one task can hold it at a time.
-type UniqueKey struct {
-	Key   string
-	While string        // "queued" or "running"; empty: "running", unless For is given
-	For   time.Duration // holds the key for this time after the submission
-}
-
 // Error is an invalid option.
 type Error struct{ Option, Reason string }
 
@@ -79,7 +55,7 @@ func optionError(option, f string, a ...any) error { return &Error{option, fmt.S
 
 // Check returns an *Error if an option is invalid. It does not contact the farm.
 func (o *Values) Check() error {
-	if err := checkLimits(reflect.ValueOf(o).Elem(), optionsFields); err != nil {
+	if err := o.checkLimits(); err != nil {
 		return err
 	}
 	switch {
@@ -100,6 +76,32 @@ func (o *Values) Check() error {
 	return cmp.Or(checkDate("At", o.At), checkDate("Deadline", o.Deadline), o.Unique.check())
 }
 
+// CheckLimits returns an *Error if a number or duration is outside the limits of its option. task is
+// as for Of.
+func CheckLimits(task any) error { return Of(task).checkLimits() }
+
+func (o *Values) checkLimits() error {
+	for i := range Table {
+		row, f := o.field(i)
+		if f.CanInt() && (f.Int() < row.Least || f.Int() > row.Most) {
+			as := func(n int64) reflect.Value { return reflect.ValueOf(n).Convert(f.Type()) }
+			return optionError(row.Name, "%v is out of range: use %v to %v", as(f.Int()), as(row.Least), as(row.Most))
+		}
+	}
+	return nil
+}
+
+// CheckSchedule returns an *Error if an option is set that the task of a schedule cannot have.
+func (o *Values) CheckSchedule() error {
+	for i := range Table {
+		row, f := o.field(i)
+		if row.NoSchedule && !f.IsZero() && (f.Kind() != reflect.Slice || f.Len() > 0) {
+			return optionError(row.Name, "the task of a schedule cannot have this option")
+		}
+	}
+	return nil
+}
+
 // checkDate refuses the times that a request cannot hold. The farm checks the others with its calendar.
 func checkDate(option string, t time.Time) error {
 	if t.IsZero() || !t.Before(time.Unix(0, 0)) && t.Before(time.Unix(0, math.MaxInt64)) {
@@ -118,18 +120,22 @@ func (u *UniqueKey) check() error {
 	return nil
 }
 
+// A request has Unique and Labels in other forms.
+var (
+	toRequest   = NewCopier[api.Submit, Values]("Unique")
+	fromRequest = NewCopier[Values, api.Submit]("Unique")
+)
+
 // FillRequest checks the options and writes them to a request, with the defaults filled in.
 // It returns the error of Check.
 func (o *Values) FillRequest(s *api.Submit) error {
 	if err := o.Check(); err != nil {
 		return err
 	}
-	s.Timeout, s.Delay, s.Retries, s.Priority = int64(o.Timeout), int64(o.Delay), uint32(o.Retries), int32(o.Priority)
-	s.At, s.Deadline, s.Within, s.Keep = toNanos(o.At), toNanos(o.Deadline), int64(o.Within), int64(o.Keep)
+	toRequest.Copy(s, o)
 	first, most := o.backoffRange()
 	s.Backoff, s.BackoffMax = int64(first), int64(most)
-	s.Queue, s.Key, s.Needs = o.Queue, o.Key, label.Capabilities(o.Labels)
-	s.After, s.AfterWhen = o.After, o.AfterWhen
+	s.Needs = label.Capabilities(o.Labels)
 	if u := o.Unique; u.Key != "" {
 		s.Unique = &api.Unique{Key: u.Key, While: u.While, Period: int64(u.For)}
 		if u.For == 0 {
@@ -152,12 +158,14 @@ func (o *Values) backoffRange() (first, most time.Duration) {
 }
 
 // FromRequest returns the options in a request. It is the inverse of FillRequest.
-func FromRequest(s *api.Submit) Values {
-	labels, _ := label.SplitCapabilities(s.GetNeeds())
-	o := Values{Timeout: time.Duration(s.GetTimeout()), Delay: time.Duration(s.GetDelay()), At: fromNanos(s.GetAt()), Deadline: fromNanos(s.GetDeadline()),
-		Within: time.Duration(s.GetWithin()), Retries: int(s.GetRetries()), Priority: int(s.GetPriority()), Backoff: time.Duration(s.GetBackoff()),
-		BackoffMax: time.Duration(s.GetBackoffMax()), Queue: s.GetQueue(), Key: s.GetKey(), After: s.GetAfter(), AfterWhen: s.GetAfterWhen(),
-		Keep: time.Duration(s.GetKeep()), Labels: labels}
+func FromRequest(s *api.Submit) (o Values) {
+	if s == nil {
+		return o
+	}
+	fromRequest.Copy(&o, s)
+	if labels, _ := label.SplitCapabilities(s.Needs); len(labels) > 0 {
+		o.Labels = labels
+	}
 	if u := s.GetUnique(); u != nil {
 		o.Unique = UniqueKey{Key: u.Key, While: u.While, For: time.Duration(u.Period)}
 	}
@@ -165,33 +173,6 @@ func FromRequest(s *api.Submit) Values {
 		o.Backoff = -1
 	}
 	return o
-}
-
-// toNanos converts a time for a message. 0 means no time.
-func toNanos(t time.Time) int64 {
-	if t.IsZero() {
-		return 0
-	}
-	return t.UnixNano()
-}
-
-func fromNanos(ns int64) time.Time {
-	if ns == 0 {
-		return time.Time{}
-	}
-	return time.Unix(0, ns).UTC()
-}
-
-// Size estimates the size of the options in a message.
-func (o *Values) Size() int {
-	n := len(o.Queue) + len(o.Key) + len(o.Unique.Key)
-	for _, id := range o.After {
-		n += len(id)
-	}
-	for k, v := range o.Labels {
-		n += len(k) + len(v)
-	}
-	return n
 }
 
 // maxDerivedBytes is the maximum length of a child ID after the ID of the first ancestor.

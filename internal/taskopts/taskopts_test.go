@@ -2,8 +2,10 @@ package taskopts
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,8 +38,8 @@ func TestPutAndGet(t *testing.T) {
 	full := Values{Timeout: time.Second, Delay: time.Minute, Deadline: time.Unix(99, 5).UTC(), Retries: 3, Backoff: time.Second, BackoffMax: time.Hour,
 		Priority: -2, Queue: "q", Key: "k", Unique: UniqueKey{Key: "u", While: "queued"}, After: []string{"a", "a/1"}, AfterWhen: "any", Keep: time.Hour,
 		Labels: map[string]string{"gpu": "1"}}
-	at := Values{At: time.Unix(7, 0).UTC(), Within: time.Minute, Unique: UniqueKey{Key: "u", For: time.Hour}, Labels: map[string]string{}}
-	none := Values{Retries: 1, Backoff: -1, Labels: map[string]string{}}
+	at := Values{At: time.Unix(7, 0).UTC(), Within: time.Minute, Unique: UniqueKey{Key: "u", For: time.Hour}}
+	none := Values{Retries: 1, Backoff: -1}
 	for i, o := range []Values{full, at, none} {
 		var s api.Submit
 		if err := o.FillRequest(&s); err != nil {
@@ -86,23 +88,110 @@ func TestBackoffMax(t *testing.T) {
 	}
 }
 
-// TestTable checks that each row of Table belongs to a field of Values and limits it.
+// TestTable checks that each field of Values has one row in Table, which limits it.
 func TestTable(t *testing.T) {
-	for i, o := range Table {
-		if optionsFields[i] < 0 {
-			t.Errorf("Options has no field %s", o.Name)
+	if fields := reflect.TypeFor[Values]().NumField(); len(Table) != fields || len(slices.Compact(slices.Sorted(slices.Values(positions)))) != fields {
+		t.Fatalf("Values has %d fields, and the %d rows of Table name these: %v", fields, len(Table), positions)
+	}
+	var x Values
+	for i := range Table {
+		row, f := x.field(i)
+		if row.Noun == "" || row.About == "" && row.Name != "At" { // a task shows At as not_before
+			t.Errorf("%s needs Noun and About", row.Name)
+		}
+		if !f.CanInt() || row.Most == math.MaxInt64 {
 			continue
 		}
-		var x Values
-		f := reflect.ValueOf(&x).Elem().Field(optionsFields[i])
-		if !f.CanInt() || o.Most == math.MaxInt64 {
-			continue
-		}
-		for n, ok := range map[int64]bool{o.Least: true, o.Most: true, o.Least - 1: false, o.Most + 1: false} {
+		for n, ok := range map[int64]bool{row.Least: true, row.Most: true, row.Least - 1: false, row.Most + 1: false} {
 			f.SetInt(n)
 			if err := CheckLimits(&x); (err == nil) != ok {
-				t.Errorf("%s is %d: %v", o.Name, n, err)
+				t.Errorf("%s is %d: %v", row.Name, n, err)
+			}
+			var s api.Submit
+			toRequest.Copy(&s, &x)
+			if back := FromRequest(&s); ok && reflect.ValueOf(back).FieldByName(row.Name).Int() != n {
+				t.Errorf("a request cannot hold %d in %s", n, row.Name)
 			}
 		}
+		f.SetZero()
+	}
+}
+
+// sample has a value of each type that a Copier converts.
+var sample = Values{Timeout: time.Second, At: time.Unix(99, 5).UTC(), Retries: 3, Backoff: time.Second, BackoffMax: time.Hour, Queue: "mail",
+	Unique: UniqueKey{Key: "u", For: time.Hour}, After: []string{"a", "bc"}, AfterWhen: "any", Keep: time.Hour, Labels: map[string]string{"gpu": "1", "a": "b"}}
+
+// The structs of a submission stay on the stack while their options are copied, checked and measured.
+func TestNoAllocations(t *testing.T) {
+	same := NewCopier[Values, Values]()
+	n := testing.AllocsPerRun(100, func() {
+		from, to, s := sample, Values{}, api.Submit{}
+		same.Copy(&to, &from)
+		toRequest.Copy(&s, &to)
+		if to.Check() != nil || to.Size() != 14 || s.At != 99e9+5 {
+			t.Error("the copy is invalid, or has another size or time")
+		}
+		to.After, to.Labels = nil, nil
+		to.Unshare()
+	})
+	if n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+func TestUnshare(t *testing.T) {
+	after, labels := []string{"a"}, map[string]string{"a": "b"}
+	o := Values{After: after, Labels: labels}
+	o.Unshare()
+	if after[0], labels["a"] = "x", "x"; o.After[0] != "a" || o.Labels["a"] != "b" {
+		t.Errorf("the options have changed: %+v", o)
+	}
+}
+
+// A field that has the name of an option and another type is a mistake, not a field to skip.
+func TestCopierRefusesOtherTypes(t *testing.T) {
+	defer func() {
+		if text, _ := recover().(string); !strings.Contains(text, "Values.Queue (string)") {
+			t.Errorf("the panic is %q", text)
+		}
+	}()
+	NewCopier[struct{ Queue int }, Values]()
+}
+
+func TestLines(t *testing.T) {
+	for want, o := range map[string]Values{
+		"[]": {Labels: map[string]string{}},
+		"[{start 1970-01-01T00:01:39.000000005Z} {timeout 1s} {retries 3} {backoff 1s, doubling up to 1h0m0s} {queue mail} {unique u, for 1h0m0s} " +
+			"{labels a=b,gpu=1} {after a, bc, any of them, succeeded} {kept for 1h0m0s}]": sample,
+		"[{backoff 0s} {unique u, while queued} {deadline 1m0s}]":   {Backoff: -1, Unique: UniqueKey{Key: "u", While: "queued"}, Within: time.Minute},
+		"[{unique u} {deadline 1970-01-01T00:01:00Z, within 1m0s}]": {Unique: UniqueKey{Key: "u"}, Deadline: time.Unix(60, 0), Within: time.Minute},
+	} {
+		if got := fmt.Sprint(o.Lines()); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}
+
+func BenchmarkFillRequest(b *testing.B) {
+	b.ReportAllocs()
+	for b.Loop() {
+		o, s := Values{Retries: 3, Queue: "mail"}, api.Submit{}
+		if err := o.FillRequest(&s); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+// Options can have types that no present one has.
+func TestCopierConverts(t *testing.T) {
+	type kinds struct {
+		Retries  uint32
+		Priority float64
+		Queue    bool
+	}
+	var to kinds
+	from := kinds{1, 2.5, true}
+	if NewCopier[kinds, kinds]().Copy(&to, &from); to != from {
+		t.Errorf("got %v, want %v", to, from)
 	}
 }

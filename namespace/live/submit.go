@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 
 	"farm/engine/cell"
@@ -101,7 +100,9 @@ func (s *submissions) convert(t farm.Task) (x ns.Submission, err error) {
 		return x, bad("unknown Engine %q: use vm or yaegi", t.Engine)
 	}
 	x = ns.Submission{ID: t.ID, Namespace: t.Namespace, Source: t.Source, Call: t.Call, Args: maps.Clone(t.Args), Files: maps.Clone(t.Files),
-		Engine: ns.ParseEngine(t.Engine), Handler: t.Handler, Options: taskOptions(&t)}
+		Engine: ns.ParseEngine(t.Engine), Handler: t.Handler}
+	optionsOfTask.Copy(&x.Options, &t)
+	x.Options.Unshare() // the cell can change its lists and maps afterwards
 	if err := x.Options.Check(); err != nil {
 		return x, bad("%v", err)
 	}
@@ -134,12 +135,8 @@ func checkHandlerTask(t *farm.Task) error {
 	return nil
 }
 
-// taskOptions returns the options of a task in the form that clients use too.
-func taskOptions(t *farm.Task) taskopts.Values {
-	return taskopts.Values{Timeout: t.Timeout, Delay: t.Delay, At: t.At, Deadline: t.Deadline, Within: t.Within, Retries: t.Retries,
-		Backoff: t.Backoff, BackoffMax: t.BackoffMax, Priority: t.Priority, Queue: t.Queue, Key: t.Key, Unique: taskopts.UniqueKey(t.Unique),
-		After: slices.Clone(t.After), AfterWhen: t.AfterWhen, Keep: t.Keep, Labels: maps.Clone(t.Labels)}
-}
+// optionsOfTask converts the options of a task to the form that clients use too.
+var optionsOfTask = taskopts.NewCopier[taskopts.Values, farm.Task]()
 
 // checkSource checks the source of a submitted task. For a private namespace, it compiles
 // the source completely. For a named namespace, it checks only the syntax, because the

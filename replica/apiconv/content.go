@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/taskopts"
 	"farm/scheduler"
 )
 
@@ -58,18 +58,12 @@ func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
 	a, b := schedule(old).Task, schedule(&scheduler.Schedule{Task: c.Task}).Task
 	options := differing(
 		difference{"catch-up", old.CatchUp != c.CatchUp},
-		difference{"engine", a.Work.GetEngine() != b.Work.GetEngine()},
-		difference{"timeout", a.Timeout != b.Timeout},
-		difference{"retries", a.Retries != b.Retries},
-		difference{"backoff", (a.Retries > 0) == (b.Retries > 0) && (a.Backoff != b.Backoff || a.BackoffMax != b.BackoffMax)}, // retries bring a default backoff
-		difference{"priority", a.Priority != b.Priority},
-		difference{"delay", a.Delay != b.Delay},
-		difference{"deadline", a.Within != b.Within},
-		difference{"keep", a.Keep != b.Keep},
-		difference{"labels", !slices.Equal(neededLabels(a), neededLabels(b))},
-		difference{"queue", a.Queue != b.Queue},
-		difference{"key", a.Key != b.Key},
-		difference{"unique key", !proto.Equal(a.Unique, b.Unique)})
+		difference{"engine", a.Work.GetEngine() != b.Work.GetEngine()})
+	has, asked := taskopts.FromRequest(a), taskopts.FromRequest(b)
+	if (has.Retries > 0) != (asked.Retries > 0) { // retries bring a default backoff
+		asked.Backoff, asked.BackoffMax = has.Backoff, has.BackoffMax
+	}
+	options = append(options, has.Differences(&asked)...)
 	if len(options) > 0 {
 		what = append(what, "options ("+strings.Join(options, ", ")+")")
 	}
@@ -77,11 +71,6 @@ func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
 		return ""
 	}
 	return fmt.Sprintf("schedule %s exists with different %s: replace it, or use another name", c.Name, strings.Join(what, " and "))
-}
-
-// neededLabels returns the needs of a task without its handler.
-func neededLabels(s *api.Submit) []string {
-	return slices.DeleteFunc(slices.Clone(s.Needs), func(need string) bool { return strings.HasPrefix(need, scheduler.NeedHandler) })
 }
 
 // ReuseBodies replaces the body of each submission by the body of the existing task with the

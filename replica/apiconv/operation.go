@@ -118,6 +118,10 @@ func getTask(q *api.GetTask) View {
 		}
 		v := Task(t)
 		v.Waiting, v.Earlier = s.WaitsFor(t), earlier(t)
+		if q.Options {
+			v.Options = requestOf(t.Options)
+			fromRecord.Copy(v.Options, t)
+		}
 		if q.Inputs && t.Kind == scheduler.Run {
 			if work, err := Work(t); err == nil {
 				v.Inputs, v.First = work.Inputs, work.First

@@ -198,13 +198,11 @@ func changeSchedule(q *api.ChangeSchedule, x *scheduler.Schedule, now int64) (*s
 // except for times that were computed from the log time.
 func schedule(x *scheduler.Schedule) *api.Schedule {
 	t := x.Task
-	v := &api.Submit{Namespace: t.Namespace, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Delay: t.Delay, Work: &api.Work{}}
+	v := requestOf(t.Options)
+	fromCommand.Copy(v, t)
+	v.Namespace, v.Work = t.Namespace, &api.Work{}
 	if err := proto.Unmarshal(t.Body, v.Work); err != nil {
 		v.Work = nil
-	}
-	if o := t.Options; o != nil {
-		v.Needs, v.Backoff, v.BackoffMax, v.Within, v.Keep = o.Needs, o.Backoff, o.BackoffMax, o.Within, o.Keep
-		v.Queue, v.Key, v.Unique = o.Queue, o.Key, uniqueKey(o.Unique)
 	}
 	return &api.Schedule{Name: x.Name, Spec: x.Spec, Zone: x.Zone, CatchUp: catchUpNames[x.CatchUp], Task: v, Paused: x.Paused, Created: x.Created,
 		Next: x.Next, Last: x.Last, LastTask: x.LastTask, Fired: x.Fired, Problem: x.Problem, By: x.By}

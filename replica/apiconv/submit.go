@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/names"
+	"farm/internal/taskopts"
 	"farm/scheduler"
 )
 
@@ -31,8 +32,8 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode the task: %w", err)
 	}
-	c := &scheduler.Submit{ID: s.Id, Namespace: s.Namespace, Job: s.Job, Kind: scheduler.Run, Body: body,
-		Timeout: s.Timeout, Retries: s.Retries, Priority: s.Priority, Delay: s.Delay, Options: optionsOf(s)}
+	c := &scheduler.Submit{ID: s.Id, Namespace: s.Namespace, Job: s.Job, Kind: scheduler.Run, Body: body, Options: optionsOf(s)}
+	toCommand.Copy(c, s)
 	if s.Job != "" {
 		c.Inputs = uint64(max(len(s.Work.Inputs), 1))
 	}
@@ -67,17 +68,40 @@ func checkHandler(s *api.Submit) error {
 	return nil
 }
 
+// The scheduler has some options in its commands and records, and the others in TaskOptions. It has
+// Unique and AfterWhen in other forms than the API.
+var (
+	toCommand   = taskopts.NewCopier[scheduler.Submit, api.Submit]()
+	toOptions   = taskopts.NewCopier[scheduler.TaskOptions, api.Submit]("Unique", "AfterWhen")
+	fromCommand = taskopts.NewCopier[api.Submit, scheduler.Submit]()
+	fromRecord  = taskopts.NewCopier[api.Submit, scheduler.TaskRecord]()
+	fromOptions = taskopts.NewCopier[api.Submit, scheduler.TaskOptions]("Unique", "AfterWhen", "After", "At", "Deadline")
+)
+
+// requestOf returns a submission with the options in o, which can be nil. It omits dates and
+// dependencies: a schedule has none, and Task shows them in fields of their own.
+func requestOf(o *scheduler.TaskOptions) *api.Submit {
+	s := &api.Submit{}
+	if o != nil {
+		fromOptions.Copy(s, o)
+		s.Needs, s.Unique = o.Needs, uniqueKey(o.Unique)
+	}
+	return s
+}
+
 // optionsOf returns the options of a submission, or nil if it uses none.
 func optionsOf(s *api.Submit) *scheduler.TaskOptions {
-	o := &scheduler.TaskOptions{Needs: s.Needs, Key: s.Key, Timing: timingOf(s)}
+	o := &scheduler.TaskOptions{Needs: s.Needs}
+	toOptions.Copy(o, s)
+	o.AfterWhen = conditionOf(s)
 	if h := s.Work.Handler; h != "" { // only workers with this handler get the task
 		o.Needs = append(slices.Clone(o.Needs), scheduler.NeedHandler+h)
 		slices.Sort(o.Needs)
 		o.Needs = slices.Compact(o.Needs)
 	}
 	o.Sharing = sharingOf(s.Work.Source)
-	if s.Queue != scheduler.DefaultQueue {
-		o.Queue = s.Queue
+	if s.Queue == scheduler.DefaultQueue {
+		o.Queue = ""
 	}
 	if u := s.Unique; u != nil {
 		o.Unique = &scheduler.UniqueKey{Key: u.Key, While: uniqueScopes[u.While], Period: u.Period}
@@ -111,16 +135,10 @@ func uniqueKey(u *scheduler.UniqueKey) *api.Unique {
 // conditionNames contains the values of Submit.AfterWhen in the API.
 var conditionNames = []string{scheduler.AllSucceeded: "all", scheduler.AnySucceeded: "any", scheduler.AllFinished: "finished"}
 
-// timingOf returns the times and dependencies of a submission.
-func timingOf(s *api.Submit) scheduler.Timing {
-	t := scheduler.Timing{Backoff: s.Backoff, BackoffMax: s.BackoffMax, Deadline: s.Deadline, Within: s.Within, At: s.At, Keep: s.Keep, After: s.After}
-	for w, name := range conditionNames {
-		if name == s.AfterWhen && name != "" {
-			t.AfterWhen = scheduler.When(w)
-		}
-	}
+// conditionOf returns the condition on the dependencies of a submission, or 0 if it has none.
+func conditionOf(s *api.Submit) scheduler.When {
 	if len(s.After) > 0 && s.AfterWhen == "" {
-		t.AfterWhen = scheduler.AllSucceeded
+		return scheduler.AllSucceeded
 	}
-	return t
+	return scheduler.When(slices.Index(conditionNames, s.AfterWhen))
 }
