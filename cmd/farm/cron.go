@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/internal/cron"
+	"farm/internal/label"
+	"farm/internal/taskopts"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -220,7 +223,7 @@ func nextText(i *tasks.ScheduleInfo) string {
 
 func (a *app) showSchedule(i *tasks.ScheduleInfo) {
 	line := func(name, text string) {
-		if text != "" && text != "0" {
+		if text != "" {
 			a.io.printField(10, name, text)
 		}
 	}
@@ -235,7 +238,9 @@ func (a *app) showSchedule(i *tasks.ScheduleInfo) {
 	line("next", nextText(i))
 	line("last", jsonTime(i.Last))
 	line("last task", i.LastTask)
-	line("submitted", fmt.Sprint(i.Submitted))
+	if i.Submitted > 0 {
+		line("submitted", fmt.Sprint(i.Submitted))
+	}
 	line("by", i.By)
 	line("expires", jsonTime(i.TokenExpires))
 	line("problem", i.Problem)
@@ -248,34 +253,22 @@ func (a *app) showTemplate(t *tasks.Task, line func(name, text string)) {
 	line("engine", namespace.EngineText(t.Engine))
 	line("handler", t.Handler)
 	line("input", string(t.Input))
-	line("queue", t.Queue)
-	line("key", t.Key)
-	line("unique", uniqueText(t.Unique))
-	line("labels", labelsAndHandlers(t.Labels, nil))
-	line("priority", fmt.Sprint(t.Priority))
-	line("retries", fmt.Sprint(t.Retries))
-	for _, x := range []struct {
-		name string
-		d    time.Duration
-	}{{"timeout", t.Timeout}, {"delay", t.Delay}, {"deadline", t.Within}, {"kept for", t.Keep}} {
-		if x.d > 0 {
-			line(x.name, x.d.String())
-		}
+	line("call", t.Call)
+	for _, in := range t.Inputs {
+		line("input", string(in))
+	}
+	for _, arg := range label.Format(t.Args) {
+		line("arg", arg)
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.Files)) {
+		line("file", name)
+	}
+	for _, l := range taskopts.Of(t).Lines() {
+		line(l.Name, l.Text)
 	}
 	if t.Source != "" {
 		prefixed(a.io.out, "source     ", visible(t.Source))
 	}
-}
-
-// uniqueText returns a unique key and the time for which a task holds it.
-func uniqueText(u tasks.Unique) string {
-	switch {
-	case u.Key == "":
-		return ""
-	case u.For > 0:
-		return fmt.Sprintf("%s, for %v", u.Key, u.For)
-	}
-	return fmt.Sprintf("%s, while %s", u.Key, u.While)
 }
 
 // cronVerb returns the command of a verb that changes schedules by their names.

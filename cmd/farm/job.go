@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"farm/internal/taskopts"
 	"farm/tasks"
 )
 
@@ -133,12 +134,21 @@ func (a *app) jobShowCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return a.printObject(c, jsonJob(j), func() { a.showJob(j) })
+			first, err := conn.MapOptions(ctx, j.ID)
+			if err != nil {
+				return err
+			}
+			object := jsonJob(j)
+			if first != nil {
+				object.Options = new(taskopts.Of(first).JSON())
+			}
+			return a.printObject(c, object, func() { a.showJob(j, first) })
 		}),
 	}
 }
 
-func (a *app) showJob(j *tasks.Job) {
+// showJob shows a job. first has the options of its first task, or is nil.
+func (a *app) showJob(j *tasks.Job, first *tasks.Task) {
 	line := func(name string, v any) {
 		if s := fmt.Sprint(v); s != "" && s != "0" {
 			a.io.printField(12, name, s)
@@ -160,6 +170,12 @@ func (a *app) showJob(j *tasks.Job) {
 	line("created", jsonTime(j.Created))
 	line("finished", jsonTime(j.Finished))
 	line("took", jobDuration(j))
+	if first != nil {
+		line("options of", "task "+first.ID)
+	}
+	for _, l := range taskopts.Of(first).Lines() {
+		line("  "+l.Name, l.Text)
+	}
 }
 
 func (a *app) jobWaitCommand() *cli.Command {

@@ -1,12 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
+	"maps"
+	"slices"
 	"time"
 
 	"farm/bench"
 	"farm/chaos"
+	"farm/internal/taskopts"
 	"farm/tasks"
 )
 
@@ -53,16 +55,9 @@ type taskJSON struct {
 	Started   string            `json:"started,omitempty" about:"start of the current or last attempt"`
 	Finished  string            `json:"finished,omitempty" about:"time of its end"`
 	NotBefore string            `json:"not_before,omitempty" about:"time until which a queued task waits, because of its delay or a failed attempt"`
-	Deadline  string            `json:"deadline,omitempty" about:"time at which it fails if it has not finished"`
-	Keep      string            `json:"keep,omitempty" about:"retention after its end, such as 48h0m0s; none: the default"`
-	After     []string          `json:"after,omitempty" about:"tasks on which it depends"`
-	AfterWhen tasks.When        `json:"after_when,omitempty" about:"condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"`
 	Awaits    []string          `json:"awaits,omitempty" about:"those of after that have not finished"`
-	Labels    map[string]string `json:"labels,omitempty" about:"labels that its worker needs"`
-	Queue     string            `json:"queue,omitempty" about:"its queue"`
-	Key       string            `json:"key,omitempty" about:"its key for the limits per key of the queue"`
-	Unique    string            `json:"unique,omitempty" about:"its unique key"`
 	Waiting   string            `json:"waiting,omitempty" about:"reason why a queued task waits"`
+	taskopts.JSON
 }
 
 type progressJSON struct {
@@ -77,14 +72,17 @@ type errorJSON struct {
 	Stack   []string `json:"stack,omitempty" about:"stack of a panic, innermost function first"`
 }
 
+// optionsOfInfo copies the options that a task has in lists too.
+var optionsOfInfo = taskopts.NewCopier[taskopts.Values, tasks.Info]()
+
 func jsonTask(i *tasks.Info) taskJSON {
 	t := taskJSON{ID: i.ID, Namespace: i.Namespace, Job: i.Job, Parent: i.Parent, By: i.By, Handler: i.Handler, State: i.State, Attempt: i.Attempt, Worker: i.Worker, Value: i.Value, Type: i.Type,
 		Results: i.Results, Causes: i.Causes, Submitted: jsonTime(i.Submitted), Started: jsonTime(i.Started), Finished: jsonTime(i.Finished),
-		Labels: nilIfEmpty(i.Labels), Waiting: i.Waiting, Queue: i.Queue, Key: i.Key, Unique: i.UniqueKey, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked}
-	t.NotBefore, t.Deadline, t.After, t.AfterWhen, t.Awaits = jsonTime(i.NotBefore), jsonTime(i.Deadline), i.After, i.AfterWhen, i.Awaits
-	if i.Keep > 0 {
-		t.Keep = i.Keep.String()
-	}
+		Waiting: i.Waiting, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: jsonTime(i.NotBefore), Awaits: i.Awaits}
+	options := taskopts.Of(i.Options)
+	optionsOfInfo.Copy(options, i)
+	options.Unique.Key = i.UniqueKey
+	t.JSON = options.JSON()
 	if i.State.Final() { // the output is known only after the end
 		t.Stdout, t.Stderr = &i.Stdout, &i.Stderr
 		t.StdoutGap, t.StderrGap = unkeptBytes(i.StdoutCut, i.StdoutBytes, i.Stdout), unkeptBytes(i.StderrCut, i.StderrBytes, i.Stderr)
@@ -304,6 +302,8 @@ type jobJSON struct {
 	Created    string `json:"created" about:"time of its creation"`
 	Finished   string `json:"finished,omitempty" about:"end of its last task"`
 	Incomplete string `json:"incomplete,omitempty" about:"if it has not received the end of its input: a sentence that says so, and how to continue it"`
+
+	Options *taskopts.JSON `json:"options,omitempty" about:"options of the first task of a map, while farm keeps that task; only in job show"`
 }
 
 type failureJSON struct {
@@ -324,7 +324,7 @@ func jsonFailure(f *tasks.InputError) failureJSON {
 
 func jsonJob(j *tasks.Job) jobJSON {
 	return jobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
-		j.Inputs, j.Done, j.Retries, jsonTime(j.Created), jsonTime(j.Finished), j.Incomplete}
+		j.Inputs, j.Done, j.Retries, jsonTime(j.Created), jsonTime(j.Finished), j.Incomplete, nil}
 }
 
 type idJSON struct {
@@ -409,34 +409,21 @@ type scheduleJSON struct {
 
 // templateJSON describes the task that a schedule submits.
 type templateJSON struct {
-	Namespace   string            `json:"namespace,omitempty" about:"namespace of its task; none for a private one"`
-	Source      string            `json:"source,omitempty" about:"source of its task; not in cron list"`
-	Engine      string            `json:"engine,omitempty" about:"engine of its task: ssa, which is vm, or yaegi; not in cron list"`
-	Handler     string            `json:"handler,omitempty" about:"handler that its task calls"`
-	Input       json.RawMessage   `json:"input,omitempty" about:"input of the handler; not in cron list"`
-	Queue       string            `json:"queue,omitempty" about:"queue of its task; none: default"`
-	Key         string            `json:"key,omitempty" about:"key of its task for the limits per key of the queue"`
-	Unique      string            `json:"unique,omitempty" about:"unique key of its task"`
-	UniqueWhile string            `json:"unique_while,omitempty" about:"period in which a task holds this key: queued, running, or a time such as 1h0m0s"`
-	Labels      map[string]string `json:"labels,omitempty" about:"labels that the worker must have"`
-	Priority    int               `json:"priority,omitempty" about:"priority of its task"`
-	Retries     int               `json:"retries,omitempty" about:"number of retries of its task"`
-	Timeout     string            `json:"timeout,omitempty" about:"time limit of an attempt, such as 1m0s; none: the default"`
-	Delay       string            `json:"delay,omitempty" about:"time from the submission of a task to its start"`
-	Deadline    string            `json:"deadline,omitempty" about:"time limit from the submission of a task, such as 1h0m0s"`
-	Keep        string            `json:"keep,omitempty" about:"retention after the end of a task; none: the default"`
+	Namespace string            `json:"namespace,omitempty" about:"namespace of its task; none for a private one"`
+	Source    string            `json:"source,omitempty" about:"source of its task; not in cron list"`
+	Engine    string            `json:"engine,omitempty" about:"engine of its task: ssa, which is vm, or yaegi; not in cron list"`
+	Handler   string            `json:"handler,omitempty" about:"handler that its task calls"`
+	Input     json.RawMessage   `json:"input,omitempty" about:"input of the handler; not in cron list"`
+	Call      string            `json:"call,omitempty" about:"function that its task calls; not in cron list"`
+	Inputs    []json.RawMessage `json:"inputs,omitempty" about:"inputs of that function; not in cron list"`
+	Args      map[string]string `json:"args,omitempty" about:"arguments of its task; not in cron list"`
+	Files     []string          `json:"files,omitempty" about:"names of the files of its task; not in cron list"`
+	taskopts.JSON
 }
 
 func jsonTemplate(t *tasks.Task) templateJSON {
-	text := func(d time.Duration) string {
-		if d <= 0 {
-			return ""
-		}
-		return d.String()
-	}
-	return templateJSON{Namespace: t.Namespace, Source: t.Source, Engine: t.Engine, Handler: t.Handler, Input: t.Input, Queue: t.Queue, Key: t.Key,
-		Unique: t.Unique.Key, UniqueWhile: cmp.Or(text(t.Unique.For), string(t.Unique.While)), Labels: nilIfEmpty(t.Labels), Priority: t.Priority, Retries: t.Retries,
-		Timeout: text(t.Timeout), Delay: text(t.Delay), Deadline: text(t.Within), Keep: text(t.Keep)}
+	return templateJSON{Namespace: t.Namespace, Source: t.Source, Engine: t.Engine, Handler: t.Handler, Input: t.Input, Call: t.Call, Inputs: t.Inputs,
+		Args: t.Args, Files: slices.Sorted(maps.Keys(t.Files)), JSON: taskopts.Of(t).JSON()}
 }
 
 func jsonSchedule(i *tasks.ScheduleInfo) any {
@@ -465,7 +452,7 @@ type schema struct {
 
 // schemas has an entry for every verb with --json.
 var schemas = []schema{
-	{[]string{"submit", "exec", "task list", "task show", "task wait", "task cancel", "task retry", "cron run-now", "logs"}, "One line for each task. `submit --detach` prints only the ID, and so do `task retry` and `task cancel` for many tasks.", taskJSON{}},
+	{[]string{"submit", "exec", "task list", "task show", "task wait", "task cancel", "task retry", "cron run-now", "logs"}, "One line for each task. `submit --detach` prints only the ID, and so do `task retry` and `task cancel` for many tasks. Only `task show` is sure to print all options of a task.", taskJSON{}},
 	{[]string{"task remove"}, "The ID of each removed task if the command selects many, otherwise nothing.", idJSON{}},
 	{[]string{"map"}, "With `--fold` the last fold task, with `--detach` the job. Otherwise the results, which are always JSON.", nil},
 	{[]string{"job list", "job show", "job wait", "job retry", "job cancel"}, "One line for each job.", jobJSON{}},

@@ -114,7 +114,7 @@ func writeFields(t *testing.T, b *strings.Builder, typ reflect.Type, described m
 	b.WriteString("\n| field | type | |\n|---|---|---|\n")
 	var inner []reflect.Type
 	names := map[reflect.Type][]string{}
-	for f := range typ.Fields() {
+	for _, f := range reflect.VisibleFields(typ) {
 		name := jsonName(f)
 		if name == "" {
 			continue

@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/label"
+	"farm/internal/taskopts"
 	"farm/tasks"
 )
 
@@ -133,14 +133,11 @@ func (a *app) showTask(i *tasks.Info) {
 	if i.Waiting != "" {
 		a.io.printField(0, "waiting for:", i.Waiting)
 	}
-	line("queue", i.Queue)
-	line("key", i.Key)
-	line("unique", i.UniqueKey)
-	line("labels", strings.Join(label.Format(i.Labels), ","))
-	line("submitted", jsonTime(i.Submitted))
-	for _, x := range timesText(i) {
-		line(x[0], x[1])
+	for _, l := range taskopts.Of(i.Options).Lines() {
+		line(l.Name, l.Text)
 	}
+	line("submitted", jsonTime(i.Submitted))
+	line("not before", jsonTime(i.NotBefore))
 	line("started", jsonTime(i.Started))
 	line("finished", jsonTime(i.Finished))
 	line("took", taskDuration(i))
@@ -193,26 +190,4 @@ func (a *app) taskWaitCommand() *cli.Command {
 			})
 		},
 	}
-}
-
-// timesText returns the names and values that "farm task show" prints about times and
-// dependencies.
-func timesText(i *tasks.Info) (lines [][2]string) {
-	add := func(name, text string) {
-		if text != "" {
-			lines = append(lines, [2]string{name, text})
-		}
-	}
-	if len(i.After) > 0 {
-		when := map[tasks.When]string{tasks.AllSucceeded: " succeeded", tasks.AnySucceeded: ", any of them, succeeded", tasks.AllFinished: " ended"}[i.AfterWhen]
-		add("after", strings.Join(i.After, ", ")+when)
-	}
-	if i.State == tasks.Queued {
-		add("not before", jsonTime(i.NotBefore))
-	}
-	add("deadline", jsonTime(i.Deadline))
-	if i.Keep > 0 {
-		add("kept for", i.Keep.String())
-	}
-	return lines
 }

@@ -67,9 +67,9 @@ func fieldsOf(v reflect.Value) any {
 		return fieldsOf(v.Elem())
 	case reflect.Struct:
 		out := map[string]any{}
-		for f, x := range v.Fields() {
+		for _, f := range reflect.VisibleFields(v.Type()) {
 			if name := jsonName(f); name != "" {
-				out[name] = fieldsOf(x)
+				out[name] = fieldsOf(v.FieldByIndex(f.Index))
 			}
 		}
 		return out
@@ -89,7 +89,7 @@ func fieldsOf(v reflect.Value) any {
 func jsonName(f reflect.StructField) string {
 	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 	switch {
-	case name == "-" || !f.IsExported():
+	case name == "-" || !f.IsExported() || f.Anonymous && name == "": // JSON has the fields of an embedded struct instead
 		return ""
 	case name == "":
 		return f.Name
