@@ -6,36 +6,46 @@ import (
 	"reflect"
 	"slices"
 	"time"
+	"unsafe"
 )
 
 // Copier copies options between two kinds of struct, whose fields have the names in Table. It finds
 // the fields once and allocates nothing, because every submitted task passes several copiers.
 type Copier[To, From any] struct{ steps []step }
 
-// step copies one field. to and from are arguments for reflect.Value.FieldByIndex.
-type step struct {
-	to, from []int
-	how      conversion
+// step copies one field.
+type step struct{ to, from place }
+
+// place is a field of a struct. Access by offset is several times faster than through reflect.Value.
+// Only placeOf creates places, so that the kind determines the layout of the memory: a slice is a
+// []string, a map is a map[string]string, and a struct is a time.Time.
+type place struct {
+	offset uintptr
+	kind   reflect.Kind // reflect.Invalid: a step cannot copy the field
 }
 
-// conversion is a pair of types between which a step can copy.
-type conversion int
+// placeOf returns the place of a field of the struct t.
+func placeOf(t reflect.Type, field reflect.StructField) (p place) {
+	for _, i := range field.Index { // Field panics for an embedded pointer
+		p.offset, t = p.offset+t.Field(i).Offset, t.Field(i).Type
+	}
+	switch kind := t.Kind(); {
+	case slices.Contains(integers, kind), kind == reflect.Float64, kind == reflect.Bool, kind == reflect.String,
+		t == reflect.TypeFor[[]string](), t == reflect.TypeFor[map[string]string](), t == reflect.TypeFor[time.Time]():
+		p.kind = kind
+	}
+	return p
+}
 
-const (
-	noConversion conversion = iota
-	intToInt
-	intToUint
-	uintToInt
-	uintToUint
-	floatToFloat
-	boolToBool
-	stringToString
-	timeToTime
-	timeToNanos
-	nanosToTime
-	listToList
-	mapToMap
-)
+// integers are the kinds between which a step converts.
+var integers = []reflect.Kind{reflect.Int, reflect.Int32, reflect.Int64, reflect.Uint32, reflect.Uint64}
+
+// possible reports whether the step can convert between its fields. A time converts to Unix nanoseconds.
+func (s step) possible() bool {
+	low, high := min(s.to.kind, s.from.kind), max(s.to.kind, s.from.kind)
+	return low == high && low != reflect.Invalid || low == reflect.Int64 && high == reflect.Struct ||
+		slices.Contains(integers, low) && slices.Contains(integers, high)
+}
 
 // NewCopier returns a Copier for the options that both structs have, except for the named ones. It
 // panics if it cannot convert between the two types of an option.
@@ -56,89 +66,76 @@ func stepsFor(name string, toStruct, fromStruct reflect.Type) (steps []step) {
 	if !hasTo || !hasFrom {
 		return nil
 	}
-	if how := conversionOf(to.Type, from.Type); how != noConversion {
-		return []step{{to.Index, from.Index, how}}
+	whole := step{placeOf(toStruct, to), placeOf(fromStruct, from)}
+	if whole.possible() {
+		return []step{whole}
 	}
 	if to.Type.Kind() != reflect.Struct || from.Type.Kind() != reflect.Struct {
 		panic(fmt.Sprintf("taskopts: cannot copy %v.%s (%v) to %v (%v)", fromStruct, name, from.Type, toStruct, to.Type))
 	}
 	for part := range from.Type.Fields() {
 		for _, s := range stepsFor(part.Name, to.Type, from.Type) {
-			steps = append(steps, step{slices.Concat(to.Index, s.to), slices.Concat(from.Index, s.from), s.how})
+			s.to.offset += whole.to.offset
+			s.from.offset += whole.from.offset
+			steps = append(steps, s)
 		}
 	}
 	return steps
 }
 
-func conversionOf(toType, fromType reflect.Type) conversion {
-	to, from := reflect.Zero(toType), reflect.Zero(fromType)
-	date, nanos := reflect.TypeFor[time.Time](), reflect.TypeFor[int64]()
-	switch {
-	case to.CanInt() && from.CanInt():
-		return intToInt
-	case to.CanUint() && from.CanInt():
-		return intToUint
-	case to.CanInt() && from.CanUint():
-		return uintToInt
-	case to.CanUint() && from.CanUint():
-		return uintToUint
-	case to.CanFloat() && from.CanFloat():
-		return floatToFloat
-	case to.Kind() == reflect.Bool && from.Kind() == reflect.Bool:
-		return boolToBool
-	case to.Kind() == reflect.String && from.Kind() == reflect.String:
-		return stringToString
-	}
-	switch [2]reflect.Type{toType, fromType} {
-	case [2]reflect.Type{date, date}:
-		return timeToTime
-	case [2]reflect.Type{nanos, date}:
-		return timeToNanos
-	case [2]reflect.Type{date, nanos}:
-		return nanosToTime
-	case [2]reflect.Type{reflect.TypeFor[[]string](), toType}:
-		return listToList
-	case [2]reflect.Type{reflect.TypeFor[map[string]string](), toType}:
-		return mapToMap
-	}
-	return noConversion
-}
-
 // Copy overwrites the options in to. Both structs share lists and maps afterwards.
 func (c Copier[To, From]) Copy(to *To, from *From) {
-	copyFields(reflect.ValueOf(to).Elem(), reflect.ValueOf(from).Elem(), c.steps)
+	copyFields(unsafe.Pointer(to), unsafe.Pointer(from), c.steps)
 }
 
-func copyFields(toStruct, fromStruct reflect.Value, steps []step) {
-	for i := range steps {
-		s := &steps[i]
-		to, from := toStruct.FieldByIndex(s.to), fromStruct.FieldByIndex(s.from)
-		switch s.how {
-		case intToInt:
-			to.SetInt(from.Int())
-		case intToUint:
-			to.SetUint(uint64(from.Int()))
-		case uintToInt:
-			to.SetInt(int64(from.Uint()))
-		case uintToUint:
-			to.SetUint(from.Uint())
-		case floatToFloat:
-			to.SetFloat(from.Float())
-		case boolToBool:
-			to.SetBool(from.Bool())
-		case stringToString:
-			to.SetString(from.String())
-		case timeToTime:
-			*pointer[time.Time](to) = *pointer[time.Time](from)
-		case timeToNanos:
-			to.SetInt(toNanos(*pointer[time.Time](from)))
-		case nanosToTime:
-			*pointer[time.Time](to) = fromNanos(from.Int())
-		case listToList:
-			*pointer[[]string](to) = *pointer[[]string](from)
-		case mapToMap:
-			*pointer[map[string]string](to) = *pointer[map[string]string](from)
+func copyFields(toStruct, fromStruct unsafe.Pointer, steps []step) {
+	for _, s := range steps {
+		to, from := unsafe.Add(toStruct, s.to.offset), unsafe.Add(fromStruct, s.from.offset)
+		switch kind := s.to.kind; {
+		case kind == reflect.Float64:
+			*(*float64)(to) = *(*float64)(from)
+		case kind == reflect.Bool:
+			*(*bool)(to) = *(*bool)(from)
+		case kind == reflect.String:
+			*(*string)(to) = *(*string)(from)
+		case kind == reflect.Slice:
+			*(*[]string)(to) = *(*[]string)(from)
+		case kind == reflect.Map:
+			*(*map[string]string)(to) = *(*map[string]string)(from)
+		case kind == reflect.Struct && s.from.kind == reflect.Struct:
+			*(*time.Time)(to) = *(*time.Time)(from)
+		default:
+			store(to, kind, load(from, s.from.kind))
 		}
+	}
+}
+
+// load returns an integer field, or a time in Unix nanoseconds.
+func load(p unsafe.Pointer, kind reflect.Kind) int64 {
+	switch kind {
+	case reflect.Int:
+		return int64(*(*int)(p))
+	case reflect.Int32:
+		return int64(*(*int32)(p))
+	case reflect.Uint32:
+		return int64(*(*uint32)(p))
+	case reflect.Struct:
+		return toNanos(*(*time.Time)(p))
+	}
+	return *(*int64)(p)
+}
+
+// store is the inverse of load.
+func store(p unsafe.Pointer, kind reflect.Kind, n int64) {
+	switch kind {
+	case reflect.Int:
+		*(*int)(p) = int(n)
+	case reflect.Int32, reflect.Uint32:
+		*(*int32)(p) = int32(n)
+	case reflect.Struct:
+		*(*time.Time)(p) = fromNanos(n)
+	default:
+		*(*int64)(p) = n
 	}
 }
 
@@ -184,9 +181,9 @@ func (o *Values) field(i int) (*Option, reflect.Value) {
 // pointer has none. Of looks for the fields at each call, so code that runs for each task uses a Copier.
 func Of(task any) *Values {
 	o := &Values{}
-	if from := reflect.ValueOf(task).Elem(); from.IsValid() {
+	if from := reflect.ValueOf(task); !from.IsNil() {
 		for i := range Table {
-			copyFields(reflect.ValueOf(o).Elem(), from, stepsFor(Table[i].Name, reflect.TypeFor[Values](), from.Type()))
+			copyFields(unsafe.Pointer(o), from.UnsafePointer(), stepsFor(Table[i].Name, reflect.TypeFor[Values](), from.Type().Elem()))
 		}
 	}
 	return o
