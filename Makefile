@@ -39,8 +39,8 @@ MODULE ?=
 LINT   := $(GO) tool -modfile=tools/go.mod golangci-lint
 CHECKPTR := -gcflags=all=-d=checkptr
 # Packages whose results depend on the Go version.
-VERSIONED := ./engine/vm/... ./engine/cell ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker/... ./tasks \
-  ./internal/records ./internal/unicode15
+VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker/... ./tasks \
+  ./internal/confine ./internal/records ./internal/taskopts ./internal/unicode15
 
 .DEFAULT_GOAL := help
 
@@ -115,6 +115,7 @@ precompile: # compile the packages that test-race, test-next-go, test-unsafe and
 
 .PHONY: lint
 lint: ## run golangci-lint with vet and gofmt; the first run builds the linter
+	$(GO) vet ./api
 	$(LINT) run
 	lint=$$($(GO) tool -modfile=tools/go.mod -n golangci-lint) && cd tools/dist && "$$lint" run
 

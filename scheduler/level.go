@@ -85,6 +85,9 @@ const (
 	Reservations = 3
 	// strandedTransactions is the level from which a transaction without a worker leaves its lines.
 	strandedTransactions = 3
+	// exactPlacement is the level from which a replica that has just loaded its state places every task like
+	// the others, see placement.Placement.SetExact.
+	exactPlacement = 3
 	// valuedFolds is the level from which a fold task that had no results to fold does not replace Job.LastFold.
 	valuedFolds = 3
 	// StatedKinds is the level from which tasks and jobs can state their kind of work, and from which the
@@ -122,6 +125,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	s.Level = c.Level
 	for _, w := range s.workers.list {
 		w.findSuspect(s.Level)
+	}
+	if s.Level >= exactPlacement {
+		s.placement.SetExact()
 	}
 	return Result{Code: OK}
 }

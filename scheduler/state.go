@@ -197,6 +197,9 @@ func Load(rec Records) (*State, error) {
 	}
 	s.loadCandidates(live)
 	s.placement.Loaded()
+	if s.Level >= exactPlacement {
+		s.placement.SetExact()
+	}
 	s.loadFolding()
 	if err := s.parked.load(); err != nil {
 		return nil, fmt.Errorf("record \"P\": %w", err)

@@ -614,12 +614,12 @@ func (m *mapper) request(wait bool) (*api.Submit, error) {
 	}
 	t := &Task{
 		ID: mapTaskID(m.ID, m.first), Job: m.ID, First: m.first, Call: m.spec.Call, Inputs: m.batch, Args: m.spec.Args,
-		Timeout: m.spec.Timeout, Retries: m.spec.Retries, Priority: m.spec.Priority, Labels: m.spec.Labels, Queue: m.spec.Queue, Key: m.spec.Key,
-		Backoff: m.spec.Backoff, BackoffMax: m.spec.BackoffMax, Keep: m.spec.Keep, WaitForRoom: true,
+		WaitForRoom: true,
 	}
 	if !m.spec.kind().Has(kinds.Batch) {
 		t.Handler, t.Input, t.Inputs = m.spec.Handler, m.batch[0], nil
 	}
+	optionsOfMap.Copy(t, &m.spec)
 	msg, err := t.request(wait)
 	if errors.Is(err, ErrLimit) {
 		err = fmt.Errorf("input %d: %w", m.first, err)

@@ -125,7 +125,7 @@ func writeFields(t *testing.T, b *strings.Builder, typ reflect.Type, described m
 	b.WriteString("\n| field | type | |\n|---|---|---|\n")
 	var inner []reflect.Type
 	names := map[reflect.Type][]string{}
-	for f := range typ.Fields() {
+	for _, f := range reflect.VisibleFields(typ) {
 		name := console.JSONName(f)
 		if name == "" {
 			continue
@@ -212,7 +212,7 @@ type schema struct {
 
 // schemas has an entry for every verb with --json.
 var schemas = []schema{
-	{[]string{"submit", "exec", "task list", "task show", "task wait", "task cancel", "task retry", "cron run-now", "logs"}, "One line for each task. `submit --detach` prints only the ID, and so do `task retry` and `task cancel` for many tasks.", view.TaskJSON{}},
+	{[]string{"submit", "exec", "task list", "task show", "task wait", "task cancel", "task retry", "cron run-now", "logs"}, "One line for each task. `submit --detach` prints only the ID, and so do `task retry` and `task cancel` for many tasks. Only `task show` is sure to print all options of a task.", view.TaskJSON{}},
 	{[]string{"task remove"}, "The ID of each removed task if the command selects many, otherwise nothing.", view.IDJSON{}},
 	{[]string{"map"}, "With `--fold` the last fold task, with `--detach` the job. Otherwise the results, which are always JSON.", nil},
 	{[]string{"job list", "job show", "job wait", "job retry", "job cancel"}, "One line for each job.", view.JobJSON{}},

@@ -42,6 +42,8 @@ func (p *Placement) Release(b Booking, served uint64) {
 	}
 	if !b.Shared {
 		b.Worker.load--
+	}
+	if !b.Shared || p.exact { // the worker may have stopped being Exclusive
 		p.updateGroups(b.Worker)
 	}
 }

@@ -142,8 +142,8 @@ func (m *model) byTurn(a, b *modelTask) int {
 }
 
 // next returns the tasks of which one must start next. There are two only if a better candidate with a
-// key lacks a worker: it begins a turn of the keys unless Take has noticed that lack.
-func (m *model) next(fair bool) (list []*modelTask) {
+// key lacks a worker: it begins a turn of the keys unless Take has noticed that lack, or exact is set.
+func (m *model) next(fair, exact bool) (list []*modelTask) {
 	allowed := m.where(func(t *modelTask) bool { return t.candidate && m.obstacle(t) == NoWorker })
 	slices.SortFunc(allowed, byRank)
 	startable := slices.DeleteFunc(slices.Clone(allowed), func(t *modelTask) bool { return m.workerFor(t) == nil })
@@ -156,7 +156,7 @@ func (m *model) next(fair bool) (list []*modelTask) {
 		list = append(list, best)
 	}
 	keyed := slices.DeleteFunc(startable, func(t *modelTask) bool { return !hasKey(t) })
-	if fair && len(keyed) > 0 && slices.ContainsFunc(allowed[:slices.Index(allowed, best)+1], hasKey) {
+	if fair && len(keyed) > 0 && (hasKey(best) || !exact && slices.ContainsFunc(allowed[:slices.Index(allowed, best)], hasKey)) {
 		list = append(list, slices.MinFunc(keyed, m.byTurn))
 	}
 	return list

@@ -1,12 +1,17 @@
 package placement
 
-import "farm/scheduler/internal/heap"
+import (
+	"slices"
+
+	"farm/scheduler/internal/heap"
+)
 
 // Placement contains the workers, the queues with their keys and limits, and the candidates. It is
 // not safe for concurrent use.
 type Placement struct {
 	store Store
 	now   int64 // log time
+	exact bool  // see SetExact
 
 	workers     []*Worker // by ID
 	groups      []*workerGroup
@@ -38,6 +43,16 @@ func New(store Store) *Placement {
 // SetTime sets the log time in nanoseconds. It must not run backwards.
 func (p *Placement) SetTime(now int64) { p.now = now }
 
+// SetExact makes all further decisions independent of the groups that Take has found to be full. A
+// Placement that was just loaded does not know these, so only then it always decides like one that has
+// kept running.
+func (p *Placement) SetExact() {
+	p.exact = true
+	for _, w := range p.workers {
+		p.updateGroups(w)
+	}
+}
+
 // Expire unblocks the queues and keys whose rates allow the next attempt. It also removes the keys
 // without tasks whose rates no longer matter.
 func (p *Placement) Expire() {
@@ -63,8 +78,10 @@ func (p *Placement) Next(fair bool) *Task {
 	if p.readyGroups.Len() == 0 {
 		return nil
 	}
-	c := p.readyGroups.Min().best()
-	if fair && c.bucket.key != nil {
+	g := p.readyGroups.Min()
+	c := g.best()
+	// A candidate without a worker must not begin a turn. Take will mark its group as full.
+	if fair && c.bucket.key != nil && (!p.exact || slices.ContainsFunc(g.workers, (*Worker).hasRoom)) {
 		c = p.turns.Min().item.next().best()
 	}
 	return c.Task

@@ -20,7 +20,8 @@ var queueNames = []string{DefaultQueue, "q1", "q2"}
 // tasks on the same workers, and describe and store the same, also after the Placement is loaded again.
 func TestAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		d := &driver{store: newMemoryStore(), rnd: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1)), fair: rapid.Bool().Draw(t, "fair")}
+		d := &driver{store: newMemoryStore(), rnd: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1)), fair: rapid.Bool().Draw(t, "fair"),
+			exact: rapid.Bool().Draw(t, "exact")}
 		d.p = New(d.store)
 		d.queues, d.keys = map[string]*QueueRecord{}, map[keyName]*KeyRecord{}
 		for _, name := range queueNames {
@@ -45,6 +46,7 @@ type driver struct {
 	store *memoryStore
 	rnd   *rand.Rand
 	fair  bool
+	exact bool
 	last  uint64 // newest order
 }
 
@@ -224,6 +226,9 @@ func (d *driver) follow() error {
 
 // assign starts all tasks that can start.
 func (d *driver) assign() error {
+	if d.exact && !d.p.exact {
+		d.p.SetExact()
+	}
 	for next := d.p.Next(d.fair); next != nil; next = d.p.Next(d.fair) {
 		t := next.Owner.(*modelTask)
 		prefer := Preference{Alone: t.alone}
@@ -236,14 +241,14 @@ func (d *driver) assign() error {
 			continue
 		case got == nil || want == nil || got.Owner != want:
 			return fmt.Errorf("task %d gets worker %+v, want %+v", t.order, got, want)
-		case !slices.Contains(d.next(d.fair), t):
+		case !slices.Contains(d.next(d.fair, d.exact), t):
 			return fmt.Errorf("task %d starts out of turn", t.order)
 		}
 		d.book(t, want, d.nextOrder())
 		got.Exclusive = t.alone
 		d.p.Book(Booking{Task: next, Worker: got})
 	}
-	if left := d.next(d.fair); len(left) > 0 {
+	if left := d.next(d.fair, d.exact); len(left) > 0 {
 		return fmt.Errorf("task %d can start and waits", left[0].order)
 	}
 	return nil

@@ -89,7 +89,7 @@ func fieldsOf(v reflect.Value) any {
 func JSONName(f reflect.StructField) string {
 	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 	switch {
-	case name == "-" || !f.IsExported() || f.Anonymous:
+	case name == "-" || !f.IsExported() || f.Anonymous && name == "": // JSON has the fields of an embedded struct instead
 		return ""
 	case name == "":
 		return f.Name

@@ -4,6 +4,7 @@ package cron
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,8 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/cron"
+	"farm/internal/label"
+	"farm/internal/taskopts"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -218,7 +221,7 @@ func nextText(i *tasks.ScheduleInfo) string {
 
 func (a *actions) showSchedule(i *tasks.ScheduleInfo) {
 	line := func(name, text string) {
-		if text != "" && text != "0" {
+		if text != "" {
 			a.io.PrintField(10, name, text)
 		}
 	}
@@ -233,7 +236,9 @@ func (a *actions) showSchedule(i *tasks.ScheduleInfo) {
 	line("next", nextText(i))
 	line("last", view.Time(i.Last))
 	line("last task", i.LastTask)
-	line("submitted", fmt.Sprint(i.Submitted))
+	if i.Submitted > 0 {
+		line("submitted", fmt.Sprint(i.Submitted))
+	}
 	line("by", i.By)
 	line("expires", view.Time(i.TokenExpires))
 	line("problem", i.Problem)
@@ -246,34 +251,22 @@ func (a *actions) showTemplate(t *tasks.Task, line func(name, text string)) {
 	line("engine", namespace.EngineText(t.Engine))
 	line("handler", t.Handler)
 	line("input", string(t.Input))
-	line("queue", t.Queue)
-	line("key", t.Key)
-	line("unique", uniqueText(t.Unique))
-	line("labels", view.LabelsAndHandlers(t.Labels, nil))
-	line("priority", fmt.Sprint(t.Priority))
-	line("retries", fmt.Sprint(t.Retries))
-	for _, x := range []struct {
-		name string
-		d    time.Duration
-	}{{"timeout", t.Timeout}, {"delay", t.Delay}, {"deadline", t.Within}, {"kept for", t.Keep}} {
-		if x.d > 0 {
-			line(x.name, x.d.String())
-		}
+	line("call", t.Call)
+	for _, in := range t.Inputs {
+		line("input", string(in))
+	}
+	for _, arg := range label.Format(t.Args) {
+		line("arg", arg)
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.Files)) {
+		line("file", name)
+	}
+	for _, l := range taskopts.Of(t).Lines() {
+		line(l.Name, l.Text)
 	}
 	if t.Source != "" {
 		console.Prefixed(a.io.Out, "source     ", console.Visible(t.Source))
 	}
-}
-
-// uniqueText returns a unique key and the time for which a task holds it.
-func uniqueText(u tasks.Unique) string {
-	switch {
-	case u.Key == "":
-		return ""
-	case u.For > 0:
-		return fmt.Sprintf("%s, for %v", u.Key, u.For)
-	}
-	return fmt.Sprintf("%s, while %s", u.Key, u.While)
 }
 
 // cronVerb returns the command of a verb that changes schedules by their names.

@@ -16,6 +16,7 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/taskopts"
 	"farm/tasks"
 )
 
@@ -132,12 +133,21 @@ func (a *actions) jobShowCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return a.io.PrintObject(c, view.Job(j), func() { a.showJob(j) })
+			first, err := conn.MapOptions(ctx, j.ID)
+			if err != nil {
+				return err
+			}
+			object := view.Job(j)
+			if first != nil {
+				object.Options = new(taskopts.Of(first).JSON())
+			}
+			return a.io.PrintObject(c, object, func() { a.showJob(j, first) })
 		}),
 	}
 }
 
-func (a *actions) showJob(j *tasks.Job) {
+// showJob shows a job. first has the options of its first task, or is nil.
+func (a *actions) showJob(j *tasks.Job, first *tasks.Task) {
 	line := func(name string, v any) {
 		if s := fmt.Sprint(v); s != "" && s != "0" {
 			a.io.PrintField(12, name, s)
@@ -159,6 +169,12 @@ func (a *actions) showJob(j *tasks.Job) {
 	line("created", view.Time(j.Created))
 	line("finished", view.Time(j.Finished))
 	line("took", jobDuration(j))
+	if first != nil {
+		line("options of", "task "+first.ID)
+	}
+	for _, l := range taskopts.Of(first).Lines() {
+		line("  "+l.Name, l.Text)
+	}
 }
 
 func (a *actions) jobWaitCommand() *cli.Command {

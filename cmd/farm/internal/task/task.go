@@ -15,7 +15,7 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/label"
+	"farm/internal/taskopts"
 	"farm/tasks"
 )
 
@@ -132,6 +132,7 @@ func (a *actions) showTask(i *tasks.Info) {
 	line("by", i.By)
 	line("attempt", i.Attempt)
 	line("worker", i.Worker)
+	line("kind", i.Kind)
 	line("handler", i.Handler)
 	if i.Progress != nil {
 		line("progress", console.ProgressText(i.Progress))
@@ -139,14 +140,11 @@ func (a *actions) showTask(i *tasks.Info) {
 	if i.Waiting != "" {
 		a.io.PrintField(0, "waiting for:", i.Waiting)
 	}
-	line("queue", i.Queue)
-	line("key", i.Key)
-	line("unique", i.UniqueKey)
-	line("labels", strings.Join(label.Format(i.Labels), ","))
-	line("submitted", view.Time(i.Submitted))
-	for _, x := range timesText(i) {
-		line(x[0], x[1])
+	for _, l := range taskopts.Of(i.Options).Lines() {
+		line(l.Name, l.Text)
 	}
+	line("submitted", view.Time(i.Submitted))
+	line("not before", view.Time(i.NotBefore))
 	line("started", view.Time(i.Started))
 	line("finished", view.Time(i.Finished))
 	line("took", taskDuration(i))
@@ -195,26 +193,4 @@ func (a *actions) taskWaitCommand() *cli.Command {
 			})
 		}),
 	}
-}
-
-// timesText returns the names and values that "farm task show" prints about times and
-// dependencies.
-func timesText(i *tasks.Info) (lines [][2]string) {
-	add := func(name, text string) {
-		if text != "" {
-			lines = append(lines, [2]string{name, text})
-		}
-	}
-	if len(i.After) > 0 {
-		when := map[tasks.When]string{tasks.AllSucceeded: " succeeded", tasks.AnySucceeded: ", any of them, succeeded", tasks.AllFinished: " ended"}[i.AfterWhen]
-		add("after", strings.Join(i.After, ", ")+when)
-	}
-	if i.State == tasks.Queued {
-		add("not before", view.Time(i.NotBefore))
-	}
-	add("deadline", view.Time(i.Deadline))
-	if i.Keep > 0 {
-		add("kept for", i.Keep.String())
-	}
-	return lines
 }
