@@ -208,7 +208,7 @@ func (x *run) injectFaults(ctx context.Context) error {
 		return err
 	}
 	begun := time.Now()
-	for i := 0; i < len(first) || time.Since(begun) < x.options.Duration; i++ {
+	for i := 0; i < len(first) || time.Since(begun) < x.options.Duration || x.lacksEvidence() && i < maxRounds*len(first); i++ {
 		name := first[i%len(first)]
 		if i >= len(first) {
 			name = first[r.IntN(len(first))]
@@ -224,6 +224,14 @@ func (x *run) injectFaults(ctx context.Context) error {
 		return x.injectFault(ctx, last, r)
 	}
 	return nil
+}
+
+// maxRounds is how often a run repeats its faults at most, if they have not had the effect that it needs.
+const maxRounds = 3
+
+// lacksEvidence reports whether the scenario needs an effect that its random faults have not had yet.
+func (x *run) lacksEvidence() bool {
+	return x.scenario.needsRefusals && x.mostRefused == 0 || x.scenario.needsDamage && x.damagesFound.Load() == 0
 }
 
 // awaitTraffic waits until there is traffic, and then records the resource usage before the first

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"farm/api"
-	"farm/internal/label"
+	"farm/internal/kinds"
 	"farm/replica/internal/store"
 )
 
@@ -176,7 +176,7 @@ func TestEveryFieldOfReports(t *testing.T) {
 			t.Fatalf("%s broke the stream: %.300v", last, err)
 		}
 	}
-	check(stream.Send(&api.FromWorker{Hello: &api.Hello{Worker: "w", Incarnation: 1, Slots: 1000, Has: []string{label.HandlerPrefix + "h"}}}))
+	check(stream.Send(&api.FromWorker{Hello: &api.Hello{Worker: "w", Incarnation: 1, Slots: 1000, Has: []string{kinds.HandlerPrefix + "h"}}}))
 	assign := func(id string) {
 		c.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: id, Work: &api.Work{Handler: "h", Input: []byte("1")}}}})
 		for assigned := false; !assigned; {

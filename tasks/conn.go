@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/kinds"
 )
 
 // Limits of a client.
@@ -221,6 +223,11 @@ func (c *conn) doAll(ctx context.Context, calls []*api.Call, each func(i int, r 
 // start queues a call. A goroutine of the connection calls done once with the result; done must not
 // block. start itself waits only while the pending calls have reached maxPending.
 func (c *conn) start(ctx context.Context, msg *api.Call, long bool, done func(*api.Reply, error)) (*pendingCall, error) {
+	if name := cmp.Or(msg.GetSubmit().GetKind(), msg.GetPutSchedule().GetSchedule().GetTask().GetKind()); name != "" {
+		if err := c.checkKind(ctx, kinds.Of(name, "")); err != nil {
+			return nil, err
+		}
+	}
 	size := proto.Size(msg)
 	if size > MaxCall {
 		return nil, fmt.Errorf("%w: the request has %d bytes, the limit is %d", ErrLimit, size, MaxCall)

@@ -2,9 +2,11 @@ package tasks
 
 import (
 	"context"
+	"fmt"
 	"reflect"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/namespace/value"
 )
 
@@ -81,6 +83,20 @@ func (c *conn) atLevel(ctx context.Context, level uint64) (bool, error) {
 	}
 	c.level.Store(r.GetStatus().GetLevel())
 	return c.level.Load() >= level, nil
+}
+
+// statedKindsLevel is the feature level from which every node reads the kind of a task or job.
+const statedKindsLevel = 3
+
+// checkKind returns an error unless the farm accepts requests that state the kind. An older node would
+// take such work for a cell.
+func (c *conn) checkKind(ctx context.Context, k *kinds.Kind) error {
+	level := max(k.Level, statedKindsLevel)
+	ok, err := c.atLevel(ctx, level)
+	if err == nil && !ok {
+		err = fmt.Errorf("%w: this work of the kind %s needs feature level %d: upgrade all nodes", ErrInvalid, k.Name, level)
+	}
+	return err
 }
 
 // wireEngine returns the name that the API has for an engine.

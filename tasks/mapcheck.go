@@ -8,9 +8,6 @@ import (
 	"farm/internal/names"
 )
 
-// statedKindsLevel is the feature level from which the tasks of a map can be other than cells.
-const statedKindsLevel = 3
-
 // kind returns the kind of work of the map's tasks.
 func (s *Map) kind() *kinds.Kind { return kinds.Of("", s.Handler) }
 
@@ -38,16 +35,10 @@ func (m *mapper) check(ctx context.Context) error {
 	if err := m.spec.check(); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	k := m.spec.kind()
-	if k.Name == kinds.Cell {
-		return nil
+	if k := m.spec.kind(); k.Name != kinds.Cell {
+		return m.c.conn.checkKind(ctx, k)
 	}
-	level := max(k.Level, statedKindsLevel)
-	ok, err := m.c.conn.atLevel(ctx, level)
-	if err == nil && !ok {
-		err = fmt.Errorf("%w: a job of the kind %s needs feature level %d: upgrade all nodes", ErrInvalid, k.Name, level)
-	}
-	return err
+	return nil
 }
 
 // prepare checks the map, and only then resets the variables of its fold.

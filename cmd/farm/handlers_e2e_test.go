@@ -129,15 +129,24 @@ func testHandlersSurvive(t *testing.T, c *localfarm.Cluster) {
 		}
 		acknowledged += n
 	}
+	awaitWork := func(worker string) { // a fast worker can finish its tasks before the test sees them
+		t.Helper()
+		await(t, worker+" runs something", func() bool {
+			if acknowledged < 790 {
+				submit(10)
+			}
+			return isBusy(t, client, worker)
+		})
+	}
 	submit(200)
-	awaitBusy(t, client, zombie.name)
+	awaitWork(zombie.name)
 	zombie.signal(t, syscall.SIGSTOP)
-	awaitBusy(t, client, killed.name)
+	awaitWork(killed.name)
 	killed.signal(t, syscall.SIGKILL)
 	startUserWorker(t, c, "u3")
 	submit(100)
 	await(t, "the stopped worker is given up", func() bool { return !slices.Contains(workersOf(t, client), zombie.name) })
-	awaitBusy(t, client, "u3")
+	awaitWork("u3")
 	leader := leaderOf(t, client, c)
 	if err := c.Kill(leader); err != nil {
 		t.Fatal(err)
@@ -286,16 +295,14 @@ time.Sleep(700 * time.Millisecond)`
 	}
 }
 
-// awaitBusy waits until a worker runs an attempt.
-func awaitBusy(t *testing.T, c *tasks.Client, worker string) {
+// isBusy reports whether a worker runs an attempt.
+func isBusy(t *testing.T, c *tasks.Client, worker string) bool {
 	t.Helper()
-	await(t, worker+" runs something", func() bool {
-		st, err := c.Status(t.Context())
-		if err != nil && !errors.Is(err, tasks.ErrUnavailable) {
-			t.Fatal(err)
-		}
-		return err == nil && slices.ContainsFunc(st.Workers, func(w tasks.WorkerStatus) bool { return w.ID == worker && w.Busy > 0 })
-	})
+	st, err := c.Status(t.Context())
+	if err != nil && !errors.Is(err, tasks.ErrUnavailable) {
+		t.Fatal(err)
+	}
+	return err == nil && slices.ContainsFunc(st.Workers, func(w tasks.WorkerStatus) bool { return w.ID == worker && w.Busy > 0 })
 }
 
 func workersOf(t *testing.T, c *tasks.Client) (names []string) {

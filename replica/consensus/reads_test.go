@@ -262,7 +262,7 @@ func TestReadIgnoresAnswersToOldMessages(t *testing.T) {
 	// The write is acknowledged. Now a read begins at the old leader.
 	verified := old.raft.VerifyLeader()
 	barrier := make(chan error, 1)
-	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	begun := old.Stats().ReadRounds
 	go func() { barrier <- old.ReadBarrier(ctx) }()
@@ -271,6 +271,7 @@ func TestReadIgnoresAnswersToOldMessages(t *testing.T) {
 	if err := verified.Error(); err != nil {
 		t.Fatalf("VerifyLeader: %v: the test did not create the intended situation", err)
 	}
+	defer time.AfterFunc(200*time.Millisecond, cancel).Stop()
 	if err := <-barrier; err == nil {
 		total, _ := old.toy.read()
 		t.Errorf("ReadBarrier succeeded at a deposed leader, which would read %d after 2 was acknowledged", total)

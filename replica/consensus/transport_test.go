@@ -169,10 +169,10 @@ func TestHello(t *testing.T) {
 		go func() {
 			if c.raw != nil {
 				_, _ = out.Write(c.raw)
+				_ = out.Close()
 			} else {
-				_ = writeHello(out, c.says)
+				_ = writeHello(out, c.says) // a pipe that is closed here would refuse the reader's deadline
 			}
-			_ = out.Close()
 		}()
 		if err := readHello(in, c.is); (err == nil) != c.ok || err != nil && !errors.Is(err, errWrongNode) {
 			t.Errorf("%q to %q, raw %q: %v", c.says, c.is, c.raw, err)

@@ -29,9 +29,12 @@ func (s *suite) submit(t *testing.T, handler string, in string, task tasks.Task)
 	return h
 }
 
-// counting counts how many handlers run at the same time. Each handler waits a moment, so that
-// others can start.
-type counting struct{ now, most atomic.Int32 }
+// counting counts how many handlers run at the same time. Each handler waits until least of them
+// have done so, and then a moment, so that too many could start.
+type counting struct {
+	now, most atomic.Int32
+	least     int32
+}
 
 func (c *counting) run(ctx context.Context, _ string) (int, error) {
 	n := c.now.Add(1)
@@ -41,22 +44,22 @@ func (c *counting) run(ctx context.Context, _ string) (int, error) {
 			break
 		}
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(20 * time.Millisecond):
+	for ok := false; !ok && ctx.Err() == nil; {
+		ok = c.most.Load() >= c.least
+		time.Sleep(20 * time.Millisecond)
 	}
 	return 0, nil
 }
 
 func testConcurrency(t *testing.T, s *suite) {
 	mux, name, q := tasks.NewMux(), newHandlerName(), newQueueName()
-	var c counting
+	c := counting{least: 2}
 	tasks.Handle(mux, name, c.run)
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 8})
 	s.setQueue(t, q, tasks.QueueChange{Concurrency: new(2)})
 	var list []*tasks.Submitted
 	for range 8 {
-		list = append(list, s.submit(t, name, "", tasks.Task{Queue: q}))
+		list = append(list, s.submit(t, name, "", tasks.Task{Queue: q, Timeout: time.Minute}))
 	}
 	for _, h := range list {
 		if _, err := h.Wait(t.Context()); err != nil {
