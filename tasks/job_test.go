@@ -214,3 +214,19 @@ func TestSubmitMapEndsWithItsContext(t *testing.T) {
 		t.Errorf("%v, cancelled: %v", err, f.cancel)
 	}
 }
+
+// A farm below level 3 would run work of a stated kind as a cell, so the client does not send it.
+func TestOldFarmGetsNoStatedKind(t *testing.T) {
+	c := dialFake(t, Options{}, startFake(t, func(_ *fakeNode, _ *fakeStream, c *api.Call) *api.Reply {
+		if c.GetStatus() == nil {
+			t.Errorf("the farm has received %v", c)
+		}
+		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: 2}}}
+	}))
+	task := &api.Submit{Kind: "handler"}
+	for _, call := range []*api.Call{{Op: &api.Call_Submit{Submit: task}}, {Op: &api.Call_PutSchedule{PutSchedule: &api.PutSchedule{Schedule: &api.Schedule{Task: task}}}}} {
+		if _, err := c.conn.do(testContext(t), call, false); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "feature level 3") {
+			t.Errorf("%v: %v", call, err)
+		}
+	}
+}

@@ -170,7 +170,11 @@ func startOptionFarm(t *testing.T) *optionFarm {
 	server.Start()
 	t.Cleanup(server.Close)
 	login, code, _ := strings.Cut(succeeds(pages.Link(t.Context(), f.Client))(t), "#")
-	succeeds(f.browser.PostForm(login, url.Values{"code": {code}}))(t).Body.Close()
+	answer, err := f.browser.PostForm(login, url.Values{"code": {code}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer.Body.Close()
 	f.pages = server.URL + "/"
 	return f
 }
@@ -198,7 +202,10 @@ func (f *optionFarm) checkShown(t *testing.T, noun, id, inner, page string, set 
 	t.Helper()
 	set.checkText(t, noun+" show", f.run(t, noun, "show", id))
 
-	answer := succeeds(f.browser.Get(f.pages + page))(t)
+	answer, err := f.browser.Get(f.pages + page)
+	if err != nil {
+		t.Fatal(err)
+	}
 	defer answer.Body.Close()
 	html := string(succeeds(io.ReadAll(answer.Body))(t))
 	set.checkText(t, "the page "+page, strings.ReplaceAll(html, ".000Z", "Z"))

@@ -141,7 +141,8 @@ func (g *Agent) Run(ctx context.Context) error {
 	stopServices()
 	connection.Close()
 	select {
-	case <-disconnected: // an error of the stream no longer matters
+	case err := <-disconnected:
+		g.cfg.Log.Debug("the last stream has ended", "error", err)
 	case <-time.After(finalSendTimeout):
 	}
 	return nil

@@ -106,7 +106,7 @@ func (a *actions) nsImportCommand() *cli.Command {
 // readExport reads an exported file and checks its content. This finds mistakes before the
 // command connects.
 func (a *actions) readExport(file string) (*namespace.Export, error) {
-	var in io.Reader = a.io.In
+	in := a.io.In
 	if file != "-" {
 		f, err := os.Open(file)
 		if err != nil {
