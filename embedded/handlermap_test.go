@@ -50,12 +50,13 @@ func (s *squares) set(bad map[int]bool, held map[int]chan struct{}) {
 	s.bad, s.held = bad, held
 }
 
-// serveSquares returns a farm with the handlers "square", "nothing", and "halve", which also submits
+// serveSquares returns a farm with the handlers "square", "nothing", "same", and "halve", which also submits
 // tasks to its job.
 func serveSquares(t *testing.T) (*tasks.Client, *squares) {
 	c, s, mux := open(t, t.TempDir(), embedded.Options{Replicas: 1, Slots: 1}).Client(), &squares{}, tasks.NewMux()
 	tasks.Handle(mux, "square", s.square)
 	mux.HandleRaw("nothing", func(context.Context, json.RawMessage) (json.RawMessage, error) { return nil, nil })
+	mux.HandleRaw("same", func(_ context.Context, in json.RawMessage) (json.RawMessage, error) { return in, nil })
 	tasks.Handle(mux, "halve", func(ctx context.Context, n int) (int, error) {
 		a := tasks.FromContext(ctx)
 		_, err := a.Submit(tasks.Task{Handler: "square", Input: []byte("100"), Job: a.Job})
@@ -218,12 +219,25 @@ func TestMapOfHandlersWithOtherResults(t *testing.T) {
 	}
 }
 
+// With Strict, a fold refuses results with fields that its parameter lacks.
+func TestStrictFoldOfHandler(t *testing.T) {
+	c, _ := serveSquares(t)
+	for _, strict := range []bool{false, true} {
+		spec := tasks.Map{Handler: "same", Source: "func Add(x struct{ Amount int }) int { return x.Amount }", FoldNamespace: fmt.Sprint(strict), FoldCall: "Add", Strict: strict}
+		run := c.Map(spec, tasks.Values([]map[string]int{{"total": 1}}))
+		describe(t, run.Results(t.Context()))
+		if _, err := run.Fold(t.Context()); strict != (err != nil) || strict && !strings.Contains(err.Error(), "total") {
+			t.Errorf("strict %v: %v", strict, err)
+		}
+	}
+}
+
 // A map that is refused leaves the variables of its fold alone.
 func TestInvalidMapOfHandlers(t *testing.T) {
 	c, _ := serveSquares(t)
 	for want, spec := range map[string]tasks.Map{
 		"no Call":         {Handler: "square", Call: "Add"},
-		"Strict or Chunk": {Handler: "square", Chunk: 2},
+		"no Chunk":        {Handler: "square", Chunk: 2},
 		"only for a fold": {Handler: "square", Source: collect},
 		"handler name":    {Handler: "a b", Source: collect, FoldNamespace: "kept", FoldCall: "Add"},
 	} {

@@ -91,6 +91,9 @@ const statedKindsLevel = 3
 // checkKind returns an error unless the farm accepts requests that state the kind. An older node would
 // take such work for a cell.
 func (c *conn) checkKind(ctx context.Context, k *kinds.Kind) error {
+	if !k.Known() {
+		return fmt.Errorf("%w: %w", ErrInvalid, k.CheckLevel(0))
+	}
 	level := max(k.Level, statedKindsLevel)
 	ok, err := c.atLevel(ctx, level)
 	if err == nil && !ok {

@@ -60,7 +60,7 @@ type Map struct {
 	Source string
 	Call   string
 	// Handler, instead of Call, is the name of a handler to call for each input, each time in a task of
-	// its own. Source and Files are then only for the fold. It needs feature level 3.
+	// its own. Source, Files and Strict are then only for the fold. It needs feature level 3.
 	Handler string
 	// FoldNamespace and FoldCall, if set, name a namespace and a function of Source. farm calls the
 	// function in the namespace with each result, exactly once.

@@ -19,10 +19,10 @@ func (s *Map) check() error {
 		return fmt.Errorf("it has the Chunk %d: use 0 to %d", s.Chunk, MaxChunk)
 	case k.Has(kinds.Code):
 		return nil
-	case s.Call != "" || s.Strict || s.Chunk > 1:
-		return fmt.Errorf("a map of the kind %s has no Call, Strict or Chunk", k.Name)
-	case s.FoldCall == "" && (s.Source != "" || len(s.Files) > 0):
-		return fmt.Errorf("a map of the kind %s has Source and Files only for a fold", k.Name)
+	case s.Call != "" || s.Chunk > 1:
+		return fmt.Errorf("a map of the kind %s has no Call and no Chunk", k.Name)
+	case s.FoldCall == "" && (s.Source != "" || len(s.Files) > 0 || s.Strict):
+		return fmt.Errorf("a map of the kind %s has Source, Files and Strict only for a fold", k.Name)
 	case s.Handler != "":
 		return names.Name.Check("handler name", s.Handler)
 	}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"farm/internal/kinds"
 	"farm/internal/agent"
 	"farm/internal/attempts"
 )
@@ -192,6 +193,8 @@ func newRequest(a *attempts.Attempt) *request {
 		req.source, req.call, req.inputs = a.JobSpec.GetSource(), a.JobSpec.GetFoldCall(), a.Assign.Results
 		req.encoded, req.inputType = a.Assign.Encoded, a.Assign.ResultType
 		req.engine = a.JobSpec.GetEngine()
+		// In a job without a function, only the fold decodes JSON.
+		req.strict = a.JobSpec.GetStrict() && !kinds.Of(a.JobSpec.GetKind(), a.JobSpec.GetHandler()).Has(kinds.Code)
 	case wk.IsMessage:
 		req.call, req.inputs, req.encoded, req.message, req.strict = wk.Call, wk.Inputs, wk.Encoded, true, true
 	case wk.Set != nil:

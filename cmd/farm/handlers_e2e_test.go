@@ -224,6 +224,12 @@ func testMapOfHandler(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	runProcess(t, dir, "1\n2\n3\n", "map", "--handler", "square", "--fold", "squares:Add", "sum.go").check(t, 0, "14\n", "")
+	if r := runProcess(t, dir, "1\n", "map", "--handler", "sqare", "--detach", "--id", "misspelt"); r.code != 0 || !strings.Contains(r.err, "no worker has the handler sqare") {
+		t.Errorf("%+v", r)
+	}
+	if r := runProcess(t, dir, "", "job", "cancel", "misspelt"); r.code != 0 {
+		t.Errorf("%+v", r)
+	}
 	const results = "4\nnull\n16\n"
 	if r := runProcess(t, dir, "2\n\"x\"\n4\n", "map", "--handler", "square", "--id", "mixed", "--max-failures", "1"); r.code != 1 || r.out != results {
 		t.Errorf("%+v", r)

@@ -357,7 +357,8 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 	switch {
 	case err != nil:
 		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm job results "+id)
-		if _, ok := errors.AsType[*tasks.InputError](err); ok {
+		if input, ok := errors.AsType[*tasks.InputError](err); ok {
+			a.io.Message("the results end at input %d, which has failed; --max-failures -1 prints all, with null for each failed input", input.Position)
 			a.noteJobEnd(ctx, conn, id)
 		}
 		return work.TaskEnd(a.io, work.Source{Name: "program"}, nil, err, "")

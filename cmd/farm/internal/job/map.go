@@ -108,7 +108,7 @@ func (o *mapOptions) flags() []cli.Flag {
 		outFlag(&o.outOptions),
 		rawCSVFlag(&o.outOptions),
 	}, datafile.DataFlags(), []cli.Flag{
-		&cli.BoolFlag{Name: "strict", Usage: "refuse inputs with fields that the type of the parameter does not have", Destination: &o.Strict},
+		&cli.BoolFlag{Name: "strict", Usage: "refuse inputs with fields that the type of the parameter does not have; with --handler, refuse such results in the fold", Destination: &o.Strict},
 		&cli.GenericFlag{Name: "fold", Usage: "combine the results with `NS:FUNC`: call the function FUNC in the namespace NS with each of them", Value: cmdline.Setter(o.setFold)},
 		&cli.BoolFlag{Name: "fold-any-order", Usage: "with --fold: use each result as soon as it is ready, not in the order of the inputs", Destination: &o.FoldAnyOrder},
 		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},
@@ -163,10 +163,10 @@ func (o *mapOptions) validate() error {
 	switch {
 	case o.Call == "" && o.Handler == "":
 		return cmdline.UsageErrorf("map: --call is needed: it names the function. For a handler, use --handler")
-	case o.Handler != "" && (o.Call != "" || o.Strict || o.Chunk > 1):
-		return cmdline.UsageErrorf("map: a handler gets one input in each task and decodes it itself: --handler has no --call, no --chunk and no --strict")
-	case o.Handler != "" && o.FoldCall == "" && (o.file != "" || len(o.files) > 0 || o.Engine != ""):
-		return cmdline.UsageErrorf("map: with --handler, FILE.go, --file and --engine are only for --fold; name the inputs with --in")
+	case o.Handler != "" && (o.Call != "" || o.Chunk > 1):
+		return cmdline.UsageErrorf("map: a handler gets one input in each task: --handler has no --call and no --chunk")
+	case o.Handler != "" && o.FoldCall == "" && (o.file != "" || len(o.files) > 0 || o.Engine != "" || o.Strict):
+		return cmdline.UsageErrorf("map: with --handler, FILE.go, --file, --engine and --strict are only for --fold; name the inputs with --in")
 	case o.FoldCall != "" && o.file == "":
 		return cmdline.UsageErrorf("map: --fold needs FILE.go, which declares the function %s", o.FoldCall)
 	case o.Chunk < 0 || o.Chunk > tasks.MaxChunk:
@@ -229,6 +229,7 @@ func (a *actions) runMap(ctx context.Context, o *mapOptions) error {
 	if err != nil {
 		return err
 	}
+	a.warnOfMissingHandler(ctx, conn, o.Handler)
 	if o.detach {
 		return a.submitMap(ctx, conn, src, run, in.Total, o)
 	}
@@ -249,6 +250,17 @@ func (a *actions) warnOfVariables(o *mapOptions) {
 	if names := namespace.ChangedVariables(o.Source, o.Call); len(names) > 0 {
 		a.io.Message("warning: %s changes the package %s %s, but each task starts with fresh variables, so the results can depend on how farm groups "+
 			"the inputs; use local variables, and seed a generator from the input (see docs/jobs.md)", o.Call, console.Plural(len(names), "variable"), strings.Join(names, ", "))
+	}
+}
+
+// warnOfMissingHandler tells the user if no worker has the handler of a map, which may be misspelt.
+func (a *actions) warnOfMissingHandler(ctx context.Context, conn *connect.Connection, handler string) {
+	if handler == "" {
+		return
+	}
+	s, err := conn.Status(ctx) // the map itself reports a farm that does not answer
+	if err == nil && !slices.ContainsFunc(s.Workers, func(w tasks.WorkerStatus) bool { return slices.Contains(w.Handlers, handler) }) {
+		a.io.Message("no worker has the handler %s, so the job waits until one connects", handler)
 	}
 }
 
@@ -276,9 +288,7 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, results *resultFile, total int64, o *mapOptions) error {
 	bar := a.io.Progress((&mapProgress{run: run, total: total, begun: time.Now(), end: "waiting for the end of the job"}).line)
 	defer bar.End()
-	stopExplaining := work.ExplainWaiting(ctx, a.io, conn, run.ID+".0") // the task of the first input
 	failed, err := a.writeResults(results, o.results(ctx, run), o.maxFailures)
-	stopExplaining()
 	if err != nil {
 		bar.End()
 		var input *tasks.InputError
@@ -310,6 +320,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	}
 	info, err := run.Fold(ctx)
 	bar.End()
+	if _, failed := errors.AsType[*tasks.TaskError](err); failed {
+		a.io.Message("the fold %s of job %s failed", o.FoldCall, run.ID)
+	}
 	if err != nil {
 		return a.mapFailed(ctx, conn, src, run, err)
 	}

@@ -146,7 +146,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	duplicate := err == nil && h.Duplicate
 	if err == nil {
 		a.reportDuplicate(h)
-		stopExplaining := work.ExplainWaiting(ctx, a.io, conn, h.ID)
+		stopExplaining := explainWaiting(ctx, a.io, conn, h.ID)
 		info, err = work.Follow(ctx, a.io, conn, h.ID, !json)
 		stopExplaining()
 	}
@@ -166,7 +166,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 // user.
 func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t tasks.Task) (*tasks.Submitted, error) {
 	if t.WaitForRoom {
-		defer work.CallIfSlow(ctx, a.io, func(context.Context) { a.io.Message("the submission waits until its queue has room") })()
+		defer callIfSlow(ctx, a.io, func(context.Context) { a.io.Message("the submission waits until its queue has room") })()
 	}
 	return conn.Submit(ctx, t)
 }

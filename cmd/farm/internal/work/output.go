@@ -175,7 +175,7 @@ func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, 
 func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, prefix string) {
 	msg := src.addName(err.Message)
 	if err.Kind != "compile" && err.Kind != "not-allowed" || msg == "" {
-		msg = strings.TrimSuffix(err.Kind+": "+msg, ": ")
+		msg = strings.TrimSuffix(err.Kind+": "+strings.TrimPrefix(msg, err.Kind+": "), ": ")
 		msg = strings.ReplaceAll(msg, "panic: panic: ", "panic: ")
 	}
 	var b strings.Builder

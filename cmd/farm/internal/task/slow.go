@@ -1,4 +1,4 @@
-package work
+package task
 
 import (
 	"context"
@@ -14,19 +14,19 @@ import (
 // waits.
 const slowAfter = 2 * time.Second
 
-// ExplainWaiting explains why a task has not started if it still waits after slowAfter. The
+// explainWaiting explains why a task has not started if it still waits after slowAfter. The
 // caller must call end.
-func ExplainWaiting(ctx context.Context, streams *console.Streams, conn *connect.Connection, id string) (end func()) {
-	return CallIfSlow(ctx, streams, func(ctx context.Context) {
+func explainWaiting(ctx context.Context, streams *console.Streams, conn *connect.Connection, id string) (end func()) {
+	return callIfSlow(ctx, streams, func(ctx context.Context) {
 		if i, err := conn.Get(ctx, id); err == nil && i.State == tasks.Queued && i.Waiting != "" {
 			streams.Message("task %s waits for: %s", id, i.Waiting)
 		}
 	})
 }
 
-// CallIfSlow calls tell after slowAfter if standard error is a terminal. The function end
+// callIfSlow calls tell after slowAfter if standard error is a terminal. The function end
 // prevents the call, or waits until tell has returned.
-func CallIfSlow(ctx context.Context, streams *console.Streams, tell func(context.Context)) (end func()) {
+func callIfSlow(ctx context.Context, streams *console.Streams, tell func(context.Context)) (end func()) {
 	if !streams.ErrTerm {
 		return func() {}
 	}
