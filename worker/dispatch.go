@@ -5,9 +5,9 @@ import (
 	"maps"
 	"time"
 
-	"farm/internal/kinds"
 	"farm/internal/agent"
 	"farm/internal/attempts"
+	"farm/internal/kinds"
 )
 
 // Prepare implements agent.Executor. It returns an idle child.
