@@ -175,14 +175,16 @@ func (ws *waiters) keys() []string {
 func (ws *waiters) sweep(view func(func(*scheduler.State))) {
 	for _, key := range ws.keys() {
 		var e ending
+		final := false // only the lock of the state permits reading a task that has not ended
 		view(func(s *scheduler.State) {
 			if id, isJob := strings.CutPrefix(key, jobKey("")); isJob {
 				e.job = s.Job(id)
-				return
+			} else {
+				e.task = s.Task(key)
 			}
-			e.task = s.Task(key)
+			final = e.final()
 		})
-		if e.final() {
+		if final {
 			ws.ended(key, e)
 		}
 	}
