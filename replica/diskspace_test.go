@@ -87,8 +87,16 @@ func TestFullFarmRecoversAfterARemoval(t *testing.T) {
 			}
 			defer stopNode(t, n)
 			cl, id := dial(t, n.API()), 0
+			var peak uint64
+			shrunk := false
+			hasShrunk := func() bool {
+				now := folderSize(filepath.Join(dir, "state.db"))
+				peak, shrunk = max(peak, now), shrunk || now > 0 && now+16<<20 < peak
+				return shrunk
+			}
 			set := func(ns string, bytes int) *api.Error {
 				id++
+				hasShrunk()
 				n.members.CheckDisks(t.Context()) // more often than the node does
 				return cl.set(fmt.Sprint("s", id), ns, fmt.Sprint("x", id), `"`+strings.Repeat(fmt.Sprintf("%08d", id), bytes/8)+`"`).Error
 			}
@@ -107,7 +115,8 @@ func TestFullFarmRecoversAfterARemoval(t *testing.T) {
 				}
 				eventually(t, fmt.Sprint("new work in round ", round), func() bool { return set("small", 8) == nil })
 			}
-			eventually(t, "a small state file", func() bool { return folderSize(filepath.Join(dir, "state.db")) < 20<<20 })
+			// The last round can leave fewer free pages than a copy is worth.
+			eventually(t, "a smaller state file", hasShrunk)
 		})
 	}
 }
