@@ -72,7 +72,7 @@ deps: # download the modules of go.mod
 	$(GO) mod download
 
 .PHONY: test
-test: deps ## run all tests but the long ones, in about five minutes
+test: deps ## run all tests but the long ones, in about seven minutes
 	$(GO) run ./internal/suite short $(TEST)
 
 .PHONY: test-long
