@@ -2,7 +2,7 @@ package kinds
 
 import "strings"
 
-// A capability is a string that a worker has and a task needs. Those of labels are in package label.
+// A capability is a string that a worker has and a task needs. Package label converts labels to capabilities.
 
 // HandlerPrefix begins the capability that names a handler.
 const HandlerPrefix = "handler:"
@@ -37,8 +37,8 @@ func HandlerIn(capabilities []string) string {
 	return ""
 }
 
-// Hosted reports whether capabilities are those of a worker in a program of the user, or the needs of
-// a task for such a worker. A hosted worker runs only handlers.
+// Hosted reports whether a list of capabilities names a handler. A worker with such a list is a program
+// of the user, and runs only handlers.
 func Hosted(capabilities []string) bool {
 	for _, c := range capabilities {
 		if _, ok := HandlerOf(c); ok {

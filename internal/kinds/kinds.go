@@ -21,7 +21,7 @@ const (
 	Handler Name = "handler"
 )
 
-// Right says which tokens may submit work of a kind. They also need a role that may run tasks.
+// Right says which tokens may submit work of a kind. Each token also needs a role that may run tasks.
 type Right uint8
 
 // The rights. The zero value is the narrowest, so no token gains a kind by accident.
@@ -70,8 +70,8 @@ func Of(name, handler string) *Kind {
 // OfNeeds is like Of, for a record that has its handler only among its needs.
 func OfNeeds(name string, needs []string) *Kind { return Of(name, HandlerIn(needs)) }
 
-// Stated returns the name with which records and assignments state the kind. It is empty for the
-// kinds that Of derives, so that every release reads these.
+// Stated returns the name with which records and assignments state the kind. It is empty for
+// cells and handlers, so that every release can read their records.
 func (k *Kind) Stated() string {
 	if k.Name == Cell || k.Name == Handler {
 		return ""
