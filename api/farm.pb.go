@@ -8402,7 +8402,7 @@ type WorkerInfo struct {
 	// as "no landlock, no seccomp". Empty if the leader does not know it yet.
 	Isolation     string   `protobuf:"bytes,7,opt,name=isolation,proto3" json:"isolation,omitempty"`
 	Has           []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"` // labels and handlers, in the same form as Submit.needs
-	By            string   `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`  // token of a worker for handlers
+	By            string   `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`  // token of a worker that is no node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9000,7 +9000,8 @@ type Hello struct {
 	// handlers.
 	Has []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`
 	// Send an empty message in each interval beat, so that the worker notices the loss of the leader.
-	Echo          bool `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
+	Echo          bool   `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
+	Level         uint64 `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"` // highest feature level that a worker machine supports; 0 for other workers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9091,6 +9092,125 @@ func (x *Hello) GetEcho() bool {
 	return false
 }
 
+func (x *Hello) GetLevel() uint64 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
+type LocateRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocateRequest) Reset() {
+	*x = LocateRequest{}
+	mi := &file_farm_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocateRequest) ProtoMessage() {}
+
+func (x *LocateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
+func (*LocateRequest) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{96}
+}
+
+type Location struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"` // ID of the cluster; empty if the node belongs to none yet
+	Level         uint64                 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`    // feature level of the farm
+	Leads         bool                   `protobuf:"varint,3,opt,name=leads,proto3" json:"leads,omitempty"`    // the node that answers is the leader
+	Leader        string                 `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"`   // API address of the leader; empty if the node knows none
+	Nodes         []string               `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`     // API addresses of all members
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Location) Reset() {
+	*x = Location{}
+	mi := &file_farm_proto_msgTypes[97]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Location) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Location) ProtoMessage() {}
+
+func (x *Location) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[97]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Location.ProtoReflect.Descriptor instead.
+func (*Location) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{97}
+}
+
+func (x *Location) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *Location) GetLevel() uint64 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
+func (x *Location) GetLeads() bool {
+	if x != nil {
+		return x.Leads
+	}
+	return false
+}
+
+func (x *Location) GetLeader() string {
+	if x != nil {
+		return x.Leader
+	}
+	return ""
+}
+
+func (x *Location) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
 type AttemptRef struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Task    string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -9105,7 +9225,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9117,7 +9237,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9130,7 +9250,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -9181,7 +9301,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9193,7 +9313,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9206,7 +9326,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Complete) GetTask() string {
@@ -9336,7 +9456,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9348,7 +9468,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9361,7 +9481,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -9418,7 +9538,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9430,7 +9550,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9443,7 +9563,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Item) GetKey() string {
@@ -9485,7 +9605,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9497,7 +9617,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9510,7 +9630,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -9537,7 +9657,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9549,7 +9669,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9562,7 +9682,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -9589,7 +9709,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9601,7 +9721,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9614,7 +9734,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -9642,7 +9762,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9654,7 +9774,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9667,7 +9787,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -9700,7 +9820,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9712,7 +9832,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9725,7 +9845,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -9745,7 +9865,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9757,7 +9877,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9770,7 +9890,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -9797,7 +9917,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9809,7 +9929,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9822,7 +9942,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -9849,7 +9969,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9861,7 +9981,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9874,7 +9994,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -9902,7 +10022,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9914,7 +10034,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9927,7 +10047,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -10058,7 +10178,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10070,7 +10190,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10083,7 +10203,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -10129,7 +10249,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10141,7 +10261,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10154,7 +10274,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Assign) GetTask() string {
@@ -10317,7 +10437,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10329,7 +10449,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10342,7 +10462,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Dependency) GetTask() string {
@@ -10387,7 +10507,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10399,7 +10519,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10412,7 +10532,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -10448,7 +10568,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10460,7 +10580,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10473,7 +10593,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Shared) GetOwn() string {
@@ -10508,7 +10628,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10520,7 +10640,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10533,7 +10653,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -10562,7 +10682,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10574,7 +10694,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10587,7 +10707,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -10623,7 +10743,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10635,7 +10755,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10648,7 +10768,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -10684,7 +10804,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10696,7 +10816,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10709,7 +10829,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -10749,7 +10869,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10761,7 +10881,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10774,7 +10894,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Commit) GetId() string {
@@ -10815,7 +10935,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10827,7 +10947,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10840,7 +10960,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -10884,7 +11004,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10896,7 +11016,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10909,7 +11029,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -10951,7 +11071,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10963,7 +11083,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10976,7 +11096,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -11004,7 +11124,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11016,7 +11136,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11029,7 +11149,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -11062,7 +11182,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11074,7 +11194,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11087,7 +11207,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -11146,7 +11266,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11158,7 +11278,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11171,7 +11291,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -11225,7 +11345,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11237,7 +11357,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11250,7 +11370,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 type RemoveRequest struct {
@@ -11262,7 +11382,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11274,7 +11394,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11287,7 +11407,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -11308,7 +11428,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11320,7 +11440,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11333,7 +11453,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -11365,7 +11485,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11377,7 +11497,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11390,7 +11510,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 type TrustReply struct {
@@ -11402,7 +11522,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11414,7 +11534,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11427,7 +11547,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -11451,7 +11571,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11463,7 +11583,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11476,7 +11596,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Security) GetMode() string {
@@ -11512,7 +11632,7 @@ type Token struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`             // read, run, work, admin or node
+	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`             // read, run, work, worker, admin or node
 	Namespaces    []string               `protobuf:"bytes,4,rep,name=namespaces,proto3" json:"namespaces,omitempty"` // patterns in which '*' stands for any text; empty: none
 	Queues        []string               `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
 	Handlers      []string               `protobuf:"bytes,6,rep,name=handlers,proto3" json:"handlers,omitempty"`
@@ -11528,7 +11648,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11540,7 +11660,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11553,7 +11673,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Token) GetId() string {
@@ -11652,7 +11772,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11664,7 +11784,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11677,7 +11797,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -11711,7 +11831,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11723,7 +11843,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11736,7 +11856,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -11755,7 +11875,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11767,7 +11887,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11780,7 +11900,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -11799,7 +11919,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11811,7 +11931,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11824,7 +11944,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -11844,7 +11964,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11856,7 +11976,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11869,7 +11989,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -11888,7 +12008,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11900,7 +12020,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11913,7 +12033,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -11937,7 +12057,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11949,7 +12069,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11962,7 +12082,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -12017,7 +12137,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12029,7 +12149,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12042,7 +12162,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -12061,7 +12181,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12073,7 +12193,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12086,7 +12206,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -12099,7 +12219,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12111,7 +12231,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12124,7 +12244,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -12146,7 +12266,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12158,7 +12278,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12171,7 +12291,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Enroll) GetNode() string {
@@ -12204,7 +12324,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12216,7 +12336,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12229,7 +12349,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -12242,7 +12362,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12254,7 +12374,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12267,7 +12387,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -13046,7 +13166,7 @@ const file_farm_proto_rawDesc = "" +
 	"\tisolation\x18\t \x01(\tR\tisolation\x12&\n" +
 	"\x06resize\x18\x1e \x01(\v2\x0e.farm.v1.SlotsR\x06resize\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
-	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xe7\x01\n" +
+	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xfe\x01\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -13056,7 +13176,15 @@ const file_farm_proto_rawDesc = "" +
 	"\x05began\x18\x06 \x03(\v2\x13.farm.v1.AttemptRefR\x05began\x12\x10\n" +
 	"\x03has\x18\n" +
 	" \x03(\tR\x03has\x12\x12\n" +
-	"\x04echo\x18\x1f \x01(\bR\x04echo\"T\n" +
+	"\x04echo\x18\x1f \x01(\bR\x04echo\x12\x15\n" +
+	"\x05level\x18\x90\x03 \x01(\x04R\x05level\"\x0f\n" +
+	"\rLocateRequest\"~\n" +
+	"\bLocation\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
+	"\x05level\x18\x02 \x01(\x04R\x05level\x12\x14\n" +
+	"\x05leads\x18\x03 \x01(\bR\x05leads\x12\x16\n" +
+	"\x06leader\x18\x04 \x01(\tR\x06leader\x12\x14\n" +
+	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"T\n" +
 	"\n" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
@@ -13319,9 +13447,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x02Do\x12\x0e.farm.v1.Calls\x1a\x10.farm.v1.Replies(\x010\x01\x12$\n" +
 	"\x03One\x12\r.farm.v1.Call\x1a\x0e.farm.v1.Reply\x120\n" +
 	"\x05Watch\x12\x15.farm.v1.WatchRequest\x1a\x0e.farm.v1.Event0\x01\x127\n" +
-	"\x06Backup\x12\x16.farm.v1.BackupRequest\x1a\x13.farm.v1.BackupData0\x012?\n" +
+	"\x06Backup\x12\x16.farm.v1.BackupRequest\x1a\x13.farm.v1.BackupData0\x012t\n" +
 	"\aWorkers\x124\n" +
-	"\x06Attach\x12\x13.farm.v1.FromWorker\x1a\x11.farm.v1.ToWorker(\x010\x012\x98\x01\n" +
+	"\x06Attach\x12\x13.farm.v1.FromWorker\x1a\x11.farm.v1.ToWorker(\x010\x01\x123\n" +
+	"\x06Locate\x12\x16.farm.v1.LocateRequest\x1a\x11.farm.v1.Location2\x98\x01\n" +
 	"\x05Parts\x122\n" +
 	"\x05Offer\x12\x13.farm.v1.OfferParts\x1a\x14.farm.v1.PartsNeeded\x12,\n" +
 	"\x03Put\x12\x11.farm.v1.PutParts\x1a\x12.farm.v1.PartsKept\x12-\n" +
@@ -13347,7 +13476,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 150)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 152)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                // 0: farm.v1.Code
 	(Ending)(0),              // 1: farm.v1.Ending
@@ -13447,60 +13576,62 @@ var file_farm_proto_goTypes = []any{
 	(*FromWorker)(nil),       // 95: farm.v1.FromWorker
 	(*Slots)(nil),            // 96: farm.v1.Slots
 	(*Hello)(nil),            // 97: farm.v1.Hello
-	(*AttemptRef)(nil),       // 98: farm.v1.AttemptRef
-	(*Complete)(nil),         // 99: farm.v1.Complete
-	(*Condition)(nil),        // 100: farm.v1.Condition
-	(*Item)(nil),             // 101: farm.v1.Item
-	(*Manifest)(nil),         // 102: farm.v1.Manifest
-	(*OfferParts)(nil),       // 103: farm.v1.OfferParts
-	(*PartsNeeded)(nil),      // 104: farm.v1.PartsNeeded
-	(*PutParts)(nil),         // 105: farm.v1.PutParts
-	(*PartsKept)(nil),        // 106: farm.v1.PartsKept
-	(*GetParts)(nil),         // 107: farm.v1.GetParts
-	(*PartsFound)(nil),       // 108: farm.v1.PartsFound
-	(*ToWorker)(nil),         // 109: farm.v1.ToWorker
-	(*Instruction)(nil),      // 110: farm.v1.Instruction
-	(*Welcome)(nil),          // 111: farm.v1.Welcome
-	(*Assign)(nil),           // 112: farm.v1.Assign
-	(*Dependency)(nil),       // 113: farm.v1.Dependency
-	(*Load)(nil),             // 114: farm.v1.Load
-	(*Shared)(nil),           // 115: farm.v1.Shared
-	(*SharedNamespace)(nil),  // 116: farm.v1.SharedNamespace
-	(*Stamp)(nil),            // 117: farm.v1.Stamp
-	(*Access)(nil),           // 118: farm.v1.Access
-	(*NamespaceDelta)(nil),   // 119: farm.v1.NamespaceDelta
-	(*Commit)(nil),           // 120: farm.v1.Commit
-	(*ReadVariables)(nil),    // 121: farm.v1.ReadVariables
-	(*VariableList)(nil),     // 122: farm.v1.VariableList
-	(*VariableOrError)(nil),  // 123: farm.v1.VariableOrError
-	(*NodeStart)(nil),        // 124: farm.v1.NodeStart
-	(*InfoRequest)(nil),      // 125: farm.v1.InfoRequest
-	(*JoinRequest)(nil),      // 126: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),  // 127: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),    // 128: farm.v1.RemoveRequest
-	(*JoinReply)(nil),        // 129: farm.v1.JoinReply
-	(*TrustRequest)(nil),     // 130: farm.v1.TrustRequest
-	(*TrustReply)(nil),       // 131: farm.v1.TrustReply
-	(*Security)(nil),         // 132: farm.v1.Security
-	(*Token)(nil),            // 133: farm.v1.Token
-	(*CreateToken)(nil),      // 134: farm.v1.CreateToken
-	(*ListTokens)(nil),       // 135: farm.v1.ListTokens
-	(*TokenList)(nil),        // 136: farm.v1.TokenList
-	(*RemoveToken)(nil),      // 137: farm.v1.RemoveToken
-	(*ReadAudit)(nil),        // 138: farm.v1.ReadAudit
-	(*AuditList)(nil),        // 139: farm.v1.AuditList
-	(*AuditEvent)(nil),       // 140: farm.v1.AuditEvent
-	(*SecureFarm)(nil),       // 141: farm.v1.SecureFarm
-	(*RequireTokens)(nil),    // 142: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),  // 143: farm.v1.RotateAuthority
-	(*Enroll)(nil),           // 144: farm.v1.Enroll
-	(*BackupRequest)(nil),    // 145: farm.v1.BackupRequest
-	(*BackupData)(nil),       // 146: farm.v1.BackupData
-	nil,                      // 147: farm.v1.Work.ArgsEntry
-	nil,                      // 148: farm.v1.Work.FilesEntry
-	nil,                      // 149: farm.v1.JobSpec.FilesEntry
-	nil,                      // 150: farm.v1.Overview.TasksEntry
-	nil,                      // 151: farm.v1.TaskWork.FilesEntry
+	(*LocateRequest)(nil),    // 98: farm.v1.LocateRequest
+	(*Location)(nil),         // 99: farm.v1.Location
+	(*AttemptRef)(nil),       // 100: farm.v1.AttemptRef
+	(*Complete)(nil),         // 101: farm.v1.Complete
+	(*Condition)(nil),        // 102: farm.v1.Condition
+	(*Item)(nil),             // 103: farm.v1.Item
+	(*Manifest)(nil),         // 104: farm.v1.Manifest
+	(*OfferParts)(nil),       // 105: farm.v1.OfferParts
+	(*PartsNeeded)(nil),      // 106: farm.v1.PartsNeeded
+	(*PutParts)(nil),         // 107: farm.v1.PutParts
+	(*PartsKept)(nil),        // 108: farm.v1.PartsKept
+	(*GetParts)(nil),         // 109: farm.v1.GetParts
+	(*PartsFound)(nil),       // 110: farm.v1.PartsFound
+	(*ToWorker)(nil),         // 111: farm.v1.ToWorker
+	(*Instruction)(nil),      // 112: farm.v1.Instruction
+	(*Welcome)(nil),          // 113: farm.v1.Welcome
+	(*Assign)(nil),           // 114: farm.v1.Assign
+	(*Dependency)(nil),       // 115: farm.v1.Dependency
+	(*Load)(nil),             // 116: farm.v1.Load
+	(*Shared)(nil),           // 117: farm.v1.Shared
+	(*SharedNamespace)(nil),  // 118: farm.v1.SharedNamespace
+	(*Stamp)(nil),            // 119: farm.v1.Stamp
+	(*Access)(nil),           // 120: farm.v1.Access
+	(*NamespaceDelta)(nil),   // 121: farm.v1.NamespaceDelta
+	(*Commit)(nil),           // 122: farm.v1.Commit
+	(*ReadVariables)(nil),    // 123: farm.v1.ReadVariables
+	(*VariableList)(nil),     // 124: farm.v1.VariableList
+	(*VariableOrError)(nil),  // 125: farm.v1.VariableOrError
+	(*NodeStart)(nil),        // 126: farm.v1.NodeStart
+	(*InfoRequest)(nil),      // 127: farm.v1.InfoRequest
+	(*JoinRequest)(nil),      // 128: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),  // 129: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),    // 130: farm.v1.RemoveRequest
+	(*JoinReply)(nil),        // 131: farm.v1.JoinReply
+	(*TrustRequest)(nil),     // 132: farm.v1.TrustRequest
+	(*TrustReply)(nil),       // 133: farm.v1.TrustReply
+	(*Security)(nil),         // 134: farm.v1.Security
+	(*Token)(nil),            // 135: farm.v1.Token
+	(*CreateToken)(nil),      // 136: farm.v1.CreateToken
+	(*ListTokens)(nil),       // 137: farm.v1.ListTokens
+	(*TokenList)(nil),        // 138: farm.v1.TokenList
+	(*RemoveToken)(nil),      // 139: farm.v1.RemoveToken
+	(*ReadAudit)(nil),        // 140: farm.v1.ReadAudit
+	(*AuditList)(nil),        // 141: farm.v1.AuditList
+	(*AuditEvent)(nil),       // 142: farm.v1.AuditEvent
+	(*SecureFarm)(nil),       // 143: farm.v1.SecureFarm
+	(*RequireTokens)(nil),    // 144: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),  // 145: farm.v1.RotateAuthority
+	(*Enroll)(nil),           // 146: farm.v1.Enroll
+	(*BackupRequest)(nil),    // 147: farm.v1.BackupRequest
+	(*BackupData)(nil),       // 148: farm.v1.BackupData
+	nil,                      // 149: farm.v1.Work.ArgsEntry
+	nil,                      // 150: farm.v1.Work.FilesEntry
+	nil,                      // 151: farm.v1.JobSpec.FilesEntry
+	nil,                      // 152: farm.v1.Overview.TasksEntry
+	nil,                      // 153: farm.v1.TaskWork.FilesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -13526,8 +13657,8 @@ var file_farm_proto_depIdxs = []int32{
 	38,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	39,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	40,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	121, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	120, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	123, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	122, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	41,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	43,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	44,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -13546,14 +13677,14 @@ var file_farm_proto_depIdxs = []int32{
 	19,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
 	50,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	11,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	134, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	135, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	137, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	138, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	141, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	142, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	143, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	144, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	136, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	137, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	139, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	140, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	143, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	144, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	145, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	146, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	87,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	6,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
 	51,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -13563,7 +13694,7 @@ var file_farm_proto_depIdxs = []int32{
 	69,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
 	71,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
 	75,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	122, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	124, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	76,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	77,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	78,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -13576,13 +13707,13 @@ var file_farm_proto_depIdxs = []int32{
 	15,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	90,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	12,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	132, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
-	136, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	139, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	134, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
+	138, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	141, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 76: farm.v1.Error.code:type_name -> farm.v1.Code
-	147, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	149, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	32,  // 78: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	148, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	150, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	7,   // 80: farm.v1.Submit.work:type_name -> farm.v1.Work
 	20,  // 81: farm.v1.Submit.unique:type_name -> farm.v1.Unique
 	13,  // 82: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
@@ -13596,15 +13727,15 @@ var file_farm_proto_depIdxs = []int32{
 	23,  // 90: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	23,  // 91: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	26,  // 92: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	102, // 93: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	101, // 94: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	104, // 93: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	103, // 94: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	42,  // 95: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	149, // 96: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	151, // 96: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	53,  // 97: farm.v1.Task.error:type_name -> farm.v1.TaskError
 	55,  // 98: farm.v1.Task.failed:type_name -> farm.v1.InputError
 	55,  // 99: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	102, // 100: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	102, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	104, // 100: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	104, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
 	94,  // 102: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	52,  // 103: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	8,   // 104: farm.v1.Task.options:type_name -> farm.v1.Submit
@@ -13612,123 +13743,125 @@ var file_farm_proto_depIdxs = []int32{
 	53,  // 106: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
 	55,  // 107: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
 	55,  // 108: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	102, // 109: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	104, // 109: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
 	53,  // 110: farm.v1.InputError.error:type_name -> farm.v1.TaskError
 	57,  // 111: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
 	53,  // 112: farm.v1.Failure.error:type_name -> farm.v1.TaskError
 	51,  // 113: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
 	30,  // 114: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	150, // 115: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	152, // 115: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	62,  // 116: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	63,  // 117: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	64,  // 118: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
 	63,  // 119: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
 	67,  // 120: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	7,   // 121: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	151, // 122: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	153, // 122: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
 	72,  // 123: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	73,  // 124: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	102, // 125: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	104, // 125: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
 	77,  // 126: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
 	80,  // 127: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
 	81,  // 128: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	101, // 129: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	103, // 129: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	79,  // 130: farm.v1.History.versions:type_name -> farm.v1.Version
 	82,  // 131: farm.v1.JobList.jobs:type_name -> farm.v1.Job
 	88,  // 132: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	90,  // 133: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	25,  // 134: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	132, // 135: farm.v1.Status.security:type_name -> farm.v1.Security
+	134, // 135: farm.v1.Status.security:type_name -> farm.v1.Security
 	85,  // 136: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	89,  // 137: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	124, // 138: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	126, // 138: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	86,  // 139: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	93,  // 140: farm.v1.Event.output:type_name -> farm.v1.Output
 	94,  // 141: farm.v1.Event.progress:type_name -> farm.v1.Progress
 	51,  // 142: farm.v1.Event.task:type_name -> farm.v1.Task
 	97,  // 143: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	99,  // 144: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	98,  // 145: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	98,  // 146: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	101, // 144: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	100, // 145: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	100, // 146: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
 	93,  // 147: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
 	94,  // 148: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
 	96,  // 149: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	98,  // 150: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	98,  // 151: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	100, // 150: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	100, // 151: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
 	1,   // 152: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	101, // 153: farm.v1.Complete.put:type_name -> farm.v1.Item
+	103, // 153: farm.v1.Complete.put:type_name -> farm.v1.Item
 	54,  // 154: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
 	8,   // 155: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	118, // 156: farm.v1.Complete.access:type_name -> farm.v1.Access
-	100, // 157: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	102, // 158: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	102, // 159: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	120, // 156: farm.v1.Complete.access:type_name -> farm.v1.Access
+	102, // 157: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	104, // 158: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	104, // 159: farm.v1.Item.parts:type_name -> farm.v1.Manifest
 	6,   // 160: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
 	6,   // 161: farm.v1.PartsKept.error:type_name -> farm.v1.Error
 	6,   // 162: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	110, // 163: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	111, // 164: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	112, // 165: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	98,  // 166: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	98,  // 167: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	98,  // 168: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	98,  // 169: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	112, // 163: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	113, // 164: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	114, // 165: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	100, // 166: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	100, // 167: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	100, // 168: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	100, // 169: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
 	42,  // 170: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	114, // 171: farm.v1.Assign.load:type_name -> farm.v1.Load
-	115, // 172: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	102, // 173: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	113, // 174: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	102, // 175: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	101, // 176: farm.v1.Load.items:type_name -> farm.v1.Item
-	116, // 177: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	117, // 178: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	101, // 179: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	117, // 180: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	119, // 181: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	116, // 171: farm.v1.Assign.load:type_name -> farm.v1.Load
+	117, // 172: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	104, // 173: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	115, // 174: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	104, // 175: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	103, // 176: farm.v1.Load.items:type_name -> farm.v1.Item
+	118, // 177: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	119, // 178: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	103, // 179: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	119, // 180: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	121, // 181: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
 	32,  // 182: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	101, // 183: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	118, // 184: farm.v1.Commit.access:type_name -> farm.v1.Access
+	103, // 183: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	120, // 184: farm.v1.Commit.access:type_name -> farm.v1.Access
 	31,  // 185: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	117, // 186: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	117, // 187: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	123, // 188: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	119, // 186: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	119, // 187: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	125, // 188: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
 	75,  // 189: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
 	6,   // 190: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	124, // 191: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	124, // 192: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	126, // 191: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	126, // 192: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
 	6,   // 193: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	133, // 194: farm.v1.Security.token:type_name -> farm.v1.Token
-	133, // 195: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	133, // 196: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	140, // 197: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	135, // 194: farm.v1.Security.token:type_name -> farm.v1.Token
+	135, // 195: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	135, // 196: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	142, // 197: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
 	2,   // 198: farm.v1.Farm.Do:input_type -> farm.v1.Calls
 	4,   // 199: farm.v1.Farm.One:input_type -> farm.v1.Call
 	91,  // 200: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	145, // 201: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	147, // 201: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
 	95,  // 202: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	103, // 203: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	105, // 204: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	107, // 205: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	125, // 206: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	126, // 207: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	128, // 208: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	127, // 209: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	130, // 210: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 211: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 212: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 213: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	146, // 214: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	109, // 215: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	104, // 216: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	106, // 217: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	108, // 218: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 219: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	129, // 220: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	129, // 221: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	129, // 222: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	131, // 223: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	211, // [211:224] is the sub-list for method output_type
-	198, // [198:211] is the sub-list for method input_type
+	98,  // 203: farm.v1.Workers.Locate:input_type -> farm.v1.LocateRequest
+	105, // 204: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	107, // 205: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	109, // 206: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	127, // 207: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	128, // 208: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	130, // 209: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	129, // 210: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	132, // 211: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 212: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 213: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 214: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	148, // 215: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	111, // 216: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	99,  // 217: farm.v1.Workers.Locate:output_type -> farm.v1.Location
+	106, // 218: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	108, // 219: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	110, // 220: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 221: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	131, // 222: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	131, // 223: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	131, // 224: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	133, // 225: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	212, // [212:226] is the sub-list for method output_type
+	198, // [198:212] is the sub-list for method input_type
 	198, // [198:198] is the sub-list for extension type_name
 	198, // [198:198] is the sub-list for extension extendee
 	0,   // [0:198] is the sub-list for field type_name
@@ -13824,7 +13957,7 @@ func file_farm_proto_init() {
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[108].OneofWrappers = []any{
+	file_farm_proto_msgTypes[110].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -13833,14 +13966,14 @@ func file_farm_proto_init() {
 		(*Instruction_Forget)(nil),
 		(*Instruction_Missing)(nil),
 	}
-	file_farm_proto_msgTypes[123].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[125].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   150,
+			NumMessages:   152,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -264,6 +264,7 @@ var Farm_ServiceDesc = grpc.ServiceDesc{
 
 const (
 	Workers_Attach_FullMethodName = "/farm.v1.Workers/Attach"
+	Workers_Locate_FullMethodName = "/farm.v1.Workers/Locate"
 )
 
 // WorkersClient is the client API for Workers service.
@@ -274,6 +275,8 @@ const (
 // nodes return FAILED_PRECONDITION with the leader's address as the message.
 type WorkersClient interface {
 	Attach(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FromWorker, ToWorker], error)
+	// Locate returns what a node knows about the way to the leader. Every node offers it.
+	Locate(ctx context.Context, in *LocateRequest, opts ...grpc.CallOption) (*Location, error)
 }
 
 type workersClient struct {
@@ -297,6 +300,16 @@ func (c *workersClient) Attach(ctx context.Context, opts ...grpc.CallOption) (gr
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Workers_AttachClient = grpc.BidiStreamingClient[FromWorker, ToWorker]
 
+func (c *workersClient) Locate(ctx context.Context, in *LocateRequest, opts ...grpc.CallOption) (*Location, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Location)
+	err := c.cc.Invoke(ctx, Workers_Locate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // WorkersServer is the server API for Workers service.
 // All implementations must embed UnimplementedWorkersServer
 // for forward compatibility.
@@ -305,6 +318,8 @@ type Workers_AttachClient = grpc.BidiStreamingClient[FromWorker, ToWorker]
 // nodes return FAILED_PRECONDITION with the leader's address as the message.
 type WorkersServer interface {
 	Attach(grpc.BidiStreamingServer[FromWorker, ToWorker]) error
+	// Locate returns what a node knows about the way to the leader. Every node offers it.
+	Locate(context.Context, *LocateRequest) (*Location, error)
 	mustEmbedUnimplementedWorkersServer()
 }
 
@@ -317,6 +332,9 @@ type UnimplementedWorkersServer struct{}
 
 func (UnimplementedWorkersServer) Attach(grpc.BidiStreamingServer[FromWorker, ToWorker]) error {
 	return status.Error(codes.Unimplemented, "method Attach not implemented")
+}
+func (UnimplementedWorkersServer) Locate(context.Context, *LocateRequest) (*Location, error) {
+	return nil, status.Error(codes.Unimplemented, "method Locate not implemented")
 }
 func (UnimplementedWorkersServer) mustEmbedUnimplementedWorkersServer() {}
 func (UnimplementedWorkersServer) testEmbeddedByValue()                 {}
@@ -346,13 +364,36 @@ func _Workers_Attach_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Workers_AttachServer = grpc.BidiStreamingServer[FromWorker, ToWorker]
 
+func _Workers_Locate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LocateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WorkersServer).Locate(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Workers_Locate_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WorkersServer).Locate(ctx, req.(*LocateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Workers_ServiceDesc is the grpc.ServiceDesc for Workers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var Workers_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "farm.v1.Workers",
 	HandlerType: (*WorkersServer)(nil),
-	Methods:     []grpc.MethodDesc{},
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Locate",
+			Handler:    _Workers_Locate_Handler,
+		},
+	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Attach",
