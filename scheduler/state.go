@@ -172,6 +172,7 @@ func Load(rec Records) (*State, error) {
 	each("Q/", s.queues.loadQueue)
 	each("K/", s.queues.loadKey)
 	each("w/", s.workers.load)
+	s.equipForTokens()
 	s.workers.loaded()
 	each("n/", s.loadNamespace)
 	each(droppedKey, s.loadDropped)
