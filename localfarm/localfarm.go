@@ -297,7 +297,7 @@ func (c *Cluster) awaitWorkers(ctx context.Context) error {
 				there++
 			}
 		}
-		if s.Leader != "" && there >= len(c.nodes) {
+		if s.Leader != "" && (there >= len(c.nodes) || slices.Contains(c.opt.Args, "--no-work")) {
 			return nil
 		}
 		if sleep(ctx, pollInterval) != nil {

@@ -87,15 +87,17 @@ func invoke(t testing.TB, ch *credential.Channel, method string) codes.Code {
 
 // permitted lists the calls and methods by the roles that may use them.
 var permitted = map[string]string{
-	"read run work admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
-	"read run work admin": `Farm/Watch Parts/Get ServerReflection/ServerReflectionInfo wait get_task list_tasks get list_namespaces
+	"read run work worker admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
+	"read run work admin": `Farm/Watch ServerReflection/ServerReflectionInfo wait get_task list_tasks get list_namespaces
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
 		read_variables search_tasks get_overview list_attempts get_work list_changes list_map_tasks`,
-	"run work admin": "Parts/Offer Parts/Put",
+	// The leader refuses the role worker unless it has a task, see TestMachineGetsOnlyWhatItsTasksNeed.
+	"read run work worker admin": "Parts/Get",
+	"run work worker admin":      "Parts/Offer Parts/Put",
 	"run admin": `submit cancel set delete drop restore fork import open_job seal_job cancel_job retry_job retry_task drop_task
 		put_schedule change_schedule change_tasks commit`,
-	"work admin": "Workers/Attach",
-	"admin node": "enroll",
+	"work worker admin": "Workers/Attach Workers/Locate",
+	"admin node":        "enroll",
 	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver set_queue drain_worker create_token list_tokens remove_token read_audit secure
 		require_tokens rotate_authority confirm_backup`,
 	"": "Peers/Join Peers/GetTrust",
@@ -115,7 +117,7 @@ func isPermitted(t *testing.T, role, request string) bool {
 func TestEachRoleWithEachCall(t *testing.T) {
 	c := startSecured(t)
 	follower := (c.leader() + 1) % 3
-	for _, role := range []string{"none", "read", "run", "work", "node", "admin"} {
+	for _, role := range []string{"none", "read", "run", "work", "worker", "node", "admin"} {
 		var token *credential.Token
 		if role != "none" {
 			token = c.token(tasks.TokenOptions{Role: tasks.Role(role)})

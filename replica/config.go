@@ -36,6 +36,7 @@ type Config struct {
 	Join            []string // API addresses of nodes of the cluster; can include this node
 	BootstrapExpect int      // number of nodes that found a new cluster together; 0: 1 if Join is empty
 	Slots           int      // attempts that the node's worker runs at once; 0: the number of CPUs
+	NoWork          bool     // the node has no worker, and leaves all cells to other workers; Slots and Labels have no effect
 	// Token is the secret of a new secured farm, or a token with which the node can join a secured
 	// farm. A member of a secured farm no longer needs it. Without it, a new farm is open.
 	Token *credential.Token
@@ -122,3 +123,7 @@ func (c *Config) Validate() error {
 	}
 	return nil
 }
+
+// WorkerLevels returns the feature level that a farm needs for worker machines, and the highest level that
+// this build supports.
+func WorkerLevels() (least, newest uint64) { return scheduler.WorkerMachines, scheduler.NewestLevel }

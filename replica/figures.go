@@ -29,7 +29,7 @@ func (n *figures) collect(s monitor.Scrape) {
 	s.Gauge("farm_feature_level", "Feature level of the farm.", float64(n.store.Level()))
 	n.collectRaft(s)
 	n.collectResources(s)
-	if n.serving.Load() { // the worker exists
+	if n.serving.Load() && n.worker != nil {
 		w := n.worker.Stats()
 		for state, count := range map[string]int{"busy": w.Children - w.IdleChildren, "idle": w.IdleChildren} {
 			s.Gauge("farm_child_processes", "Processes that run cells: busy or idle.", float64(count), "state", state)

@@ -71,7 +71,11 @@ func logSegments(dir string) int {
 // grantFiles returns the connections, slots and processes that fit into the limit of open files.
 func (n *Node) grantFiles() openfiles.Needs {
 	limit, slots := openfiles.Current(), cmp.Or(n.cfg.Slots, runtime.NumCPU())
-	granted := limit.Grant(openfiles.Needs{Connections: MaxConnections, Slots: slots, Processes: openfiles.ProcessesFor(slots)}, logSegments(n.cfg.Data))
+	processes := openfiles.ProcessesFor(slots)
+	if n.cfg.NoWork {
+		slots, processes = 0, 0
+	}
+	granted := limit.Grant(openfiles.Needs{Connections: MaxConnections, Slots: slots, Processes: processes}, logSegments(n.cfg.Data))
 	if granted.Slots < slots {
 		n.log.Warn("this node has fewer slots, because it may open too few files: raise ulimit -n", "slots", granted.Slots, "wanted", slots, "open_files", int(limit))
 	}

@@ -70,7 +70,7 @@ type Node struct {
 	server   *grpc.Server
 	refusals *grpc.Server // explains why connections are refused
 	health   *health.Server
-	worker   *worker.Worker
+	worker   *worker.Worker // nil with Config.NoWork
 
 	granted     openfiles.Needs // set before the node listens
 	connections atomic.Int64    // open connections of listener
@@ -95,7 +95,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	n := newNode(cfg)
 	err := n.becomeMember(ctx)
-	if err == nil {
+	if err == nil && !cfg.NoWork {
 		err = n.startWorker()
 	}
 	if err != nil {

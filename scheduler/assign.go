@@ -33,9 +33,9 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	if t.Kind != Run {
 		return
 	}
-	var d placement.Demand
+	d := placement.Demand{Needs: s.needsOf(t)}
 	if o := t.Options; o != nil {
-		d = placement.Demand{Needs: o.Needs, Queue: o.Queue, Key: o.Key}
+		d.Queue, d.Key = o.Queue, o.Key
 	}
 	t.placing.Owner = t
 	s.placement.Join(&t.placing, d)
@@ -46,29 +46,35 @@ func (s *State) addCandidate(t *TaskRecord) { s.placement.Enqueue(&t.placing, t.
 
 // assignReady carries out tasks that need no worker. Then it assigns the others.
 func (s *State) assignReady() {
-	for s.followUp() {
+	for again := true; again; {
+		for s.followUp() {
+		}
+		again = s.assignCandidates()
 	}
-	s.assignCandidates()
 }
 
 // assignCandidates assigns candidates to workers, the best ones first, until no worker has room for
-// the rest.
-func (s *State) assignCandidates() {
+// the rest. It reports whether it has barred a task, which may have left its lines to tasks without a worker.
+func (s *State) assignCandidates() (barred bool) {
 	for s.full == "" {
 		next := s.placement.Next(s.Level >= FairKeys)
 		if next == nil {
-			return
+			break
 		}
 		t := next.Owner.(*TaskRecord)
 		n := s.namespaces[t.Home()]
 		switch w := s.placement.Take(next, placement.Preference{Holder: s.workers.holder(n), Alone: t.suspect(s.Level)}); {
 		case w == nil:
+		case !s.mayReceiveInputs(w.Owner.(*Worker), t):
+			s.bar(t, w.Owner.(*Worker).By)
+			barred = true
 		case n != nil:
 			s.placeNamespace(n, w.Owner.(*Worker))
 		default:
 			s.assign(t, w.Owner.(*Worker), false)
 		}
 	}
+	return barred
 }
 
 // followUp takes one step that needs no worker, and returns false if there is none.
@@ -118,6 +124,9 @@ func (s *State) assignMore(n *NamespaceRecord) {
 	for n.running < len(n.tasks) && n.running <= w.ahead() && n.tasks[n.running].Kind == Run {
 		t := n.tasks[n.running]
 		if n.running > 0 && (s.full != "" || !w.place.CanFollow(&t.placing) || !s.canFollow(t, n.tasks[n.running-1])) {
+			return
+		}
+		if n.running > 0 && !s.mayReceiveInputs(w, t) {
 			return
 		}
 		n.running++

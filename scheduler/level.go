@@ -93,6 +93,9 @@ const (
 	// StatedKinds is the level from which tasks and jobs can state their kind of work, and from which the
 	// tasks of a map can call a handler.
 	StatedKinds = 3
+	// WorkerMachines is the level from which workers that are no nodes can run cells, and from which
+	// tokens can have the role worker, see machine.go.
+	WorkerMachines = 3
 )
 
 // RaiseLevel raises the feature level.

@@ -19,7 +19,7 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 	case a == nil:
 		return false, "", Result{Code: OK}
 	}
-	if r := s.accessAllowed(t, a); r.Code != OK {
+	if r := firstRefusal(s.accessAllowed(t, a), s.machineAccessAllowed(t, c)); r.Code != OK {
 		return false, "", r
 	}
 	switch {
@@ -75,6 +75,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 	}
 	if c.Access != nil {
 		t.addImports(c.Access)
+		s.updateBars(t)
 	}
 	if by == "" {
 		s.setCondition(t, condition)

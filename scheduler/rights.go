@@ -119,7 +119,7 @@ func rightFor(c Command) Right {
 	case *Submit, *Cancel, *Retry, *RemoveTask, *OpenJob, *SealJob, *CancelJob, *Replace, *PutSchedule, *ChangeSchedule:
 		return MayRun
 	case *WorkerUp, *Complete:
-		return MayWork
+		return MayWork | MayCompute
 	case *SetQueue:
 		return MayConfigure
 	case *Enroll:
@@ -216,17 +216,23 @@ func (s *State) coversUniqueKey(t *Token, key string) Result {
 	return r
 }
 
-// coversWorker checks that a worker serves only handlers of the token, and that it does not take
+// coversWorker checks that a worker serves only work of the token, and that it does not take
 // the name of another kind of worker.
 func (s *State) coversWorker(t *Token, c *WorkerUp) Result {
-	if c.Node != "" || !kinds.Hosted(c.Has) {
+	switch hosted := kinds.Hosted(c.Has); {
+	case c.Node != "" || !hosted && s.Level < WorkerMachines:
 		return refuse(Denied, "only nodes can run cells: a worker with a token needs handlers")
+	case !hosted:
+		return s.coversMachine(t, c)
+	}
+	if r := t.May(MayWork); r.Code != OK {
+		return r
 	}
 	if !matchesAll(t.Queues) {
 		return refuse(Denied, "token %s is limited to some queues, but a worker serves its handlers in all queues", t.ID)
 	}
 	old := s.Worker(c.Worker)
-	if s.trust.HasNode(c.Worker) || old != nil && t.coversHandlers(old.Has).Code != OK {
+	if s.trust.HasNode(c.Worker) || old != nil && (old.By != "" || t.coversHandlers(old.Has).Code != OK) {
 		return t.outside("worker", c.Worker)
 	}
 	return t.coversHandlers(c.Has)

@@ -17,6 +17,8 @@ const (
 	RoleWork  Role = "work"
 	RoleAdmin Role = "admin"
 	RoleNode  Role = "node"
+	// RoleWorker needs the level WorkerMachines.
+	RoleWorker Role = "worker"
 )
 
 // Right is the permission for one kind of request. Rights can be combined with '|'.
@@ -30,6 +32,7 @@ const (
 	MayConfigure       // change the settings of queues
 	MayJoin            // add a node
 	MayManage          // manage tokens and nodes, and read the audit log
+	MayCompute         // run cells as a worker machine
 )
 
 func (r Role) rights() Right {
@@ -41,9 +44,11 @@ func (r Role) rights() Right {
 	case RoleWork:
 		return MayRead | MayWork
 	case RoleAdmin:
-		return MayRead | MayRun | MayWork | MayConfigure | MayJoin | MayManage
+		return MayRead | MayRun | MayWork | MayConfigure | MayJoin | MayManage | MayCompute
 	case RoleNode:
 		return MayJoin
+	case RoleWorker:
+		return MayCompute
 	}
 	return 0
 }
@@ -53,13 +58,13 @@ func (t *Token) May(rights Right) Result {
 	switch has := t.Role.rights() & rights; {
 	case has == 0:
 		var enough []string
-		for _, r := range []Role{RoleRead, RoleRun, RoleWork, RoleNode, RoleAdmin} {
+		for _, r := range []Role{RoleRead, RoleRun, RoleWork, RoleWorker, RoleNode, RoleAdmin} {
 			if r.rights()&rights != 0 {
 				enough = append(enough, string(r))
 			}
 		}
 		return refuse(Denied, "token %s has the role %s, but this needs the role %s", t.ID, t.Role, strings.Join(enough, " or "))
-	case t.Role == RoleAdmin && has&^(MayJoin|MayManage) == 0 && !t.Unrestricted(): // it could give itself more rights
+	case t.Role == RoleAdmin && has&^(MayJoin|MayManage|MayCompute) == 0 && !t.Unrestricted(): // it could give itself more rights
 		return refuse(Denied, "token %s is limited by patterns, but this needs the role admin for the whole farm", t.ID)
 	}
 	return Result{Code: OK}

@@ -53,6 +53,7 @@ const (
 	ReportAccepted                         // Task's report was accepted: tell Worker
 	NamespaceRemoved                       // the namespace Space was removed: tell the workers
 	JobEnded                               // Job became final: answer its waiting clients
+	WorkerDismissed                        // the token of Worker has ended, so the worker was removed: end its session
 )
 
 // Effect is an action that the leader must take. The pointers refer to the state. Read them
@@ -78,6 +79,7 @@ func (s *State) Advance(now int64) {
 	s.uniqueKeys.expire(s.Clock)
 	if at := s.tokens.nextExpiry; at != 0 && at <= s.Clock {
 		s.tokens.findNextExpiry(s.Clock)
+		s.dismissWorkers()
 	}
 	s.failOverdue()
 	s.expireKept()

@@ -99,6 +99,8 @@ func (g *Grant) check() Result {
 		return refuse(Invalid, "a token for nodes cannot have patterns, because each node has all data")
 	case g.Role == RoleWork && (len(g.Namespaces) > 0 || !matchesAll(g.Queues)):
 		return refuse(Invalid, "a token with the role work can only have patterns of handlers, because a worker serves its handlers in all queues")
+	case g.Role == RoleWorker && len(g.Namespaces) == 0:
+		return refuse(Invalid, "a token with the role worker needs a pattern of namespaces")
 	case max(len(g.Namespaces), len(g.Queues), len(g.Handlers)) > MaxPatterns:
 		return refuse(Limit, "a token can have at most %d patterns of each kind", MaxPatterns)
 	}
@@ -116,6 +118,22 @@ type tokenList struct {
 	byID       map[string]*Token
 	byKey      map[Fingerprint]*Token
 	nextExpiry int64 // log time at which the next token expires, or 0
+
+	limited        []*Token // those that limit their workers, by ID; see machine.go
+	limitedChanged bool     // workers and tasks do not have the bars of limited yet
+}
+
+// index makes a token available in memory.
+func (l *tokenList) index(t *Token) {
+	l.byID[t.ID], l.byKey[t.Key] = t, t
+	l.findLimited(t)
+}
+
+// findLimited updates limited after a token was added or removed.
+func (l *tokenList) findLimited(changed *Token) {
+	if changed.limitsWorkers() {
+		l.limited, l.limitedChanged = l.where(func(t *Token) bool { return t.limitsWorkers() }), true
+	}
 }
 
 // findNextExpiry updates nextExpiry. The leader advances the clock at that time, so that all nodes
@@ -135,12 +153,12 @@ func (l *tokenList) load(b []byte) error {
 		return &VersionError{"token record", v, recordVersion}
 	}
 	t := &Token{r.String(), readGrant(r), r.Int(), r.Int(), r.String(), r.Uint(), r.Bool()}
-	l.byID[t.ID], l.byKey[t.Key] = t, t
+	l.index(t)
 	return r.Done()
 }
 
 func (l *tokenList) put(t *Token) {
-	l.byID[t.ID], l.byKey[t.Key] = t, t
+	l.index(t)
 	b := t.Grant.append(wire.AppendString([]byte{recordVersion}, t.ID))
 	b = wire.AppendInt(wire.AppendInt(b, t.Created), t.Expires)
 	b = wire.AppendUint(wire.AppendString(b, t.By), t.Generation)
@@ -151,6 +169,7 @@ func (l *tokenList) remove(t *Token) {
 	delete(l.byID, t.ID)
 	delete(l.byKey, t.Key)
 	l.rec.Delete("T/" + t.ID)
+	l.findLimited(t)
 }
 
 // where returns the tokens for which keep returns true, sorted by ID.
@@ -165,6 +184,9 @@ func (l *tokenList) where(keep func(*Token) bool) (out []*Token) {
 }
 
 func (s *State) createToken(c *CreateToken) Result {
+	if c.Role == RoleWorker && s.Level < WorkerMachines { // older nodes do not know the role, and answer Invalid too
+		return refuse(Invalid, "the role worker needs feature level %d, but the farm has level %d: upgrade all nodes", WorkerMachines, s.Level)
+	}
 	if r := c.check(); r.Code != OK {
 		return r
 	}
@@ -181,6 +203,8 @@ func (s *State) createToken(c *CreateToken) Result {
 		return refuse(Conflict, "the key or the ID of token %s is in use: create the token again", id)
 	case len(s.tokens.byID)-len(outdated) >= MaxTokens:
 		return refuse(Limit, "there are %d tokens, which is the limit", MaxTokens)
+	case c.limitsWorkers() && len(s.tokens.limited) >= maxLimitedWorkerTokens:
+		return refuse(Limit, "%d tokens with the role worker have patterns, which is the limit: remove one, also if it has expired", maxLimitedWorkerTokens)
 	}
 	for _, t := range outdated {
 		s.tokens.remove(t)
@@ -191,6 +215,7 @@ func (s *State) createToken(c *CreateToken) Result {
 	}
 	s.tokens.put(t)
 	s.tokens.findNextExpiry(s.Clock)
+	s.followTokens()
 	s.audit(adminEvents, "token.create", id, t.describe())
 	return Result{Code: OK}
 }
@@ -226,6 +251,7 @@ func (s *State) removeToken(c *RemoveToken) Result {
 	}
 	s.tokens.remove(t)
 	s.tokens.findNextExpiry(s.Clock)
+	s.followTokens()
 	s.audit(adminEvents, "token.remove", t.ID, "")
 	return Result{Code: OK}
 }

@@ -40,6 +40,7 @@ type Sharing struct {
 
 	condition Condition // of the last wait, see condition.go
 	granted   bool      // see reservation.go
+	barred    []string  // tokens whose workers must not get the task, see machine.go
 }
 
 func (x *Sharing) append(b []byte) []byte {
@@ -48,8 +49,11 @@ func (x *Sharing) append(b []byte) []byte {
 		b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, im.Name), im.Written), im.absent)
 	}
 	b = wire.AppendString(wire.AppendBool(wire.AppendUint(b, uint64(x.Conflicts)), x.Blocked), x.RerunBy)
-	if x.granted || x.condition != (Condition{}) { // only from level 3
+	if x.granted || x.condition != (Condition{}) || len(x.barred) > 0 { // only from level 3
 		b = x.condition.append(wire.AppendBool(b, x.granted))
+	}
+	if len(x.barred) > 0 {
+		b = appendStrings(b, x.barred)
 	}
 	return b
 }
@@ -62,6 +66,9 @@ func readSharing(r *wire.Reader) *Sharing {
 	x.Conflicts, x.Blocked, x.RerunBy = uint32(r.Uint()), r.Bool(), r.String()
 	if len(r.Rest()) > 0 {
 		x.granted, x.condition = r.Bool(), readCondition(r)
+	}
+	if len(r.Rest()) > 0 {
+		x.barred = readStrings(r)
 	}
 	return x
 }

@@ -15,6 +15,7 @@ type Worker struct {
 	Drain       bool     // gets no new tasks
 	Average     int64    // smoothed duration of an attempt in nanoseconds
 	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
+	By          string   // token of a worker machine; empty for other workers
 
 	tasks []*TaskRecord    // assigned tasks in no particular order
 	place placement.Worker // see equip and workerList.changed
@@ -93,6 +94,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	}
 	w.Incarnation, w.Node, w.Slots, w.Drain = c.Incarnation, c.Node, c.Slots, false
 	w.equip(c.Has)
+	s.bindToToken(w)
 	s.workers.changed(w)
 	s.placement.AddWorkers(&w.place)
 	return Result{Code: OK}

@@ -130,6 +130,7 @@ func (l *workerList) settle() {
 }
 
 func (w *Worker) append(b []byte) []byte {
+	b = appendOwner(b, w.By)
 	if len(w.Has) > 0 {
 		b = append(b, optionsVersion)
 	} else {
@@ -149,7 +150,7 @@ func (w *Worker) append(b []byte) []byte {
 
 func (l *workerList) load(b []byte) error {
 	r := wire.NewReader(b)
-	v := r.Byte()
+	by, v := readOwner(r)
 	if v != recordVersion && v != optionsVersion {
 		return &VersionError{"worker record", v, optionsVersion}
 	}
@@ -158,6 +159,7 @@ func (l *workerList) load(b []byte) error {
 	if v == optionsVersion {
 		has = readStrings(r)
 	}
+	w.By = by
 	w.equip(has)
 	l.list = append(l.list, w)
 	return r.Done()

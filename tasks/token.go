@@ -22,6 +22,8 @@ const (
 	RoleWork  Role = "work"  // serve handlers, and read their tasks
 	RoleAdmin Role = "admin" // everything; with patterns, everything except tokens, nodes and the audit log
 	RoleNode  Role = "node"  // add a node, which then has all data and all rights
+	// RoleWorker can only run "farm worker". Its patterns select the tasks that these workers get.
+	RoleWorker Role = "worker"
 )
 
 // Lifetimes of tokens.

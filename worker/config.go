@@ -89,6 +89,9 @@ type Setup struct {
 	Slots       int      // attempts that run at the same time; default: the number of CPUs
 	Has         []string // labels and other properties that tasks can require, sorted, as in api.Hello
 	Dial        Dialer
+	// Fatal is for a worker outside the nodes. It reports whether an error of Dial or of a stream makes further
+	// streams pointless, and Run then returns that error. Such a worker also leaves a leader that is silent.
+	Fatal func(error) bool
 	// Parts transfers large values to and from the cluster. Without it, an attempt can
 	// change at most 1 MiB, and the worker returns attempts in namespaces with large
 	// values.

@@ -28,6 +28,7 @@ func New(cfg Setup) (*Worker, error) {
 	}
 	log, l := cfg.Logger.With("worker", cfg.ID), cfg.Limits
 	c := agent.Config{ID: cfg.ID, Node: cfg.Node, Incarnation: cfg.Incarnation, Slots: cfg.Slots, Has: cfg.Has, Log: log, Dial: cfg.Dial,
+		Echo: cfg.Fatal != nil, Fatal: cfg.Fatal,
 		ReturnAfter: l.ReturnAfter, DrainTimeout: l.DrainTimeout, ItemBytes: uint64(l.DeltaBytes), CacheBytes: l.CacheBytes}
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}
@@ -40,7 +41,7 @@ func New(cfg Setup) (*Worker, error) {
 
 // Run receives and runs attempts until ctx ends. Then it returns the attempts that have not
 // started, waits up to Limits.DrainTimeout for the running ones, kills the children and
-// returns nil. Call it only once.
+// returns nil. It ends earlier with an error that Setup.Fatal reports. Call it only once.
 func (w *Worker) Run(ctx context.Context) error { return w.agent.Run(ctx) }
 
 // Stats returns the current figures. It is safe for concurrent use.

@@ -193,7 +193,7 @@ func refuseLateFlags(path string, raw []string, next cli.ActionFunc) cli.ActionF
 // readingVerbs are the verbs that only read, or that manage the security of a farm. They can
 // start an existing farm, but never create one.
 var readingVerbs = []string{
-	"status", "get", "gather", "logs", "ns list", "ns show", "ns history", "ns export", "node list",
+	"status", "get", "gather", "logs", "ns list", "ns show", "ns history", "ns export", "node list", "worker list",
 	"task list", "task show", "task wait", "job list", "job show", "job wait", "job results", "job failures",
 	"queue list", "queue show", "cron list", "cron show",
 	"token create", "token list", "token remove", "token authority", "audit", "secure", "rotate",

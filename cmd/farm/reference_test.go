@@ -227,7 +227,7 @@ var schemas = []schema{
 	{[]string{"queue list", "queue show", "queue pause", "queue resume", "queue set"}, "One line for each queue.", view.QueueJSON{}},
 	{[]string{"status"}, "One object.", view.StatusJSON{}},
 	{[]string{"node list"}, "One line for each node, as in `nodes` of the [status](#farm-status).", view.NodeJSON{}},
-	{[]string{"node drain"}, "One line for each worker, as in `workers` of the [status](#farm-status).", view.WorkerJSON{}},
+	{[]string{"node drain", "worker list", "worker drain"}, "One line for each worker, as in `workers` of the [status](#farm-status).", view.WorkerJSON{}},
 	{[]string{"token create", "token list"}, "One line for each token.", access.TokenJSON{}},
 	{[]string{"audit"}, "One line for each event.", access.AuditJSON{}},
 	{[]string{"bench"}, "One object; `go doc farm/bench Report` describes the fields.", bench.Measurement{}},

@@ -25,12 +25,12 @@ const timeoutEnv = "FARM_TIMEOUT"
 
 // servers are the commands that run until they are stopped. They ignore timeoutEnv, which they
 // inherit from shells and clients.
-var servers = []string{"node", "dev", "dashboard"}
+var servers = []string{"node", "worker", "dev", "dashboard"}
 
 // commandTimeoutFlag returns --timeout before the verb, which works with every verb.
 func commandTimeoutFlag() *cli.DurationFlag {
 	f := timeoutFlag()
-	f.Usage += " (default: " + timeoutEnv + ", except for node, dev and dashboard)"
+	f.Usage += " (default: " + timeoutEnv + ", except for node, worker, dev and dashboard)"
 	return f
 }
 

@@ -1,6 +1,9 @@
 package kinds
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+)
 
 // A capability is a string that a worker has and a task needs. Those of labels are in package label.
 
@@ -47,3 +50,7 @@ func Hosted(capabilities []string) bool {
 	}
 	return false
 }
+
+// LevelCapability returns the capability of a worker machine that understands the work of a feature level.
+// Work that a machine of an earlier level would misread must need it.
+func LevelCapability(level uint64) string { return "level:" + strconv.FormatUint(level, 10) }

@@ -56,6 +56,7 @@ var places = []place{
 	{pkg: "internal/chunk/transfer", uses: []string{"api", "leaf"}},
 	{pkg: "internal/leaderstream", uses: []string{"api"}},
 	{pkg: "internal/agent", uses: []string{"api", "internal/attempts", "internal/leaderstream", "internal/kinds", "internal/chunk/...", "internal/text"}},
+	{pkg: "internal/uplink", uses: []string{"api", "leaf"}},
 	{pkg: "internal/confine", uses: []string{"internal/threadstack"}},
 	{pkg: "internal/kinds/kindtest", tests: []string{"embedded", "tasks", "api", "leaf"}},
 	{pkg: "internal/attempts", uses: []string{"api", "leaf"}},

@@ -65,19 +65,21 @@ func worker(c *scheduler.WorkerUp) *Refusal {
 		capabilities("the worker has", c.Has, scheduler.MaxHas))
 }
 
-var roles = []scheduler.Role{scheduler.RoleRead, scheduler.RoleRun, scheduler.RoleWork, scheduler.RoleAdmin, scheduler.RoleNode}
+var roles = []scheduler.Role{scheduler.RoleRead, scheduler.RoleRun, scheduler.RoleWork, scheduler.RoleWorker, scheduler.RoleAdmin, scheduler.RoleNode}
 
 func token(c *scheduler.CreateToken) *Refusal {
 	patterns := slices.Concat(c.Namespaces, c.Queues, c.Handlers)
 	switch most := max(len(c.Namespaces), len(c.Queues), len(c.Handlers)); {
 	case !slices.Contains(roles, c.Role):
-		return invalid("there is no role %s: use read, run, work, admin or node", names.Quote(string(c.Role)))
+		return invalid("there is no role %s: use read, run, work, worker, admin or node", names.Quote(string(c.Role)))
 	case c.Once && c.Role != scheduler.RoleNode:
 		return invalid("the token has the role %s, but only a token for nodes can be limited to one use", c.Role)
 	case c.Role == scheduler.RoleNode && len(patterns) > 0:
 		return invalid("a token for nodes cannot have patterns such as %s, because each node has all data", names.Quote(patterns[0]))
 	case c.Role == scheduler.RoleWork && (len(c.Namespaces) > 0 || !slices.Contains(c.Queues, "*")):
 		return invalid("a token with the role work can only have patterns of handlers, because a worker serves its handlers in all queues")
+	case c.Role == scheduler.RoleWorker && len(c.Namespaces) == 0:
+		return invalid("a token with the role worker needs a pattern of namespaces, such as '*', because its workers run cells")
 	case most > scheduler.MaxPatterns:
 		return overLimit("the token has %d patterns of one kind; the limit is %d", most, scheduler.MaxPatterns)
 	}

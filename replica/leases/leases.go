@@ -36,6 +36,7 @@ var (
 	ErrNotLeader = errors.New("this node is no longer the leader")
 	ErrReplaced  = errors.New("the worker has connected again")
 	ErrGivenUp   = errors.New("the worker was silent for too long, and counts as lost")
+	errDismissed = errors.New("the token of the worker has expired or was revoked")
 )
 
 // Times holds the periods that decide when a worker is lost.
@@ -128,6 +129,9 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 			x.revoke(e.Task.ID, e.Attempt, e.Namespace)
 		case scheduler.StopTask:
 			x.stop(e.Task.ID, e.Attempt)
+		case scheduler.WorkerDismissed:
+			x.link.End(errDismissed)
+			delete(r.sessions, e.Worker)
 		}
 	}
 }

@@ -43,6 +43,9 @@ func (d *Dispatcher) Attach(g api.Workers_AttachServer) error {
 	if err != nil {
 		return err
 	}
+	if err := d.acceptMachine(hello, token); err != nil {
+		return err
+	}
 	if err := d.admitWorker(ctx, hello, token); err != nil {
 		return err
 	}
@@ -122,7 +125,7 @@ func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 type session struct {
 	*leases.Session
 	d      *Dispatcher
-	token  string // token of a handler worker, or empty
+	token  string // token of a worker that is no node, or empty
 	cancel context.CancelCauseFunc
 
 	lastWholeMessage time.Time // when the newest message arrived; the dispatcher's mu protects it

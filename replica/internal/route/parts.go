@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -12,6 +13,9 @@ import (
 
 // Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs.
 func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
+	if _, err := n.guard.ChunkWorker(ctx); err != nil {
+		return nil, err
+	}
 	hashes, fault := parseHashes(q.GetHashes())
 	if fault != nil {
 		return &api.PartsNeeded{Error: fault}, nil
@@ -28,6 +32,11 @@ func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded
 
 // Put implements api.PartsServer. It commits chunks to the log.
 func (n *Router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, error) {
+	worker, err := n.guard.ChunkWorker(ctx)
+	if err != nil {
+		return nil, err
+	}
+	q.Owner = cmp.Or(worker, q.Owner) // the limit of unused chunks applies to the owner
 	if !n.store.Leads() {
 		c, fault := n.leaderChunks(q.Forwarded)
 		if fault != nil {
@@ -52,7 +61,20 @@ func (n *Router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, err
 	if fault != nil {
 		return &api.PartsFound{Error: fault}, nil
 	}
+	worker, err := n.guard.ChunkWorker(ctx)
+	if err != nil {
+		return nil, err
+	}
 	found, missing := n.values.FindChunks(hashes)
+	if worker != "" { // other chunks look as if the farm did not have them
+		permitted := n.values.OfWorker(worker, hashes[:len(found)])
+		for i := range found {
+			if !permitted[hashes[i]] {
+				found[i] = nil
+			}
+		}
+		return &api.PartsFound{Parts: found}, nil
+	}
 	if !missing || n.store.Leads() || q.Forwarded {
 		return &api.PartsFound{Parts: found}, nil
 	}

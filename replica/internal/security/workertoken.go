@@ -3,6 +3,11 @@ package security
 import (
 	"context"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
 	"farm/scheduler"
 )
 
@@ -19,4 +24,35 @@ func (n *Guard) WorkerToken(ctx context.Context) (string, error) {
 func (n *Guard) CheckWorker(token string, up *scheduler.WorkerUp) (denied error) {
 	n.store.FSM.View(func(s *scheduler.State) { denied = DeniedError(s.Permits(token, up)) })
 	return denied
+}
+
+// ChunkWorker returns the worker whose tasks limit the chunks of a call, or "" if the caller's token does not
+// have the role worker. Such a token can transfer chunks only with the leader, which has the newest
+// assignments, and only for a worker of its own that has a task.
+func (n *Guard) ChunkWorker(ctx context.Context) (name string, err error) {
+	token, err := n.WorkerToken(ctx)
+	if err != nil || token == "" {
+		return "", err
+	}
+	named := metadata.ValueFromIncomingContext(ctx, api.WorkerKey)
+	err = errUndecided // stays if the node is stopping
+	n.store.FSM.View(func(s *scheduler.State) {
+		t, r := s.ValidToken(token)
+		if err = DeniedError(r); err != nil || t.Role != scheduler.RoleWorker {
+			return
+		}
+		var w *scheduler.Worker
+		if len(named) == 1 {
+			w = s.Worker(named[0])
+		}
+		switch {
+		case !n.store.Leads():
+			err = status.Errorf(codes.Unavailable, "node %s is not the leader", n.store.ID)
+		case w == nil || w.By != token || w.Assigned() == 0:
+			err = status.Errorf(codes.PermissionDenied, "token %s can transfer chunks only for a worker of its own that has a task", token)
+		default:
+			name = w.ID
+		}
+	})
+	return name, err
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
@@ -59,6 +60,10 @@ func (n *Service) answerLimited(c *route.Call, r *api.Reply) {
 func (n *Service) limitStatus(c *route.Call, v *api.Status) error {
 	t := c.Limited
 	v.Workers = slices.DeleteFunc(v.Workers, func(w *api.WorkerInfo) bool {
+		if !kinds.Hosted(w.Has) && len(w.Has) > 0 { // it can run the cells of any token
+			w.By = ""
+			return false
+		}
 		var seen bool
 		w.Has, seen = t.SeesWorker(w.Has)
 		return !seen && w.Node == ""

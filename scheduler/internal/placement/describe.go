@@ -2,6 +2,7 @@ package placement
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -60,13 +61,16 @@ func (l *limiter) reason(now int64) string {
 
 // missing describes which worker the tasks with these needs wait for.
 func (set *needsSet) missing(workers []*Worker) string {
-	what := describeNeeds(set.needs)
+	needs := withoutBars(set.needs)
+	what := describeNeeds(needs)
 	switch {
 	case len(workers) == 0:
 		return "a worker, there is none"
+	case len(set.group.workers) == 0 && slices.ContainsFunc(workers, func(w *Worker) bool { return w.fits(needs) }):
+		return "a worker whose token applies to it, there is none"
 	case len(set.group.workers) == 0 && what == "":
 		return "a worker without handlers, there is none"
-	case len(set.group.workers) == 0 && len(set.needs) > 1:
+	case len(set.group.workers) == 0 && len(needs) > 1:
 		return what + ", no worker has all of them"
 	case len(set.group.workers) == 0:
 		return what + ", no worker has it"

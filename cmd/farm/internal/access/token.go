@@ -50,19 +50,25 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 		Description: "farm cannot show the token again. Its public ID begins with NAME.\n\n" +
 			"The role read can only read. The role run can also submit tasks and change namespaces. The role work can serve handlers. " +
 			"The role admin can do everything.\n\n" +
+			"A token with --worker can only run \"farm worker\", on any number of machines. Its patterns select the tasks that these workers get.\n\n" +
 			"In a pattern, * stands for any text. With --ns or --handler, the token applies only to the namespaces and handlers that you list.",
 		Flags: cmdline.ClientFlags(
 			&cli.StringFlag{Name: "role", Usage: "give the token the `ROLE` read, run, work or admin", Value: "read", Destination: (*string)(&o.Role)},
 			&cli.BoolFlag{Name: "node", Usage: "create a token with which nodes can join"},
+			&cli.BoolFlag{Name: "worker", Usage: "create a token with which workers can join"},
 			&cli.BoolFlag{Name: "once", Usage: "with --node: let only one node join", Destination: &o.Once},
 			&cli.GenericFlag{Name: "expires", Usage: "let the token expire after `TIME`, such as 12h or 30d, or never (default: 90d; with --node 1d)", Value: lifetimeSetter(&o.Lifetime)},
 			patterns("ns", "namespaces", &o.Namespaces), patterns("queue", "queues", &o.Queues), patterns("handler", "handlers", &o.Handlers)),
 		Action: a.farm.Action(0, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			if c.Bool("node") {
-				if c.IsSet("role") {
-					return cmdline.UsageErrorf("token create: use either --node or --role")
-				}
+			switch {
+			case c.Bool("node") && c.IsSet("role"):
+				return cmdline.UsageErrorf("token create: use either --node or --role")
+			case c.Bool("worker") && (c.Bool("node") || c.IsSet("role")):
+				return cmdline.UsageErrorf("token create: use only one of --worker, --node and --role")
+			case c.Bool("node"):
 				o.Role = tasks.RoleNode
+			case c.Bool("worker"):
+				o.Role = tasks.RoleWorker
 			}
 			o.Name = strings.Join(args, "")
 			text, info, err := conn.CreateToken(ctx, o)
@@ -124,7 +130,7 @@ type TokenJSON struct {
 	ID         string   `json:"id" about:"public ID of the token"`
 	Token      string   `json:"token,omitempty" about:"only for a new token: its secret text"`
 	Name       string   `json:"name" about:"name of the token"`
-	Role       string   `json:"role" about:"read, run, work, admin or node"`
+	Role       string   `json:"role" about:"read, run, work, worker, admin or node"`
 	Namespaces []string `json:"namespaces,omitempty" about:"patterns of the namespaces to which it applies"`
 	Queues     []string `json:"queues,omitempty" about:"patterns of queues"`
 	Handlers   []string `json:"handlers,omitempty" about:"patterns of handlers"`

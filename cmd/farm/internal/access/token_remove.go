@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -41,7 +42,7 @@ func (a *actions) tokenRemoveCommand() *cli.Command {
 func (a *actions) nameStoppedWorkers(s *tasks.Status, token string) {
 	for _, w := range s.Workers {
 		if w.By == token {
-			a.io.Message("worker %s stops serving %s: start it with another token", w.ID, strings.Join(w.Handlers, ", "))
+			a.io.Message("worker %s stops serving %s: start it with another token", w.ID, cmp.Or(strings.Join(w.Handlers, ", "), "cells"))
 		}
 	}
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -18,25 +19,32 @@ import (
 const drainPoll = 100 * time.Millisecond
 
 func (a *actions) nodeDrainCommand() *cli.Command {
+	return a.drainCommand("node", "NAME is a node, or a worker of your own in \"farm status\". Running attempts finish, and namespaces move to other "+
+		"workers. The node remains a member. The drain ends with --undo, or when the node or worker starts again.")
+}
+
+// drainCommand returns the verb drain of "farm node" or "farm worker".
+func (a *actions) drainCommand(noun, description string) *cli.Command {
 	var undo, detach bool
 	return &cli.Command{
-		Name: "drain", Usage: "give a node no new tasks, and wait until it has finished", UsageText: "farm node drain [--undo] [flags] NAME",
-		Description: "NAME is a node, or a worker of your own in \"farm status\". Running attempts finish, and namespaces move to other " +
-			"workers. The node remains a member. The drain ends with --undo, or when the node or worker starts again. Ctrl-C " +
-			"ends only the waiting.",
+		Name: "drain", Usage: "give a " + noun + " no new tasks, and wait until it has finished", UsageText: "farm " + noun + " drain [--undo] [flags] NAME",
+		Description: description + " Ctrl-C ends only the waiting.",
 		Flags: cmdline.ClientFlags(
-			&cli.BoolFlag{Name: "undo", Usage: "use the node again", Destination: &undo},
+			&cli.BoolFlag{Name: "undo", Usage: "use the " + noun + " again", Destination: &undo},
 			&cli.BoolFlag{Name: "detach", Usage: "do not wait until the running attempts have finished", Destination: &detach}),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			return a.runNodeDrain(ctx, conn, args[0], undo, detach, c.Bool("json"))
+			return a.runDrain(ctx, conn, noun, args[0], undo, detach, c.Bool("json"))
 		}),
 	}
 }
 
-func (a *actions) runNodeDrain(ctx context.Context, conn *connect.Connection, name string, undo, detach, asJSON bool) error {
-	workers, err := workersNamed(ctx, conn, name)
+func (a *actions) runDrain(ctx context.Context, conn *connect.Connection, noun, name string, undo, detach, asJSON bool) error {
+	workers, isNode, err := workersNamed(ctx, conn, name)
 	if err != nil {
 		return err
+	}
+	if len(workers) == 0 && !isNode {
+		return fmt.Errorf("drain: %w: there is no node or worker %s", tasks.ErrNotFound, name)
 	}
 	for _, w := range workers {
 		if _, err := conn.DrainWorker(ctx, w.ID, undo); err != nil {
@@ -44,12 +52,15 @@ func (a *actions) runNodeDrain(ctx context.Context, conn *connect.Connection, na
 		}
 	}
 	if !undo && !detach {
-		if err := a.awaitIdle(ctx, conn, name); err != nil {
+		if err := a.awaitIdle(ctx, conn, noun, name); err != nil {
 			return err
 		}
 	}
-	if workers, err = workersNamed(ctx, conn, name); err != nil {
+	if workers, _, err = workersNamed(ctx, conn, name); err != nil {
 		return err
+	}
+	if len(workers) == 0 {
+		a.io.Message("%s runs no tasks", name)
 	}
 	for _, w := range workers {
 		switch {
@@ -67,33 +78,30 @@ func (a *actions) runNodeDrain(ctx context.Context, conn *connect.Connection, na
 	return nil
 }
 
-// workersNamed returns the workers of the node called name, or the worker with this ID.
-func workersNamed(ctx context.Context, conn *connect.Connection, name string) ([]tasks.WorkerStatus, error) {
+// workersNamed returns the workers of the node called name, or the worker with this ID. isNode reports
+// whether there is a running node of this name, which need not have a worker.
+func workersNamed(ctx context.Context, conn *connect.Connection, name string) (workers []tasks.WorkerStatus, isNode bool, err error) {
 	s, err := conn.Status(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	var out []tasks.WorkerStatus
 	for _, w := range s.Workers {
 		if w.Node == name || w.ID == name {
-			out = append(out, w)
+			workers = append(workers, w)
 		}
 	}
-	if len(out) == 0 {
-		return nil, fmt.Errorf("drain: %w: there is no node or worker %s", tasks.ErrNotFound, name)
-	}
-	return out, nil
+	return workers, slices.ContainsFunc(s.Nodes, func(n tasks.NodeStatus) bool { return n.ID == name && n.Reachable }), nil
 }
 
 // awaitIdle waits until the workers have no attempts left, and shows the remaining number.
-func (a *actions) awaitIdle(ctx context.Context, conn *connect.Connection, name string) error {
+func (a *actions) awaitIdle(ctx context.Context, conn *connect.Connection, noun, name string) error {
 	watch := &drainWatch{}
 	bar := a.io.Progress(watch.line)
 	defer bar.End()
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
 	for {
-		workers, err := workersNamed(ctx, conn, name)
+		workers, _, err := workersNamed(ctx, conn, name)
 		if err != nil {
 			return err
 		}
@@ -107,7 +115,7 @@ func (a *actions) awaitIdle(ctx context.Context, conn *connect.Connection, name 
 		watch.left.Store(int64(left))
 		select {
 		case <-ctx.Done():
-			a.io.Message("the drain continues: \"farm node drain %s\" waits for its end, and --undo stops it", name)
+			a.io.Message("the drain continues: \"farm %s drain %s\" waits for its end, and --undo stops it", noun, name)
 			return context.Cause(ctx)
 		case <-tick.C:
 		}

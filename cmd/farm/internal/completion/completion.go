@@ -149,7 +149,7 @@ var argKinds = map[string][]string{
 	"cron show": {"cron"}, "cron pause": {"cron"}, "cron resume": {"cron"}, "cron remove": {"cron"}, "cron run-now": {"cron"}, "cron hand-over": {"cron"},
 	"job show": {"job"}, "job wait": {"job"}, "job results": {"job"}, "job failures": {"job"}, "job retry": {"job"}, "job cancel": {"job"},
 	"queue show": {"queue"}, "queue pause": {"queue"}, "queue resume": {"queue"}, "queue set": {"queue"},
-	"node remove": {"node"}, "node drain": {"node"}, "completion": {"shell"}, "help": {"verb"}, "example": {"example"},
+	"node remove": {"node"}, "node drain": {"node"}, "worker drain": {"worker"}, "completion": {"shell"}, "help": {"verb"}, "example": {"example"},
 }
 
 // flagKinds has the kinds of flag values. Where verbs differ, the key begins with the verb.
@@ -307,6 +307,8 @@ func (a *actions) completionsOfKind(ctx context.Context, l *typedWords, kind, la
 		return scheduleCompletions(ctx, conn)
 	case "handler", "label":
 		return workerCompletions(ctx, conn, kind == "handler")
+	case "worker":
+		return workerNameCompletions(ctx, conn)
 	}
 	return nodeCompletions(ctx, conn)
 }
@@ -406,6 +408,17 @@ func nodeCompletions(ctx context.Context, conn *connect.Connection) []completion
 	var out []completion
 	for _, n := range s.Nodes {
 		out = append(out, completion{n.ID, n.Role})
+	}
+	return out
+}
+
+func workerNameCompletions(ctx context.Context, conn *connect.Connection) (out []completion) {
+	s, err := conn.Status(ctx)
+	if err != nil {
+		return nil
+	}
+	for _, w := range s.Workers {
+		out = append(out, completion{w.ID, w.State})
 	}
 	return out
 }

@@ -1,4 +1,4 @@
-// Package node runs a node in this process, with its settings from flags, variables and a file.
+// Package node runs a node or a worker in this process, with its settings from flags, variables and a file.
 // It also checks and recovers the data folder of a node. It is never the client of a farm.
 package node
 
@@ -26,10 +26,11 @@ type actions struct {
 	version string
 }
 
-// Commands returns the commands of this package. verbs are further verbs of "farm node".
-func Commands(streams *console.Streams, version string, verbs []*cli.Command) []*cli.Command {
+// Commands returns the commands of this package. nodeVerbs and workerVerbs are further verbs of "farm node"
+// and "farm worker".
+func Commands(streams *console.Streams, version string, nodeVerbs, workerVerbs []*cli.Command) []*cli.Command {
 	a := &actions{streams, version}
-	return []*cli.Command{a.nodeCommand(verbs), a.verifyCommand()}
+	return []*cli.Command{a.nodeCommand(nodeVerbs), a.workerCommand(workerVerbs), a.verifyCommand()}
 }
 
 // stopTimeout limits the time in which a stopping node hands over its tasks and the
@@ -69,6 +70,7 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 			&cli.StringFlag{Name: "secret", Aliases: []string{"token-file"}, Usage: "start or join a secured farm with the secret or token in `FILE` (\"farm secret create\")"},
 			&cli.StringFlag{Name: "token", Usage: "join a secured farm with `TOKEN` (\"farm token create --node\")"},
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &o.Slots},
+			&cli.BoolFlag{Name: "no-work", Usage: "run no tasks on this node, and leave them to workers", Destination: &o.NoWork},
 			cmdline.LabelFlag("give the node the label `KEY=VALUE`, which tasks can require; may be repeated", &o.Labels),
 			&cli.StringFlag{Name: "id", Usage: "call the node `NAME` (default: the name in its data, or a new one)", Destination: &o.ID},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb; fixed at the first start (default: wal)", Destination: &o.LogStore},
@@ -100,26 +102,23 @@ func (a *actions) checkOrRunNode(c *cli.Context, o *nodeOptions) error {
 	if c.Bool("check") {
 		return a.checkNode(o, ignored)
 	}
-	logHangups(c.Context, o.Logger)
-	for _, err := range unprepared {
-		o.Logger.Warn("the system refuses a setting of this process", "error", err)
-	}
-	for _, reason := range ignored {
-		o.Logger.Warn("an environment variable has no effect", "reason", reason)
-	}
-	return o.logFailure(a.runNode(c.Context, o))
+	logStart(c.Context, "node", o.Logger, unprepared, ignored)
+	return o.logFailure(o.Logger, "this node ends", a.runNode(c.Context, o))
 }
 
 // validate completes Config from the flags, and returns the mistakes in them.
 func (o *nodeOptions) validate(c *cli.Context, s *console.Streams) error {
-	var tokenErr, joinErr error
+	var tokenErr, joinErr, workErr error
 	o.Token, tokenErr = cmdline.TokenFromFlags(c, "secret")
 	if c.String("join") != "" {
 		o.Join, joinErr = connect.SplitAddrs(c.String("join"))
 	}
+	if o.NoWork && (o.Slots != 0 || len(o.Labels) > 0) {
+		workErr = cmdline.UsageErrorf("a node with --no-work has no slots and labels: remove --slots and --label")
+	}
 	o.defaultAddrs = !c.IsSet("listen") && !c.IsSet("raft")
 	o.defaultSample = !c.IsSet("trace-sample")
-	return errors.Join(tokenErr, o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
+	return errors.Join(tokenErr, workErr, o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
 }
 
 func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {

@@ -1,15 +1,12 @@
 package node
 
 import (
-	"fmt"
-	"log/slog"
 	"net"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
 )
 
@@ -20,37 +17,27 @@ const (
 
 // monitorOptions are the settings of logs, metrics and traces.
 type monitorOptions struct {
-	logLevel, logFormat, httpAddr string
-	defaultAddrs                  bool // the user has set neither --listen nor --raft
-	defaultSample                 bool // the user has not set --trace-sample
+	logOptions
+	httpAddr      string
+	defaultAddrs  bool // the user has set neither --listen nor --raft
+	defaultSample bool // the user has not set --trace-sample
 }
 
 func (o *nodeOptions) monitorFlags() []cli.Flag {
-	return []cli.Flag{
+	return append([]cli.Flag{
 		&cli.StringFlag{Name: "http", Destination: &o.httpAddr,
 			Usage: "serve probes, metrics and the dashboard at `ADDRESS`, or \"off\" (default: " + defaultHTTP + "; a free port if you set --listen or --raft to loopback)"},
 		&cli.StringFlag{Name: "http-cert", Usage: "use the certificate in the PEM `FILE` for HTTPS (default: one from the farm's authority)", Destination: &o.HTTP.CertFile},
 		&cli.StringFlag{Name: "http-key", Usage: "read the key for --http-cert from the PEM `FILE`", Destination: &o.HTTP.KeyFile},
 		&cli.StringFlag{Name: "otlp-endpoint", Usage: "send traces to the collector at `URL`, with OTLP over HTTP (default: OTEL_EXPORTER_OTLP_ENDPOINT, or no traces)", Destination: &o.Traces.Endpoint},
 		&cli.Float64Flag{Name: "trace-sample", Usage: "begin a trace for this `SHARE` of the tasks whose submitter has none, from 0 to 1", Value: 1, Destination: &o.Traces.Sample},
-		&cli.StringFlag{Name: "log-level", Usage: "log messages from `LEVEL` on: debug, info, warn or error", Value: "info", Destination: &o.logLevel},
-		&cli.StringFlag{Name: "log-format", Usage: "write the log as `FORMAT`, text or json", Value: "text", Destination: &o.logFormat},
-	}
+	}, o.logFlags()...)
 }
 
 // setUpMonitoring checks the settings and copies them to Config. It starts nothing.
-func (o *nodeOptions) setUpMonitoring(s *console.Streams) error {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
-		return cmdline.UsageErrorf("node: --log-level %q is not debug, info, warn or error", o.logLevel)
-	}
-	switch options := (&slog.HandlerOptions{Level: level}); o.logFormat {
-	case "text":
-		o.Logger = slog.New(slog.NewTextHandler(s.Err, options))
-	case "json":
-		o.Logger = slog.New(slog.NewJSONHandler(s.Err, options))
-	default:
-		return cmdline.UsageErrorf("node: --log-format %q is not text or json", o.logFormat)
+func (o *nodeOptions) setUpMonitoring(s *console.Streams) (err error) {
+	if o.Logger, err = o.logger("node", s); err != nil {
+		return err
 	}
 	o.Traces.AdoptEnvironment(!o.defaultSample, o.Logger)
 	switch {
@@ -63,16 +50,6 @@ func (o *nodeOptions) setUpMonitoring(s *console.Streams) error {
 		o.HTTP.Address, o.HTTP.Optional = defaultHTTP, true
 	}
 	return nil
-}
-
-// logFailure writes the error that ends a node to a JSON log, in which the usual message would be
-// an invalid line. It returns an error with the same exit code.
-func (o *nodeOptions) logFailure(err error) error {
-	if err == nil || o.logFormat != "json" {
-		return err
-	}
-	o.Logger.Error("this node ends", "error", err)
-	return fmt.Errorf("%w: %w", cmdline.ErrSilent, err)
 }
 
 // mayNeedHTTPPort reports whether a node may need the default HTTP port for its API or for raft.

@@ -23,7 +23,7 @@ func TestDefaultHTTPLeavesRoomForOtherNodes(t *testing.T) {
 		{http: ":80", listen: "127.0.0.1:7401", want: ":80"},
 	} {
 		o := nodeOptions{Config: replica.Config{Listen: c.listen, Join: strings.Fields(c.join)},
-			monitorOptions: monitorOptions{logLevel: "info", logFormat: "text", httpAddr: c.http, defaultAddrs: c.listen == ""}}
+			monitorOptions: monitorOptions{logOptions: logOptions{"info", "text"}, httpAddr: c.http, defaultAddrs: c.listen == ""}}
 		if err := o.setUpMonitoring(&console.Streams{}); err != nil || o.HTTP.Address != c.want || o.HTTP.Optional != (c.http == "") {
 			t.Errorf("%+v: %+v, %v", c, o.HTTP, err)
 		}
@@ -33,7 +33,7 @@ func TestDefaultHTTPLeavesRoomForOtherNodes(t *testing.T) {
 func TestUnusableEndpointInEnvironmentOnlyWarns(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "https://user:password@collector.invalid")
 	var log strings.Builder
-	o := nodeOptions{monitorOptions: monitorOptions{logLevel: "info", logFormat: "text"}}
+	o := nodeOptions{monitorOptions: monitorOptions{logOptions: logOptions{"info", "text"}}}
 	err := o.setUpMonitoring(&console.Streams{Err: &log})
 	if err != nil || o.Traces.Endpoint != "" || !strings.Contains(log.String(), "no traces") || strings.Contains(log.String(), "password") {
 		t.Errorf("endpoint %q, %v, log: %s", o.Traces.Endpoint, err, &log)
@@ -42,11 +42,11 @@ func TestUnusableEndpointInEnvironmentOnlyWarns(t *testing.T) {
 
 func TestLastErrorOfNodeIsJSON(t *testing.T) {
 	var log strings.Builder
-	o := nodeOptions{monitorOptions: monitorOptions{logLevel: "info", logFormat: "json"}}
+	o := nodeOptions{monitorOptions: monitorOptions{logOptions: logOptions{"info", "json"}}}
 	if err := o.setUpMonitoring(&console.Streams{Err: &log}); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.logFailure(replica.ErrJoin); !errors.Is(err, replica.ErrJoin) || !errors.Is(err, cmdline.ErrSilent) || !json.Valid([]byte(log.String())) {
+	if err := o.logFailure(o.Logger, "this node ends", replica.ErrJoin); !errors.Is(err, replica.ErrJoin) || !errors.Is(err, cmdline.ErrSilent) || !json.Valid([]byte(log.String())) {
 		t.Errorf("%v, log %s", err, &log)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // OwnProcess is the key of a context value that main sets. It permits a command to change its process.
 type OwnProcess struct{}
 
-// prepareProcess adapts the process to a node, and returns what the system has refused. It can start
+// prepareProcess adapts the process to a node or worker, and returns what the system has refused. It can start
 // the program again, so it comes before anything reads a file that may be a pipe.
 func prepareProcess(ctx context.Context) (refused []error) {
 	if ctx.Value(OwnProcess{}) == nil {
@@ -25,7 +25,7 @@ func prepareProcess(ctx context.Context) (refused []error) {
 	}
 	signal.Ignore(syscall.SIGHUP) // unlike a handler, this outlasts the new start
 	if err := timerslack.SetProcess(timerslack.NodeSlack); err != nil {
-		refused = append(refused, fmt.Errorf("timers stay precise, so the node uses more CPU time: %w", err))
+		refused = append(refused, fmt.Errorf("timers stay precise, so the process uses more CPU time: %w", err))
 	}
 	if err := platform.PreventCoreDumps(); err != nil {
 		refused = append(refused, fmt.Errorf("a core dump can contain keys: %w", err))
@@ -34,14 +34,14 @@ func prepareProcess(ctx context.Context) (refused []error) {
 }
 
 // logHangups logs each SIGHUP until ctx ends. Log rotation and certificate hooks send it to services.
-func logHangups(ctx context.Context, log *slog.Logger) {
+func logHangups(ctx context.Context, verb string, log *slog.Logger) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	go func() {
 		for {
 			select {
 			case <-hangups:
-				log.Info("this node ignores SIGHUP: restart it to apply new settings")
+				log.Info("this " + verb + " ignores SIGHUP: restart it to apply new settings")
 			case <-ctx.Done():
 				return
 			}

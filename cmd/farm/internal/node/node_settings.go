@@ -18,19 +18,19 @@ import (
 	"farm/internal/records"
 )
 
-// settingPrefix begins the environment variables of "farm node". FARM_ alone would make a node
-// take the FARM_TOKEN of a client.
-const settingPrefix = "FARM_NODE_"
+// settingPrefix returns the beginning of the environment variables of "farm node" or "farm worker". FARM_
+// alone would make them take the FARM_TOKEN of a client.
+func settingPrefix(verb string) string { return "FARM_" + strings.ToUpper(verb) + "_" }
 
 // maxSettingsBytes is the largest size of a settings file.
 const maxSettingsBytes = 1 << 20
 
 // serviceVariable matches the variables that Kubernetes sets for each service. They begin with
-// settingPrefix if a service has a name such as farm-node.
+// a settingPrefix if a service has a name such as farm-node.
 var serviceVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_\w+)?)$`)
 
 // alternativeFlags has the flags that exclude each other. Each overrides the other in a weaker source.
-var alternativeFlags = map[string]string{"secret": "token", "token": "secret"}
+var alternativeFlags = map[string][]string{"secret": {"token"}, "token-file": {"token"}, "token": {"secret", "token-file"}}
 
 // nodeSetting is the value of a flag in the environment or in a file.
 type nodeSetting struct {
@@ -44,7 +44,7 @@ type nodeSetting struct {
 // start, because scripts can use such names for their own purposes.
 func loadSettings(c *cli.Context, environment []string) (ignored []error, err error) {
 	flags := withoutFlags(c.Command.Flags, "help", "check")
-	settings, ignored := environmentSettings(flags, environment)
+	settings, ignored := environmentSettings(settingPrefix(c.Command.Name), flags, environment)
 	err = applySettings(c, settings)
 	if !c.IsSet("config") {
 		return ignored, err
@@ -76,15 +76,11 @@ func unknownSetting(flags []cli.Flag, origin, name string, spell func(string) st
 	return cmdline.UsageErrorf("%s is not a setting", origin)
 }
 
-// settingVariable returns the name of the environment variable for a flag.
-func settingVariable(flag string) string {
-	return settingPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
-
-func environmentSettings(flags []cli.Flag, environment []string) (settings []nodeSetting, ignored []error) {
+func environmentSettings(prefix string, flags []cli.Flag, environment []string) (settings []nodeSetting, ignored []error) {
+	settingVariable := func(flag string) string { return prefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_")) }
 	for _, entry := range environment {
 		variable, value, _ := strings.Cut(entry, "=")
-		name, ok := strings.CutPrefix(variable, settingPrefix)
+		name, ok := strings.CutPrefix(variable, prefix)
 		if !ok {
 			continue
 		}
@@ -186,8 +182,7 @@ func expectedValue(f cli.Flag) string {
 func applySettings(c *cli.Context, settings []nodeSetting) error {
 	settings = slices.DeleteFunc(settings, func(s nodeSetting) bool {
 		name := s.flag.Names()[0]
-		other, ok := alternativeFlags[name]
-		return c.IsSet(name) || ok && c.IsSet(other)
+		return c.IsSet(name) || slices.ContainsFunc(alternativeFlags[name], c.IsSet)
 	})
 	var errs []error
 	for _, s := range settings {
@@ -219,7 +214,7 @@ func HideNodeSettings(c *cli.Context) error {
 		return nil
 	}
 	for _, entry := range os.Environ() {
-		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, settingPrefix) {
+		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, settingPrefix("node")) {
 			if err := os.Unsetenv(name); err != nil {
 				return err
 			}

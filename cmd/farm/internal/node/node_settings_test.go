@@ -60,7 +60,7 @@ func TestSettingsCoverAllFlags(t *testing.T) {
 		if name == "label" {
 			value = "a=b"
 		}
-		for file, environment := range map[string]string{fmt.Sprintf("%s = %q", name, value): "", "": settingVariable(name) + "=" + value} {
+		for file, environment := range map[string]string{fmt.Sprintf("%s = %q", name, value): "", "": "FARM_NODE_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")) + "=" + value} {
 			if flags, _, err := loadedSettings(t, file, environment, ""); err != nil || !flags.IsSet(name) {
 				t.Errorf("%s%s has no effect: %v", file, environment, err)
 			}

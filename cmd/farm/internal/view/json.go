@@ -244,7 +244,7 @@ type NodeJSON struct {
 // WorkerJSON is a worker.
 type WorkerJSON struct {
 	ID        string            `json:"id" about:"ID of the worker"`
-	Node      string            `json:"node" about:"its node; empty for a worker of your own"`
+	Node      string            `json:"node" about:"its node; empty for a worker machine and for a program with handlers"`
 	Slots     int               `json:"slots" about:"number of attempts that it can run at the same time"`
 	Busy      int               `json:"busy" about:"number of used slots"`
 	Assigned  int               `json:"assigned" about:"number of attempts that it has, running or waiting"`
@@ -252,6 +252,7 @@ type WorkerJSON struct {
 	Isolation string            `json:"isolation,omitempty" about:"protection of its child processes: full, or the missing parts"`
 	Labels    map[string]string `json:"labels,omitempty" about:"its labels"`
 	Handlers  []string          `json:"handlers,omitempty" about:"its handlers; a worker with handlers runs no cells"`
+	By        string            `json:"by,omitempty" about:"its token, unless it belongs to a node"`
 }
 
 // CountsJSON has the numbers of tasks in each state.
@@ -291,7 +292,7 @@ func Node(n tasks.NodeStatus, labels map[string]string) NodeJSON {
 
 // Worker returns the object for a worker.
 func Worker(w tasks.WorkerStatus) WorkerJSON {
-	return WorkerJSON{w.ID, w.Node, w.Slots, w.Busy, w.Assigned, w.State, w.Isolation, nilIfEmpty(w.Labels), w.Handlers}
+	return WorkerJSON{w.ID, w.Node, w.Slots, w.Busy, w.Assigned, w.State, w.Isolation, nilIfEmpty(w.Labels), w.Handlers, w.By}
 }
 
 // JobJSON is a job.

@@ -1,0 +1,167 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/credential"
+	"farm/internal/gcpace"
+	"farm/internal/label"
+	"farm/internal/names"
+	"farm/internal/openfiles"
+	"farm/internal/uplink"
+	"farm/replica"
+	"farm/tasks"
+	"farm/worker"
+)
+
+// maxWorkerLabels limits the labels of a worker machine.
+const maxWorkerLabels = 64
+
+type workerOptions struct {
+	logOptions
+	name         string
+	slots        int
+	labels       map[string]string
+	drainTimeout time.Duration
+
+	// validate sets these.
+	join  []string
+	token *credential.Token
+	log   *slog.Logger
+}
+
+func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
+	var o workerOptions
+	return &cli.Command{
+		Name:        "worker",
+		Usage:       "run cells on this machine, or list and drain workers",
+		UsageText:   "farm worker --join HOST:PORT [--token TOKEN] [flags]\nfarm worker --config FILE [--check]\nfarm worker VERB [flags] [args]",
+		Subcommands: verbs,
+		Description: "A worker runs the cells of a farm. It stores nothing, opens no port and needs no root. It waits until the farm can be " +
+			"reached, and finds the leader through any node. One token from \"farm token create --worker\" serves any number of workers.\n\n" +
+			"After SIGTERM or Ctrl-C the worker takes no new tasks, and ends when its running attempts have finished.\n\n" +
+			"Each flag is also an environment variable, such as FARM_WORKER_TOKEN, and a line in the file of --config, " +
+			"such as slots = 8. Flags override variables, and variables override the file.",
+		Flags: slices.Concat([]cli.Flag{
+			&cli.StringFlag{Name: "config", Usage: "read settings from the TOML `FILE`"},
+			&cli.BoolFlag{Name: "check", Usage: "report mistakes in the settings, and start nothing"},
+			&cli.StringFlag{Name: "join", Usage: "find the farm through `ADDRESSES` of its nodes, separated by commas"},
+			&cli.StringFlag{Name: "token", Usage: "join a secured farm with `TOKEN`; other users of this machine can read it in the list of processes"},
+			&cli.StringFlag{Name: "token-file", Usage: "read the token from `FILE`"},
+			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &o.slots},
+			cmdline.LabelFlag("give the worker the label `KEY=VALUE`, which tasks can require; may be repeated", &o.labels),
+			&cli.StringFlag{Name: "name", Usage: "call the worker `NAME` (default: the name of the host with a random part)", Destination: &o.name},
+			&cli.DurationFlag{Name: "drain-timeout", Usage: "after SIGTERM, give running attempts this `TIME`", Value: worker.DefaultDrainTimeout, Destination: &o.drainTimeout},
+		}, o.logFlags()),
+		Action: func(c *cli.Context) error {
+			a.io.Err = concealingWriter{a.io.Err}
+			if c.NArg() > 0 && !c.IsSet("join") {
+				return cmdline.UnknownVerb("worker")(c)
+			}
+			if _, err := cmdline.WantArgs(c, 0, 0); err != nil {
+				return err
+			}
+			return a.checkOrRunWorker(c, &o)
+		},
+	}
+}
+
+func (a *actions) checkOrRunWorker(c *cli.Context, o *workerOptions) error {
+	unprepared := prepareProcess(c.Context)
+	ignored, err := loadSettings(c, os.Environ())
+	if err == nil {
+		err = o.validate(c, a.io)
+	}
+	if err != nil || c.Bool("check") && len(ignored) > 0 {
+		return a.reportMistakes(errors.Join(append(ignored, err)...))
+	}
+	if c.Bool("check") {
+		fmt.Fprintf(a.io.Out, "ok join=%s slots=%d\n", strings.Join(o.join, ","), o.slots)
+		return nil
+	}
+	logStart(c.Context, "worker", o.log, unprepared, ignored)
+	return o.logFailure(o.log, "this worker ends", a.runWorker(c.Context, o))
+}
+
+// validate completes the options from the flags, and returns the mistakes in them.
+func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
+	var tokenErr, joinErr, logErr, limitErr error
+	o.token, tokenErr = cmdline.TokenFromFlags(c, "token-file")
+	if o.join, joinErr = connect.SplitAddrs(c.String("join")); c.String("join") == "" {
+		joinErr = cmdline.UsageErrorf("worker: name a node of the farm with --join HOST:PORT")
+	}
+	o.log, logErr = o.logger("worker", s)
+	o.name, o.slots = cmp.Or(o.name, uniqueName()), cmp.Or(o.slots, min(runtime.NumCPU(), tasks.MaxSlots))
+	switch {
+	case o.slots < 0 || o.slots > tasks.MaxSlots:
+		limitErr = cmdline.UsageErrorf("a worker can have 1 to %d slots, not %d", tasks.MaxSlots, o.slots)
+	case len(o.labels) > maxWorkerLabels:
+		limitErr = cmdline.UsageErrorf("the worker has %d labels; the limit is %d", len(o.labels), maxWorkerLabels)
+	case o.drainTimeout <= 0:
+		limitErr = cmdline.UsageErrorf("--drain-timeout must be more than 0, not %v", o.drainTimeout)
+	}
+	return errors.Join(tokenErr, joinErr, logErr, limitErr, names.Name.Check("worker name", o.name))
+}
+
+// uniqueName returns a name that no other process has, also on a host of the same name.
+func uniqueName() string {
+	host, _ := os.Hostname() // the default below applies then
+	host, _, _ = strings.Cut(host, ".")
+	if !names.Name.Valid(host) {
+		host = "worker"
+	}
+	return host[:min(len(host), 64)] + "-" + strings.ToLower(rand.Text()[:10])
+}
+
+func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
+	limit := openfiles.Current()
+	granted := limit.Grant(openfiles.Needs{Slots: o.slots, Processes: openfiles.ProcessesFor(o.slots)}, 0)
+	if granted.Slots < o.slots {
+		o.log.Warn("this worker has fewer slots, because it may open too few files: raise ulimit -n", "slots", granted.Slots, "wanted", o.slots, "open_files", int(limit))
+	}
+	service := &serviceNotifier{log: o.log}
+	ready := sync.OnceFunc(func() { fmt.Fprintf(a.io.Out, "ready name=%s slots=%d\n", o.name, granted.Slots) })
+	least, newest := replica.WorkerLevels()
+	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: newest, LeastLevel: least, Log: o.log,
+		OnWelcome: func(leader string) {
+			o.log.Info("this worker is connected", "worker", o.name, "leader", leader, "version", a.version)
+			service.send("STATUS=worker " + o.name)
+			ready()
+		}})
+	always := func() bool { return true } // the farm has at least the level least
+	w, err := worker.New(worker.Setup{ID: o.name, Slots: granted.Slots, MaxChildren: granted.Processes, Has: label.Capabilities(o.labels),
+		Dial: link.Dial, Parts: link, Fatal: func(err error) bool { return uplink.Refusal(err) != nil }, LargeResults: always, Messages: always,
+		Limits: worker.Limits{DrainTimeout: o.drainTimeout}, Logger: o.log})
+	if err != nil {
+		return err
+	}
+	tend, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	go gcpace.Adjust(tend, gcpace.NodeGarbage)
+	service.send(daemon.SdNotifyReady + "\nSTATUS=looking for the leader")
+	defer context.AfterFunc(ctx, func() {
+		o.log.Info("this worker takes no new tasks, and ends after its running attempts", "timeout", o.drainTimeout)
+		service.stopping()
+	})()
+	if err := w.Run(ctx); err != nil {
+		return fmt.Errorf("worker: %w: %w", tasks.ErrDenied, uplink.Refusal(err))
+	}
+	return nil
+}

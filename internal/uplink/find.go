@@ -1,0 +1,210 @@
+package uplink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/credential"
+)
+
+// Times of the search for the leader.
+const (
+	askNextAfter = 200 * time.Millisecond // wait for a node before the next one is asked too
+	askTimeout   = 20 * time.Second       // a busy node lets handshakes wait
+	// The pause between two questions to a node doubles up to pauseMax, which leaves time to reach a new
+	// leader within a lease. After slowAfter all leases are over, and pauseSlow applies.
+	pauseMin  = 100 * time.Millisecond
+	pauseMax  = 600 * time.Millisecond
+	slowAfter = time.Minute
+	pauseSlow = 2 * time.Second
+	warnEvery = 10 * time.Second
+	// levelWait is the time that a farm has to reach Config.LeastLevel. A new farm needs a moment for that.
+	levelWait = 2 * time.Second
+)
+
+// answer is the reply of one node.
+type answer struct {
+	addr     string
+	location *api.Location
+	err      error
+	channel  *credential.Channel // only if the node is a leader that the worker can use; the receiver must close it
+}
+
+// search is one search for the leader. It asks one node first, and more when that one does not lead to the goal.
+// So a node that hangs delays it little, and a worker rarely connects to more than two nodes.
+type search struct {
+	*Link
+	ctx     context.Context
+	cluster string
+	answers chan answer
+	asked   map[string]bool
+	waiting []string  // addresses that have not been asked, in order
+	tooOld  time.Time // when a node first reported too low a level
+}
+
+// findLeader returns a connection to the leader. It fails only if ctx ends, or with an error for Refusal.
+func (l *Link) findLeader(ctx context.Context) (*route, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s := &search{Link: l, ctx: ctx, answers: make(chan answer), asked: map[string]bool{}}
+	s.cluster, s.waiting = l.known()
+	next, warn := time.NewTicker(askNextAfter), time.NewTicker(warnEvery)
+	defer next.Stop()
+	defer warn.Stop()
+	reason := errors.New("no node answers")
+	for s.askNext(); ; {
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-next.C:
+			s.askNext()
+		case <-warn.C:
+			l.cfg.Log.Warn("this worker cannot reach the leader, and keeps trying", "reason", reason)
+		case a := <-s.answers:
+			if a.channel != nil {
+				l.remember(a.location)
+				return &route{a.channel, a.addr, a.location.Cluster}, nil
+			}
+			if err := s.refusalIn(a); err != nil {
+				return nil, err
+			}
+			if a.err != nil {
+				reason = fmt.Errorf("%s: %s", a.addr, status.Convert(a.err).Message())
+				s.askNext()
+			} else if s.follow(a.location); a.location.Leader == "" {
+				reason = fmt.Errorf("%s knows no leader", a.addr)
+			}
+		}
+	}
+}
+
+// known returns the ID of the farm, and the addresses to ask in random order. The last leader comes last,
+// because its stream has ended.
+func (l *Link) known() (cluster string, addrs []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	addrs = slices.Concat(l.nodes, l.cfg.Join)
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	if r := l.leader.Load(); r != nil {
+		addrs = append(slices.DeleteFunc(addrs, func(a string) bool { return a == r.addr }), r.addr)
+	}
+	return l.cluster, addrs
+}
+
+func (l *Link) remember(at *api.Location) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cluster, l.nodes = at.Cluster, at.Nodes
+}
+
+// follow asks the leader that a node has named, and notes the other members.
+func (s *search) follow(at *api.Location) {
+	s.ask(at.Leader)
+	for _, addr := range at.Nodes {
+		if !s.asked[addr] && !slices.Contains(s.waiting, addr) {
+			s.waiting = append(s.waiting, addr)
+		}
+	}
+}
+
+func (s *search) askNext() {
+	for len(s.waiting) > 0 {
+		addr := s.waiting[0]
+		if s.waiting = s.waiting[1:]; s.ask(addr) {
+			return
+		}
+	}
+}
+
+// ask begins to ask a node, and reports whether that node is new.
+func (s *search) ask(addr string) bool {
+	if addr == "" || s.asked[addr] {
+		return false
+	}
+	s.asked[addr] = true
+	go s.keepAsking(addr)
+	return true
+}
+
+// keepAsking asks a node until the search ends.
+func (s *search) keepAsking(addr string) {
+	var channel *credential.Channel
+	hangUp := func() {
+		if channel != nil {
+			channel.Close()
+			channel = nil
+		}
+	}
+	defer hangUp()
+	for began, pause := time.Now(), pauseMin; ; pause = min(2*pause, pauseMax) {
+		a := answer{addr: addr}
+		if channel == nil {
+			channel, a.err = credential.Dial(addr, s.cfg.Token.Handshake, dialOptions...)
+		}
+		if a.err == nil {
+			a.location, a.err = s.locate(channel)
+		}
+		if at := a.location; a.err != nil {
+			hangUp() // gRPC would wait ever longer before it connects again
+		} else if at.Leads && at.Cluster != "" && at.Level >= s.cfg.LeastLevel {
+			a.channel = channel
+		}
+		select {
+		case <-s.ctx.Done():
+			return
+		case s.answers <- a:
+		}
+		if a.channel != nil {
+			channel = nil
+			return
+		}
+		if time.Since(began) > slowAfter {
+			pause = pauseSlow
+		}
+		select {
+		case <-s.ctx.Done():
+			return
+		case <-time.After(pause/2 + rand.N(pause/2)):
+		}
+	}
+}
+
+func (s *search) locate(channel *credential.Channel) (*api.Location, error) {
+	ctx, cancel := context.WithTimeout(s.outgoing(s.ctx, s.cluster), askTimeout)
+	defer cancel()
+	at, err := api.NewWorkersClient(channel).Locate(ctx, &api.LocateRequest{})
+	return at, channel.Explain(err)
+}
+
+// refusalIn returns an error if an answer makes the search pointless. Once the worker has found its farm, only
+// that farm can refuse it: another one may have taken the address of a node.
+func (s *search) refusalIn(a answer) error {
+	first := s.cluster == ""
+	switch {
+	case a.err == nil && a.location.Leads && a.location.Level < s.cfg.LeastLevel:
+		if s.tooOld.IsZero() {
+			s.tooOld = time.Now()
+		}
+		if time.Since(s.tooOld) > levelWait {
+			return status.Errorf(codes.PermissionDenied, "worker machines need feature level %d, but the farm has level %d: upgrade all nodes, and start them without --hold-level",
+				s.cfg.LeastLevel, a.location.Level)
+		}
+	case first && status.Code(a.err) == codes.Unimplemented:
+		return status.Errorf(codes.PermissionDenied, "worker machines need feature level %d, but the node at %s runs an older version of farm: upgrade all nodes", s.cfg.LeastLevel, a.addr)
+	case first && credential.Untrusted(a.err):
+		return status.Errorf(codes.Unauthenticated, "the token does not fit the farm at %s: %v", a.addr, a.err)
+	case status.Code(a.err) == codes.Unauthenticated && s.cfg.Token == nil:
+		return status.Error(codes.Unauthenticated, `this farm is secured: create a token with "farm token create --worker", and pass it with --token or --token-file`)
+	case Refusal(a.err) != nil:
+		return a.err
+	}
+	return nil
+}

@@ -1,0 +1,40 @@
+package dispatch
+
+import (
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/kinds"
+	"farm/replica/consensus"
+	"farm/scheduler"
+)
+
+// maxWorkerLevel limits the feature level that a worker can state, and with it the number of its capabilities.
+const maxWorkerLevel = 255
+
+// acceptMachine checks the handshake of a worker machine, and adds the feature levels that it understands to
+// its capabilities. It does nothing for the workers of nodes and for those with handlers.
+func (d *Dispatcher) acceptMachine(h *api.Hello, token string) error {
+	if kinds.Hosted(h.Has) || h.Level == 0 && token == "" {
+		return nil
+	}
+	if level := d.store.Level(); level < scheduler.WorkerMachines {
+		return status.Errorf(codes.PermissionDenied, "only nodes can run cells below feature level %d, and the farm has level %d", scheduler.WorkerMachines, level)
+	}
+	if h.Level < scheduler.WorkerMachines || h.Level > maxWorkerLevel {
+		return status.Errorf(codes.PermissionDenied, `a worker for cells must support a feature level from %d to %d, but this one states %d: start it with "farm worker"`,
+			scheduler.WorkerMachines, maxWorkerLevel, h.Level)
+	}
+	if slices.ContainsFunc(d.store.Raft.Servers(), func(s consensus.Server) bool { return s.ID == h.Worker }) { // the state of an open farm has no members
+		return status.Errorf(codes.PermissionDenied, "the name %s belongs to a node: choose another name", h.Worker)
+	}
+	for level := uint64(scheduler.WorkerMachines); level <= h.Level; level++ {
+		h.Has = append(h.Has, kinds.LevelCapability(level))
+	}
+	slices.Sort(h.Has)
+	h.Has = slices.Compact(h.Has)
+	return nil
+}

@@ -1,0 +1,72 @@
+package values
+
+import (
+	"farm/internal/chunk"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// OfWorker reports for each of the chunks whether a task that is assigned to a worker refers to it.
+func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]bool {
+	f := chunkFinder{found: make(map[chunk.Hash]bool, len(hashes)), scanned: map[string]bool{}}
+	for _, h := range hashes {
+		f.found[h] = false
+	}
+	f.left = len(f.found)
+	n.store.FSM.View(func(s *scheduler.State) {
+		for _, t := range s.Assigned(worker) {
+			f.inResults(s, t)
+			if index := apiconv.ReadAt(t); index == 0 {
+				f.inNamespaces(s, t.Namespaces(), f.scanned)
+			} else if past := n.store.FSM.Pinned(index, t.Namespaces()); past != nil {
+				f.inNamespaces(past, t.Namespaces(), map[string]bool{})
+			}
+		}
+	})
+	return f.found
+}
+
+// chunkFinder looks for chunks in manifests.
+type chunkFinder struct {
+	found   map[chunk.Hash]bool // has a key for each wanted chunk
+	left    int                 // wanted chunks that are not found yet
+	scanned map[string]bool     // namespaces whose present items were read
+}
+
+func (f *chunkFinder) in(m *chunk.Manifest) {
+	if m == nil {
+		return
+	}
+	for _, h := range m.Chunks {
+		if found, wanted := f.found[h]; wanted && !found {
+			f.found[h] = true
+			f.left--
+		}
+	}
+}
+
+// inResults looks in the results that a task folds or depends on.
+func (f *chunkFinder) inResults(s *scheduler.State, t *scheduler.TaskRecord) {
+	look := func(id string) {
+		if id == "" || f.left == 0 {
+			return
+		}
+		if x := s.InputOf(t, id); x != nil {
+			f.in(x.LargeResult)
+		}
+	}
+	if look(t.FoldOf); t.Options != nil {
+		for _, id := range t.Options.After {
+			look(id)
+		}
+	}
+}
+
+func (f *chunkFinder) inNamespaces(s *scheduler.State, names []string, scanned map[string]bool) {
+	for _, name := range names {
+		if n := s.Namespace(name); n != nil && n.ChunkedBytes > 0 && f.left > 0 && !scanned[name] {
+			scanned[name] = true
+			s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) { f.in(it.Manifest) })
+		}
+	}
+}

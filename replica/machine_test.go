@@ -1,0 +1,161 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/credential"
+	"farm/internal/kinds"
+	"farm/internal/uplink"
+	"farm/scheduler"
+	"farm/tasks"
+	"farm/worker"
+)
+
+// startWithoutWork starts a secured cluster whose nodes run no tasks.
+func startWithoutWork(t *testing.T) *securedCluster {
+	c := &securedCluster{testCluster: newTestCluster(t), secret: credential.NewFounder()}
+	for i := range c.cfg {
+		c.cfg[i].Token, c.cfg[i].NoWork = &c.secret, true
+	}
+	c.startAll()
+	c.admin = c.login(&c.secret)
+	eventually(t, "the newest level", func() bool { return c.nodes[c.leader()].store.Level() == scheduler.NewestLevel })
+	return c
+}
+
+func (c *securedCluster) link(name string, token *credential.Token, level uint64) *uplink.Link {
+	return uplink.New(uplink.Config{Worker: name, Join: c.cfg[0].Join[:1], Token: token, Level: level, LeastLevel: scheduler.WorkerMachines, Log: testLogger(c.t)})
+}
+
+// The tests of transactions and large values also pass if the only worker has a token with patterns.
+func TestMachineRunsEveryCell(t *testing.T) {
+	t.Parallel()
+	c := startWithoutWork(t)
+	link := c.link("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker, Queues: []string{"default"}}), scheduler.NewestLevel)
+	always := func() bool { return true }
+	w, err := worker.New(worker.Setup{ID: "m", Slots: 2, Dial: link.Dial, Parts: link, LargeResults: always, Messages: always, Logger: testLogger(t),
+		Fatal: func(err error) bool { return uplink.Refusal(err) != nil }})
+	c.must(err)
+	ctx, stop := context.WithCancel(context.Background())
+	ended := make(chan error)
+	go func() { ended <- w.Run(ctx) }()
+	defer func() { stop(); c.must(<-ended) }()
+	for name, test := range map[string]func(teller){"wait": testWaiting, "large": testLargeImports, "fold": testImportingFold, "results": testLargeInputs, "past": testLargePast} {
+		t.Run(name, func(t *testing.T) { test(teller{c.admin, t, testContext(t), c}) })
+	}
+}
+
+// testLargeInputs passes large results to a dependent task and to a fold.
+func testLargeInputs(x teller) {
+	_, err := x.Run(x.ctx, tasks.Task{ID: "long", Source: `import "strings"; strings.Repeat("x", 2e6)`})
+	x.must(err)
+	info, err := x.Run(x.ctx, tasks.Task{After: []string{"long"}, Source: `import "farm"; var s string; farm.Result("long", &s); len(s)`})
+	if x.must(err); string(info.Value) != "2000000" {
+		x.t.Errorf("the dependency has %s bytes", info.Value)
+	}
+	_, err = x.Map(tasks.Map{ID: "lengths", Call: "F", FoldNamespace: "lengths", FoldCall: "Add", Source: `import "strings"; var n int
+		func F(n int) string { return strings.Repeat("y", n) }
+		func Add(s string) { n += len(s) }`}, tasks.Values([]int{3e6})).Submit(x.ctx)
+	x.must(err)
+	_, err = x.WaitJob(x.ctx, "lengths")
+	x.must(err)
+	x.exec("lengths", "n", "3000000")
+}
+
+// testLargePast runs a cell on a pinned version of a large value that has been replaced.
+func testLargePast(x teller) {
+	x.exec("past", makeBig("xs", 1e5), "100000")
+	c := client{x.t, api.NewFarmClient(x.cluster.channel(x.cluster.leader(), &x.cluster.secret))}
+	pin := c.call(&api.Call{Op: &api.Call_ReadVariables{ReadVariables: &api.ReadVariables{Pin: true, Keys: []*api.GetKey{{Namespace: "past", Key: "xs"}}}}})
+	x.must(x.Namespace("past").Set(x.ctx, "xs", []float64{}))
+	r := c.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "past", Wait: true, Work: &api.Work{Source: `import "ns/past"; len(past.xs)`, ReadAt: pin.GetVariables().GetIndex()}}}})
+	if string(r.GetTask().GetValue()) != "100000" {
+		x.t.Errorf("the cell has read %v", r)
+	}
+}
+
+// attach opens the stream of a worker that runs nothing, and sends heartbeats until the test ends.
+func (c *securedCluster) attach(name string, token *credential.Token, level uint64) error {
+	s, err := c.link(name, token, level).Dial(c.t.Context())
+	c.must(err)
+	c.must(s.Send(&api.FromWorker{Hello: &api.Hello{Worker: name, Incarnation: rand.Uint64(), Slots: 1, Echo: true}}))
+	_, err = s.Recv()
+	go func(err error) {
+		for err == nil && s.Send(&api.FromWorker{}) == nil {
+			_, err = s.Recv()
+		}
+	}(err)
+	return err
+}
+
+func TestMachineGetsOnlyWhatItsTasksNeed(t *testing.T) {
+	t.Parallel()
+	c, ctx := startWithoutWork(t), testContext(t)
+	leader, hashes := c.nodes[c.leader()], map[string][]byte{}
+	for _, name := range []string{"own", "foreign"} {
+		c.must(c.admin.Namespace(name).Set(ctx, "text", strings.Repeat(name, 1e6)))
+		leader.store.FSM.View(func(s *scheduler.State) {
+			s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {
+				if it.Manifest != nil {
+					hashes[name] = chunk.Hashes(it.Manifest.Chunks[:1])
+				}
+			})
+		})
+	}
+	token, other := c.token(tasks.TokenOptions{Name: "mine", Role: tasks.RoleWorker}), c.token(tasks.TokenOptions{Role: tasks.RoleWorker})
+	c.must(c.attach("m", token, scheduler.NewestLevel))
+	// transfer reports whether a token gets the chunk of a namespace in the name of worker m.
+	transfer := func(node int, token *credential.Token, namespace string, want codes.Code) bool {
+		t.Helper()
+		parts, ctx := api.NewPartsClient(c.channel(node, token)), metadata.AppendToOutgoingContext(ctx, api.WorkerKey, "m")
+		found, getErr := parts.Get(ctx, &api.GetParts{Hashes: hashes[namespace]})
+		_, offerErr := parts.Offer(ctx, &api.OfferParts{Hashes: hashes[namespace]})
+		_, putErr := parts.Put(ctx, &api.PutParts{Parts: [][]byte{{1}}})
+		if status.Code(getErr) != want || status.Code(offerErr) != want || status.Code(putErr) != want {
+			t.Errorf("want %v: %v", want, errors.Join(getErr, offerErr, putErr))
+		}
+		return len(found.GetParts()) == 1 && len(found.Parts[0]) > 0
+	}
+	transfer(c.leader(), token, "own", codes.PermissionDenied)
+	_, err := c.admin.Submit(ctx, tasks.Task{ID: "t", Namespace: "own", Source: "len(text)"})
+	c.must(err)
+	if !transfer(c.leader(), token, "own", codes.OK) || transfer(c.leader(), token, "foreign", codes.OK) {
+		t.Error("the worker does not get exactly the chunks of its task")
+	}
+	transfer(c.leader(), other, "own", codes.PermissionDenied)
+	transfer((c.leader()+1)%3, token, "own", codes.Unavailable)
+
+	for name, level := range map[string]uint64{"m": scheduler.NewestLevel, "n1": scheduler.NewestLevel, "old": scheduler.WorkerMachines - 1, "absurd": 1 << 40} {
+		if err := c.attach(name, other, level); status.Code(err) != codes.PermissionDenied {
+			t.Errorf("worker %s of another token: %v", name, err)
+		}
+	}
+	_, err = c.admin.RemoveToken(ctx, "mine")
+	c.must(err)
+	if sessions := leader.dispatch.Attached(); len(sessions) > 0 {
+		t.Errorf("the leader still has the sessions %v", sessions)
+	}
+}
+
+func TestOlderMachineGetsNoNewerWork(t *testing.T) {
+	t.Parallel()
+	c := startWithoutWork(t)
+	token, admin := c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), client{t, api.NewFarmClient(c.channel(c.leader(), &c.secret))}
+	const next = scheduler.NewestLevel + 1
+	admin.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "t", Needs: []string{kinds.LevelCapability(next)}, Work: &api.Work{Source: "1"}}}})
+	c.must(c.attach("older", token, next-1))
+	c.must(c.attach("newer", token, next+1))
+	if info, err := c.admin.Get(testContext(t), "t"); err != nil || info.Worker != "newer" {
+		t.Errorf("%+v, %v", info, err)
+	}
+}

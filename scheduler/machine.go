@@ -1,0 +1,189 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/kinds"
+	"farm/scheduler/internal/placement"
+)
+
+// A worker machine runs cells, but is no node. In a secured farm it belongs to its token: no other token
+// can take its name, and it is removed when the token ends.
+//
+// The patterns of that token limit its tasks. Each live task has a bar (see placement.Bar) for every
+// limited token that does not admit it. The bars follow from the task and the tokens, so they are not
+// stored, and workers come and go without a change of any task.
+//
+// The tasks whose results a task receives can change or expire while it waits. So they are checked only
+// when a limited worker is about to get the task, and a refusal is stored in Sharing.barred.
+
+// maxLimitedWorkerTokens limits the tokens with the role worker that have patterns, because each new task
+// is compared with all of them.
+const maxLimitedWorkerTokens = 32
+
+// limitsWorkers reports whether the workers of the token get only some of the tasks.
+func (g *Grant) limitsWorkers() bool { return g.Role == RoleWorker && !g.Unrestricted() }
+
+// admits reports whether the workers of a limited token may receive the data of a task. A cell without any
+// namespace has only its queue, so the token needs a pattern for that, or must apply to all namespaces.
+func (t *Token) admits(x *TaskRecord) bool {
+	scope := scopeOf(x.By, x.Kind, x.Namespace, x.Options)
+	if scope.PrivateCell() && len(scope.Imports) == 0 && matchesAll(t.Queues) && !matchesAll(t.Namespaces) {
+		return false
+	}
+	return t.coversNames(scope).Code == OK
+}
+
+// coversMachine checks that a token may start a worker for cells under its name.
+func (s *State) coversMachine(t *Token, c *WorkerUp) Result {
+	if r := t.May(MayCompute); r.Code != OK {
+		return r
+	}
+	if old := s.Worker(c.Worker); s.trust.HasNode(c.Worker) || old != nil && old.By != t.ID {
+		return refuse(Denied, "the name %s belongs to a node or to a worker of another token: choose another name", c.Worker)
+	}
+	return Result{Code: OK}
+}
+
+// bindToToken records the token of a worker machine that has just registered, and applies the limits of tokens.
+func (s *State) bindToToken(w *Worker) {
+	if w.By = ""; s.Level >= WorkerMachines && !kinds.Hosted(w.Has) {
+		w.By = s.actor
+	}
+	s.giveBars(w)
+}
+
+// giveBars lets a worker satisfy the bars of all tokens but its own. placement.AddWorkers applies that.
+func (s *State) giveBars(w *Worker) {
+	if w.place.Has = w.Has; len(s.tokens.limited) == 0 {
+		return
+	}
+	has := slices.Clone(w.Has)
+	for _, t := range s.tokens.limited {
+		has = append(has, placement.Bar(t.ID))
+	}
+	slices.Sort(has)
+	own := placement.Bar(w.By) // the worker itself may have claimed it
+	w.place.Has = slices.DeleteFunc(slices.Compact(has), func(x string) bool { return x == own })
+}
+
+// equipForTokens calls giveBars for all workers.
+func (s *State) equipForTokens() {
+	s.tokens.limitedChanged = false
+	for _, w := range s.workers.list {
+		s.giveBars(w)
+	}
+}
+
+// needsOf returns the needs of a task with its bars.
+func (s *State) needsOf(t *TaskRecord) (needs []string) {
+	if t.Options != nil {
+		needs = t.Options.Needs
+	}
+	if len(s.tokens.limited) == 0 || kinds.Hosted(needs) {
+		return needs
+	}
+	needs = slices.Clone(needs)
+	for _, token := range s.tokens.limited {
+		if !token.admits(t) || slices.Contains(t.barred(), token.ID) {
+			needs = append(needs, placement.Bar(token.ID))
+		}
+	}
+	slices.Sort(needs)
+	return slices.Compact(needs)
+}
+
+func (t *TaskRecord) barred() []string {
+	if t.Options == nil || t.Options.Sharing == nil {
+		return nil
+	}
+	return t.Options.Sharing.barred
+}
+
+// updateBars follows a change of a live task's imports, or of the tokens.
+func (s *State) updateBars(t *TaskRecord) {
+	if t.placing.Joined() {
+		s.placement.SetNeeds(&t.placing, s.needsOf(t))
+	}
+}
+
+// followTokens applies a change of the tokens to workers and tasks.
+func (s *State) followTokens() {
+	s.dismissWorkers()
+	if !s.tokens.limitedChanged {
+		return
+	}
+	s.equipForTokens()
+	all := make([]*placement.Worker, len(s.workers.list))
+	for i, w := range s.workers.list {
+		all[i] = &w.place
+	}
+	s.placement.AddWorkers(all...)
+	for _, t := range s.liveWhere(func(*TaskRecord) bool { return true }) {
+		s.updateBars(t)
+	}
+	s.placement.UpdateServed()
+	s.reviewPlaces()
+}
+
+// dismissWorkers removes the worker machines whose token has ended. Their tasks are queued again without blame.
+func (s *State) dismissWorkers() {
+	var ended []*Worker
+	for _, w := range s.workers.list {
+		if w.By == "" {
+			continue
+		}
+		if _, r := s.ValidToken(w.By); r.Code != OK {
+			ended = append(ended, w)
+			s.workers.drain(&DrainWorker{Worker: w.ID, Drain: true}) // so that none receives the tasks of another
+		}
+	}
+	for _, w := range ended {
+		s.emit(Effect{Kind: WorkerDismissed, Worker: w.ID, Incarnation: w.Incarnation})
+		s.workerLost(&WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
+	}
+	if len(ended) > 0 && s.placement.UpdateServed() {
+		s.reviewPlaces()
+	}
+}
+
+// mayReceiveInputs reports whether a worker may have the results that a task folds or depends on.
+func (s *State) mayReceiveInputs(w *Worker, t *TaskRecord) bool {
+	if w.By == "" {
+		return true
+	}
+	token := s.tokens.byID[w.By]
+	if token == nil || !token.limitsWorkers() {
+		return true
+	}
+	foreign := func(id string) bool {
+		x := s.InputOf(t, id)
+		return x != nil && !token.admits(x)
+	}
+	return (t.FoldOf == "" || !foreign(t.FoldOf)) && !slices.ContainsFunc(t.timing().After, foreign)
+}
+
+// bar keeps a task from the workers of a token. The task was a candidate, and becomes one again.
+func (s *State) bar(t *TaskRecord, token string) {
+	x := t.sharing()
+	x.barred = append(slices.DeleteFunc(x.barred, func(id string) bool { return s.tokens.byID[id] == nil }), token)
+	s.touch(t)
+	s.updateBars(t)
+	if len(t.places) > 0 && s.strands(t) {
+		s.dequeue(t)
+		s.takePlaces(t)
+		return
+	}
+	s.addCandidate(t)
+}
+
+// machineAccessAllowed checks that a worker machine reports only on namespaces that it has received. It may
+// name others only to ask for them.
+func (s *State) machineAccessAllowed(t *TaskRecord, c *Complete) Result {
+	if w := s.workers.get(t.Worker); w.By != "" && (c.Status != Incomplete || len(c.Access.Writes) > 0) {
+		if names := c.Access.newNames(t); len(names) > 0 {
+			return refuse(Denied, "worker %s reported on namespace %s, which the task does not import", w.ID, names[0])
+		}
+	}
+	return Result{Code: OK}
+}
