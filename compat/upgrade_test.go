@@ -63,6 +63,7 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 		m.note("%s leads", m.describe(phase.leader))
 		m.checkBackup(phase.leader + 1)
 		t.Run("handlers/led by "+m.builds[phase.leader], func(t *testing.T) { conform.RunExcept(t, phase.except, m.nodes.Addrs()...) })
+		m.checkNoMachines()
 		if r.Level < scheduler.Transactions {
 			m.checkNoTransactions(phase.leader == oldNode)
 		} else {
