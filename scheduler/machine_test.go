@@ -146,7 +146,7 @@ func TestLimitOfLimitedWorkerTokens(t *testing.T) {
 	s := newMachineState(t)
 	var ids []string
 	for i := range maxLimitedWorkerTokens {
-		name := fmt.Sprint("n", i)
+		name := fmt.Sprint("m", i)
 		ids = append(ids, s.create(workerGrant(name, []string{name}, allNames), 0))
 		s.want(OK, ids[i], machineUp(name))
 		s.want(OK, s.admin, &Submit{ID: name, Kind: Run, Namespace: name})

@@ -450,7 +450,7 @@ type WorkerStatus struct {
 	Isolation string
 	Labels    map[string]string
 	Handlers  []string // handlers that it offers; a worker with handlers executes no cells
-	By        string   // ID of the token of a worker for handlers
+	By        string   // ID of its token, unless it belongs to a node
 }
 
 // TaskCounts counts tasks by state: unfinished tasks at present, and all tasks that ever ended.

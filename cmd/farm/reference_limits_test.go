@@ -144,6 +144,8 @@ var limitTables = []struct {
 		{"stack of a goroutine in a cell", "worker.DefaultStackBytes", "bytes"},
 		{"workers", "scheduler.MaxWorkers", "number"},
 		{"slots of a worker", "scheduler.MaxSlots", "number"},
+		{"labels of a worker machine", "cmd/farm/internal/node.maxWorkerLabels", "number"},
+		{"tokens for worker machines that have patterns", "scheduler.maxLimitedWorkerTokens", "number"},
 		{"handlers of a worker", "tasks.MaxHandlers", "number"},
 		{"silence after which a worker counts as lost", "replica.LeaseTime", "time"},
 		{"time that a node holds a call while there is no leader", "replica.HoldTime", "time"},
