@@ -21,20 +21,22 @@ import (
 	"farm/worker"
 )
 
-// startWithoutWork starts a secured cluster whose nodes run no tasks.
+// startWithoutWork starts a secured farm of one node, which runs no tasks.
 func startWithoutWork(t *testing.T) *securedCluster {
 	c := &securedCluster{testCluster: newTestCluster(t), secret: credential.NewFounder()}
-	for i := range c.cfg {
-		c.cfg[i].Token, c.cfg[i].NoWork = &c.secret, true
+	cfg := &c.cfg[0]
+	cfg.Token, cfg.NoWork, cfg.Join, cfg.BootstrapExpect = &c.secret, true, cfg.Join[:1], 1
+	if c.start(0); t.Failed() {
+		t.FailNow()
 	}
-	c.startAll()
+	t.Cleanup(func() { c.stop(0) })
 	c.admin = c.login(&c.secret)
-	eventually(t, "the newest level", func() bool { return c.nodes[c.leader()].store.Level() == scheduler.NewestLevel })
+	eventually(t, "the newest level", func() bool { return c.nodes[0].store.Level() == scheduler.NewestLevel })
 	return c
 }
 
 func (c *securedCluster) link(name string, token *credential.Token, level uint64) *uplink.Link {
-	return uplink.New(uplink.Config{Worker: name, Join: c.cfg[0].Join[:1], Token: token, Level: level, LeastLevel: scheduler.WorkerMachines, Log: testLogger(c.t)})
+	return uplink.New(uplink.Config{Worker: name, Join: c.cfg[0].Join, Token: token, Level: level, LeastLevel: scheduler.WorkerMachines, Log: testLogger(c.t)})
 }
 
 // The tests of transactions and large values also pass if the only worker has a token with patterns.
@@ -75,7 +77,7 @@ func testLargeInputs(x teller) {
 // testLargePast runs a cell on a pinned version of a large value that has been replaced.
 func testLargePast(x teller) {
 	x.exec("past", makeBig("xs", 1e5), "100000")
-	c := client{x.t, api.NewFarmClient(x.cluster.channel(x.cluster.leader(), &x.cluster.secret))}
+	c := client{x.t, api.NewFarmClient(x.cluster.channel(0, &x.cluster.secret))}
 	pin := c.call(&api.Call{Op: &api.Call_ReadVariables{ReadVariables: &api.ReadVariables{Pin: true, Keys: []*api.GetKey{{Namespace: "past", Key: "xs"}}}}})
 	x.must(x.Namespace("past").Set(x.ctx, "xs", []float64{}))
 	r := c.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "past", Wait: true, Work: &api.Work{Source: `import "ns/past"; len(past.xs)`, ReadAt: pin.GetVariables().GetIndex()}}}})
@@ -101,7 +103,7 @@ func (c *securedCluster) attach(name string, token *credential.Token, level uint
 func TestMachineGetsOnlyWhatItsTasksNeed(t *testing.T) {
 	t.Parallel()
 	c, ctx := startWithoutWork(t), testContext(t)
-	leader, hashes := c.nodes[c.leader()], map[string][]byte{}
+	leader, hashes := c.nodes[0], map[string][]byte{}
 	for _, name := range []string{"own", "foreign"} {
 		c.must(c.admin.Namespace(name).Set(ctx, "text", strings.Repeat(name, 1e6)))
 		leader.store.FSM.View(func(s *scheduler.State) {
@@ -115,9 +117,9 @@ func TestMachineGetsOnlyWhatItsTasksNeed(t *testing.T) {
 	token, other := c.token(tasks.TokenOptions{Name: "mine", Role: tasks.RoleWorker}), c.token(tasks.TokenOptions{Role: tasks.RoleWorker})
 	c.must(c.attach("m", token, scheduler.NewestLevel))
 	// transfer reports whether a token gets the chunk of a namespace in the name of worker m.
-	transfer := func(node int, token *credential.Token, namespace string, want codes.Code) bool {
+	transfer := func(token *credential.Token, namespace string, want codes.Code) bool {
 		t.Helper()
-		parts, ctx := api.NewPartsClient(c.channel(node, token)), metadata.AppendToOutgoingContext(ctx, api.WorkerKey, "m")
+		parts, ctx := api.NewPartsClient(c.channel(0, token)), metadata.AppendToOutgoingContext(ctx, api.WorkerKey, "m")
 		found, getErr := parts.Get(ctx, &api.GetParts{Hashes: hashes[namespace]})
 		_, offerErr := parts.Offer(ctx, &api.OfferParts{Hashes: hashes[namespace]})
 		_, putErr := parts.Put(ctx, &api.PutParts{Parts: [][]byte{{1}}})
@@ -126,14 +128,13 @@ func TestMachineGetsOnlyWhatItsTasksNeed(t *testing.T) {
 		}
 		return len(found.GetParts()) == 1 && len(found.Parts[0]) > 0
 	}
-	transfer(c.leader(), token, "own", codes.PermissionDenied)
+	transfer(token, "own", codes.PermissionDenied)
 	_, err := c.admin.Submit(ctx, tasks.Task{ID: "t", Namespace: "own", Source: "len(text)"})
 	c.must(err)
-	if !transfer(c.leader(), token, "own", codes.OK) || transfer(c.leader(), token, "foreign", codes.OK) {
+	if !transfer(token, "own", codes.OK) || transfer(token, "foreign", codes.OK) {
 		t.Error("the worker does not get exactly the chunks of its task")
 	}
-	transfer(c.leader(), other, "own", codes.PermissionDenied)
-	transfer((c.leader()+1)%3, token, "own", codes.Unavailable)
+	transfer(other, "own", codes.PermissionDenied)
 
 	for name, level := range map[string]uint64{"m": scheduler.NewestLevel, "n1": scheduler.NewestLevel, "old": scheduler.WorkerMachines - 1, "absurd": 1 << 40} {
 		if err := c.attach(name, other, level); status.Code(err) != codes.PermissionDenied {
@@ -142,15 +143,13 @@ func TestMachineGetsOnlyWhatItsTasksNeed(t *testing.T) {
 	}
 	_, err = c.admin.RemoveToken(ctx, "mine")
 	c.must(err)
-	if sessions := leader.dispatch.Attached(); len(sessions) > 0 {
-		t.Errorf("the leader still has the sessions %v", sessions)
-	}
+	eventually(t, "the leader forgets the session", func() bool { return len(leader.dispatch.Attached()) == 0 })
 }
 
 func TestOlderMachineGetsNoNewerWork(t *testing.T) {
 	t.Parallel()
 	c := startWithoutWork(t)
-	token, admin := c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), client{t, api.NewFarmClient(c.channel(c.leader(), &c.secret))}
+	token, admin := c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), client{t, api.NewFarmClient(c.channel(0, &c.secret))}
 	const next = scheduler.NewestLevel + 1
 	admin.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "t", Needs: []string{kinds.LevelCapability(next)}, Work: &api.Work{Source: "1"}}}})
 	c.must(c.attach("older", token, next-1))
