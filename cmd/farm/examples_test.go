@@ -31,7 +31,7 @@ func verbsByPath(commands []*cli.Command, path string) map[string]*cli.Command {
 		for k, v := range verbsByPath(c.Subcommands, at) {
 			out[k] = v
 		}
-		if len(c.Subcommands) == 0 || at == "node" || at == "backup" {
+		if len(c.Subcommands) == 0 || at == "node" || at == "worker" || at == "backup" {
 			out[at] = c
 		}
 	}
