@@ -13447,9 +13447,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x02Do\x12\x0e.farm.v1.Calls\x1a\x10.farm.v1.Replies(\x010\x01\x12$\n" +
 	"\x03One\x12\r.farm.v1.Call\x1a\x0e.farm.v1.Reply\x120\n" +
 	"\x05Watch\x12\x15.farm.v1.WatchRequest\x1a\x0e.farm.v1.Event0\x01\x127\n" +
-	"\x06Backup\x12\x16.farm.v1.BackupRequest\x1a\x13.farm.v1.BackupData0\x012t\n" +
+	"\x06Backup\x12\x16.farm.v1.BackupRequest\x1a\x13.farm.v1.BackupData0\x012?\n" +
 	"\aWorkers\x124\n" +
-	"\x06Attach\x12\x13.farm.v1.FromWorker\x1a\x11.farm.v1.ToWorker(\x010\x01\x123\n" +
+	"\x06Attach\x12\x13.farm.v1.FromWorker\x1a\x11.farm.v1.ToWorker(\x010\x012>\n" +
+	"\aLocator\x123\n" +
 	"\x06Locate\x12\x16.farm.v1.LocateRequest\x1a\x11.farm.v1.Location2\x98\x01\n" +
 	"\x05Parts\x122\n" +
 	"\x05Offer\x12\x13.farm.v1.OfferParts\x1a\x14.farm.v1.PartsNeeded\x12,\n" +
@@ -13837,7 +13838,7 @@ var file_farm_proto_depIdxs = []int32{
 	91,  // 200: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
 	147, // 201: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
 	95,  // 202: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	98,  // 203: farm.v1.Workers.Locate:input_type -> farm.v1.LocateRequest
+	98,  // 203: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
 	105, // 204: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
 	107, // 205: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
 	109, // 206: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
@@ -13851,7 +13852,7 @@ var file_farm_proto_depIdxs = []int32{
 	92,  // 214: farm.v1.Farm.Watch:output_type -> farm.v1.Event
 	148, // 215: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
 	111, // 216: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	99,  // 217: farm.v1.Workers.Locate:output_type -> farm.v1.Location
+	99,  // 217: farm.v1.Locator.Locate:output_type -> farm.v1.Location
 	106, // 218: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
 	108, // 219: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
 	110, // 220: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
@@ -13975,7 +13976,7 @@ func file_farm_proto_init() {
 			NumEnums:      2,
 			NumMessages:   152,
 			NumExtensions: 0,
-			NumServices:   4,
+			NumServices:   5,
 		},
 		GoTypes:           file_farm_proto_goTypes,
 		DependencyIndexes: file_farm_proto_depIdxs,

@@ -264,7 +264,6 @@ var Farm_ServiceDesc = grpc.ServiceDesc{
 
 const (
 	Workers_Attach_FullMethodName = "/farm.v1.Workers/Attach"
-	Workers_Locate_FullMethodName = "/farm.v1.Workers/Locate"
 )
 
 // WorkersClient is the client API for Workers service.
@@ -275,8 +274,6 @@ const (
 // nodes return FAILED_PRECONDITION with the leader's address as the message.
 type WorkersClient interface {
 	Attach(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FromWorker, ToWorker], error)
-	// Locate returns what a node knows about the way to the leader. Every node offers it.
-	Locate(ctx context.Context, in *LocateRequest, opts ...grpc.CallOption) (*Location, error)
 }
 
 type workersClient struct {
@@ -300,16 +297,6 @@ func (c *workersClient) Attach(ctx context.Context, opts ...grpc.CallOption) (gr
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Workers_AttachClient = grpc.BidiStreamingClient[FromWorker, ToWorker]
 
-func (c *workersClient) Locate(ctx context.Context, in *LocateRequest, opts ...grpc.CallOption) (*Location, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(Location)
-	err := c.cc.Invoke(ctx, Workers_Locate_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // WorkersServer is the server API for Workers service.
 // All implementations must embed UnimplementedWorkersServer
 // for forward compatibility.
@@ -318,8 +305,6 @@ func (c *workersClient) Locate(ctx context.Context, in *LocateRequest, opts ...g
 // nodes return FAILED_PRECONDITION with the leader's address as the message.
 type WorkersServer interface {
 	Attach(grpc.BidiStreamingServer[FromWorker, ToWorker]) error
-	// Locate returns what a node knows about the way to the leader. Every node offers it.
-	Locate(context.Context, *LocateRequest) (*Location, error)
 	mustEmbedUnimplementedWorkersServer()
 }
 
@@ -332,9 +317,6 @@ type UnimplementedWorkersServer struct{}
 
 func (UnimplementedWorkersServer) Attach(grpc.BidiStreamingServer[FromWorker, ToWorker]) error {
 	return status.Error(codes.Unimplemented, "method Attach not implemented")
-}
-func (UnimplementedWorkersServer) Locate(context.Context, *LocateRequest) (*Location, error) {
-	return nil, status.Error(codes.Unimplemented, "method Locate not implemented")
 }
 func (UnimplementedWorkersServer) mustEmbedUnimplementedWorkersServer() {}
 func (UnimplementedWorkersServer) testEmbeddedByValue()                 {}
@@ -364,36 +346,13 @@ func _Workers_Attach_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Workers_AttachServer = grpc.BidiStreamingServer[FromWorker, ToWorker]
 
-func _Workers_Locate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(LocateRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(WorkersServer).Locate(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Workers_Locate_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(WorkersServer).Locate(ctx, req.(*LocateRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Workers_ServiceDesc is the grpc.ServiceDesc for Workers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var Workers_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "farm.v1.Workers",
 	HandlerType: (*WorkersServer)(nil),
-	Methods: []grpc.MethodDesc{
-		{
-			MethodName: "Locate",
-			Handler:    _Workers_Locate_Handler,
-		},
-	},
+	Methods:     []grpc.MethodDesc{},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Attach",
@@ -402,6 +361,114 @@ var Workers_ServiceDesc = grpc.ServiceDesc{
 			ClientStreams: true,
 		},
 	},
+	Metadata: "farm.proto",
+}
+
+const (
+	Locator_Locate_FullMethodName = "/farm.v1.Locator/Locate"
+)
+
+// LocatorClient is the client API for Locator service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Locator is the service with which worker machines find the leader. Every node offers it.
+type LocatorClient interface {
+	// Locate returns what a node knows about the way to the leader.
+	Locate(ctx context.Context, in *LocateRequest, opts ...grpc.CallOption) (*Location, error)
+}
+
+type locatorClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewLocatorClient(cc grpc.ClientConnInterface) LocatorClient {
+	return &locatorClient{cc}
+}
+
+func (c *locatorClient) Locate(ctx context.Context, in *LocateRequest, opts ...grpc.CallOption) (*Location, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Location)
+	err := c.cc.Invoke(ctx, Locator_Locate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// LocatorServer is the server API for Locator service.
+// All implementations must embed UnimplementedLocatorServer
+// for forward compatibility.
+//
+// Locator is the service with which worker machines find the leader. Every node offers it.
+type LocatorServer interface {
+	// Locate returns what a node knows about the way to the leader.
+	Locate(context.Context, *LocateRequest) (*Location, error)
+	mustEmbedUnimplementedLocatorServer()
+}
+
+// UnimplementedLocatorServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedLocatorServer struct{}
+
+func (UnimplementedLocatorServer) Locate(context.Context, *LocateRequest) (*Location, error) {
+	return nil, status.Error(codes.Unimplemented, "method Locate not implemented")
+}
+func (UnimplementedLocatorServer) mustEmbedUnimplementedLocatorServer() {}
+func (UnimplementedLocatorServer) testEmbeddedByValue()                 {}
+
+// UnsafeLocatorServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to LocatorServer will
+// result in compilation errors.
+type UnsafeLocatorServer interface {
+	mustEmbedUnimplementedLocatorServer()
+}
+
+func RegisterLocatorServer(s grpc.ServiceRegistrar, srv LocatorServer) {
+	// If the following call panics, it indicates UnimplementedLocatorServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Locator_ServiceDesc, srv)
+}
+
+func _Locator_Locate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LocateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocatorServer).Locate(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Locator_Locate_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocatorServer).Locate(ctx, req.(*LocateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Locator_ServiceDesc is the grpc.ServiceDesc for Locator service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Locator_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "farm.v1.Locator",
+	HandlerType: (*LocatorServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Locate",
+			Handler:    _Locator_Locate_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "farm.proto",
 }
 
