@@ -167,6 +167,7 @@ func (n *Node) serve() {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))
 	api.RegisterFarmServer(n.server, n.router)
 	api.RegisterWorkersServer(n.server, n.router)
+	api.RegisterLocatorServer(n.server, n.router.Locator())
 	api.RegisterPeersServer(n.server, n.members)
 	api.RegisterPartsServer(n.server, n.router)
 	n.health = health.NewServer()

@@ -26,12 +26,20 @@ func (g *Grant) limitsWorkers() bool { return g.Role == RoleWorker && !g.Unrestr
 
 // admits reports whether the workers of a limited token may receive the data of a task. A cell without any
 // namespace has only its queue, so the token needs a pattern for that, or must apply to all namespaces.
+// Unlike coversNames, it formats no refusal, because it runs for each task and token.
 func (t *Token) admits(x *TaskRecord) bool {
-	scope := scopeOf(x.By, x.Kind, x.Namespace, x.Options)
-	if scope.PrivateCell() && len(scope.Imports) == 0 && matchesAll(t.Queues) && !matchesAll(t.Namespaces) {
+	if x.Kind == Run && !matchesAny(t.Queues, x.Options.queue()) || x.Namespace != "" && !matchesAny(t.Namespaces, x.Namespace) {
 		return false
 	}
-	return t.coversNames(scope).Code == OK
+	for _, im := range x.Options.imports() {
+		if !matchesAny(t.Namespaces, im.Name) {
+			return false
+		}
+	}
+	if x.Options != nil && kinds.Hosted(x.Options.Needs) {
+		return t.coversHandlers(x.Options.Needs).Code == OK
+	}
+	return x.Namespace != "" || x.IsTransaction() || matchesAll(t.Namespaces) || !matchesAll(t.Queues)
 }
 
 // coversMachine checks that a token may start a worker for cells under its name.
@@ -83,14 +91,34 @@ func (s *State) needsOf(t *TaskRecord) (needs []string) {
 	if len(s.tokens.limited) == 0 || kinds.Hosted(needs) {
 		return needs
 	}
-	needs = slices.Clone(needs)
-	for _, token := range s.tokens.limited {
+	var set tokenSet
+	for i, token := range s.tokens.limited {
 		if !token.admits(t) || slices.Contains(t.barred(), token.ID) {
-			needs = append(needs, placement.Bar(token.ID))
+			set |= 1 << i
 		}
 	}
+	if len(needs) == 0 {
+		return s.tokens.bars(set)
+	}
+	needs = slices.Concat(needs, s.tokens.bars(set))
 	slices.Sort(needs)
 	return slices.Compact(needs)
+}
+
+// tokenSet has one bit for each position in tokenList.limited.
+type tokenSet uint64
+
+// bars returns the bars of tokens, sorted. The caller must not change them. Consecutive tasks mostly have the same.
+func (l *tokenList) bars(set tokenSet) []string {
+	if set != l.lastSet {
+		l.lastSet, l.lastBars = set, nil
+		for i, t := range l.limited {
+			if set&(1<<i) != 0 {
+				l.lastBars = append(l.lastBars, placement.Bar(t.ID))
+			}
+		}
+	}
+	return l.lastBars
 }
 
 func (t *TaskRecord) barred() []string {
@@ -100,11 +128,30 @@ func (t *TaskRecord) barred() []string {
 	return t.Options.Sharing.barred
 }
 
-// updateBars follows a change of a live task's imports, or of the tokens.
-func (s *State) updateBars(t *TaskRecord) {
-	if t.placing.Joined() {
-		s.placement.SetNeeds(&t.placing, s.needsOf(t))
+// updateBars follows a change of a live task's imports or stored bars.
+func (s *State) updateBars(t *TaskRecord) { s.placement.ChangeNeeds().Set(&t.placing, s.needsOf(t)) }
+
+// updateAllBars follows a change of the limited tokens.
+func (s *State) updateAllBars() {
+	change := s.placement.ChangeNeeds()
+	var last *TaskRecord
+	var needs []string
+	for _, e := range s.live.entries {
+		t := e.task
+		if t == nil || !t.placing.Joined() {
+			continue
+		}
+		if last == nil || !sameBars(t, last) {
+			last, needs = t, s.needsOf(t)
+		}
+		change.Set(&t.placing, needs)
 	}
+}
+
+// sameBars reports whether needsOf obviously returns the same for two tasks that a worker runs.
+func sameBars(a, b *TaskRecord) bool {
+	plain := func(o *TaskOptions) bool { return o == nil || o.Sharing == nil && len(o.Needs) == 0 }
+	return plain(a.Options) && plain(b.Options) && a.Namespace == b.Namespace && a.Options.queue() == b.Options.queue()
 }
 
 // followTokens applies a change of the tokens to workers and tasks.
@@ -119,9 +166,7 @@ func (s *State) followTokens() {
 		all[i] = &w.place
 	}
 	s.placement.AddWorkers(all...)
-	for _, t := range s.liveWhere(func(*TaskRecord) bool { return true }) {
-		s.updateBars(t)
-	}
+	s.updateAllBars()
 	s.placement.UpdateServed()
 	s.reviewPlaces()
 }

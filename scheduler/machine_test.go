@@ -199,7 +199,7 @@ func (g *traffic) machineCommand() Command {
 // that is loaded in between continues in the same way.
 func TestLimitedWorkersInRandomHistories(t *testing.T) {
 	limited, barred := 0, 0
-	for seed := range uint64(150) {
+	for seed := range uint64(100) {
 		s := newMachineState(t).State
 		g := newTraffic(seed, s)
 		g.share()

@@ -121,6 +121,8 @@ type tokenList struct {
 
 	limited        []*Token // those that limit their workers, by ID; see machine.go
 	limitedChanged bool     // workers and tasks do not have the bars of limited yet
+	lastSet        tokenSet // argument of the last call of bars
+	lastBars       []string // its result
 }
 
 // index makes a token available in memory.
@@ -133,6 +135,7 @@ func (l *tokenList) index(t *Token) {
 func (l *tokenList) findLimited(changed *Token) {
 	if changed.limitsWorkers() {
 		l.limited, l.limitedChanged = l.where(func(t *Token) bool { return t.limitsWorkers() }), true
+		l.lastSet, l.lastBars = 0, nil
 	}
 }
 

@@ -180,7 +180,7 @@ func (s *search) keepAsking(addr string) {
 func (s *search) locate(channel *credential.Channel) (*api.Location, error) {
 	ctx, cancel := context.WithTimeout(s.outgoing(s.ctx, s.cluster), askTimeout)
 	defer cancel()
-	at, err := api.NewWorkersClient(channel).Locate(ctx, &api.LocateRequest{})
+	at, err := api.NewLocatorClient(channel).Locate(ctx, &api.LocateRequest{})
 	return at, channel.Explain(err)
 }
 

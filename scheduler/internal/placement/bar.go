@@ -18,13 +18,25 @@ func isBar(need string) bool { return strings.HasPrefix(need, barPrefix) }
 // withoutBars returns the needs that users have stated.
 func withoutBars(needs []string) []string { return slices.DeleteFunc(slices.Clone(needs), isBar) }
 
-// SetNeeds replaces the needs of a task that has joined. It stays a candidate or booked if it was.
-func (p *Placement) SetNeeds(t *Task, needs []string) {
-	from := t.bucket
-	if slices.Equal(from.subqueue.needs.needs, needs) {
+// NeedsChange replaces the needs of tasks, each at most once. It is valid until anything else changes the Placement.
+type NeedsChange struct {
+	p        *Placement
+	from, to *bucket // of the last task, because consecutive tasks mostly take the same way
+}
+
+// ChangeNeeds begins a NeedsChange.
+func (p *Placement) ChangeNeeds() *NeedsChange { return &NeedsChange{p: p} }
+
+// Set replaces the needs of a task, unless it has not joined. It stays a candidate or booked if it was.
+func (c *NeedsChange) Set(t *Task, needs []string) {
+	p, from := c.p, t.bucket
+	if from == nil || slices.Equal(from.subqueue.needs.needs, needs) {
 		return
 	}
-	to, candidate := p.openBucket(from.subqueue.queue, p.openNeedsSet(needs), from.key), t.IsCandidate()
+	if from != c.from || !slices.Equal(c.to.subqueue.needs.needs, needs) {
+		c.from, c.to = from, p.openBucket(from.subqueue.queue, p.openNeedsSet(needs), from.key)
+	}
+	to, candidate := c.to, t.IsCandidate()
 	p.Dequeue(t)
 	t.bucket = to
 	to.tasks++
