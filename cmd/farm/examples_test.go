@@ -31,7 +31,7 @@ func verbsByPath(commands []*cli.Command, path string) map[string]*cli.Command {
 		for k, v := range verbsByPath(c.Subcommands, at) {
 			out[k] = v
 		}
-		if len(c.Subcommands) == 0 || at == "node" || at == "backup" {
+		if len(c.Subcommands) == 0 || at == "node" || at == "worker" || at == "backup" {
 			out[at] = c
 		}
 	}
@@ -61,7 +61,7 @@ func TestExamplesOfVerbs(t *testing.T) {
 		}
 	}
 	const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV"
-	readOnly := []string{"dev", "node", "bench", "chaos", "verify", "node remove", "node recover", // verbs whose examples are only parsed
+	readOnly := []string{"dev", "node", "worker", "bench", "chaos", "verify", "node remove", "node recover", // verbs whose examples are only parsed
 		"login", "logout", "token create", "token list", "token remove", "audit", "secret recover", "secure", "rotate",
 		"cron hand-over", "token authority", "dashboard", "backup", "backup verify", "restore"}
 	for path := range verbs {

@@ -1,0 +1,48 @@
+package placement
+
+import (
+	"slices"
+	"strings"
+)
+
+// A bar keeps a task from the workers of one owner. It is a need like any other: the task has it, and so
+// has every worker except those of that owner.
+
+const barPrefix = "not-of:"
+
+// Bar returns the need that keeps a task from the workers of an owner.
+func Bar(owner string) string { return barPrefix + owner }
+
+func isBar(need string) bool { return strings.HasPrefix(need, barPrefix) }
+
+// withoutBars returns the needs that users have stated.
+func withoutBars(needs []string) []string { return slices.DeleteFunc(slices.Clone(needs), isBar) }
+
+// NeedsChange replaces the needs of tasks, each at most once. It is valid until anything else changes the Placement.
+type NeedsChange struct {
+	p        *Placement
+	from, to *bucket // of the last task, because consecutive tasks mostly take the same way
+}
+
+// ChangeNeeds begins a NeedsChange.
+func (p *Placement) ChangeNeeds() *NeedsChange { return &NeedsChange{p: p} }
+
+// Set replaces the needs of a task, unless it has not joined. It stays a candidate or booked if it was.
+func (c *NeedsChange) Set(t *Task, needs []string) {
+	p, from := c.p, t.bucket
+	if from == nil || slices.Equal(from.subqueue.needs.needs, needs) {
+		return
+	}
+	if from != c.from || !slices.Equal(c.to.subqueue.needs.needs, needs) {
+		c.from, c.to = from, p.openBucket(from.subqueue.queue, p.openNeedsSet(needs), from.key)
+	}
+	to, candidate := c.to, t.IsCandidate()
+	p.Dequeue(t)
+	t.bucket = to
+	to.tasks++
+	from.tasks--
+	if candidate {
+		p.Enqueue(t, t.priority, t.order)
+	}
+	p.removeEmptyBucket(from)
+}
