@@ -8401,8 +8401,9 @@ type WorkerInfo struct {
 	// How well the worker's child processes are isolated: "full", or the missing protections, such
 	// as "no landlock, no seccomp". Empty if the leader does not know it yet.
 	Isolation     string   `protobuf:"bytes,7,opt,name=isolation,proto3" json:"isolation,omitempty"`
-	Has           []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"` // labels and handlers, in the same form as Submit.needs
-	By            string   `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`  // token of a worker for handlers
+	Has           []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`           // labels and handlers, in the same form as Submit.needs
+	By            string   `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`            // token of a worker for handlers
+	Awaited       uint32   `protobuf:"varint,430,opt,name=awaited,proto3" json:"awaited,omitempty"` // attempts for which the farm waits, although the worker is silent
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8498,6 +8499,13 @@ func (x *WorkerInfo) GetBy() string {
 		return x.By
 	}
 	return ""
+}
+
+func (x *WorkerInfo) GetAwaited() uint32 {
+	if x != nil {
+		return x.Awaited
+	}
+	return 0
 }
 
 type WatchRequest struct {
@@ -8837,9 +8845,10 @@ type FromWorker struct {
 	Forgot        []string               `protobuf:"bytes,5,rep,name=forgot,proto3" json:"forgot,omitempty"`   // namespaces that the worker no longer has in memory
 	Outputs       []*Output              `protobuf:"bytes,6,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	Progress      []*Progress            `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
-	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`  // the worker is stopping and wants no new attempts
-	Isolation     string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"` // see WorkerInfo; sent once on each stream
-	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`      // new number of slots
+	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`       // the worker is stopping and wants no new attempts
+	Isolation     string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`      // see WorkerInfo; sent once on each stream
+	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`           // new number of slots
+	Unanswered    bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"` // the leader's echoes do not arrive, so the worker may soon close the connection
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8944,6 +8953,13 @@ func (x *FromWorker) GetResize() *Slots {
 	return nil
 }
 
+func (x *FromWorker) GetUnanswered() bool {
+	if x != nil {
+		return x.Unanswered
+	}
+	return false
+}
+
 type Slots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slots         uint32                 `protobuf:"varint,1,opt,name=slots,proto3" json:"slots,omitempty"` // 0: no attempts for now
@@ -8996,6 +9012,9 @@ type Hello struct {
 	Slots       uint32                 `protobuf:"varint,4,opt,name=slots,proto3" json:"slots,omitempty"`
 	Holds       []*AttemptRef          `protobuf:"bytes,5,rep,name=holds,proto3" json:"holds,omitempty"` // attempts that the worker has and that the leader has not settled
 	Began       []*AttemptRef          `protobuf:"bytes,6,rep,name=began,proto3" json:"began,omitempty"` // those of holds that have started
+	// Longest time for which the farm should wait for an attempt while the worker is silent. 0: five
+	// minutes, but none for a worker with handlers.
+	Patience int64 `protobuf:"varint,430,opt,name=patience,proto3" json:"patience,omitempty"`
 	// Labels and handlers, sorted: "label:key=value", "handler:name". A worker with handlers runs only
 	// handlers.
 	Has []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`
@@ -9075,6 +9094,13 @@ func (x *Hello) GetBegan() []*AttemptRef {
 		return x.Began
 	}
 	return nil
+}
+
+func (x *Hello) GetPatience() int64 {
+	if x != nil {
+		return x.Patience
+	}
+	return 0
 }
 
 func (x *Hello) GetHas() []string {
@@ -9895,6 +9921,7 @@ type Instruction struct {
 	//	*Instruction_Stop
 	//	*Instruction_Forget
 	//	*Instruction_Missing
+	//	*Instruction_Patience
 	Do            isInstruction_Do `protobuf_oneof:"do"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10000,6 +10027,15 @@ func (x *Instruction) GetMissing() *AttemptRef {
 	return nil
 }
 
+func (x *Instruction) GetPatience() int64 {
+	if x != nil {
+		if x, ok := x.Do.(*Instruction_Patience); ok {
+			return x.Patience
+		}
+	}
+	return 0
+}
+
 type isInstruction_Do interface {
 	isInstruction_Do()
 }
@@ -10034,6 +10070,10 @@ type Instruction_Missing struct {
 	Missing *AttemptRef `protobuf:"bytes,7,opt,name=missing,proto3,oneof"`
 }
 
+type Instruction_Patience struct {
+	Patience int64 `protobuf:"varint,430,opt,name=patience,proto3,oneof"` // the farm has stored Hello.patience, and this is its value; valid until the next Welcome
+}
+
 func (*Instruction_Welcome) isInstruction_Do() {}
 
 func (*Instruction_Assign) isInstruction_Do() {}
@@ -10047,6 +10087,8 @@ func (*Instruction_Stop) isInstruction_Do() {}
 func (*Instruction_Forget) isInstruction_Do() {}
 
 func (*Instruction_Missing) isInstruction_Do() {}
+
+func (*Instruction_Patience) isInstruction_Do() {}
 
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12998,7 +13040,7 @@ const file_farm_proto_rawDesc = "" +
 	"nearLimits\".\n" +
 	"\x04Mark\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
-	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xcd\x01\n" +
+	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xe8\x01\n" +
 	"\n" +
 	"WorkerInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -13010,7 +13052,8 @@ const file_farm_proto_rawDesc = "" +
 	"\tisolation\x18\a \x01(\tR\tisolation\x12\x10\n" +
 	"\x03has\x18\n" +
 	" \x03(\tR\x03has\x12\x0f\n" +
-	"\x02by\x18\xb4\x01 \x01(\tR\x02by\"S\n" +
+	"\x02by\x18\xb4\x01 \x01(\tR\x02by\x12\x19\n" +
+	"\aawaited\x18\xae\x03 \x01(\rR\aawaited\"S\n" +
 	"\fWatchRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rlarge_results\x18\x02 \x01(\bR\flargeResults\x12\x0e\n" +
@@ -13032,7 +13075,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x04 \x01(\x03R\x05total\x12\x18\n" +
-	"\amessage\x18\x1e \x01(\tR\amessage\"\x91\x03\n" +
+	"\amessage\x18\x1e \x01(\tR\amessage\"\xb2\x03\n" +
 	"\n" +
 	"FromWorker\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.farm.v1.HelloR\x05hello\x12/\n" +
@@ -13044,16 +13087,20 @@ const file_farm_proto_rawDesc = "" +
 	"\bprogress\x18\a \x03(\v2\x11.farm.v1.ProgressR\bprogress\x12\x1a\n" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x12\x1c\n" +
 	"\tisolation\x18\t \x01(\tR\tisolation\x12&\n" +
-	"\x06resize\x18\x1e \x01(\v2\x0e.farm.v1.SlotsR\x06resize\"\x1d\n" +
+	"\x06resize\x18\x1e \x01(\v2\x0e.farm.v1.SlotsR\x06resize\x12\x1f\n" +
+	"\n" +
+	"unanswered\x18\xae\x03 \x01(\bR\n" +
+	"unanswered\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
-	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xe7\x01\n" +
+	"\x05slots\x18\x01 \x01(\rR\x05slots\"\x84\x02\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x14\n" +
 	"\x05slots\x18\x04 \x01(\rR\x05slots\x12)\n" +
 	"\x05holds\x18\x05 \x03(\v2\x13.farm.v1.AttemptRefR\x05holds\x12)\n" +
-	"\x05began\x18\x06 \x03(\v2\x13.farm.v1.AttemptRefR\x05began\x12\x10\n" +
+	"\x05began\x18\x06 \x03(\v2\x13.farm.v1.AttemptRefR\x05began\x12\x1b\n" +
+	"\bpatience\x18\xae\x03 \x01(\x03R\bpatience\x12\x10\n" +
 	"\x03has\x18\n" +
 	" \x03(\tR\x03has\x12\x12\n" +
 	"\x04echo\x18\x1f \x01(\bR\x04echo\"T\n" +
@@ -13116,7 +13163,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05error\x18\x01 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x14\n" +
 	"\x05parts\x18\x02 \x03(\fR\x05parts\"D\n" +
 	"\bToWorker\x128\n" +
-	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xc2\x02\n" +
+	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xe1\x02\n" +
 	"\vInstruction\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x10.farm.v1.WelcomeH\x00R\awelcome\x12)\n" +
 	"\x06assign\x18\x02 \x01(\v2\x0f.farm.v1.AssignH\x00R\x06assign\x12/\n" +
@@ -13124,7 +13171,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06voided\x18\x04 \x01(\v2\x13.farm.v1.AttemptRefH\x00R\x06voided\x12)\n" +
 	"\x04stop\x18\x05 \x01(\v2\x13.farm.v1.AttemptRefH\x00R\x04stop\x12\x18\n" +
 	"\x06forget\x18\x06 \x01(\tH\x00R\x06forget\x12/\n" +
-	"\amissing\x18\a \x01(\v2\x13.farm.v1.AttemptRefH\x00R\amissingB\x04\n" +
+	"\amissing\x18\a \x01(\v2\x13.farm.v1.AttemptRefH\x00R\amissing\x12\x1d\n" +
+	"\bpatience\x18\xae\x03 \x01(\x03H\x00R\bpatienceB\x04\n" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
@@ -13832,6 +13880,7 @@ func file_farm_proto_init() {
 		(*Instruction_Stop)(nil),
 		(*Instruction_Forget)(nil),
 		(*Instruction_Missing)(nil),
+		(*Instruction_Patience)(nil),
 	}
 	file_farm_proto_msgTypes[123].OneofWrappers = []any{}
 	type x struct{}
