@@ -40,6 +40,7 @@ type Limits struct {
 	CacheBytes   int64         // memory for namespaces, in bytes; if it is full, unused ones are removed
 	RecycleBytes int64         // a child with more resident memory is replaced, in bytes
 	StartTimeout time.Duration // time that a child has to start
+	Patience     time.Duration // longest wait of the farm for an attempt while the worker is silent; 0: five minutes
 
 	ValueBytes int   // bytes of one value, or of several values that share memory
 	DeltaBytes int64 // bytes that one attempt can change in its namespace
