@@ -51,10 +51,13 @@ type Config struct {
 	// Heartbeat is the time after which the others replace a silent leader (0: 700 ms). All
 	// nodes of a cluster need the same value. A shorter time is safe if they share a process.
 	Heartbeat time.Duration
-	Logger    *slog.Logger
-	Version   string // version of the build, shown in the status
-	HTTP      WebConfig
-	Traces    monitor.TraceConfig
+	// Patience is the longest time for which the farm waits for an attempt on this node while the node
+	// is silent (0: five minutes).
+	Patience time.Duration
+	Logger   *slog.Logger
+	Version  string // version of the build, shown in the status
+	HTTP     WebConfig
+	Traces   monitor.TraceConfig
 	// Pages returns the handler for all paths of the HTTP listener except metrics and probes. The
 	// handler checks tokens itself. api is the address of the node's API, and ctx ends with the node.
 	Pages func(ctx context.Context, api string) http.Handler
@@ -81,6 +84,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Heartbeat < 0 {
 		return bad("the heartbeat %v is negative", c.Heartbeat)
+	}
+	if limit := time.Duration(scheduler.MaxPatience); c.Patience < 0 || c.Patience > limit {
+		return bad("the patience must be 0 to %v, not %v", limit, c.Patience)
 	}
 	if c.SnapshotEntries < 0 || c.SnapshotEvery < 0 {
 		return bad("the settings for snapshots must not be negative: %d entries, %v", c.SnapshotEntries, c.SnapshotEvery)

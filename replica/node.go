@@ -197,7 +197,7 @@ func (n *Node) startWorker() error {
 	n.worker, err = worker.New(worker.Setup{ID: n.store.ID, Node: n.store.ID, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
 		Has: label.Capabilities(n.cfg.Labels), Dial: n.router.DialLeader, Parts: n.router.OwnChunks(),
 		Messages:     func() bool { return n.store.Level() >= scheduler.Transactions },
-		LargeResults: func() bool { return n.store.Level() >= scheduler.LargeResults }, Logger: n.log})
+		LargeResults: func() bool { return n.store.Level() >= scheduler.LargeResults }, Limits: worker.Limits{Patience: n.cfg.Patience}, Logger: n.log})
 	if err != nil {
 		return err
 	}

@@ -149,9 +149,8 @@ func (s *State) returnAttempts(c *Return) Result {
 		s.workers.touch(w)
 	}
 	for _, a := range c.Attempts {
-		t := s.tasks[a.Task]
-		switch {
-		case t == nil || !w.has(t) || t.Attempt != a.Number:
+		switch t := s.attemptOn(w, a); {
+		case t == nil:
 		case t.Cancelling:
 			s.finish(t, Cancelled, nil)
 		default:
@@ -174,6 +173,9 @@ func (s *State) cancel(c *Cancel) Result {
 }
 
 func (s *State) cancelTask(t *TaskRecord) {
+	if t.State == Running && s.workers.get(t.Worker).Silent() { // the worker would not answer
+		s.revokeWithSuccessors(t)
+	}
 	if t.State == Queued {
 		s.finish(t, Cancelled, nil)
 		return
@@ -320,6 +322,9 @@ func (s *State) dequeue(t *TaskRecord) {
 		return
 	}
 	s.dequeueNamespace(n)
+	if n.running > 0 && n.tasks[0] == t {
+		s.restartAge(n.tasks[1]) // it was assigned in advance
+	}
 	n.remove(t)
 	s.enqueueNamespace(n)
 	s.removeIfUnused(n)

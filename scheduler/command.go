@@ -59,7 +59,9 @@ const (
 	cmdConfirmBackup   = 66
 	cmdParts           = 67 // parts, then the Complete to which they belong
 	cmdConditioned     = 68 // Condition, then the Complete to which it belongs
-	cmdNewest          = cmdConditioned
+	cmdWorkerSilent    = 73
+	cmdWorkerHeard     = 74
+	cmdNewest          = cmdWorkerHeard
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -321,12 +323,7 @@ func (c *Return) AppendTo(b []byte) []byte {
 	b = wire.AppendString(b, c.Worker)
 	b = wire.AppendUint(b, c.Incarnation)
 	b = wire.AppendBool(b, c.LacksNamespace)
-	b = wire.AppendUint(b, uint64(len(c.Attempts)))
-	for _, a := range c.Attempts {
-		b = wire.AppendString(b, a.Task)
-		b = wire.AppendUint(b, uint64(a.Number))
-	}
-	return b
+	return appendAttempts(b, c.Attempts)
 }
 
 // AppendTo implements Command.
@@ -347,17 +344,32 @@ func (c *WorkerUp) AppendTo(b []byte) []byte {
 }
 
 // AppendTo implements Command.
-func (c *WorkerLost) AppendTo(b []byte) []byte {
-	b = append(b, cmdWorkerLost)
+func (c *WorkerLost) AppendTo(b []byte) []byte { return c.append(append(b, cmdWorkerLost)) }
+
+func (c *WorkerLost) append(b []byte) []byte {
 	b = wire.AppendString(b, c.Worker)
 	b = wire.AppendUint(b, c.Incarnation)
 	b = wire.AppendBool(b, c.Guess)
-	b = wire.AppendUint(b, uint64(len(c.Began)))
-	for _, a := range c.Began {
-		b = wire.AppendString(b, a.Task)
-		b = wire.AppendUint(b, uint64(a.Number))
+	return wire.AppendString(appendAttempts(b, c.Began), c.Cause)
+}
+
+func readWorkerLost(r *wire.Reader) *WorkerLost {
+	return &WorkerLost{Worker: r.String(), Incarnation: r.Uint(), Guess: r.Bool(), Began: readAttempts(r), Cause: r.String()}
+}
+
+func appendAttempts(b []byte, list []AttemptRef) []byte {
+	b = wire.AppendUint(b, uint64(len(list)))
+	for _, a := range list {
+		b = wire.AppendUint(wire.AppendString(b, a.Task), uint64(a.Number))
 	}
-	return wire.AppendString(b, c.Cause)
+	return b
+}
+
+func readAttempts(r *wire.Reader) (list []AttemptRef) {
+	for range r.Count() {
+		list = append(list, AttemptRef{r.String(), uint32(r.Uint())})
+	}
+	return list
 }
 
 // AppendTo implements Command.
@@ -437,11 +449,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		}
 		c = x
 	case cmdReturn:
-		x := &Return{Worker: r.String(), Incarnation: r.Uint(), LacksNamespace: r.Bool()}
-		for range r.Count() {
-			x.Attempts = append(x.Attempts, AttemptRef{r.String(), uint32(r.Uint())})
-		}
-		c = x
+		c = &Return{Worker: r.String(), Incarnation: r.Uint(), LacksNamespace: r.Bool(), Attempts: readAttempts(r)}
 	case cmdWorkerUp, cmdWorkerWith:
 		x := &WorkerUp{Worker: r.String(), Incarnation: r.Uint(), Node: r.String(), Slots: uint32(r.Uint())}
 		if t == cmdWorkerWith {
@@ -449,12 +457,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		}
 		c = x
 	case cmdWorkerLost:
-		x := &WorkerLost{Worker: r.String(), Incarnation: r.Uint(), Guess: r.Bool()}
-		for range r.Count() {
-			x.Began = append(x.Began, AttemptRef{r.String(), uint32(r.Uint())})
-		}
-		x.Cause = r.String()
-		c = x
+		c = readWorkerLost(r)
 	case cmdPutSchedule, cmdChangeSchedule, cmdFireSchedule:
 		var err error
 		if c, err = readSchedule(t, r); err != nil {
@@ -495,6 +498,10 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return readReplace(r)
 	case cmdSlots:
 		return &WorkerSlots{Worker: r.String(), Incarnation: r.Uint(), Slots: uint32(r.Uint())}
+	case cmdWorkerSilent:
+		return &WorkerSilent{WorkerLost: *readWorkerLost(r), Awaited: readAwaited(r)}
+	case cmdWorkerHeard:
+		return &WorkerHeard{Worker: r.String(), Incarnation: r.Uint(), Patience: r.Int(), Resent: readAttempts(r)}
 	case cmdWorkerIdle:
 		return &DrainWorker{Worker: r.String(), Drain: r.Bool()}
 	case cmdOpenJob, cmdOpenOrdered:

@@ -495,6 +495,9 @@ func (g *traffic) lost() Command {
 			}
 		}
 	}
+	if g.s.Level >= Patience && !g.one(3) {
+		return g.silence(c)
+	}
 	return c
 }
 

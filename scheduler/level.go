@@ -88,6 +88,8 @@ const (
 	// exactPlacement is the level from which a replica that has just loaded its state places every task like
 	// the others, see placement.Placement.SetExact.
 	exactPlacement = 3
+	// Patience is the level from which the farm waits for the long attempts of a silent worker, see patience.go.
+	Patience = 3
 	// valuedFolds is the level from which a fold task that had no results to fold does not replace Job.LastFold.
 	valuedFolds = 3
 	// StatedKinds is the level from which tasks and jobs can state their kind of work, and from which the

@@ -29,7 +29,7 @@ func checkWorkers(s *State) error {
 		if load != w.place.Load() {
 			return fmt.Errorf("worker %s has load %d, %d is counted", w.ID, load, w.place.Load())
 		}
-		hasRoom := !w.Drain && !w.place.Exclusive && load < int(w.Slots)*(1+w.ahead())
+		hasRoom := !w.Drain && !w.Silent() && !w.place.Exclusive && load < int(w.Slots)*(1+w.ahead())
 		for _, c := range waiting(s) {
 			if s.full == "" && hasRoom && fitting(w, c) && s.canStart(c) {
 				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.ID)

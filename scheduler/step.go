@@ -159,14 +159,8 @@ func (s *State) Step(c Command) Result {
 		r = s.cancel(c)
 	case *Return:
 		r = s.returnAttempts(c)
-	case *WorkerUp:
-		r = s.workerUp(c)
-	case *WorkerLost:
-		r = s.workerLost(c)
-	case *DrainWorker:
-		r = s.workers.drain(c)
-	case *WorkerSlots:
-		r = s.workers.setSlots(c)
+	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *DrainWorker, *WorkerSlots:
+		r = s.stepWorker(c)
 	case *OpenJob:
 		r = s.openJob(c)
 	case *SealJob:

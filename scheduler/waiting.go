@@ -2,11 +2,14 @@ package scheduler
 
 import "cmp"
 
-// WaitsFor describes for people why a queued task waits. It returns "" for other tasks. There
+// WaitsFor describes for people why a queued task waits, or that the worker of a running one is silent.
+// It returns "" for other tasks. There
 // can be more reasons than the one that it returns.
 func (s *State) WaitsFor(t *TaskRecord) string {
 	n := cmp.Or(t.behindIn(), s.namespaces[t.Home()])
 	switch {
+	case t.State == Running:
+		return s.describeAwaitedAttempt(t)
 	case t.State != Queued:
 		return ""
 	case t.Blocked():

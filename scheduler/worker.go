@@ -15,6 +15,11 @@ type Worker struct {
 	Drain       bool     // gets no new tasks
 	Average     int64    // smoothed duration of an attempt in nanoseconds
 	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
+	// Patience is the longest wait for an attempt while the worker is silent, in nanoseconds. 0 means
+	// DefaultPatience, or no wait if the worker runs handlers.
+	Patience int64
+
+	awaited []AwaitedAttempt // see Silent; can have attempts that have ended
 
 	tasks []*TaskRecord    // assigned tasks in no particular order
 	place placement.Worker // see equip and workerList.changed
@@ -67,7 +72,24 @@ func (w *Worker) equip(has []string) {
 }
 
 func (w *Worker) capacity() placement.Capacity {
-	return placement.Capacity{Slots: w.Slots, Ahead: w.ahead(), Drain: w.Drain}
+	return placement.Capacity{Slots: w.Slots, Ahead: w.ahead(), Drain: w.Drain || w.Silent()}
+}
+
+// stepWorker applies a command about a worker.
+func (s *State) stepWorker(c Command) Result {
+	switch c := c.(type) {
+	case *WorkerUp:
+		return s.workerUp(c)
+	case *WorkerLost:
+		return s.workerLost(c)
+	case *WorkerSilent:
+		return s.workerSilent(c)
+	case *WorkerHeard:
+		return s.workerHeard(c)
+	case *DrainWorker:
+		return s.workers.drain(c)
+	}
+	return s.workers.setSlots(c.(*WorkerSlots))
 }
 
 func (s *State) workerUp(c *WorkerUp) Result {
@@ -90,6 +112,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 		return refuse(Stale, "worker %s has a newer incarnation, %d", c.Worker, w.Incarnation)
 	default:
 		s.loseWorker(w, nil, true, "the worker was started again")
+		w.Patience, w.awaited = 0, nil
 	}
 	w.Incarnation, w.Node, w.Slots, w.Drain = c.Incarnation, c.Node, c.Slots, false
 	w.equip(c.Has)
@@ -108,29 +131,43 @@ func (s *State) workerLost(c *WorkerLost) Result {
 	return Result{Code: OK}
 }
 
-// loseWorker takes all tasks from a lost worker. Only tasks that had started can be the cause
-// of the loss: those in began or, if guess is set, the first Slots assigned ones.
+// loseWorker takes all tasks from a lost worker.
 func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause string) {
 	tasks := w.assigned()
+	s.blame(w, w.begun(tasks, began, guess), func(*TaskRecord) bool { return false }, cause)
+	for _, n := range s.namespacesOf(w) {
+		s.revokeNamespace(n)
+	}
+	s.requeueLost(tasks)
+}
+
+// begun returns the tasks of a worker that had started: those in began or, if guess is set, the first
+// Slots assigned ones. Only they can be the cause of its loss.
+func (w *Worker) begun(tasks []*TaskRecord, began []AttemptRef, guess bool) (begun []*TaskRecord) {
 	named := make(map[AttemptRef]bool, len(began)) // a map, because both lists can have tens of thousands of entries
 	for _, a := range began {
 		named[a] = true
 	}
-	var begun []*TaskRecord
 	for i, t := range tasks {
 		if named[AttemptRef{t.ID, t.Attempt}] || guess && i < int(w.Slots) {
 			begun = append(begun, t)
 		}
 	}
-	s.workers.noteLost(begun, s.Clock)
-	for _, t := range blamed(begun, s.Level) {
+	return begun
+}
+
+// blame counts the loss of a worker against the tasks that may have caused it, unless they are spared.
+func (s *State) blame(w *Worker, begun []*TaskRecord, spared func(*TaskRecord) bool, cause string) {
+	s.workers.noteLost(slices.DeleteFunc(slices.Clone(begun), spared), s.Clock)
+	for _, t := range slices.DeleteFunc(blamed(begun, s.Level), spared) {
 		t.Losses++
 		t.addCause("worker " + w.ID + " was lost: " + cause)
 		s.touch(t)
 	}
-	for _, n := range s.namespacesOf(w) {
-		s.revokeNamespace(n)
-	}
+}
+
+// requeueLost queues or ends the tasks that a worker has lost. Those in namespaces must have been revoked.
+func (s *State) requeueLost(tasks []*TaskRecord) {
 	for _, t := range tasks {
 		if t.Home() == "" {
 			s.requeueWithSuccessors(t)

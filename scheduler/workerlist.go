@@ -144,7 +144,7 @@ func (w *Worker) append(b []byte) []byte {
 	if len(w.Has) > 0 {
 		b = appendStrings(b, w.Has)
 	}
-	return b
+	return w.appendPatience(b)
 }
 
 func (l *workerList) load(b []byte) error {
@@ -159,6 +159,7 @@ func (l *workerList) load(b []byte) error {
 		has = readStrings(r)
 	}
 	w.equip(has)
+	w.readPatience(r)
 	l.list = append(l.list, w)
 	return r.Done()
 }

@@ -231,7 +231,7 @@ type Info struct {
 	// are missing.
 	Earlier   []EarlierAttempt
 	Progress  *Progress // newest progress of a running attempt; nil if it has sent none
-	Waiting   string    // reason why a queued task waits, in words
+	Waiting   string    // reason why a queued task waits, or that the worker of a running one is silent, in words
 	Imports   []string  // namespaces that the task uses besides its own
 	RerunBy   string    // namespace that made the task run again: it woke the task, changed meanwhile, or was missing
 	Blocked   bool      // the task waits in farm.Wait

@@ -71,6 +71,7 @@ func newRunner(base context.Context, m *Mux, o WorkerOptions, link agent.Config)
 	r := &runner{handlers: m.wrapped(), options: o, log: o.Logger.With("worker", o.Name), baseContext: base}
 	link.ID, link.Incarnation, link.Slots, link.Has, link.Log = o.Name, uint64(time.Now().UnixNano()), o.Slots, label.Capabilities(o.Labels), r.log
 	link.AwayLeases, link.ReturnAfter, link.DrainTimeout = awayLeases, maxSlotWait, o.DrainTimeout
+	link.Patience = o.Patience
 	link.Grace = o.Grace + time.Second // detach ends each attempt after o.Grace
 	r.agent = agent.New(link)
 	r.agent.Add(r)
@@ -211,14 +212,15 @@ func (r *runner) Tick(now time.Time) {
 	r.endIdleRoutines(now)
 }
 
-// Interrupt implements agent.Interrupter. It ends the contexts of all handlers.
+// Interrupt implements agent.Interrupter. It ends the contexts of all handlers, except those for which the
+// farm still waits.
 func (r *runner) Interrupt(why agent.Reason) {
 	cause := ErrLost
 	if why == agent.DrainOver {
 		cause = ErrDraining
 	}
 	for _, e := range r.routines {
-		if a := e.attempt; a != nil && a.State == attempts.Running {
+		if a := e.attempt; a != nil && a.State == attempts.Running && (why == agent.DrainOver || !r.agent.Awaited(a.Attempt)) {
 			r.interrupt(a, cause)
 		}
 	}

@@ -31,6 +31,7 @@ const (
 	MaxSlots              = 4096             // greatest number of slots of a worker
 	MaxHandlers           = 512              // greatest number of handlers of a worker
 	maxLabels             = 64               // greatest number of labels of a worker
+	maxPatience           = 24 * time.Hour   // greatest Patience
 )
 
 // Reasons why the context of a handler ends, as context.Cause returns them. ErrCancelled and
@@ -66,6 +67,11 @@ type WorkerOptions struct {
 	// DefaultDrainTimeout.
 	DrainTimeout time.Duration
 	Logger       *slog.Logger // nil: no log
+	// Patience lets long handlers continue while the worker cannot reach the farm: each for as long as it
+	// has already run, up to this limit. The farm gives its task to another worker only after its context
+	// has ended, so it also waits that long if the process dies, unless a new worker takes the Name.
+	// 0: the farm waits for no handler. The greatest value is 24 hours. Below feature level 3 it has no effect.
+	Patience time.Duration
 }
 
 func (o *WorkerOptions) defaults() error {
@@ -94,6 +100,8 @@ func (o *WorkerOptions) defaults() error {
 		return fmt.Errorf("%w: %w", ErrInvalid, names.Name.Check("worker name", o.Name))
 	case o.Slots < 1 || o.Slots > MaxSlots:
 		return fmt.Errorf("%w: a worker has 1 to %d slots, not %d", ErrInvalid, MaxSlots, o.Slots)
+	case o.Patience < 0 || o.Patience > maxPatience:
+		return fmt.Errorf("%w: the Patience of a worker is 0 to %v, not %v", ErrInvalid, maxPatience, o.Patience)
 	case len(o.Labels) > maxLabels:
 		return fmt.Errorf("%w: the worker has %d labels; the limit is %d", ErrLimit, len(o.Labels), maxLabels)
 	}

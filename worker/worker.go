@@ -29,6 +29,7 @@ func New(cfg Setup) (*Worker, error) {
 	log, l := cfg.Logger.With("worker", cfg.ID), cfg.Limits
 	c := agent.Config{ID: cfg.ID, Node: cfg.Node, Incarnation: cfg.Incarnation, Slots: cfg.Slots, Has: cfg.Has, Log: log, Dial: cfg.Dial,
 		ReturnAfter: l.ReturnAfter, DrainTimeout: l.DrainTimeout, ItemBytes: uint64(l.DeltaBytes), CacheBytes: l.CacheBytes}
+	c.Patience = l.Patience
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}
 	}

@@ -39,6 +39,7 @@ type checker struct {
 	lastTicks       map[string]int64  // newest time of each schedule for which it submitted a task
 	changes         []namespaceChange // namespaces that must be compared
 	bank            bank
+	waits           expectedWaits
 	oldAttempts     map[attemptID]bool // attempts that were assigned before the feature level rose
 }
 
@@ -108,7 +109,7 @@ type expectedJob struct {
 
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
-		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank()}
+		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits()}
 	var err error
 	if c.state, err = scheduler.Load(c.records); err != nil {
 		panic(err)
@@ -169,6 +170,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		c.w.fail("panic", "entry %d: %v", index, err)
 	}
 	c.results, c.effects = c.results[:0], c.effects[:0]
+	c.checkPatience() // before the entry too, because it may end a wait that was too long
 	c.state.Advance(now)
 	c.clock = max(c.clock, now)
 	if got := c.state.Now(); got != c.clock {
@@ -190,6 +192,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.checkBusySlots()
 	c.checkOverdue()
 	c.checkSharers()
+	c.checkPatience()
 	if index%checkChunksEvery == 0 {
 		c.checkChunks()
 	}
@@ -214,6 +217,10 @@ func describe(cmd scheduler.Command, r scheduler.Result) string {
 		text += fmt.Sprintf(" %s/%d", x.Worker, x.Incarnation)
 	case *scheduler.WorkerLost:
 		text += fmt.Sprintf(" %s/%d began %v guess %v", x.Worker, x.Incarnation, x.Began, x.Guess)
+	case *scheduler.WorkerSilent:
+		text += fmt.Sprintf(" %s/%d began %v guess %v awaited %v", x.Worker, x.Incarnation, x.Began, x.Guess, x.Awaited)
+	case *scheduler.WorkerHeard:
+		text += fmt.Sprintf(" %s/%d patience %v resent %v", x.Worker, x.Incarnation, time.Duration(x.Patience), x.Resent)
 	case *scheduler.OpenJob:
 		text += " " + x.ID
 	case *scheduler.SealJob:
@@ -264,22 +271,23 @@ func (c *checker) enqueueDue() {
 
 // priorState contains parts of the state before a command, for comparison.
 type priorState struct {
-	attempts []*attemptID      // attempts assigned to the worker of the command
-	losses   map[string]uint32 // number of losses of each of their tasks
-	slots    uint32
-	failed   uint32 // failures of the task that the command completes
-	valid    bool   // the command completes the current attempt, based on the committed version
-	outdated bool   // the command has read a namespace that has changed since
+	attempts  []*attemptID      // attempts assigned to the worker of the command
+	losses    map[string]uint32 // number of losses of each of their tasks
+	followers map[string]bool   // whether each of these tasks is behind another one in its namespace
+	slots     uint32
+	failed    uint32 // failures of the task that the command completes
+	valid     bool   // the command completes the current attempt, based on the committed version
+	outdated  bool   // the command has read a namespace that has changed since
 }
 
 func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
 	hold := func(worker string) {
-		b.losses = map[string]uint32{}
+		b.losses, b.followers = map[string]uint32{}, map[string]bool{}
 		if w := c.state.Worker(worker); w != nil {
 			b.slots = w.Slots
 		}
 		for _, t := range c.state.Assigned(worker) {
-			b.losses[t.ID] = t.Losses
+			b.losses[t.ID], b.followers[t.ID] = t.Losses, c.follows(t)
 			if k := c.tasks[t.ID]; k.current != nil && k.current.worker == worker {
 				b.attempts = append(b.attempts, k.current)
 			}
@@ -287,6 +295,8 @@ func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
 	}
 	switch x := cmd.(type) {
 	case *scheduler.WorkerLost:
+		hold(x.Worker)
+	case *scheduler.WorkerSilent:
 		hold(x.Worker)
 	case *scheduler.WorkerUp:
 		hold(x.Worker)
@@ -356,9 +366,16 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 		c.updateWorker(cmd)
 	case *scheduler.WorkerLost:
 		delete(c.workers, x.Worker)
+		delete(c.waits.silent, x.Worker)
 		c.checkLosses(b, x.Guess, "worker "+x.Worker+" was lost")
+	case *scheduler.WorkerSilent:
+		c.followSilence(x, b)
+	case *scheduler.WorkerHeard:
+		c.followReturn(x)
 	case *scheduler.WorkerUp:
 		c.workers[x.Worker] = x.Incarnation
+		delete(c.waits.silent, x.Worker)
+		delete(c.waits.limits, workerLife{x.Worker, x.Incarnation})
 		c.updateWorker(cmd)
 		c.checkLosses(b, true, "worker "+x.Worker+" started again")
 	case *scheduler.OpenJob:

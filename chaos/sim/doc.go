@@ -51,6 +51,9 @@
 //	blame     a lost worker costs only those tasks an attempt that had started there or
 //	          that the leader knew as started; after several losses a task runs alone, and
 //	          after too many it is parked
+//	patience  farm waits for a long attempt of a silent worker about as long as it has run,
+//	          counting only time with a leader, and for no other attempt; a silent worker
+//	          receives no tasks
 //	limit     attempts obey the limits of their queue and key, and none starts in a paused
 //	          queue
 //	unique    one task at a time holds a unique key, and a duplicate names that task

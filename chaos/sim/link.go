@@ -106,6 +106,7 @@ func (l *link) sendToNode(m *api.FromWorker) {
 
 // receive handles a message from a worker.
 func (n *node) receive(l *link, m *api.FromWorker) {
+	n.hear(l)
 	if m.Hello != nil {
 		n.admitWorker(l, m.Hello)
 		return
@@ -179,6 +180,7 @@ func (n *node) welcome(l *link, h *api.Hello) {
 		l.End(err)
 		return
 	}
+	n.hear(l)
 	n.w.record("%s accepts worker %s/%d with %d attempts", n.id, h.Worker, h.Incarnation, len(h.Holds))
 	if l.broken {
 		l.breakSession()

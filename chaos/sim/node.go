@@ -70,6 +70,10 @@ type node struct {
 	// correcting is true while a correction of the calendar time is on its way.
 	correcting bool
 	ticks      int
+
+	leadingSince time.Duration
+	heard        map[string]time.Duration // last message of each worker in this leadership
+	sawEnd       map[workerLife]bool      // the worker has died, and its system has closed a connection without gaps
 }
 
 type proposal struct {
@@ -88,7 +92,7 @@ type proposedEntry struct {
 
 func newNode(w *world, i int) *node {
 	id := fmt.Sprint("n", i)
-	return &node{w: w, id: id, rnd: w.random(id), dir: filepath.Join(w.dir, id)}
+	return &node{w: w, id: id, rnd: w.random(id), dir: filepath.Join(w.dir, id), sawEnd: map[workerLife]bool{}}
 }
 
 // after calls do after the duration d, unless the node has crashed meanwhile.
@@ -348,6 +352,8 @@ func (n *node) becomeLeader() {
 	n.barrier = 0
 	n.leading = true
 	n.roster.Lead(true, n.w.mono())
+	n.machine.View(n.roster.Inherit)
+	n.leadingSince, n.heard, n.sawEnd = n.w.now, map[string]time.Duration{}, map[workerLife]bool{}
 	n.w.record("%s leads", n.id)
 	n.ticks = 0
 	n.tick()
@@ -464,14 +470,15 @@ func (n *node) tick() {
 		return
 	}
 	n.ticks++
-	var lost []*scheduler.WorkerLost
+	n.countLeadership()
+	var reviewed []scheduler.Command
 	deadline := int64(0)
 	var due []scheduler.Schedule
 	var early []*scheduler.FireSchedule
 	n.machine.View(func(s *scheduler.State) {
 		due, early = n.dueSchedules(s), n.rewind(s)
 		deadline = s.NextDeadline()
-		lost = n.roster.LostWorkers(s, n.w.mono())
+		reviewed = n.roster.Review(s, n.w.mono(), n.logTime())
 		n.checkCalendar(s)
 	})
 	if deadline != 0 && deadline <= n.logTime() && !n.ticking {
@@ -484,8 +491,8 @@ func (n *node) tick() {
 			n.fireSchedule(c)
 		}
 	}
-	for _, c := range lost {
-		n.declareLost(c)
+	for _, c := range reviewed {
+		n.proposeReviewed(c)
 	}
 	if n.ticks%4 == 0 {
 		for _, o := range n.w.nodes {
@@ -498,10 +505,17 @@ func (n *node) tick() {
 	n.after(tickTime, n.tick)
 }
 
-func (n *node) declareLost(c *scheduler.WorkerLost) {
-	n.checkBlame(c)
-	n.propose(c, func(_ scheduler.Result, err error) {
-		n.roster.HandleOutcome(c, err)
+func (n *node) proposeReviewed(command scheduler.Command) {
+	switch c := command.(type) {
+	case *scheduler.WorkerLost:
+		n.checkBlame(c)
+		n.checkWaits(c, nil)
+	case *scheduler.WorkerSilent:
+		n.checkBlame(&c.WorkerLost)
+		n.checkWaits(&c.WorkerLost, c.Awaited)
+	}
+	n.propose(command, func(_ scheduler.Result, err error) {
+		n.roster.Reviewed(command, err)
 		n.sendInstructions()
 	})
 }

@@ -128,6 +128,7 @@ func Draw(seed uint64) *Plan {
 	d.addNeeds()
 	d.addLevel()
 	d.addSharing()
+	d.addLongTasks()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }

@@ -132,12 +132,13 @@ func (c *checker) isStranded(t *scheduler.TaskRecord) bool {
 	if c.state.Level < strandingLevel || !t.IsTransaction() || t.State != scheduler.Queued || t.Kind != scheduler.Run {
 		return false
 	}
-	isHandler := func(name string) bool { return strings.HasPrefix(name, scheduler.NeedHandler) }
 	return !slices.ContainsFunc(c.state.Workers(), func(w *scheduler.Worker) bool {
 		lacks := slices.ContainsFunc(t.Options.Needs, func(need string) bool { return !slices.Contains(w.Has, need) })
-		return !w.Drain && w.Slots > 0 && !lacks && slices.ContainsFunc(w.Has, isHandler) == slices.ContainsFunc(t.Options.Needs, isHandler)
+		return !w.Drain && !w.Silent() && w.Slots > 0 && !lacks && slices.ContainsFunc(w.Has, isHandler) == slices.ContainsFunc(t.Options.Needs, isHandler)
 	})
 }
+
+func isHandler(name string) bool { return strings.HasPrefix(name, scheduler.NeedHandler) }
 
 // isAheadOf reports whether k is certainly ahead of another task in the lines that they share.
 func (k *expectedTask) isAheadOf(o *expectedTask) bool {

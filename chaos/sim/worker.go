@@ -25,6 +25,7 @@ type worker struct {
 	life        int // grows with each start and end
 	up          bool
 	stopped     bool // its process is stopped until resume
+	wasPaused   bool // it has ever been stopped
 	inbox       []func()
 	cutUntil    time.Duration
 
@@ -113,7 +114,7 @@ func (k *worker) die(back time.Duration) {
 	k.up = false
 	k.life++
 	if l := k.link; l != nil { // messages that it has sent still arrive
-		k.w.at(l.toNode+1, l.cut)
+		k.w.at(l.toNode+1, l.hangUp)
 	}
 	k.w.after(back, k.start)
 }
@@ -122,7 +123,7 @@ func (k *worker) pause(d time.Duration) {
 	if !k.up || k.stopped {
 		return
 	}
-	k.stopped = true
+	k.stopped, k.wasPaused = true, true
 	k.w.record("%s is stopped for %v", k.id, d)
 	life := k.life
 	k.w.after(d, func() {
@@ -166,7 +167,7 @@ func (k *worker) dial() {
 	}
 	l := &link{node: n, worker: k, incarnation: k.incarnation, life: n.life, started: map[string]uint32{}}
 	k.link, k.ready, k.out = l, false, &api.FromWorker{}
-	h := &api.Hello{Worker: k.id, Incarnation: k.incarnation, Slots: uint32(k.initialSlots), Has: k.has}
+	h := &api.Hello{Worker: k.id, Incarnation: k.incarnation, Slots: uint32(k.initialSlots), Has: k.has, Patience: int64(k.patience())}
 	k.tracker.FillHello(h)
 	l.sendToNode(&api.FromWorker{Hello: h})
 }
@@ -314,6 +315,8 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	switch x.work.op {
 	case opSlow:
 		d *= 20
+	case opLong:
+		d = time.Duration(x.work.n) * time.Second
 	case opDie: // not at once: without a report of its start, the loss would not count for this attempt
 		k.after(max(d, 10*time.Millisecond), func() {
 			if a.State == attempts.Running {

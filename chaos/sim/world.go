@@ -48,6 +48,8 @@ type EventCounts struct {
 	Observed  int // transactions that only read
 	Reruns    int // attempts that had a conflict or lacked an import
 	Woken     int // wake-ups of blocked tasks
+	Awaited   int // attempts of silent workers for which farm waited
+	Saved     int // those whose worker returned in time
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -67,6 +69,8 @@ func (s *EventCounts) add(o EventCounts) {
 	s.Observed += o.Observed
 	s.Reruns += o.Reruns
 	s.Woken += o.Woken
+	s.Awaited += o.Awaited
+	s.Saved += o.Saved
 	s.Snapshots += o.Snapshots
 }
 

@@ -30,6 +30,9 @@ type Config struct {
 	// AwayLeases is the number of leases without a leader after which the agent gives up its waiting
 	// attempts and interrupts the running ones. 0 means never.
 	AwayLeases int
+	// Patience is the longest time for which the farm should wait for an attempt while the worker is
+	// silent, as in api.Hello. See Awaited.
+	Patience time.Duration
 
 	ReturnAfter  time.Duration   // time that an attempt waits for a slot before the agent returns it
 	DrainTimeout time.Duration   // time that running attempts have when Run ends, and then uploads
@@ -63,6 +66,8 @@ type Agent struct {
 	connected bool
 	awaySince time.Time // when the agent lost the leader; zero while it has one
 	lease     time.Duration
+	heardAt   time.Time     // arrival of the leader's last message
+	patience  time.Duration // Config.Patience, after the leader has confirmed it
 }
 
 // New returns an agent without executors. It does nothing before Run.
@@ -129,6 +134,7 @@ func (g *Agent) Run(ctx context.Context) error {
 	select {
 	case err := <-disconnected:
 		g.beginDrain()
+		g.endPatience()
 		g.interrupt(LeaderLost)
 		g.discardRunning()
 		return err
@@ -168,6 +174,7 @@ func (g *Agent) tick(now time.Time) {
 	if limit := time.Duration(g.cfg.AwayLeases) * g.lease; limit > 0 && !g.awaySince.IsZero() && now.Sub(g.awaySince) > limit {
 		g.giveUp(LeaderLost)
 	}
+	g.warnUnanswered(now)
 	if g.full() || g.tracker.Draining {
 		g.tracker.ReturnWaiting(now.Add(-g.cfg.ReturnAfter))
 	}

@@ -21,6 +21,7 @@ func (g session) Connected() *api.Hello {
 	g.outbox.BeginHello()
 	h := &api.Hello{Worker: g.cfg.ID, Incarnation: g.cfg.Incarnation, Node: g.cfg.Node, Slots: uint32(g.cfg.Slots), Has: g.cfg.Has, Echo: g.cfg.Echo}
 	g.tracker.FillHello(h)
+	h.Patience = int64(g.cfg.Patience)
 	return h
 }
 
@@ -44,6 +45,7 @@ func (g session) Handle(m *api.ToWorker) (ok bool) {
 	defer g.mu.Unlock()
 	ok = true
 	now := time.Now()
+	g.hear(m, now)
 	for _, i := range m.Instructions {
 		if w := i.GetWelcome(); w != nil {
 			g.resume(w)

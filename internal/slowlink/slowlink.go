@@ -5,8 +5,11 @@ package slowlink
 
 import (
 	"context"
+	"errors"
+	"io"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc/peer"
@@ -47,37 +50,56 @@ func count(c net.Conn, err error) (net.Conn, error) {
 
 type countingConn struct {
 	net.Conn
+	traffic
+}
+
+// traffic holds the observations of a connection.
+type traffic struct {
 	received atomic.Int64 // bytes
+	hungUp   atomic.Bool
+}
+
+func (t *traffic) observe(err error) {
+	if err != nil && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)) {
+		t.hungUp.Store(true)
+	}
+}
+
+func (c *countingConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.observe(err)
+	return n, err
 }
 
 func (c *countingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.received.Add(int64(n))
+	c.observe(err)
 	return n, err
 }
 
 // LocalAddr attaches the counter to the address, because gRPC shows a stream the addresses of its
 // connection, but not the connection itself.
-func (c *countingConn) LocalAddr() net.Addr { return countingAddr{c.Conn.LocalAddr(), &c.received} }
+func (c *countingConn) LocalAddr() net.Addr { return countingAddr{c.Conn.LocalAddr(), &c.traffic} }
 
 type countingAddr struct {
 	net.Addr
-	received *atomic.Int64
+	*traffic
 }
 
 // Probe observes the bytes that a connection receives. It is safe for concurrent use.
 type Probe struct {
-	received *atomic.Int64
-	seen     atomic.Int64 // value of received at the last call of Progressed
+	*traffic
+	seen atomic.Int64 // value of received at the last call of Progressed
 }
 
 // NewProbe returns a probe for the connection of the gRPC stream with the given context. If the
 // connection comes from neither Dial nor Listener, the probe never reports progress.
 func NewProbe(stream context.Context) *Probe {
-	p := &Probe{received: new(atomic.Int64)}
+	p := &Probe{traffic: new(traffic)}
 	if ends, ok := peer.FromContext(stream); ok {
 		if a, ok := ends.LocalAddr.(countingAddr); ok {
-			p.received = a.received
+			p.traffic = a.traffic
 		}
 	}
 	p.seen.Store(p.received.Load())
@@ -89,3 +111,6 @@ func (p *Probe) Progressed() bool {
 	n := p.received.Load()
 	return n-p.seen.Swap(n) >= minProgress
 }
+
+// HungUp reports whether the other side has closed or reset the connection.
+func (p *Probe) HungUp() bool { return p.hungUp.Load() }

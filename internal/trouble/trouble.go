@@ -5,6 +5,7 @@
 package trouble
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -17,6 +18,7 @@ type Kind string
 // The kinds of problems.
 const (
 	Node     Kind = "node"     // a node is silent or behind, or has a wrong clock
+	Silent   Kind = "silent"   // the farm waits for long attempts of a silent worker
 	Disk     Kind = "disk"     // a disk is full or nearly full
 	Limit    Kind = "limit"    // a limit is near
 	Stuck    Kind = "stuck"    // tasks cannot start
@@ -30,7 +32,7 @@ const (
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Node, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Retrying, Failed}
+var Kinds = []Kind{Node, Silent, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Retrying, Failed}
 
 // The points at which a state becomes a problem.
 const (
@@ -72,6 +74,7 @@ func Find(facts Facts) []*api.Problem {
 	f.waitingTasks()
 	f.schedules()
 	f.workers()
+	f.silentWorkers()
 	f.jobs()
 	f.failures()
 	return f.found
@@ -143,4 +146,25 @@ func (f *finder) limits(owner string, list []*api.LimitUsage) {
 			f.add(Limit, name, "remove unused objects, submit more slowly, or divide the work", "the limit %s is near: %d of %d", name, l.Used, l.Max)
 		}
 	}
+}
+
+// silentWorkers adds one problem for all silent workers, because one broken network can silence thousands.
+func (f *finder) silentWorkers() {
+	var first string
+	var workers, attempts uint64
+	for _, w := range f.Status.GetWorkers() {
+		if w.Awaited > 0 {
+			first = cmp.Or(first, w.Id)
+			workers++
+			attempts += uint64(w.Awaited)
+		}
+	}
+	if workers == 0 {
+		return
+	}
+	who, whom := "worker "+first+" is", "it"
+	if workers > 1 {
+		who, whom = fmt.Sprintf("%d workers, such as %s, are", workers, first), "them"
+	}
+	f.add(Silent, "workers", `restore the connection, or stop waiting with "farm node drain `+first+`"`, "%s silent, and %s for %s", who, tasksThat(attempts, "waits", "wait"), whom)
 }

@@ -48,6 +48,8 @@ func TestFind(t *testing.T) {
 		"token: the workers with token work, such as w1":               func(f *Facts) { f.Expiry["work"] = now + 1 },
 		"job: job sum lacks the end of its input":                      func(f *Facts) { f.IdleJobs[0].For++ },
 		"job: the retry of job sum was interrupted":                    func(f *Facts) { f.IdleJobs[0].For, f.IdleJobs[0].Retrying = MaxJobIdle, true },
+		"silent: worker w1 is silent, and 1 task waits for it":         func(f *Facts) { f.Status.Workers[1].Awaited = 1 },
+		"silent: 2 workers, such as n1, are silent, and 5 tasks wait":  func(f *Facts) { f.Status.Workers[0].Awaited, f.Status.Workers[2].Awaited = 2, 3 },
 		"retrying: 3 tasks try again":                                  func(f *Facts) { f.Overview.RetryingTasks = 3 },
 		"failed: 1 task has failed":                                    func(f *Facts) { f.Overview.Tasks = map[string]uint64{"failed": 1} },
 	} {

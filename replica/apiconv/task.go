@@ -169,5 +169,9 @@ func Worker(w *scheduler.Worker, up bool, isolation string) *api.WorkerInfo {
 	case up:
 		state = "ready"
 	}
-	return &api.WorkerInfo{Id: w.ID, Node: w.Node, Slots: w.Slots, Busy: uint32(w.Busy()), State: state, Assigned: uint32(w.Assigned()), Isolation: isolation, Has: w.Has}
+	v := &api.WorkerInfo{Id: w.ID, Node: w.Node, Slots: w.Slots, Busy: uint32(w.Busy()), State: state, Assigned: uint32(w.Assigned()), Isolation: isolation, Has: w.Has}
+	if w.Silent() {
+		v.Awaited = v.Assigned
+	}
+	return v
 }

@@ -1,7 +1,7 @@
 // Package leases remembers facts about workers for the leader: which workers are connected,
 // which attempts each one has begun, which version of each namespace it has, and when it last
 // sent a message. With these facts it decides which instructions to send, when a worker is
-// lost, and which attempts may be the cause of that.
+// lost, which attempts may be the cause of that, and for which ones the farm still waits.
 //
 // The package is a step machine like the scheduler. It receives the time, the state, effects
 // and messages, and returns instructions and commands. It starts no goroutine, reads no clock
@@ -60,6 +60,10 @@ type TraceFunc func(*scheduler.State, *scheduler.TaskRecord) string
 type Roster struct {
 	TraceOf TraceFunc  // set it before the first session; can be nil
 	Pinned  PinnedFunc // likewise
+	// NodeEnded reports whether the process of a node is known to have ended. It must not block, and can be nil.
+	NodeEnded func(node string) bool
+
+	patience patience
 
 	times        Times
 	leading      bool
@@ -95,6 +99,7 @@ func (r *Roster) Lead(leads bool, now time.Time) {
 		r.sessions[id].link.End(ErrNotLeader)
 	}
 	r.leading, r.leadingSince, r.sessions = leads, now, map[string]*Session{}
+	r.patience = patience{}
 }
 
 // SendEffects sends workers the instructions that follow from the effects of a log entry.
@@ -138,6 +143,9 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 func (r *Roster) LostWorkers(s *scheduler.State, now time.Time) []*scheduler.WorkerLost {
 	var out []*scheduler.WorkerLost
 	for _, w := range s.Workers() {
+		if w.Silent() { // see Review
+			continue
+		}
 		x := r.sessions[w.ID]
 		times := r.times
 		nodeDead := r.nodeSilent != nil && w.Node != "" && r.nodeSilent(w.Node)
@@ -181,10 +189,12 @@ func (r *Roster) HandleOutcome(c *scheduler.WorkerLost, err error) {
 // session, EndPreviousSession returns the command that reports the incarnation as lost. The caller must
 // propose it before the new incarnation. Otherwise EndPreviousSession returns nil.
 func (r *Roster) EndPreviousSession(h *api.Hello) *scheduler.WorkerLost {
+	r.patience.greet(incarnation{h.Worker, h.Incarnation})
 	x := r.sessions[h.Worker]
 	if x == nil {
 		return nil
 	}
+	r.patience.greet(incarnation{h.Worker, x.incarnation})
 	x.link.End(ErrReplaced)
 	delete(r.sessions, h.Worker)
 	if x.incarnation >= h.Incarnation {
@@ -211,6 +221,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{}}
 	link.Push(&api.Instruction{Do: &api.Instruction_Welcome{Welcome: &api.Welcome{Lease: int64(r.times.Lease), Beat: int64(r.times.Beat)}}})
 	x.hasHandlers = kinds.Hosted(h.Has)
+	x.sessionPatience = r.newPatience(s, h, now)
 	x.resync(s, h)
 	r.sessions[h.Worker] = x
 	return x, nil
@@ -249,6 +260,8 @@ type Session struct {
 	isolation      string
 	hasHandlers    bool // the worker runs handlers in its own process
 	revokedAtStart int  // number of attempts that the worker held without right when it connected
+
+	sessionPatience
 }
 
 // Worker returns the worker's ID.
@@ -267,6 +280,7 @@ const maxIsolation = 256
 // RecordMessage records the facts in a message of the worker. Commands returns the commands for it.
 func (x *Session) RecordMessage(m *api.FromWorker, now time.Time) {
 	x.lastMessage = now
+	x.noteTrouble(now, m.Unanswered)
 	x.recordBegun(m.Began)
 	for _, ns := range m.Forgot {
 		delete(x.versions, ns)

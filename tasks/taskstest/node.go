@@ -125,9 +125,9 @@ func (n *fakeNode) tick() {
 		if at := n.state.NextDeadline(); at != 0 && at <= n.clock() {
 			n.step(&scheduler.Tick{})
 		}
-		for _, c := range n.roster.LostWorkers(n.state, time.Now()) {
+		for _, c := range n.roster.Review(n.state, time.Now(), n.clock()) {
 			n.step(c)
-			n.roster.HandleOutcome(c, nil)
+			n.roster.Reviewed(c, nil)
 		}
 		n.mu.Unlock()
 	}

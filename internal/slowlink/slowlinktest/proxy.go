@@ -1,4 +1,4 @@
-// Package slowlinktest provides slow connections for tests.
+// Package slowlinktest provides slow and interrupted connections for tests.
 package slowlinktest
 
 import (
@@ -16,6 +16,12 @@ const pieceBytes = 8 << 10
 // at most rate bytes per second in each direction.
 func Proxy(t testing.TB, target string, rate int) string {
 	t.Helper()
+	return proxy(t, target, func(bytes int) { time.Sleep(time.Duration(bytes) * time.Second / time.Duration(rate)) })
+}
+
+// proxy calls delay before it passes on a connection, bytes, or the end of a connection.
+func proxy(t testing.TB, target string, delay func(bytes int)) string {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -29,29 +35,29 @@ func Proxy(t testing.TB, target string, rate int) string {
 			if err != nil {
 				return
 			}
+			delay(0)
 			out, err := net.Dial("tcp", target)
 			if err != nil {
 				in.Close()
 				continue
 			}
 			context.AfterFunc(ctx, func() { in.Close(); out.Close() })
-			running.Go(func() { forward(out, in, rate) })
-			running.Go(func() { forward(in, out, rate) })
+			running.Go(func() { forward(out, in, delay) })
+			running.Go(func() { forward(in, out, delay) })
 		}
 	})
 	return l.Addr().String()
 }
 
-func forward(to, from net.Conn, rate int) {
+func forward(to, from net.Conn, delay func(bytes int)) {
 	defer to.Close()
 	defer from.Close()
 	piece := make([]byte, pieceBytes)
 	for {
 		n, err := from.Read(piece)
-		if err != nil {
+		if delay(n); err != nil {
 			return
 		}
-		time.Sleep(time.Duration(n) * time.Second / time.Duration(rate))
 		if _, err := to.Write(piece[:n]); err != nil {
 			return
 		}

@@ -64,6 +64,7 @@ func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, 
 	d := &Dispatcher{store: st, guard: g, values: vals, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime})}
 	d.roster.WatchNodes(d.nodeSilent)
+	d.roster.NodeEnded = newNodeProbe(st, life).ended
 	d.roster.TraceOf = tracer.RunSpan
 	d.roster.Pinned = st.FSM.Pinned
 	return d
@@ -129,6 +130,7 @@ func (d *Dispatcher) setLeading(leader bool) {
 		defer d.mu.Unlock()
 		d.leadingSince = time.Now()
 		d.roster.Lead(leader, d.leadingSince)
+		d.roster.Inherit(s)
 		d.store.SetLeading(leader)
 	})
 }
@@ -170,9 +172,7 @@ func (d *Dispatcher) run(ctx context.Context) {
 		if !d.full.Load() { // the schedules catch up later
 			d.runSchedules(d.store.Clock.CalendarTime())
 		}
-		for _, c := range d.lostWorkers() {
-			d.giveUp(c)
-		}
+		d.reviewWorkers()
 	}
 }
 
@@ -197,27 +197,6 @@ func (d *Dispatcher) nodeSilent(node string) bool {
 		heard = begun
 	}
 	return time.Since(heard) > DeadTime
-}
-
-// lostWorkers returns commands that report workers with an expired lease as lost.
-func (d *Dispatcher) lostWorkers() (out []*scheduler.WorkerLost) {
-	d.store.FSM.View(func(s *scheduler.State) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		out = d.roster.LostWorkers(s, time.Now())
-	})
-	return out
-}
-
-// giveUp proposes to report a worker as lost. If the proposal fails, the next round of run
-// repeats it.
-func (d *Dispatcher) giveUp(c *scheduler.WorkerLost) {
-	d.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
-	d.store.Propose(c, func(_ scheduler.Result, err error) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.roster.HandleOutcome(c, err)
-	})
 }
 
 // Attached returns the workers that have a session.

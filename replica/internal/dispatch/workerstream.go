@@ -54,6 +54,7 @@ func (d *Dispatcher) Attach(g api.Workers_AttachServer) error {
 	received := make(chan error, 1)
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
+	d.noteHangUp(g.Context(), x)
 	d.streamBroke(x)
 	if cause := context.Cause(ctx); cause != nil && g.Context().Err() == nil {
 		return status.Error(codes.FailedPrecondition, cause.Error())

@@ -48,7 +48,7 @@ type TaskJSON struct {
 	Finished  string            `json:"finished,omitempty" about:"time of its end"`
 	NotBefore string            `json:"not_before,omitempty" about:"time until which a queued task waits, because of its delay or a failed attempt"`
 	Awaits    []string          `json:"awaits,omitempty" about:"those of after that have not finished"`
-	Waiting   string            `json:"waiting,omitempty" about:"reason why a queued task waits"`
+	Waiting   string            `json:"waiting,omitempty" about:"reason why a queued task waits, or that the worker of a running one is silent"`
 	taskopts.JSON
 }
 

@@ -1,0 +1,106 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"farm/internal/hosts"
+	"farm/internal/slowlink"
+	"farm/replica/consensus"
+	"farm/replica/internal/background"
+	"farm/replica/internal/store"
+	"farm/scheduler"
+)
+
+// reviewWorkers proposes that workers are silent, lost or back. If a proposal fails, the next call
+// repeats it.
+func (d *Dispatcher) reviewWorkers() {
+	var commands []scheduler.Command
+	logTime := d.store.Clock.LogTime()
+	d.store.FSM.View(func(s *scheduler.State) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		commands = d.roster.Review(s, time.Now(), logTime)
+	})
+	for _, command := range commands {
+		switch c := command.(type) {
+		case *scheduler.WorkerLost:
+			d.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
+		case *scheduler.WorkerSilent:
+			d.log.Info("waiting for a silent worker", "worker", c.Worker, "incarnation", c.Incarnation, "attempts", len(c.Awaited))
+		}
+		d.store.Propose(command, func(_ scheduler.Result, err error) {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.roster.Reviewed(command, err)
+		})
+	}
+}
+
+// noteHangUp tells a session if its stream has ended because the other side closed the connection.
+func (d *Dispatcher) noteHangUp(stream context.Context, x *session) {
+	if slowlink.NewProbe(stream).HungUp() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		x.HungUp(time.Now())
+	}
+}
+
+const (
+	probeEvery   = 500 * time.Millisecond // shortest time between two connections to a silent node
+	probeTimeout = 2 * time.Second
+)
+
+// nodeProbe finds out whether the process of a silent node has ended. Its machine then refuses
+// connections, whereas a frozen process accepts them, and a broken network does not answer.
+type nodeProbe struct {
+	store *store.Store
+	life  *background.Group
+
+	mu      sync.Mutex
+	refused map[string]bool // has the addresses with a recent or running probe
+}
+
+func newNodeProbe(st *store.Store, life *background.Group) *nodeProbe {
+	return &nodeProbe{store: st, life: life, refused: map[string]bool{}}
+}
+
+// ended reports whether a node was removed or has just refused a connection. It does not wait: if it
+// does not know, it starts a probe for the next calls.
+func (p *nodeProbe) ended(node string) bool {
+	servers := p.store.Raft.Servers()
+	i := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == node })
+	if i < 0 {
+		return len(servers) > 0
+	}
+	_, address, _ := consensus.SplitAddress(servers[i].Address)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	refused, known := p.refused[address]
+	if !known {
+		p.refused[address] = false
+		p.life.Go(func() { p.probe(address) })
+	}
+	return refused
+}
+
+// probe connects to an address, and keeps the result for probeEvery.
+func (p *nodeProbe) probe(address string) {
+	ctx, cancel := context.WithTimeout(p.life.Ctx, probeTimeout)
+	defer cancel()
+	conn, err := hosts.Dial(ctx, address)
+	if err == nil {
+		conn.Close()
+	}
+	p.mu.Lock()
+	p.refused[address] = errors.Is(err, syscall.ECONNREFUSED)
+	p.mu.Unlock()
+	background.Sleep(p.life.Ctx, probeEvery)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.refused, address)
+}

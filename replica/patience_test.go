@@ -1,0 +1,174 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"farm/api"
+	"farm/internal/slowlink/slowlinktest"
+	"farm/tasks"
+	"farm/worker"
+)
+
+// patientFarm is one node with a client. Workers reach it through a cable.
+type patientFarm struct {
+	*tasks.Client
+	t     *testing.T
+	ctx   context.Context
+	cfg   Config
+	node  *Node
+	cable *slowlinktest.Cable
+}
+
+func startPatientFarm(t *testing.T) *patientFarm {
+	t.Parallel()
+	f := &patientFarm{t: t, ctx: testContext(t), cfg: Config{Data: t.TempDir(), Listen: freeAddr(t), Raft: freeAddr(t), Slots: 1, Logger: testLogger(t)}}
+	f.cable = slowlinktest.NewCable(t, f.cfg.Listen)
+	f.start()
+	t.Cleanup(func() { stopNode(t, f.node) })
+	f.Client = f.dial(f.cfg.Listen)
+	return f
+}
+
+func (f *patientFarm) must(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *patientFarm) start() {
+	n, err := Start(f.ctx, f.cfg)
+	f.must(err)
+	f.node = n
+}
+
+func (f *patientFarm) dial(address string) *tasks.Client {
+	c, err := tasks.Dial(f.ctx, address)
+	f.must(err)
+	f.t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// background runs a worker until the test ends.
+func (f *patientFarm) background(run func(context.Context) error) {
+	ctx, cancel := context.WithCancel(f.ctx)
+	var running sync.WaitGroup
+	f.t.Cleanup(func() { f.cable.Mend(); cancel(); running.Wait() })
+	running.Go(func() { _ = run(ctx) })
+}
+
+var remote = map[string]string{"remote": "1"}
+
+// startCellWorker starts a worker for cells that is no node. Closing the result ends its connection for good.
+func (f *patientFarm) startCellWorker() *grpc.ClientConn {
+	conn, err := grpc.NewClient(f.cable.Addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	f.must(err)
+	f.t.Cleanup(func() { conn.Close() })
+	w, err := worker.New(worker.Setup{ID: "far", Incarnation: 1, Slots: 2, Has: []string{"label:remote=1"}, Logger: testLogger(f.t), Limits: worker.Limits{DrainTimeout: time.Millisecond},
+		Dial: func(ctx context.Context) (worker.Stream, error) {
+			conn.ResetConnectBackoff()
+			return api.NewWorkersClient(conn).Attach(ctx)
+		}})
+	f.must(err)
+	f.background(w.Run)
+	return conn
+}
+
+func (f *patientFarm) submit(task tasks.Task) {
+	_, err := f.Submit(f.ctx, task)
+	f.must(err)
+}
+
+func (f *patientFarm) until(id, what string, ok func(*tasks.Info) bool) (i *tasks.Info) {
+	f.t.Helper()
+	eventually(f.t, "task "+id+" "+what, func() bool {
+		var err error
+		i, err = f.Get(f.ctx, id)
+		return err == nil && ok(i)
+	})
+	return i
+}
+
+func (f *patientFarm) awaitAge(id string, age time.Duration) {
+	f.t.Helper()
+	f.until(id, "is old enough", func(i *tasks.Info) bool { return i.State == tasks.Running && time.Since(i.Started) > age })
+}
+
+func awaited(i *tasks.Info) bool {
+	return i.State == tasks.Running && strings.Contains(i.Waiting, "silent")
+}
+
+func TestLongCellOutlastsNetworkAndNodes(t *testing.T) {
+	f := startPatientFarm(t)
+	f.startCellWorker()
+	f.submit(tasks.Task{ID: "long", Namespace: "n", Labels: remote, Source: `import "time"; time.Sleep(16 * time.Second); n := 1`})
+	f.submit(tasks.Task{ID: "behind", Namespace: "n", Labels: remote, Source: `n++; n`})
+	f.submit(tasks.Task{ID: "cancelled", Labels: remote, Source: `import "time"; time.Sleep(time.Hour)`})
+	f.awaitAge("long", 13*time.Second)
+	f.cable.Cut()
+	f.until("cancelled", "is awaited", awaited)
+	s, err := f.Status(f.ctx)
+	if f.must(err); len(s.Problems) == 0 || s.Problems[0].Message != "worker far is silent, and 2 tasks wait for it" {
+		t.Errorf("the problems are %+v", s.Problems)
+	}
+	_, err = f.Cancel(f.ctx, "cancelled")
+	f.must(err)
+	f.until("cancelled", "is cancelled", func(i *tasks.Info) bool { return i.State == tasks.Cancelled })
+	stopNode(t, f.node)
+	f.start()
+	f.until("long", "is awaited by the next leader", awaited)
+	f.cable.Mend()
+	final := func(i *tasks.Info) bool { return i.State.Final() }
+	if i := f.until("long", "ends", final); i.State != tasks.Succeeded || i.Attempt != 1 {
+		t.Errorf("%+v", i)
+	}
+	if i := f.until("behind", "ends", final); string(i.Value) != "2" || len(i.Causes) > 0 {
+		t.Errorf("%+v", i)
+	}
+}
+
+func TestClosedConnectionEndsLongCell(t *testing.T) {
+	f := startPatientFarm(t)
+	conn := f.startCellWorker()
+	f.submit(tasks.Task{ID: "long", Labels: remote, Source: `import "time"; time.Sleep(time.Hour)`})
+	f.awaitAge("long", 2*LeaseTime)
+	f.must(conn.Close())
+	i := f.until("long", "is queued again", func(i *tasks.Info) bool { return i.State == tasks.Queued })
+	if len(i.Causes) != 1 || !strings.Contains(i.Causes[0], "its connection broke") {
+		t.Errorf("the causes are %q", i.Causes)
+	}
+}
+
+func TestPatientHandlerEndsBeforeNextAttempt(t *testing.T) {
+	f := startPatientFarm(t)
+	ended := make(chan error, 1)
+	serve := func(c *tasks.Client, handler func(context.Context, int) (bool, error)) {
+		mux := tasks.NewMux()
+		tasks.Handle(mux, "h", handler)
+		f.background(func(ctx context.Context) error {
+			return c.Serve(ctx, mux, tasks.WorkerOptions{Patience: time.Hour, Logger: testLogger(t)})
+		})
+	}
+	serve(f.dial(f.cable.Addr), func(ctx context.Context, _ int) (bool, error) {
+		<-ctx.Done()
+		ended <- context.Cause(ctx)
+		return false, ctx.Err()
+	})
+	f.submit(tasks.Task{ID: "long", Handler: "h", Input: []byte("0")})
+	f.awaitAge("long", LeaseTime+2*time.Second)
+	f.cable.Cut()
+	serve(f.Client, func(context.Context, int) (bool, error) {
+		return len(ended) == 1 && errors.Is(<-ended, tasks.ErrLost), nil
+	})
+	if i := f.until("long", "ends", func(i *tasks.Info) bool { return i.State.Final() }); string(i.Value) != "true" || i.Attempt != 2 {
+		t.Errorf("the first handler had not ended: %+v", i)
+	}
+}

@@ -1,0 +1,187 @@
+package scheduler
+
+import (
+	"slices"
+	"strconv"
+
+	"farm/internal/wire"
+)
+
+// A worker that has fallen silent may still compute. The farm therefore waits for its long attempts,
+// and takes back all others. The leader decides for which attempts it waits and for how long, see
+// package leases. It repeats WorkerSilent while the time passes, so the state has the time that is
+// left, and a period without a leader uses none of it.
+//
+// A silent worker gets no tasks. It keeps the namespace of an awaited attempt, and an awaited
+// transaction keeps its places.
+
+// Limits of the wait for one attempt of a silent worker, in nanoseconds.
+const (
+	DefaultPatience = 5 * 60 * second // for a worker that runs no handlers and states no limit
+	MaxPatience     = 24 * 3600 * second
+)
+
+// AwaitedAttempt is an attempt for which the farm waits, although its worker is silent.
+type AwaitedAttempt struct {
+	AttemptRef
+	Left int64 // nanoseconds for which leaders will still wait
+}
+
+// WorkerSilent is like WorkerLost, but the worker keeps the attempts in Awaited. It cannot keep an
+// attempt that is being cancelled, or that is behind another one in its namespace. If it keeps none,
+// Step removes the worker. The command needs the level Patience.
+type WorkerSilent struct {
+	WorkerLost
+	Awaited []AwaitedAttempt
+}
+
+// WorkerHeard records that a worker is connected, which ends its silence. The command needs the level
+// Patience.
+type WorkerHeard struct {
+	Worker      string
+	Incarnation uint64
+	Patience    int64        // new value of Worker.Patience
+	Resent      []AttemptRef // attempts that the worker has only now received; their age begins again
+}
+
+// AppendTo implements Command.
+func (c *WorkerSilent) AppendTo(b []byte) []byte {
+	return appendAwaited(c.append(append(b, cmdWorkerSilent)), c.Awaited)
+}
+
+// AppendTo implements Command.
+func (c *WorkerHeard) AppendTo(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendString(append(b, cmdWorkerHeard), c.Worker), c.Incarnation)
+	return appendAttempts(wire.AppendInt(b, c.Patience), c.Resent)
+}
+
+func appendAwaited(b []byte, list []AwaitedAttempt) []byte {
+	b = wire.AppendUint(b, uint64(len(list)))
+	for _, a := range list {
+		b = wire.AppendInt(wire.AppendUint(wire.AppendString(b, a.Task), uint64(a.Number)), a.Left)
+	}
+	return b
+}
+
+func readAwaited(r *wire.Reader) (list []AwaitedAttempt) {
+	for range r.Count() {
+		list = append(list, AwaitedAttempt{AttemptRef{r.String(), uint32(r.Uint())}, r.Int()})
+	}
+	return list
+}
+
+// appendPatience adds the optional end of a worker's record.
+func (w *Worker) appendPatience(b []byte) []byte {
+	if w.Patience == 0 && !w.Silent() {
+		return b
+	}
+	return appendAwaited(wire.AppendInt(b, w.Patience), w.awaited)
+}
+
+func (w *Worker) readPatience(r *wire.Reader) {
+	if len(r.Rest()) > 0 {
+		w.Patience, w.awaited = r.Int(), readAwaited(r)
+	}
+}
+
+// Silent reports whether the farm waits for the worker to connect again. All its attempts are then
+// awaited ones.
+func (w *Worker) Silent() bool { return len(w.awaited) > 0 }
+
+// Awaited returns the attempts of a silent worker that have not ended.
+func (s *State) Awaited(w *Worker) []AwaitedAttempt {
+	return slices.DeleteFunc(slices.Clone(w.awaited), func(a AwaitedAttempt) bool { return s.attemptOn(w, a.AttemptRef) == nil })
+}
+
+// attemptOn returns the task of an attempt that the worker has, or nil.
+func (s *State) attemptOn(w *Worker, a AttemptRef) *TaskRecord {
+	if t := s.tasks[a.Task]; t != nil && w.has(t) && t.Attempt == a.Number {
+		return t
+	}
+	return nil
+}
+
+// follows reports whether a running task is behind another one in its namespace.
+func (s *State) follows(t *TaskRecord) bool { return t.Home() != "" && s.Head(t.Namespace) != t }
+
+// patientWorker returns the worker to which a command about patience refers.
+func (s *State) patientWorker(id string, incarnation uint64) (*Worker, Result) {
+	w := s.workers.get(id)
+	switch {
+	case s.Level < Patience:
+		return nil, refuse(Invalid, "the farm waits for silent workers only from feature level %d on", Patience)
+	case w == nil || w.Incarnation != incarnation:
+		return nil, refuse(Stale, "incarnation %d of worker %s is not the current one", incarnation, id)
+	}
+	return w, Result{Code: OK}
+}
+
+func (s *State) workerSilent(c *WorkerSilent) Result {
+	w, r := s.patientWorker(c.Worker, c.Incarnation)
+	if w == nil {
+		return r
+	}
+	kept := map[*TaskRecord]bool{}
+	w.awaited = nil
+	for _, a := range c.Awaited {
+		if t := s.attemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.follows(t) {
+			kept[t] = true
+			w.awaited = append(w.awaited, a)
+		}
+	}
+	if !w.Silent() {
+		return s.workerLost(&c.WorkerLost)
+	}
+	s.workers.changed(w)
+	tasks := w.assigned()
+	spared := func(t *TaskRecord) bool { return kept[t] || t.Home() != "" && kept[s.Head(t.Namespace)] }
+	s.blame(w, w.begun(tasks, c.Began, c.Guess), spared, c.Cause)
+	tasks = slices.DeleteFunc(tasks, func(t *TaskRecord) bool { return kept[t] })
+	for _, t := range tasks {
+		if t.Home() != "" && w.has(t) {
+			s.revokeWithSuccessors(t)
+		} else if t.Home() == "" { // the worker may have a new session already
+			s.emit(Effect{Kind: Revoked, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
+		}
+	}
+	s.requeueLost(tasks)
+	return r
+}
+
+func (s *State) workerHeard(c *WorkerHeard) Result {
+	w, r := s.patientWorker(c.Worker, c.Incarnation)
+	if w == nil {
+		return r
+	}
+	if c.Patience < 0 || c.Patience > MaxPatience {
+		return refuse(Invalid, "the patience of a worker is at most %d hours", MaxPatience/second/3600)
+	}
+	w.Patience, w.awaited = c.Patience, nil
+	s.workers.changed(w)
+	for _, a := range c.Resent {
+		if t := s.attemptOn(w, a); t != nil {
+			s.restartAge(t)
+		}
+	}
+	return r
+}
+
+// restartAge records that a running task begins only now, if it was assigned long ago. Other tasks
+// keep their time, which saves a write.
+func (s *State) restartAge(t *TaskRecord) {
+	if s.Level >= Patience && s.Clock-t.Started > second {
+		t.Started = s.Clock
+		s.touch(t)
+	}
+}
+
+// describeAwaitedAttempt describes the wait for a running task, or returns "" if its worker is not silent.
+func (s *State) describeAwaitedAttempt(t *TaskRecord) string {
+	w := s.workers.get(t.Worker)
+	for _, a := range w.awaited {
+		if a.Task == t.ID {
+			return "its worker " + w.ID + ", which is silent; another attempt follows within " + strconv.FormatInt((a.Left+second-1)/second, 10) + " s"
+		}
+	}
+	return ""
+}
