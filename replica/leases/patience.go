@@ -286,7 +286,7 @@ func (v *review) recordTime() {
 	}
 	p.searchAt = v.logTime + int64(minEntryGap)
 	for _, w := range v.s.Workers() {
-		if w.Silent() || w.Assigned() == 0 {
+		if w.Assigned() == 0 || v.sessionOf(w) == nil {
 			continue
 		}
 		for _, t := range v.s.Assigned(w.ID) {
