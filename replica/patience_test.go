@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"farm/api"
 	"farm/internal/slowlink/slowlinktest"
+	"farm/scheduler"
 	"farm/tasks"
 	"farm/worker"
 )
@@ -27,13 +29,20 @@ type patientFarm struct {
 	cable *slowlinktest.Cable
 }
 
-func startPatientFarm(t *testing.T) *patientFarm {
+// startPatientFarm starts a farm. With advertise, clients move to the cable too.
+func startPatientFarm(t *testing.T, advertise bool) *patientFarm {
 	t.Parallel()
 	f := &patientFarm{t: t, ctx: testContext(t), cfg: Config{Data: t.TempDir(), Listen: freeAddr(t), Raft: freeAddr(t), Slots: 1, Logger: testLogger(t)}}
 	f.cable = slowlinktest.NewCable(t, f.cfg.Listen)
+	if advertise {
+		f.cfg.Advertise = f.cable.Addr
+	}
 	f.start()
 	t.Cleanup(func() { stopNode(t, f.node) })
-	f.Client = f.dial(f.cfg.Listen)
+	c, err := tasks.Dial(f.ctx, cmp.Or(f.cfg.Advertise, f.cfg.Listen))
+	f.must(err)
+	t.Cleanup(func() { c.Close() })
+	f.Client = c
 	return f
 }
 
@@ -48,13 +57,6 @@ func (f *patientFarm) start() {
 	n, err := Start(f.ctx, f.cfg)
 	f.must(err)
 	f.node = n
-}
-
-func (f *patientFarm) dial(address string) *tasks.Client {
-	c, err := tasks.Dial(f.ctx, address)
-	f.must(err)
-	f.t.Cleanup(func() { c.Close() })
-	return c
 }
 
 // background runs a worker until the test ends.
@@ -107,7 +109,7 @@ func awaited(i *tasks.Info) bool {
 }
 
 func TestLongCellOutlastsNetworkAndNodes(t *testing.T) {
-	f := startPatientFarm(t)
+	f := startPatientFarm(t, false)
 	f.startCellWorker()
 	f.submit(tasks.Task{ID: "long", Namespace: "n", Labels: remote, Source: `import "time"; time.Sleep(16 * time.Second); n := 1`})
 	f.submit(tasks.Task{ID: "behind", Namespace: "n", Labels: remote, Source: `n++; n`})
@@ -136,7 +138,7 @@ func TestLongCellOutlastsNetworkAndNodes(t *testing.T) {
 }
 
 func TestClosedConnectionEndsLongCell(t *testing.T) {
-	f := startPatientFarm(t)
+	f := startPatientFarm(t, false)
 	conn := f.startCellWorker()
 	f.submit(tasks.Task{ID: "long", Labels: remote, Source: `import "time"; time.Sleep(time.Hour)`})
 	f.awaitAge("long", 2*LeaseTime)
@@ -148,27 +150,28 @@ func TestClosedConnectionEndsLongCell(t *testing.T) {
 }
 
 func TestPatientHandlerEndsBeforeNextAttempt(t *testing.T) {
-	f := startPatientFarm(t)
+	f := startPatientFarm(t, true)
 	ended := make(chan error, 1)
-	serve := func(c *tasks.Client, handler func(context.Context, int) (bool, error)) {
-		mux := tasks.NewMux()
-		tasks.Handle(mux, "h", handler)
-		f.background(func(ctx context.Context) error {
-			return c.Serve(ctx, mux, tasks.WorkerOptions{Patience: time.Hour, Logger: testLogger(t)})
-		})
-	}
-	serve(f.dial(f.cable.Addr), func(ctx context.Context, _ int) (bool, error) {
+	mux := tasks.NewMux()
+	tasks.HandleFunc(mux, "h", func(ctx context.Context, _ int) error {
 		<-ctx.Done()
-		ended <- context.Cause(ctx)
-		return false, ctx.Err()
+		select {
+		case ended <- context.Cause(ctx):
+		default:
+		}
+		return ctx.Err()
+	})
+	f.background(func(ctx context.Context) error {
+		return f.Serve(ctx, mux, tasks.WorkerOptions{Patience: time.Hour, DrainTimeout: time.Millisecond, Logger: testLogger(t)})
 	})
 	f.submit(tasks.Task{ID: "long", Handler: "h", Input: []byte("0")})
-	f.awaitAge("long", LeaseTime+2*time.Second)
+	f.awaitAge("long", 2*LeaseTime)
 	f.cable.Cut()
-	serve(f.Client, func(context.Context, int) (bool, error) {
-		return len(ended) == 1 && errors.Is(<-ended, tasks.ErrLost), nil
+	eventually(t, "the task is queued again", func() (queued bool) {
+		f.node.store.FSM.View(func(s *scheduler.State) { queued = s.Task("long").State == scheduler.Queued })
+		return queued
 	})
-	if i := f.until("long", "ends", func(i *tasks.Info) bool { return i.State.Final() }); string(i.Value) != "true" || i.Attempt != 2 {
-		t.Errorf("the first handler had not ended: %+v", i)
+	if len(ended) == 0 || !errors.Is(<-ended, tasks.ErrLost) {
+		t.Error("the context of the handler has not ended with ErrLost")
 	}
 }
