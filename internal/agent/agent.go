@@ -67,6 +67,7 @@ type Agent struct {
 	awaySince time.Time // when the agent lost the leader; zero while it has one
 	lease     time.Duration
 	heardAt   time.Time     // arrival of the leader's last message
+	warnedAt  time.Time     // see warnUnanswered
 	patience  time.Duration // Config.Patience, after the leader has confirmed it
 }
 

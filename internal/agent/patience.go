@@ -24,7 +24,8 @@ func (g *Agent) hear(m *api.ToWorker, now time.Time) {
 // warnUnanswered tells the leader if its echoes are missing. The agent closes the connection after half a
 // lease, and the leader must not conclude that the worker is dead. The caller must hold the lock.
 func (g *Agent) warnUnanswered(now time.Time) {
-	if g.cfg.Echo && g.connected && now.Sub(g.heardAt) > g.lease/3 {
+	if g.cfg.Echo && g.connected && min(now.Sub(g.heardAt), now.Sub(g.warnedAt)) > g.lease/3 {
+		g.warnedAt = now
 		g.outbox.Add(func(m *api.FromWorker) { m.Unanswered = true })
 	}
 }
