@@ -145,7 +145,7 @@ func (w *Worker) append(b []byte) []byte {
 	if len(w.Has) > 0 {
 		b = appendStrings(b, w.Has)
 	}
-	return b
+	return w.appendPatience(b)
 }
 
 func (l *workerList) load(b []byte) error {
@@ -161,6 +161,7 @@ func (l *workerList) load(b []byte) error {
 	}
 	w.By = by
 	w.equip(has)
+	w.readPatience(r)
 	l.list = append(l.list, w)
 	return r.Done()
 }
