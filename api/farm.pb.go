@@ -4738,9 +4738,12 @@ type Task struct {
 	Kind        string        `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`      // as in Submit
 	// Only if GetTask.options is set: the options as in a submission, without the work. The fields
 	// not_before and deadline of this message take the place of delay, at and deadline.
-	Options       *Submit `protobuf:"bytes,341,opt,name=options,proto3" json:"options,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Options *Submit `protobuf:"bytes,341,opt,name=options,proto3" json:"options,omitempty"`
+	// Size of the task's checkpoints, and the time of the newest one. Only in the reply to GetTask.
+	CheckpointBytes uint64 `protobuf:"varint,440,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"`
+	CheckpointSaved int64  `protobuf:"varint,441,opt,name=checkpoint_saved,json=checkpointSaved,proto3" json:"checkpoint_saved,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -5114,6 +5117,20 @@ func (x *Task) GetOptions() *Submit {
 		return x.Options
 	}
 	return nil
+}
+
+func (x *Task) GetCheckpointBytes() uint64 {
+	if x != nil {
+		return x.CheckpointBytes
+	}
+	return 0
+}
+
+func (x *Task) GetCheckpointSaved() int64 {
+	if x != nil {
+		return x.CheckpointSaved
+	}
+	return 0
 }
 
 // AttemptLog is the output of one attempt.
@@ -8837,9 +8854,10 @@ type FromWorker struct {
 	Forgot        []string               `protobuf:"bytes,5,rep,name=forgot,proto3" json:"forgot,omitempty"`   // namespaces that the worker no longer has in memory
 	Outputs       []*Output              `protobuf:"bytes,6,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	Progress      []*Progress            `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
-	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`  // the worker is stopping and wants no new attempts
-	Isolation     string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"` // see WorkerInfo; sent once on each stream
-	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`      // new number of slots
+	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`        // the worker is stopping and wants no new attempts
+	Isolation     string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`       // see WorkerInfo; sent once on each stream
+	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`            // new number of slots
+	Checkpoints   []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"` // only for attempts with Assign.may_checkpoint
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8944,6 +8962,186 @@ func (x *FromWorker) GetResize() *Slots {
 	return nil
 }
 
+func (x *FromWorker) GetCheckpoints() []*CheckpointRequest {
+	if x != nil {
+		return x.Checkpoints
+	}
+	return nil
+}
+
+// CheckpointRequest saves or loads a checkpoint of a running attempt. The worker repeats it on each new
+// stream until it has the reply.
+type CheckpointRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Number  uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // increases with each request of an incarnation of the worker
+	Task    string                 `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt uint32                 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Input   uint32                 `protobuf:"varint,4,opt,name=input,proto3" json:"input,omitempty"` // index of the input in the task; 0 if the task has at most one
+	Epoch   uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"` // as in Complete
+	Base    uint64                 `protobuf:"varint,6,opt,name=base,proto3" json:"base,omitempty"`   // as in Complete
+	// Hash of the stamps of Assign.shared and of the results in Assign.after, or empty if there are none. An
+	// attempt loads only a checkpoint that was saved with the same basis.
+	Basis         []byte `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
+	Data          []byte `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"` // the checkpoint to save; empty: load it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointRequest) Reset() {
+	*x = CheckpointRequest{}
+	mi := &file_farm_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointRequest) ProtoMessage() {}
+
+func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
+func (*CheckpointRequest) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{94}
+}
+
+func (x *CheckpointRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *CheckpointRequest) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *CheckpointRequest) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *CheckpointRequest) GetInput() uint32 {
+	if x != nil {
+		return x.Input
+	}
+	return 0
+}
+
+func (x *CheckpointRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *CheckpointRequest) GetBase() uint64 {
+	if x != nil {
+		return x.Base
+	}
+	return 0
+}
+
+func (x *CheckpointRequest) GetBasis() []byte {
+	if x != nil {
+		return x.Basis
+	}
+	return nil
+}
+
+func (x *CheckpointRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+// CheckpointReply answers a CheckpointRequest.
+type CheckpointReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"` // CONFLICT if the attempt is not the current one
+	Wait          int64                  `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`  // if not 0: nothing has happened; send a new request after this time
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`   // the loaded checkpoint; empty if there is none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointReply) Reset() {
+	*x = CheckpointReply{}
+	mi := &file_farm_proto_msgTypes[95]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointReply) ProtoMessage() {}
+
+func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[95]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
+func (*CheckpointReply) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{95}
+}
+
+func (x *CheckpointReply) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *CheckpointReply) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *CheckpointReply) GetWait() int64 {
+	if x != nil {
+		return x.Wait
+	}
+	return 0
+}
+
+func (x *CheckpointReply) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 type Slots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slots         uint32                 `protobuf:"varint,1,opt,name=slots,proto3" json:"slots,omitempty"` // 0: no attempts for now
@@ -8953,7 +9151,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8965,7 +9163,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8978,7 +9176,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -9007,7 +9205,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9019,7 +9217,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9032,7 +9230,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Hello) GetWorker() string {
@@ -9105,7 +9303,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9117,7 +9315,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9130,7 +9328,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -9181,7 +9379,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9193,7 +9391,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9206,7 +9404,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Complete) GetTask() string {
@@ -9336,7 +9534,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9348,7 +9546,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9361,7 +9559,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -9418,7 +9616,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9430,7 +9628,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9443,7 +9641,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Item) GetKey() string {
@@ -9485,7 +9683,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9497,7 +9695,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9510,7 +9708,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -9537,7 +9735,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9549,7 +9747,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9562,7 +9760,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -9589,7 +9787,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9601,7 +9799,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9614,7 +9812,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -9642,7 +9840,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9654,7 +9852,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9667,7 +9865,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -9700,7 +9898,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9712,7 +9910,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9725,7 +9923,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -9745,7 +9943,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9757,7 +9955,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9770,7 +9968,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -9797,7 +9995,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9809,7 +10007,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9822,7 +10020,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -9849,7 +10047,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9861,7 +10059,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9874,7 +10072,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -9895,6 +10093,7 @@ type Instruction struct {
 	//	*Instruction_Stop
 	//	*Instruction_Forget
 	//	*Instruction_Missing
+	//	*Instruction_Checkpoint
 	Do            isInstruction_Do `protobuf_oneof:"do"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9902,7 +10101,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9914,7 +10113,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9927,7 +10126,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -10000,6 +10199,15 @@ func (x *Instruction) GetMissing() *AttemptRef {
 	return nil
 }
 
+func (x *Instruction) GetCheckpoint() *CheckpointReply {
+	if x != nil {
+		if x, ok := x.Do.(*Instruction_Checkpoint); ok {
+			return x.Checkpoint
+		}
+	}
+	return nil
+}
+
 type isInstruction_Do interface {
 	isInstruction_Do()
 }
@@ -10034,6 +10242,10 @@ type Instruction_Missing struct {
 	Missing *AttemptRef `protobuf:"bytes,7,opt,name=missing,proto3,oneof"`
 }
 
+type Instruction_Checkpoint struct {
+	Checkpoint *CheckpointReply `protobuf:"bytes,440,opt,name=checkpoint,proto3,oneof"`
+}
+
 func (*Instruction_Welcome) isInstruction_Do() {}
 
 func (*Instruction_Assign) isInstruction_Do() {}
@@ -10048,6 +10260,8 @@ func (*Instruction_Forget) isInstruction_Do() {}
 
 func (*Instruction_Missing) isInstruction_Do() {}
 
+func (*Instruction_Checkpoint) isInstruction_Do() {}
+
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         int64                  `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"` // a worker that sends nothing for this time is considered lost
@@ -10058,7 +10272,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10070,7 +10284,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10083,7 +10297,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -10117,19 +10331,21 @@ type Assign struct {
 	Order         uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
 	Encoded       [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
 	ResultType    string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	LargeResult   *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // instead of results, encoded and result_type: as in Complete
-	Last          bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                  // if this attempt fails, the task has failed for good
-	Left          int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                  // time from the assignment to the task's deadline; 0: no deadline
-	After         []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                // results of the tasks that a cell depends on
-	Trace         string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                // W3C traceparent of the attempt's span; empty without tracing
-	Kind          string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                  // as in Submit
+	LargeResult   *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`        // instead of results, encoded and result_type: as in Complete
+	Last          bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                         // if this attempt fails, the task has failed for good
+	Left          int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                         // time from the assignment to the task's deadline; 0: no deadline
+	After         []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                       // results of the tasks that a cell depends on
+	Trace         string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                       // W3C traceparent of the attempt's span; empty without tracing
+	Kind          string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                         // as in Submit
+	MayCheckpoint bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"` // the farm has feature level 3, so every leader answers a CheckpointRequest
+	HasCheckpoint bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"` // the task has a checkpoint
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10141,7 +10357,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10154,7 +10370,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Assign) GetTask() string {
@@ -10304,6 +10520,20 @@ func (x *Assign) GetKind() string {
 	return ""
 }
 
+func (x *Assign) GetMayCheckpoint() bool {
+	if x != nil {
+		return x.MayCheckpoint
+	}
+	return false
+}
+
+func (x *Assign) GetHasCheckpoint() bool {
+	if x != nil {
+		return x.HasCheckpoint
+	}
+	return false
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10317,7 +10547,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10329,7 +10559,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10342,7 +10572,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Dependency) GetTask() string {
@@ -10387,7 +10617,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10399,7 +10629,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10412,7 +10642,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -10448,7 +10678,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10460,7 +10690,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10473,7 +10703,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Shared) GetOwn() string {
@@ -10508,7 +10738,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10520,7 +10750,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10533,7 +10763,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -10562,7 +10792,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10574,7 +10804,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10587,7 +10817,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -10623,7 +10853,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10635,7 +10865,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10648,7 +10878,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -10684,7 +10914,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10696,7 +10926,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10709,7 +10939,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -10749,7 +10979,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10761,7 +10991,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10774,7 +11004,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Commit) GetId() string {
@@ -10815,7 +11045,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10827,7 +11057,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10840,7 +11070,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -10884,7 +11114,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10896,7 +11126,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10909,7 +11139,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -10951,7 +11181,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10963,7 +11193,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10976,7 +11206,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -11004,7 +11234,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11016,7 +11246,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11029,7 +11259,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -11062,7 +11292,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11074,7 +11304,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11087,7 +11317,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -11146,7 +11376,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11158,7 +11388,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11171,7 +11401,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -11225,7 +11455,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11237,7 +11467,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11250,7 +11480,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 type RemoveRequest struct {
@@ -11262,7 +11492,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11274,7 +11504,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11287,7 +11517,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -11308,7 +11538,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11320,7 +11550,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11333,7 +11563,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -11365,7 +11595,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11377,7 +11607,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11390,7 +11620,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 type TrustReply struct {
@@ -11402,7 +11632,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11414,7 +11644,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11427,7 +11657,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -11451,7 +11681,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11463,7 +11693,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11476,7 +11706,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Security) GetMode() string {
@@ -11528,7 +11758,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11540,7 +11770,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11553,7 +11783,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Token) GetId() string {
@@ -11652,7 +11882,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11664,7 +11894,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11677,7 +11907,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -11711,7 +11941,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11723,7 +11953,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11736,7 +11966,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -11755,7 +11985,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11767,7 +11997,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11780,7 +12010,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -11799,7 +12029,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11811,7 +12041,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11824,7 +12054,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -11844,7 +12074,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11856,7 +12086,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11869,7 +12099,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -11888,7 +12118,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11900,7 +12130,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11913,7 +12143,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -11937,7 +12167,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11949,7 +12179,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11962,7 +12192,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -12017,7 +12247,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12029,7 +12259,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12042,7 +12272,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -12061,7 +12291,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12073,7 +12303,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12086,7 +12316,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -12099,7 +12329,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12111,7 +12341,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12124,7 +12354,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -12146,7 +12376,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12158,7 +12388,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12171,7 +12401,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Enroll) GetNode() string {
@@ -12204,7 +12434,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12216,7 +12446,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12229,7 +12459,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -12242,7 +12472,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12254,7 +12484,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12267,7 +12497,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -12629,7 +12859,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x03own\x18< \x01(\bR\x03own\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x8e\v\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xe6\v\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -12685,7 +12915,9 @@ const file_farm_proto_rawDesc = "" +
 	"\aearlier\x18P \x03(\v2\x13.farm.v1.AttemptLogR\aearlier\x12\x0f\n" +
 	"\x02by\x18\xb4\x01 \x01(\tR\x02by\x12\x13\n" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12*\n" +
-	"\aoptions\x18\xd5\x02 \x01(\v2\x0f.farm.v1.SubmitR\aoptions\"\x80\x01\n" +
+	"\aoptions\x18\xd5\x02 \x01(\v2\x0f.farm.v1.SubmitR\aoptions\x12*\n" +
+	"\x10checkpoint_bytes\x18\xb8\x03 \x01(\x04R\x0fcheckpointBytes\x12*\n" +
+	"\x10checkpoint_saved\x18\xb9\x03 \x01(\x03R\x0fcheckpointSaved\"\x80\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -13032,7 +13264,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x04 \x01(\x03R\x05total\x12\x18\n" +
-	"\amessage\x18\x1e \x01(\tR\amessage\"\x91\x03\n" +
+	"\amessage\x18\x1e \x01(\tR\amessage\"\xd0\x03\n" +
 	"\n" +
 	"FromWorker\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.farm.v1.HelloR\x05hello\x12/\n" +
@@ -13044,7 +13276,22 @@ const file_farm_proto_rawDesc = "" +
 	"\bprogress\x18\a \x03(\v2\x11.farm.v1.ProgressR\bprogress\x12\x1a\n" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x12\x1c\n" +
 	"\tisolation\x18\t \x01(\tR\tisolation\x12&\n" +
-	"\x06resize\x18\x1e \x01(\v2\x0e.farm.v1.SlotsR\x06resize\"\x1d\n" +
+	"\x06resize\x18\x1e \x01(\v2\x0e.farm.v1.SlotsR\x06resize\x12=\n" +
+	"\vcheckpoints\x18\xb8\x03 \x03(\v2\x1a.farm.v1.CheckpointRequestR\vcheckpoints\"\xc3\x01\n" +
+	"\x11CheckpointRequest\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
+	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\x14\n" +
+	"\x05input\x18\x04 \x01(\rR\x05input\x12\x14\n" +
+	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x12\n" +
+	"\x04base\x18\x06 \x01(\x04R\x04base\x12\x14\n" +
+	"\x05basis\x18\a \x01(\fR\x05basis\x12\x12\n" +
+	"\x04data\x18\b \x01(\fR\x04data\"w\n" +
+	"\x0fCheckpointReply\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12$\n" +
+	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x12\n" +
+	"\x04wait\x18\x03 \x01(\x03R\x04wait\x12\x12\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
 	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xe7\x01\n" +
 	"\x05Hello\x12\x16\n" +
@@ -13116,7 +13363,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05error\x18\x01 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x14\n" +
 	"\x05parts\x18\x02 \x03(\fR\x05parts\"D\n" +
 	"\bToWorker\x128\n" +
-	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xc2\x02\n" +
+	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xff\x02\n" +
 	"\vInstruction\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x10.farm.v1.WelcomeH\x00R\awelcome\x12)\n" +
 	"\x06assign\x18\x02 \x01(\v2\x0f.farm.v1.AssignH\x00R\x06assign\x12/\n" +
@@ -13124,11 +13371,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x06voided\x18\x04 \x01(\v2\x13.farm.v1.AttemptRefH\x00R\x06voided\x12)\n" +
 	"\x04stop\x18\x05 \x01(\v2\x13.farm.v1.AttemptRefH\x00R\x04stop\x12\x18\n" +
 	"\x06forget\x18\x06 \x01(\tH\x00R\x06forget\x12/\n" +
-	"\amissing\x18\a \x01(\v2\x13.farm.v1.AttemptRefH\x00R\amissingB\x04\n" +
+	"\amissing\x18\a \x01(\v2\x13.farm.v1.AttemptRefH\x00R\amissing\x12;\n" +
+	"\n" +
+	"checkpoint\x18\xb8\x03 \x01(\v2\x18.farm.v1.CheckpointReplyH\x00R\n" +
+	"checkpointB\x04\n" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xd5\x04\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xa5\x05\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -13152,7 +13402,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x04left\x18Q \x01(\x03R\x04left\x12*\n" +
 	"\x05after\x18\xaa\x01 \x03(\v2\x13.farm.v1.DependencyR\x05after\x12\x15\n" +
 	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\x12\x13\n" +
-	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\"\x86\x01\n" +
+	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12&\n" +
+	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x12&\n" +
+	"\x0ehas_checkpoint\x18\xb9\x03 \x01(\bR\rhasCheckpoint\"\x86\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -13347,160 +13599,162 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 150)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 152)
 var file_farm_proto_goTypes = []any{
-	(Code)(0),                // 0: farm.v1.Code
-	(Ending)(0),              // 1: farm.v1.Ending
-	(*Calls)(nil),            // 2: farm.v1.Calls
-	(*Replies)(nil),          // 3: farm.v1.Replies
-	(*Call)(nil),             // 4: farm.v1.Call
-	(*Reply)(nil),            // 5: farm.v1.Reply
-	(*Error)(nil),            // 6: farm.v1.Error
-	(*Work)(nil),             // 7: farm.v1.Work
-	(*Submit)(nil),           // 8: farm.v1.Submit
-	(*RetryTask)(nil),        // 9: farm.v1.RetryTask
-	(*DropTask)(nil),         // 10: farm.v1.DropTask
-	(*ChangeTasks)(nil),      // 11: farm.v1.ChangeTasks
-	(*Refusals)(nil),         // 12: farm.v1.Refusals
-	(*Refusal)(nil),          // 13: farm.v1.Refusal
-	(*Schedule)(nil),         // 14: farm.v1.Schedule
-	(*ScheduleList)(nil),     // 15: farm.v1.ScheduleList
-	(*PutSchedule)(nil),      // 16: farm.v1.PutSchedule
-	(*GetSchedule)(nil),      // 17: farm.v1.GetSchedule
-	(*ListSchedules)(nil),    // 18: farm.v1.ListSchedules
-	(*ChangeSchedule)(nil),   // 19: farm.v1.ChangeSchedule
-	(*Unique)(nil),           // 20: farm.v1.Unique
-	(*ListQueues)(nil),       // 21: farm.v1.ListQueues
-	(*SetQueue)(nil),         // 22: farm.v1.SetQueue
-	(*Rate)(nil),             // 23: farm.v1.Rate
-	(*QueueList)(nil),        // 24: farm.v1.QueueList
-	(*Queue)(nil),            // 25: farm.v1.Queue
-	(*QueueKey)(nil),         // 26: farm.v1.QueueKey
-	(*Wait)(nil),             // 27: farm.v1.Wait
-	(*Cancel)(nil),           // 28: farm.v1.Cancel
-	(*GetTask)(nil),          // 29: farm.v1.GetTask
-	(*ListTasks)(nil),        // 30: farm.v1.ListTasks
-	(*GetKey)(nil),           // 31: farm.v1.GetKey
-	(*SetKey)(nil),           // 32: farm.v1.SetKey
-	(*DeleteKey)(nil),        // 33: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),   // 34: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),     // 35: farm.v1.GetNamespace
-	(*DropNamespace)(nil),    // 36: farm.v1.DropNamespace
-	(*GetHistory)(nil),       // 37: farm.v1.GetHistory
-	(*RestoreNamespace)(nil), // 38: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),    // 39: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),  // 40: farm.v1.ImportNamespace
-	(*OpenJob)(nil),          // 41: farm.v1.OpenJob
-	(*JobSpec)(nil),          // 42: farm.v1.JobSpec
-	(*SealJob)(nil),          // 43: farm.v1.SealJob
-	(*GetJob)(nil),           // 44: farm.v1.GetJob
-	(*CancelJob)(nil),        // 45: farm.v1.CancelJob
-	(*ListFailures)(nil),     // 46: farm.v1.ListFailures
-	(*RetryJob)(nil),         // 47: farm.v1.RetryJob
-	(*ListJobs)(nil),         // 48: farm.v1.ListJobs
-	(*GetStatus)(nil),        // 49: farm.v1.GetStatus
-	(*DrainWorker)(nil),      // 50: farm.v1.DrainWorker
-	(*Task)(nil),             // 51: farm.v1.Task
-	(*AttemptLog)(nil),       // 52: farm.v1.AttemptLog
-	(*TaskError)(nil),        // 53: farm.v1.TaskError
-	(*Outcome)(nil),          // 54: farm.v1.Outcome
-	(*InputError)(nil),       // 55: farm.v1.InputError
-	(*FailureList)(nil),      // 56: farm.v1.FailureList
-	(*Failure)(nil),          // 57: farm.v1.Failure
-	(*TaskList)(nil),         // 58: farm.v1.TaskList
-	(*SearchTasks)(nil),      // 59: farm.v1.SearchTasks
-	(*GetOverview)(nil),      // 60: farm.v1.GetOverview
-	(*Overview)(nil),         // 61: farm.v1.Overview
-	(*QueueActivity)(nil),    // 62: farm.v1.QueueActivity
-	(*FailureGroup)(nil),     // 63: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),     // 64: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),     // 65: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),     // 66: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),      // 67: farm.v1.AttemptSpan
-	(*GetWork)(nil),          // 68: farm.v1.GetWork
-	(*TaskWork)(nil),         // 69: farm.v1.TaskWork
-	(*ListChanges)(nil),      // 70: farm.v1.ListChanges
-	(*ChangeList)(nil),       // 71: farm.v1.ChangeList
-	(*VersionChanges)(nil),   // 72: farm.v1.VersionChanges
-	(*ItemChange)(nil),       // 73: farm.v1.ItemChange
-	(*ListMapTasks)(nil),     // 74: farm.v1.ListMapTasks
-	(*Variable)(nil),         // 75: farm.v1.Variable
-	(*NamespaceList)(nil),    // 76: farm.v1.NamespaceList
-	(*Namespace)(nil),        // 77: farm.v1.Namespace
-	(*History)(nil),          // 78: farm.v1.History
-	(*Version)(nil),          // 79: farm.v1.Version
-	(*VariableInfo)(nil),     // 80: farm.v1.VariableInfo
-	(*Declaration)(nil),      // 81: farm.v1.Declaration
-	(*Job)(nil),              // 82: farm.v1.Job
-	(*JobList)(nil),          // 83: farm.v1.JobList
-	(*Status)(nil),           // 84: farm.v1.Status
-	(*Problem)(nil),          // 85: farm.v1.Problem
-	(*LimitUsage)(nil),       // 86: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),    // 87: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),         // 88: farm.v1.NodeInfo
-	(*Mark)(nil),             // 89: farm.v1.Mark
-	(*WorkerInfo)(nil),       // 90: farm.v1.WorkerInfo
-	(*WatchRequest)(nil),     // 91: farm.v1.WatchRequest
-	(*Event)(nil),            // 92: farm.v1.Event
-	(*Output)(nil),           // 93: farm.v1.Output
-	(*Progress)(nil),         // 94: farm.v1.Progress
-	(*FromWorker)(nil),       // 95: farm.v1.FromWorker
-	(*Slots)(nil),            // 96: farm.v1.Slots
-	(*Hello)(nil),            // 97: farm.v1.Hello
-	(*AttemptRef)(nil),       // 98: farm.v1.AttemptRef
-	(*Complete)(nil),         // 99: farm.v1.Complete
-	(*Condition)(nil),        // 100: farm.v1.Condition
-	(*Item)(nil),             // 101: farm.v1.Item
-	(*Manifest)(nil),         // 102: farm.v1.Manifest
-	(*OfferParts)(nil),       // 103: farm.v1.OfferParts
-	(*PartsNeeded)(nil),      // 104: farm.v1.PartsNeeded
-	(*PutParts)(nil),         // 105: farm.v1.PutParts
-	(*PartsKept)(nil),        // 106: farm.v1.PartsKept
-	(*GetParts)(nil),         // 107: farm.v1.GetParts
-	(*PartsFound)(nil),       // 108: farm.v1.PartsFound
-	(*ToWorker)(nil),         // 109: farm.v1.ToWorker
-	(*Instruction)(nil),      // 110: farm.v1.Instruction
-	(*Welcome)(nil),          // 111: farm.v1.Welcome
-	(*Assign)(nil),           // 112: farm.v1.Assign
-	(*Dependency)(nil),       // 113: farm.v1.Dependency
-	(*Load)(nil),             // 114: farm.v1.Load
-	(*Shared)(nil),           // 115: farm.v1.Shared
-	(*SharedNamespace)(nil),  // 116: farm.v1.SharedNamespace
-	(*Stamp)(nil),            // 117: farm.v1.Stamp
-	(*Access)(nil),           // 118: farm.v1.Access
-	(*NamespaceDelta)(nil),   // 119: farm.v1.NamespaceDelta
-	(*Commit)(nil),           // 120: farm.v1.Commit
-	(*ReadVariables)(nil),    // 121: farm.v1.ReadVariables
-	(*VariableList)(nil),     // 122: farm.v1.VariableList
-	(*VariableOrError)(nil),  // 123: farm.v1.VariableOrError
-	(*NodeStart)(nil),        // 124: farm.v1.NodeStart
-	(*InfoRequest)(nil),      // 125: farm.v1.InfoRequest
-	(*JoinRequest)(nil),      // 126: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),  // 127: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),    // 128: farm.v1.RemoveRequest
-	(*JoinReply)(nil),        // 129: farm.v1.JoinReply
-	(*TrustRequest)(nil),     // 130: farm.v1.TrustRequest
-	(*TrustReply)(nil),       // 131: farm.v1.TrustReply
-	(*Security)(nil),         // 132: farm.v1.Security
-	(*Token)(nil),            // 133: farm.v1.Token
-	(*CreateToken)(nil),      // 134: farm.v1.CreateToken
-	(*ListTokens)(nil),       // 135: farm.v1.ListTokens
-	(*TokenList)(nil),        // 136: farm.v1.TokenList
-	(*RemoveToken)(nil),      // 137: farm.v1.RemoveToken
-	(*ReadAudit)(nil),        // 138: farm.v1.ReadAudit
-	(*AuditList)(nil),        // 139: farm.v1.AuditList
-	(*AuditEvent)(nil),       // 140: farm.v1.AuditEvent
-	(*SecureFarm)(nil),       // 141: farm.v1.SecureFarm
-	(*RequireTokens)(nil),    // 142: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),  // 143: farm.v1.RotateAuthority
-	(*Enroll)(nil),           // 144: farm.v1.Enroll
-	(*BackupRequest)(nil),    // 145: farm.v1.BackupRequest
-	(*BackupData)(nil),       // 146: farm.v1.BackupData
-	nil,                      // 147: farm.v1.Work.ArgsEntry
-	nil,                      // 148: farm.v1.Work.FilesEntry
-	nil,                      // 149: farm.v1.JobSpec.FilesEntry
-	nil,                      // 150: farm.v1.Overview.TasksEntry
-	nil,                      // 151: farm.v1.TaskWork.FilesEntry
+	(Code)(0),                 // 0: farm.v1.Code
+	(Ending)(0),               // 1: farm.v1.Ending
+	(*Calls)(nil),             // 2: farm.v1.Calls
+	(*Replies)(nil),           // 3: farm.v1.Replies
+	(*Call)(nil),              // 4: farm.v1.Call
+	(*Reply)(nil),             // 5: farm.v1.Reply
+	(*Error)(nil),             // 6: farm.v1.Error
+	(*Work)(nil),              // 7: farm.v1.Work
+	(*Submit)(nil),            // 8: farm.v1.Submit
+	(*RetryTask)(nil),         // 9: farm.v1.RetryTask
+	(*DropTask)(nil),          // 10: farm.v1.DropTask
+	(*ChangeTasks)(nil),       // 11: farm.v1.ChangeTasks
+	(*Refusals)(nil),          // 12: farm.v1.Refusals
+	(*Refusal)(nil),           // 13: farm.v1.Refusal
+	(*Schedule)(nil),          // 14: farm.v1.Schedule
+	(*ScheduleList)(nil),      // 15: farm.v1.ScheduleList
+	(*PutSchedule)(nil),       // 16: farm.v1.PutSchedule
+	(*GetSchedule)(nil),       // 17: farm.v1.GetSchedule
+	(*ListSchedules)(nil),     // 18: farm.v1.ListSchedules
+	(*ChangeSchedule)(nil),    // 19: farm.v1.ChangeSchedule
+	(*Unique)(nil),            // 20: farm.v1.Unique
+	(*ListQueues)(nil),        // 21: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 22: farm.v1.SetQueue
+	(*Rate)(nil),              // 23: farm.v1.Rate
+	(*QueueList)(nil),         // 24: farm.v1.QueueList
+	(*Queue)(nil),             // 25: farm.v1.Queue
+	(*QueueKey)(nil),          // 26: farm.v1.QueueKey
+	(*Wait)(nil),              // 27: farm.v1.Wait
+	(*Cancel)(nil),            // 28: farm.v1.Cancel
+	(*GetTask)(nil),           // 29: farm.v1.GetTask
+	(*ListTasks)(nil),         // 30: farm.v1.ListTasks
+	(*GetKey)(nil),            // 31: farm.v1.GetKey
+	(*SetKey)(nil),            // 32: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 33: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 34: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 35: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 36: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 37: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 38: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 39: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 40: farm.v1.ImportNamespace
+	(*OpenJob)(nil),           // 41: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 42: farm.v1.JobSpec
+	(*SealJob)(nil),           // 43: farm.v1.SealJob
+	(*GetJob)(nil),            // 44: farm.v1.GetJob
+	(*CancelJob)(nil),         // 45: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 46: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 47: farm.v1.RetryJob
+	(*ListJobs)(nil),          // 48: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 49: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 50: farm.v1.DrainWorker
+	(*Task)(nil),              // 51: farm.v1.Task
+	(*AttemptLog)(nil),        // 52: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 53: farm.v1.TaskError
+	(*Outcome)(nil),           // 54: farm.v1.Outcome
+	(*InputError)(nil),        // 55: farm.v1.InputError
+	(*FailureList)(nil),       // 56: farm.v1.FailureList
+	(*Failure)(nil),           // 57: farm.v1.Failure
+	(*TaskList)(nil),          // 58: farm.v1.TaskList
+	(*SearchTasks)(nil),       // 59: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 60: farm.v1.GetOverview
+	(*Overview)(nil),          // 61: farm.v1.Overview
+	(*QueueActivity)(nil),     // 62: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 63: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 64: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 65: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 66: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 67: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 68: farm.v1.GetWork
+	(*TaskWork)(nil),          // 69: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 70: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 71: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 72: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 73: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 74: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 75: farm.v1.Variable
+	(*NamespaceList)(nil),     // 76: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 77: farm.v1.Namespace
+	(*History)(nil),           // 78: farm.v1.History
+	(*Version)(nil),           // 79: farm.v1.Version
+	(*VariableInfo)(nil),      // 80: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 81: farm.v1.Declaration
+	(*Job)(nil),               // 82: farm.v1.Job
+	(*JobList)(nil),           // 83: farm.v1.JobList
+	(*Status)(nil),            // 84: farm.v1.Status
+	(*Problem)(nil),           // 85: farm.v1.Problem
+	(*LimitUsage)(nil),        // 86: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 87: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 88: farm.v1.NodeInfo
+	(*Mark)(nil),              // 89: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 90: farm.v1.WorkerInfo
+	(*WatchRequest)(nil),      // 91: farm.v1.WatchRequest
+	(*Event)(nil),             // 92: farm.v1.Event
+	(*Output)(nil),            // 93: farm.v1.Output
+	(*Progress)(nil),          // 94: farm.v1.Progress
+	(*FromWorker)(nil),        // 95: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 96: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 97: farm.v1.CheckpointReply
+	(*Slots)(nil),             // 98: farm.v1.Slots
+	(*Hello)(nil),             // 99: farm.v1.Hello
+	(*AttemptRef)(nil),        // 100: farm.v1.AttemptRef
+	(*Complete)(nil),          // 101: farm.v1.Complete
+	(*Condition)(nil),         // 102: farm.v1.Condition
+	(*Item)(nil),              // 103: farm.v1.Item
+	(*Manifest)(nil),          // 104: farm.v1.Manifest
+	(*OfferParts)(nil),        // 105: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 106: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 107: farm.v1.PutParts
+	(*PartsKept)(nil),         // 108: farm.v1.PartsKept
+	(*GetParts)(nil),          // 109: farm.v1.GetParts
+	(*PartsFound)(nil),        // 110: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 111: farm.v1.ToWorker
+	(*Instruction)(nil),       // 112: farm.v1.Instruction
+	(*Welcome)(nil),           // 113: farm.v1.Welcome
+	(*Assign)(nil),            // 114: farm.v1.Assign
+	(*Dependency)(nil),        // 115: farm.v1.Dependency
+	(*Load)(nil),              // 116: farm.v1.Load
+	(*Shared)(nil),            // 117: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 118: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 119: farm.v1.Stamp
+	(*Access)(nil),            // 120: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 121: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 122: farm.v1.Commit
+	(*ReadVariables)(nil),     // 123: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 124: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 125: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 126: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 127: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 128: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 129: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 130: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 131: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 132: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 133: farm.v1.TrustReply
+	(*Security)(nil),          // 134: farm.v1.Security
+	(*Token)(nil),             // 135: farm.v1.Token
+	(*CreateToken)(nil),       // 136: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 137: farm.v1.ListTokens
+	(*TokenList)(nil),         // 138: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 139: farm.v1.RemoveToken
+	(*ReadAudit)(nil),         // 140: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 141: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 142: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 143: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 144: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 145: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 146: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 147: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 148: farm.v1.BackupData
+	nil,                       // 149: farm.v1.Work.ArgsEntry
+	nil,                       // 150: farm.v1.Work.FilesEntry
+	nil,                       // 151: farm.v1.JobSpec.FilesEntry
+	nil,                       // 152: farm.v1.Overview.TasksEntry
+	nil,                       // 153: farm.v1.TaskWork.FilesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -13526,8 +13780,8 @@ var file_farm_proto_depIdxs = []int32{
 	38,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	39,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	40,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	121, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	120, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	123, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	122, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	41,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	43,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	44,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -13546,14 +13800,14 @@ var file_farm_proto_depIdxs = []int32{
 	19,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
 	50,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	11,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	134, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	135, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	137, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	138, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	141, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	142, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	143, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	144, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	136, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	137, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	139, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	140, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	143, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	144, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	145, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	146, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	87,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	6,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
 	51,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -13563,7 +13817,7 @@ var file_farm_proto_depIdxs = []int32{
 	69,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
 	71,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
 	75,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	122, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	124, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	76,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	77,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	78,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -13576,13 +13830,13 @@ var file_farm_proto_depIdxs = []int32{
 	15,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	90,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	12,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	132, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
-	136, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	139, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	134, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
+	138, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	141, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 76: farm.v1.Error.code:type_name -> farm.v1.Code
-	147, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	149, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	32,  // 78: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	148, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	150, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	7,   // 80: farm.v1.Submit.work:type_name -> farm.v1.Work
 	20,  // 81: farm.v1.Submit.unique:type_name -> farm.v1.Unique
 	13,  // 82: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
@@ -13596,15 +13850,15 @@ var file_farm_proto_depIdxs = []int32{
 	23,  // 90: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	23,  // 91: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	26,  // 92: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	102, // 93: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	101, // 94: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	104, // 93: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	103, // 94: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	42,  // 95: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	149, // 96: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	151, // 96: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	53,  // 97: farm.v1.Task.error:type_name -> farm.v1.TaskError
 	55,  // 98: farm.v1.Task.failed:type_name -> farm.v1.InputError
 	55,  // 99: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	102, // 100: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	102, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	104, // 100: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	104, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
 	94,  // 102: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	52,  // 103: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	8,   // 104: farm.v1.Task.options:type_name -> farm.v1.Submit
@@ -13612,126 +13866,129 @@ var file_farm_proto_depIdxs = []int32{
 	53,  // 106: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
 	55,  // 107: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
 	55,  // 108: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	102, // 109: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	104, // 109: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
 	53,  // 110: farm.v1.InputError.error:type_name -> farm.v1.TaskError
 	57,  // 111: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
 	53,  // 112: farm.v1.Failure.error:type_name -> farm.v1.TaskError
 	51,  // 113: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
 	30,  // 114: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	150, // 115: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	152, // 115: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	62,  // 116: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	63,  // 117: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	64,  // 118: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
 	63,  // 119: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
 	67,  // 120: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	7,   // 121: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	151, // 122: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	153, // 122: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
 	72,  // 123: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	73,  // 124: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	102, // 125: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	104, // 125: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
 	77,  // 126: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
 	80,  // 127: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
 	81,  // 128: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	101, // 129: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	103, // 129: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	79,  // 130: farm.v1.History.versions:type_name -> farm.v1.Version
 	82,  // 131: farm.v1.JobList.jobs:type_name -> farm.v1.Job
 	88,  // 132: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	90,  // 133: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	25,  // 134: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	132, // 135: farm.v1.Status.security:type_name -> farm.v1.Security
+	134, // 135: farm.v1.Status.security:type_name -> farm.v1.Security
 	85,  // 136: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	89,  // 137: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	124, // 138: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	126, // 138: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	86,  // 139: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	93,  // 140: farm.v1.Event.output:type_name -> farm.v1.Output
 	94,  // 141: farm.v1.Event.progress:type_name -> farm.v1.Progress
 	51,  // 142: farm.v1.Event.task:type_name -> farm.v1.Task
-	97,  // 143: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	99,  // 144: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	98,  // 145: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	98,  // 146: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	99,  // 143: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	101, // 144: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	100, // 145: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	100, // 146: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
 	93,  // 147: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
 	94,  // 148: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	96,  // 149: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	98,  // 150: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	98,  // 151: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	1,   // 152: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	101, // 153: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 154: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 155: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	118, // 156: farm.v1.Complete.access:type_name -> farm.v1.Access
-	100, // 157: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	102, // 158: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	102, // 159: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 160: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 161: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 162: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	110, // 163: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	111, // 164: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	112, // 165: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	98,  // 166: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	98,  // 167: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	98,  // 168: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	98,  // 169: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	42,  // 170: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	114, // 171: farm.v1.Assign.load:type_name -> farm.v1.Load
-	115, // 172: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	102, // 173: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	113, // 174: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	102, // 175: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	101, // 176: farm.v1.Load.items:type_name -> farm.v1.Item
-	116, // 177: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	117, // 178: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	101, // 179: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	117, // 180: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	119, // 181: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 182: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	101, // 183: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	118, // 184: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 185: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	117, // 186: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	117, // 187: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	123, // 188: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 189: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 190: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	124, // 191: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	124, // 192: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 193: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	133, // 194: farm.v1.Security.token:type_name -> farm.v1.Token
-	133, // 195: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	133, // 196: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	140, // 197: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 198: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 199: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 200: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	145, // 201: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 202: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	103, // 203: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	105, // 204: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	107, // 205: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	125, // 206: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	126, // 207: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	128, // 208: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	127, // 209: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	130, // 210: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 211: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 212: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 213: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	146, // 214: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	109, // 215: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	104, // 216: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	106, // 217: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	108, // 218: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 219: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	129, // 220: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	129, // 221: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	129, // 222: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	131, // 223: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	211, // [211:224] is the sub-list for method output_type
-	198, // [198:211] is the sub-list for method input_type
-	198, // [198:198] is the sub-list for extension type_name
-	198, // [198:198] is the sub-list for extension extendee
-	0,   // [0:198] is the sub-list for field type_name
+	98,  // 149: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	96,  // 150: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	6,   // 151: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	100, // 152: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	100, // 153: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	1,   // 154: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	103, // 155: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 156: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 157: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	120, // 158: farm.v1.Complete.access:type_name -> farm.v1.Access
+	102, // 159: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	104, // 160: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	104, // 161: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 162: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 163: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 164: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	112, // 165: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	113, // 166: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	114, // 167: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	100, // 168: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	100, // 169: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	100, // 170: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	100, // 171: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	97,  // 172: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	42,  // 173: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	116, // 174: farm.v1.Assign.load:type_name -> farm.v1.Load
+	117, // 175: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	104, // 176: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	115, // 177: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	104, // 178: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	103, // 179: farm.v1.Load.items:type_name -> farm.v1.Item
+	118, // 180: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	119, // 181: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	103, // 182: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	119, // 183: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	121, // 184: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 185: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	103, // 186: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	120, // 187: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 188: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	119, // 189: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	119, // 190: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	125, // 191: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 192: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 193: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	126, // 194: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	126, // 195: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 196: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	135, // 197: farm.v1.Security.token:type_name -> farm.v1.Token
+	135, // 198: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	135, // 199: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	142, // 200: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 201: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 202: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 203: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	147, // 204: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 205: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	105, // 206: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	107, // 207: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	109, // 208: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	127, // 209: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	128, // 210: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	130, // 211: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	129, // 212: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	132, // 213: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 214: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 215: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 216: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	148, // 217: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	111, // 218: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	106, // 219: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	108, // 220: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	110, // 221: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 222: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	131, // 223: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	131, // 224: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	131, // 225: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	133, // 226: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	214, // [214:227] is the sub-list for method output_type
+	201, // [201:214] is the sub-list for method input_type
+	201, // [201:201] is the sub-list for extension type_name
+	201, // [201:201] is the sub-list for extension extendee
+	0,   // [0:201] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -13824,7 +14081,7 @@ func file_farm_proto_init() {
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[108].OneofWrappers = []any{
+	file_farm_proto_msgTypes[110].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -13832,15 +14089,16 @@ func file_farm_proto_init() {
 		(*Instruction_Stop)(nil),
 		(*Instruction_Forget)(nil),
 		(*Instruction_Missing)(nil),
+		(*Instruction_Checkpoint)(nil),
 	}
-	file_farm_proto_msgTypes[123].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[125].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   150,
+			NumMessages:   152,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -13,8 +13,9 @@ import (
 // needUpgrade and needLeader name tests of package conform for features that a release does not
 // have. The first ones fail while any node runs the release, the second ones while the leader does.
 var (
-	needUpgrade = map[released.Release][]string{released.Level1: {"earlier attempts", "thousand watches"}}
-	needLeader  = map[released.Release][]string{released.Level1: {"content", "states", "any bytes", "context", "last failure"}}
+	needUpgrade = map[released.Release][]string{released.Level1: {"earlier attempts", "thousand watches", "checkpoint", "checkpoint limits"},
+		released.Level2: {"checkpoint", "checkpoint limits"}}
+	needLeader = map[released.Release][]string{released.Level1: {"content", "states", "any bytes", "context", "last failure"}}
 )
 
 // Both versions use the same namespace, and a task that waits during the upgrade continues afterwards.
@@ -25,8 +26,13 @@ func TestUpgradeKeepsWork(t *testing.T) {
 	m.on(oldNode, func() { m.expect("shop", "stock++; stock", "2") })
 	order, err := m.Submit(m.ctx, tasks.Task{Namespace: "shop", Source: `import "farm"; farm.Wait(stock >= 5); stock -= 5`})
 	m.must(err)
+	for _, leader := range []int{newNode, oldNode} {
+		m.lead(leader)
+		m.checkNoCheckpoints()
+	}
 
 	m.upgradeAll()
+	m.checkCheckpoints()
 	m.expect("shop", "stock += 4; stock", "6")
 	_, err = order.Wait(m.ctx)
 	m.must(err)

@@ -7,8 +7,8 @@ import (
 	"farm/internal/chunk"
 )
 
-// CheckRecords reads the data that Load leaves on disk: finished tasks and jobs, items and chunks. It
-// returns the first problem, or the first error of stop, which it calls for each record. Like all
+// CheckRecords reads the data that Load leaves on disk: finished tasks and jobs, items, chunks and
+// checkpoints. It returns the first problem, or the first error of stop, which it calls for each record. Like all
 // reads, it panics if it cannot decode an item.
 func (s *State) CheckRecords(stop func() error) (err error) {
 	each := func(prefix string, check func(key string, b []byte) error) {
@@ -41,6 +41,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		}
 		return s.checkChunks(t.LargeResult)
 	})
+	each(checkpointPrefix, s.checkpoints.checkData)
 	each("h/", func(_ string, b []byte) error {
 		_, err := decodeJob(b)
 		return err

@@ -59,7 +59,8 @@ const (
 	cmdConfirmBackup   = 66
 	cmdParts           = 67 // parts, then the Complete to which they belong
 	cmdConditioned     = 68 // Condition, then the Complete to which it belongs
-	cmdNewest          = cmdConditioned
+	cmdSaveCheckpoint  = 75
+	cmdNewest          = cmdSaveCheckpoint
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -523,6 +524,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &ConfirmBackup{Taken: r.Int()}
 	case cmdNodeStarted:
 		return readNodeStarted(r)
+	case cmdSaveCheckpoint:
+		return readSaveCheckpoint(r)
 	}
 	return readSecurity(t, r)
 }

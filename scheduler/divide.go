@@ -93,6 +93,7 @@ func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
 		s.finish(t, Cancelled, nil)
 		return
 	}
+	s.checkpoints.remove(t.ID) // they would give the inputs an attempt more than a task of their own has
 	j := s.jobs[t.Job]
 	j.Total += uint64(len(parts) - 1)
 	s.touchJob(j)

@@ -55,6 +55,7 @@
 //	keptTasks       finished tasks with their own retention period
 //	parkedTasks     the number of failed tasks of each queue
 //	chunkStore      the chunks of large values, with their references and leases
+//	checkpointList  the progress that attempts have saved for later ones
 //	tokenList       the tokens; role.go and rights.go define their rights
 //	auditLog        the newest changes of the farm, with their tokens
 //
@@ -94,6 +95,8 @@
 //	F                         marks a farm whose list of finished tasks is in pages
 //	F/<page>                  64 entries of the list of finished tasks and jobs, oldest first
 //	k/<task>                  a finished task with its own retention period
+//	C/<task>/<input>          a checkpoint: its attempt, time, size and basis
+//	d/<task>/<input>          the data of a checkpoint
 //	P                         marks a farm that counts parked tasks
 //	P/<queue>                 the number of parked tasks of a queue
 //	n/<namespace>             a namespace: version, epoch, holder, sizes

@@ -124,6 +124,8 @@ func (s *State) LimitUsages() []LimitUsage {
 		Usage("needs", p.NeedsSets(), MaxNeedsSets),
 		Usage("namespaces", len(s.namespaces), MaxNamespaces),
 		Usage("upload_bytes", s.chunks.leasedBytes, MaxUploadBytes),
+		Usage("checkpoints", s.checkpoints.count, MaxCheckpoints),
+		Usage("checkpoint_bytes", s.checkpoints.bytes, MaxTotalCheckpointBytes),
 		Usage("jobs", len(s.jobs), MaxJobs),
 		Usage("schedules", len(s.schedules.byName), MaxSchedules),
 		Usage("workers", len(s.workers.list), MaxWorkers),

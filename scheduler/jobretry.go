@@ -335,6 +335,7 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	key := unfinishedKey(j.ID, t.Order)
 	owed := mustUnfinished(key, s.rec.Get(key)).Owed
 	onlyUnfolded := s.OnlyUnfolded(t)
+	s.checkpoints.remove(t.ID)
 	s.rec.Delete(key)
 	switch {
 	case onlyUnfolded:

@@ -17,6 +17,9 @@ import (
 // retainTask keeps a task that has just become final. size is the result of TaskRecord.retainedBytes.
 func (s *State) retainTask(t *TaskRecord, size uint64) {
 	s.observe().Retained(t)
+	if t.State == Succeeded {
+		s.checkpoints.remove(t.ID)
+	}
 	kind, keep := byte(listedTask), t.timing().Keep
 	if t.LargeResult != nil {
 		kind = listedLarge
@@ -66,8 +69,10 @@ func (s *State) expireOldest() bool {
 	case s.Level >= OrderedFolds && l.isTask() && s.needed(l.id):
 		s.kept.add(&kept{id: l.id, ended: l.at, until: s.Clock + neededExtension, size: l.size})
 	case l.kind == listedParked || l.kind == listedLarge:
+		s.checkpoints.remove(l.id)
 		s.removeFinished(l.id)
 	case l.kind == listedTask:
+		s.checkpoints.remove(l.id)
 		s.observe().Removed(l.id, l.at)
 		s.rec.Delete(l.key())
 	case l.kind != listedNothing:
@@ -101,6 +106,7 @@ func (s *State) expireSoonest() bool {
 		return false
 	}
 	s.kept.remove(k)
+	s.checkpoints.remove(k.id)
 	s.removeFinished(k.id)
 	return true
 }
@@ -111,7 +117,8 @@ func (s *State) needed(task string) bool {
 	return s.awaitsFold(task) || s.Level >= KeptDependencies && s.dependencies.count[task] > 0
 }
 
-// removeFinished removes the record of a finished task and everything that belongs to it.
+// removeFinished removes the record of a finished task and everything that belongs to it, except for its
+// checkpoints.
 func (s *State) removeFinished(id string) {
 	t := mustTask(s.rec.Get("t/" + id))
 	s.parked.add(t, -1)

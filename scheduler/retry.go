@@ -5,8 +5,8 @@ import "farm/internal/wire"
 // A failed or cancelled task keeps everything that it needs to run again. Clients can retry it,
 // or remove it before its retention period ends.
 
-// Retry makes a failed or cancelled task live again. The task keeps its ID and the number of
-// its attempts. Its failures and losses start again at zero, and it is queued behind all
+// Retry makes a failed or cancelled task live again. The task keeps its ID, its checkpoints and the
+// number of its attempts. Its failures and losses start again at zero, and it is queued behind all
 // others. Its job, if any, is open again until the task ends.
 type Retry struct {
 	ID      string
@@ -152,6 +152,7 @@ func (s *State) discard(c *RemoveTask) Result {
 	case s.unfolded[t.ID]:
 		return refuse(Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
 	}
+	s.checkpoints.remove(t.ID)
 	s.removeRetained(t)
 	return Result{Code: OK, Order: t.Order}
 }

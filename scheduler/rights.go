@@ -118,7 +118,7 @@ func rightFor(c Command) Right {
 	switch c.(type) {
 	case *Submit, *Cancel, *Retry, *RemoveTask, *OpenJob, *SealJob, *CancelJob, *Replace, *PutSchedule, *ChangeSchedule:
 		return MayRun
-	case *WorkerUp, *Complete:
+	case *WorkerUp, *Complete, *SaveCheckpoint:
 		return MayWork
 	case *SetQueue:
 		return MayConfigure
@@ -168,7 +168,7 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 		return t.CoversSchedule(s.Schedule(c.Name))
 	case *SetQueue:
 		return t.CoversQueue(c.Name)
-	case *Complete, *Enroll: // a worker can report only its own attempts, and a node has no patterns
+	case *Complete, *SaveCheckpoint, *Enroll: // a worker can report only its own attempts, and a node has no patterns
 		return Result{Code: OK}
 	}
 	return refuse(Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)

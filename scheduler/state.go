@@ -81,6 +81,7 @@ type State struct {
 
 	uniqueKeys   uniqueKeys
 	chunks       chunkStore
+	checkpoints  checkpointList
 	schedules    scheduleList
 	dependencies dependencies
 	blocked      blockedTasks
@@ -121,6 +122,7 @@ func Load(rec Records) (*State, error) {
 		rec:          rec,
 		uniqueKeys:   uniqueKeys{rec: rec},
 		chunks:       newChunkStore(rec),
+		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		dependencies: newDependencies(),
 		blocked:      blockedTasks{byNamespace: map[string][]*TaskRecord{}},
@@ -178,6 +180,7 @@ func Load(rec Records) (*State, error) {
 	each("j/", s.loadJob)
 	each("l/", s.chunks.load)
 	each("k/", s.kept.load)
+	each(checkpointPrefix, s.checkpoints.load)
 	each("s/", s.schedules.load)
 	each("o/", s.loadFinishedSpan)
 	var live []*TaskRecord

@@ -203,6 +203,8 @@ func (s *State) Step(c Command) Result {
 		r = s.confirmBackup(c)
 	case *NodeStarted:
 		r = s.nodeStarted(c)
+	case *SaveCheckpoint:
+		r = s.saveCheckpoint(c)
 	default:
 		r = s.stepSecurity(c)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"farm/api"
 	"farm/internal/agent"
+	"farm/internal/attempts"
 	"farm/internal/names"
 	"farm/internal/taskopts"
 	"farm/internal/text"
@@ -79,7 +80,8 @@ type liveAttempt struct {
 	attempt  Attempt // the Attempt itself
 	client   *Client
 	agent    *agent.Agent
-	lastBeat atomic.Int64 // time of the last sign of life, in Unix nanoseconds
+	tracked  *attempts.Attempt // the attempt as the agent knows it
+	lastBeat atomic.Int64      // time of the last sign of life, in Unix nanoseconds
 
 	mu           sync.Mutex
 	output       bytes.Buffer // printed output, up to maxKeptOutput
@@ -94,7 +96,7 @@ type liveAttempt struct {
 
 // newAttempt returns the Attempt for the handler of a new attempt.
 func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
-	l := &liveAttempt{client: c, agent: g}
+	l := &liveAttempt{client: c, agent: g, tracked: a.Attempt}
 	l.lastBeat.Store(a.Started.UnixNano())
 	l.attempt = Attempt{Task: a.Task, Number: int(a.Number), Job: a.Assign.Job, Handler: a.Work.GetHandler(), Args: a.Work.GetArgs(),
 		Last: a.Assign.Last, Scheduled: taskopts.ScheduledFor(a.Task), live: l}

@@ -255,6 +255,11 @@ type Info struct {
 	notJSON []*InputError // for each nil in Results that is not a failed input: why the result is not JSON
 
 	By string // ID of the token whose rights the task has; empty in an open farm
+
+	// CheckpointBytes is the size of the task's checkpoint, or of those of all its inputs together.
+	// CheckpointSaved is the time of the newest one. Only Get sets them.
+	CheckpointBytes int64
+	CheckpointSaved time.Time
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -306,6 +311,7 @@ func newInfo(t *api.Task) *Info {
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.readTimes(t)
+	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
 	if i.Handler = kinds.HandlerIn(t.GetNeeds()); i.Queue != "" {
 		i.Kind = string(kinds.Of(t.GetKind(), i.Handler).Name)

@@ -69,6 +69,9 @@ type host struct {
 	nextInput      func()                // announces each call of a function after the first
 	stuck          func(*response)       // sends the response if run cannot return; called by another goroutine
 	limits         childLimits
+
+	// checkpoint saves data as the checkpoint of an input, or loads that checkpoint if data is empty.
+	checkpoint func(ctx context.Context, input int, data []byte) ([]byte, error)
 }
 
 // Child runs attempts and never returns if a Worker started this process as a child.
@@ -107,10 +110,10 @@ func runChild(start func(host) engine) int {
 // answerRequests reports the denied confinement measures to the worker, and then answers
 // its requests.
 func answerRequests(start func(host) engine, l childLimits, denied []string) int {
-	c := &connection{out: os.NewFile(responseFD, "responses"), nextFrames: make(chan frame)}
+	c := &connection{out: os.NewFile(responseFD, "responses"), nextFrames: make(chan frame), calls: checkpointCalls{replies: make(chan []byte, 1)}}
 	c.in = bufio.NewReaderSize(os.NewFile(requestFD, "requests"), readAhead)
 	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) } // after that, the worker kills this process; if sending fails, the worker has ended
-	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, stuck: stuck, limits: l})
+	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, stuck: stuck, limits: l, checkpoint: c.checkpoint})
 	if err := c.send(frameReady, func(b []byte) []byte { return appendStrings(b, denied) }); err != nil {
 		return exitOrphan
 	}
@@ -120,8 +123,8 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		switch {
 		case f.err != nil:
 			return exitStatus(f.err)
-		case f.t == frameCancel:
-			continue // the cancellation arrived after the response
+		case f.t == frameCancel || f.t == frameCheckpointReply:
+			continue // the frame arrived after the response
 		case f.t != frameRequest:
 			return exitProtocol
 		}
@@ -212,6 +215,7 @@ type connection struct {
 	timer    *time.Timer
 
 	nextFrames chan frame // contains the next request, if watch has read it
+	calls      checkpointCalls
 
 	sendMu       sync.Mutex // guards buf and lastProgress, and the order of frames
 	buf          []byte
@@ -270,8 +274,8 @@ func (c *connection) requestEnded() {
 	c.timer.Stop()
 }
 
-// watch reads frames while a request runs, and cancels the request on demand. It passes any
-// other frame to nextFrame, and then returns. If the worker has ended, it ends this process.
+// watch reads frames while a request runs, cancels the request on demand, and receives checkpoints. It passes
+// any other frame to nextFrame, and then returns. If the worker has ended, it ends this process.
 func (c *connection) watch() {
 	c.mu.Lock()
 	if c.cancel == nil || c.watching {
@@ -284,6 +288,10 @@ func (c *connection) watch() {
 		f := c.read()
 		if f.err != nil {
 			os.Exit(exitStatus(f.err))
+		}
+		if f.t == frameCheckpointReply {
+			c.calls.putReply(f.body)
+			continue
 		}
 		if f.t != frameCancel {
 			c.nextFrames <- f

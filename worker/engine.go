@@ -39,6 +39,11 @@ func newLiveEngine(h host) engine {
 	e := &liveEngine{programs: map[string]*program{}}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits: namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
+		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
+			_, err := h.checkpoint(ctx, input, data)
+			return err
+		},
+		LoadCheckpoint: func(ctx context.Context, input int) ([]byte, error) { return h.checkpoint(ctx, input, nil) },
 		Stuck: func(err error) {
 			resp := failureResponse(e.current.ctx, e.current.request, err)
 			resp.retireChild = true

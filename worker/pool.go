@@ -153,12 +153,14 @@ func (e *cellExecutor) runAttempts(c *child) {
 				e.agent.Progress(&api.Progress{Task: a.Task, Attempt: a.Number, Done: done, Total: total})
 			})
 		}
+		c.process.checkpoints = checkpointRelay{agent: e.agent, attempt: a}
 		res, ready := e.fetchInputs(c.process, cr)
 		if ready && a.Assign.Shared != nil {
 			res = e.runShared(c.process, cr, exchange)
 		} else if ready {
 			res = exchange()
 		}
+		c.process.checkpoints = checkpointRelay{}
 		var out attemptOutput
 		out.stdout, out.stderr = c.process.output.end(res.death != nil)
 		if c.attempts++; res.death == nil && res.response != nil && c.attempts%memoryCheckInterval == 0 && c.process.residentBytes() > e.cfg.Limits.RecycleBytes {

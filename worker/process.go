@@ -48,6 +48,8 @@ type process struct {
 	killsBefore    uint64        // result of memoryKills at the start
 	buf            []byte
 	inputs         inputClock // of the current exchange
+	checkpoints    checkpointRelay
+	writeMu        sync.Mutex // orders the frames that follow a request
 
 	mu           sync.Mutex
 	interruption interruption
@@ -184,7 +186,7 @@ type result struct {
 // the child must stop within the grace period. Until then, exchange calls progress for each
 // report of progress. A child that received the request but did not respond is dead when
 // exchange returns.
-func (p *process) exchange(req *request, timeout time.Duration, progress func(done, total int64)) result {
+func (p *process) exchange(req *request, timeout time.Duration, progress func(done, total int64)) (res result) {
 	b, err := endFrame(req.append(startFrame(p.buf[:0], frameRequest)))
 	if err != nil {
 		return result{response: &response{failure: &failure{kind: kindLimit, message: "the task with its namespace is too large: " + err.Error(), permanent: true}}}
@@ -199,6 +201,11 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(do
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.endExchange()}
 	}
 	p.inputs = newInputClock(req, timeout)
+	defer func() {
+		if !p.checkpoints.stop() && res.response != nil {
+			res.response.retireChild = true
+		}
+	}()
 	asked := false
 	for {
 		resp, err := p.awaitResponse(progress)
@@ -276,7 +283,15 @@ func (p *process) requestStop() {
 	}
 	p.mu.Unlock()
 	b, _ := endFrame(startFrame(nil, frameCancel))
-	_, _ = p.requests.Write(b) // if this fails, the grace period expires and the child is killed
+	_ = p.write(b) // if this fails, the grace period expires and the child is killed
+}
+
+// write sends a frame during an exchange.
+func (p *process) write(frame []byte) error {
+	p.writeMu.Lock()
+	defer p.writeMu.Unlock()
+	_, err := p.requests.Write(frame)
+	return err
 }
 
 // awaitResponse reads frames up to the response.
@@ -301,6 +316,12 @@ func (p *process) awaitResponse(progress func(done, total int64)) (*response, er
 			return resp, err
 		case frameNextInput:
 			p.restartTimeout()
+		case frameCheckpoint:
+			p.responseMemory.release(taken)
+			taken = 0
+			if err := p.checkpoints.add(p, body); err != nil {
+				return nil, err
+			}
 		case frameProgress:
 			r := wire.NewReader(body)
 			done, total := r.Int(), r.Int()

@@ -17,7 +17,7 @@ import (
 // The worker and a child exchange frames. A frame consists of its length without this field
 // (4 bytes, little endian), a type byte, and a body in the encoding of package wire. The
 // worker sends a request and waits for its response. Before the response, the child can
-// report progress, and the worker can cancel the request. Both sides are the same program,
+// report progress and use its checkpoints, and the worker can cancel the request. Both sides are the same program,
 // so the protocol has no version.
 const (
 	frameHeader = 5 // bytes of the length and the type
@@ -31,16 +31,18 @@ const (
 
 // Types of frames to a child.
 const (
-	frameRequest = 1
-	frameCancel  = 2
+	frameRequest         = 1
+	frameCancel          = 2
+	frameCheckpointReply = 3
 )
 
 // Types of frames from a child.
 const (
-	frameReady     = 1
-	frameResponse  = 2
-	frameProgress  = 3
-	frameNextInput = 7 // the function is called with another input, see inputs.go
+	frameReady      = 1
+	frameResponse   = 2
+	frameProgress   = 3
+	frameNextInput  = 7 // the function is called with another input, see inputs.go
+	frameCheckpoint = 8 // see checkpoint.go
 )
 
 var errFrame = errors.New("worker: invalid frame")

@@ -181,9 +181,12 @@ func addCondition(r *api.Complete, resp *response) {
 	r.Condition = &api.Condition{Guard: c.Guard, GuardIn: c.GuardIn[:min(len(c.GuardIn), maxCause)], Channel: c.Channel, Closes: c.Closes, Room: c.Room, Sent: c.Sent}
 }
 
-// checkLevel returns a failure for code that communicates in a farm without transactions. Old nodes could
+// checkLevel returns a failure for code that communicates or has checkpoints in a farm without these features. Old nodes could
 // not load a namespace that keeps such code, and a leader of their release does not refuse it.
 func (e *cellExecutor) checkLevel(a *attempts.Attempt) *failure {
+	if f := checkCheckpoints(a); f != nil {
+		return f
+	}
 	if e.cfg.Messages == nil || e.cfg.Messages() || a.Assign.Shared != nil {
 		return nil
 	}

@@ -39,6 +39,7 @@ type checker struct {
 	lastTicks       map[string]int64  // newest time of each schedule for which it submitted a task
 	changes         []namespaceChange // namespaces that must be compared
 	bank            bank
+	checkpoints     expectedCheckpoints
 	oldAttempts     map[attemptID]bool // attempts that were assigned before the feature level rose
 }
 
@@ -109,6 +110,7 @@ type expectedJob struct {
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
 		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank()}
+	c.checkpoints = newExpectedCheckpoints()
 	var err error
 	if c.state, err = scheduler.Load(c.records); err != nil {
 		panic(err)
@@ -190,6 +192,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.checkBusySlots()
 	c.checkOverdue()
 	c.checkSharers()
+	c.checkCheckpoints()
 	if index%checkChunksEvery == 0 {
 		c.checkChunks()
 	}
@@ -214,6 +217,8 @@ func describe(cmd scheduler.Command, r scheduler.Result) string {
 		text += fmt.Sprintf(" %s/%d", x.Worker, x.Incarnation)
 	case *scheduler.WorkerLost:
 		text += fmt.Sprintf(" %s/%d began %v guess %v", x.Worker, x.Incarnation, x.Began, x.Guess)
+	case *scheduler.SaveCheckpoint:
+		text += fmt.Sprintf(" %q, number %d of %s/%d", x.Data, x.Number, x.Worker, x.Incarnation)
 	case *scheduler.OpenJob:
 		text += " " + x.ID
 	case *scheduler.SealJob:
@@ -341,6 +346,7 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 		}
 	default:
 		if ok {
+			c.followCheckpoint(cmd)
 			c.followCommand(cmd, b)
 		}
 	}

@@ -73,6 +73,8 @@
 //	disk      a node starts again after a crash, and its log reaches back to its state
 //	live      when all faults are over, every task ends and the calendar time is correct
 //	chunks    the state keeps the chunks of large results as long as their tasks
+//	progress  only the current attempt saves a checkpoint; it stays until a newer one replaces it or the
+//	          task succeeds, and exactly those attempts load it that have read the same data
 //	panic     no code panics
 //
 // # Mutations

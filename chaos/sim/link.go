@@ -138,6 +138,7 @@ func (n *node) receive(l *link, m *api.FromWorker) {
 			}
 		})
 	}
+	n.handleCheckpoints(l, m.Checkpoints)
 }
 
 // admitWorker registers a worker. If the node knows an older incarnation of the worker, it first

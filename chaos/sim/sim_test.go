@@ -28,7 +28,7 @@ func TestSearch(t *testing.T) {
 	if f.Failed != nil {
 		t.Fail()
 	}
-	if s := f.Stats; s.Faults == 0 || s.Crashes == 0 || s.Refused == 0 || s.Losses == 0 || s.Spawned == 0 || s.Snoozed == 0 || s.Retried == 0 || s.Resized == 0 ||
+	if s := f.Stats; s.Faults == 0 || s.Crashes == 0 || s.Refused == 0 || s.Losses == 0 || s.Spawned == 0 || s.Snoozed == 0 || s.Resumed == 0 || s.Retried == 0 || s.Resized == 0 ||
 		min(s.Transfers, s.Observed, s.Reruns, s.Woken) == 0 || s.Leaders <= f.Histories {
 		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
 	}

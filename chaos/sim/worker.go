@@ -309,6 +309,7 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	if x.work.shares() {
 		x.view = k.viewOf(x)
 	}
+	k.useCheckpoints(x)
 	k.w.checker.started[attemptID{k.id, k.incarnation, a.Task, a.Number}] = true
 	d := k.w.randomDuration(k.rnd, k.w.plan.Task/2, 2*k.w.plan.Task)
 	switch x.work.op {

@@ -41,6 +41,7 @@ type EventCounts struct {
 	Leaders   int // elected leaders
 	Snapshots int // installed snapshots
 	Spawned   int // tasks submitted by tasks
+	Resumed   int // attempts that loaded a checkpoint
 	Snoozed   int // attempts that postponed their task
 	Retried   int // retries of final tasks
 	Resized   int // changes of a worker's slots
@@ -60,6 +61,7 @@ func (s *EventCounts) add(o EventCounts) {
 	s.Crashes += o.Crashes
 	s.Leaders += o.Leaders
 	s.Spawned += o.Spawned
+	s.Resumed += o.Resumed
 	s.Snoozed += o.Snoozed
 	s.Retried += o.Retried
 	s.Resized += o.Resized

@@ -45,6 +45,7 @@ func serveHandlers(addrs string) {
 			return 0, context.Cause(ctx)
 		}
 	})
+	tasks.Handle(mux, "steps", countSteps)
 	name := os.Args[1]
 	go func() {
 		for ctx.Err() == nil {

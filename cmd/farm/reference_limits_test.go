@@ -46,6 +46,14 @@ var limitTables = []struct {
 		{"length of a chain in which each task submits the next one", "scheduler.MaxDepth", "number"},
 		{"the same for messages and other tasks in namespaces", "scheduler.MaxMessageDepth", "number"},
 	}},
+	{"Checkpoints", []limit{
+		{"size of a checkpoint", "scheduler.MaxCheckpointBytes", "bytes"},
+		{"checkpoints that an attempt can save at once", "scheduler.CheckpointBurst", "number"},
+		{"time after which it can save one more", "scheduler.CheckpointInterval", "time"},
+		{"checkpoints in the farm", "scheduler.MaxCheckpoints", "number"},
+		{"their size together", "scheduler.MaxTotalCheckpointBytes", "bytes"},
+		{"checkpoints that the farm saves or loads in a second; further ones wait", "replica/internal/dispatch.CheckpointRate", "bytes"},
+	}},
 	{"Transactions", []limit{
 		{"namespaces that one task imports", "scheduler.MaxImports", "number"},
 		{"their declarations and small values together", "replica/leases.MaxSharedBytes", "bytes"},

@@ -51,6 +51,18 @@ func ReadFile(name string) ([]byte, error)
 // Progress reports the progress of the task: done of total steps.
 func Progress(done, total int)
 
+// SaveCheckpoint stores v, or the variable to which it points, as the progress of the task. It returns when the
+// checkpoint is durable. In a function that is called for inputs, each input has its own checkpoint.
+//
+// A later attempt skips the code before the checkpoint. So SaveCheckpoint returns an error after Submit or
+// Send, and while a variable that a namespace had before this task has another value.
+func SaveCheckpoint(v any) error
+
+// LoadCheckpoint sets the variable to which v points to the newest checkpoint. It returns false and leaves the
+// variable as it is if there is none, or if the namespace, the imports or the results of other tasks have
+// changed since it was saved.
+func LoadCheckpoint(v any) (found bool, err error)
+
 // Logf writes a line to the log of the task.
 func Logf(format string, args ...any)
 

@@ -51,6 +51,7 @@ type Attempt struct {
 	sent         bool       // the report was sent on this stream
 	uploaded     bool       // the cluster has the chunks
 	uploadQueued bool       // the chunks are being uploaded, or wait for it
+	saves        bool       // it has sent a checkpoint
 }
 
 // Execution is a running attempt, as the worker executes it.

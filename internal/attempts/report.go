@@ -22,6 +22,7 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	if wanted {
 		a.State, a.report, a.position = Reported, r, t.nextPosition()
 		a.Assign, a.Work, a.JobSpec = nil, nil, nil
+		t.endCalls(a)
 	}
 	if ns != nil {
 		ns.running = nil

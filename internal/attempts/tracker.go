@@ -24,6 +24,7 @@ type Outbox interface {
 	ReportSoon(*api.Complete) // for reports that can wait for others
 	Return(*api.AttemptRef)
 	Forgot(namespace string)
+	Checkpoint(*api.CheckpointRequest)
 }
 
 // Tracker records the attempts of a worker. Create it with New.
@@ -46,6 +47,8 @@ type Tracker struct {
 	recent      list.List // of *Namespace, the most recently used one first
 	fetches     []*CachedNamespace
 	lastContent uint64
+	calls       []*CheckpointCall // in the order of their numbers
+	lastCall    uint64            // number of the newest one
 }
 
 // New returns a tracker for a worker with the given number of slots.
@@ -78,6 +81,9 @@ func (t *Tracker) Resume() {
 		case Reported:
 			t.sendReport(a)
 		}
+	}
+	for _, c := range t.calls {
+		t.out.Checkpoint(c.Request)
 	}
 }
 
@@ -113,6 +119,8 @@ func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 		t.stop(t.attempts[keyOf(do.Stop)])
 	case *api.Instruction_Missing:
 		t.repeatReport(t.attempts[keyOf(do.Missing)])
+	case *api.Instruction_Checkpoint:
+		t.answerCall(do.Checkpoint)
 	case *api.Instruction_Forget:
 		if ns := t.namespaces[do.Forget]; ns != nil {
 			t.discardAttempts(ns)
@@ -244,6 +252,7 @@ func (t *Tracker) remove(a *Attempt) {
 		}
 	}
 	a.State = Removed
+	t.endCalls(a)
 	a.report.release()
 	if t.attempts[a.Key] == a {
 		delete(t.attempts, a.Key)

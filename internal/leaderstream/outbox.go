@@ -35,6 +35,8 @@ type Outbox struct {
 	delayed      bool            // something waits for sendDelay
 	timer        *time.Timer     // for sendDelay; see timerRunning
 	timerRunning bool
+
+	checkpoints []*api.CheckpointRequest // requests for the next messages
 }
 
 // NewOutbox returns a closed outbox. It drops all messages until Open.
@@ -69,6 +71,7 @@ func (o *Outbox) reset() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.open, o.helloPending, o.next, o.reports, o.outputBytes, o.delayed = false, false, &api.FromWorker{}, nil, 0, false
+	o.checkpoints = nil
 	select {
 	case <-o.wake:
 	default:
@@ -173,6 +176,23 @@ func (o *Outbox) ReportSoon(c *api.Complete) {
 	}
 }
 
+// Checkpoint adds a request to save or load a checkpoint.
+func (o *Outbox) Checkpoint(q *api.CheckpointRequest) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.open {
+		o.checkpoints = append(o.checkpoints, q)
+		o.signal()
+	}
+}
+
+// Withdraw removes a request that was not sent yet.
+func (o *Outbox) Withdraw(q *api.CheckpointRequest) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.checkpoints = slices.DeleteFunc(o.checkpoints, func(x *api.CheckpointRequest) bool { return x == q })
+}
+
 // Output adds output of an attempt, or drops it if too much is waiting.
 func (o *Outbox) Output(p *api.Output) {
 	o.mu.Lock()
@@ -214,6 +234,13 @@ func (o *Outbox) take() (m *api.FromWorker, more bool) {
 	o.reports = o.reports[n:]
 	if len(o.reports) == 0 {
 		o.reports = nil
+	}
+	for n = 0; n < len(o.checkpoints) && size < batchBytes; n++ {
+		size += proto.Size(o.checkpoints[n])
+		m.Checkpoints = append(m.Checkpoints, o.checkpoints[n])
+	}
+	o.checkpoints = slices.Delete(o.checkpoints, 0, n)
+	if len(o.reports)+len(o.checkpoints) == 0 {
 		return m, false
 	}
 	o.signal()

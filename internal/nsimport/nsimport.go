@@ -6,6 +6,7 @@ package nsimport
 import (
 	"go/scanner"
 	"go/token"
+	"slices"
 	"strings"
 )
 
@@ -134,15 +135,25 @@ func Communicates(src string) (found bool) {
 	if !strings.Contains(src, Prefix) && !strings.Contains(src, "farm") {
 		return false
 	}
+	eachImport(src, func(_, path string, _ int) { found = found || path == Library || strings.HasPrefix(path, Prefix) })
+	return found || usesFarm(src, "Wait", "Send")
+}
+
+// UsesCheckpoints reports whether a cell uses farm.SaveCheckpoint or farm.LoadCheckpoint.
+func UsesCheckpoints(src string) bool {
+	return strings.Contains(src, "Checkpoint") && usesFarm(src, "SaveCheckpoint", "LoadCheckpoint")
+}
+
+// usesFarm reports whether a cell uses one of the given members of package farm.
+func usesFarm(src string, members ...string) (found bool) {
 	farm := map[string]bool{"farm": true} // the namespace may have imported it earlier
 	eachImport(src, func(alias, path string, _ int) {
-		found = found || path == Library || strings.HasPrefix(path, Prefix)
 		if path == "farm" && alias != "" {
 			farm[alias] = true
 		}
 	})
 	for t := newTokens(src); !found && t.next(); {
-		found = farm[t.older.text] && t.last.kind == token.PERIOD && (t.now.text == "Wait" || t.now.text == "Send")
+		found = farm[t.older.text] && t.last.kind == token.PERIOD && slices.Contains(members, t.now.text)
 	}
 	return found
 }

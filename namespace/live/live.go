@@ -53,6 +53,10 @@ type LoadOptions struct {
 	Limits         ns.Limits
 	// Progress, if set, is called for each farm.Progress of a cell, from any goroutine.
 	Progress func(done, total int)
+	// SaveCheckpoint and LoadCheckpoint store and return the encoded checkpoint of the input with the given
+	// index. Set both or none. Cells call them from any goroutine, with the context of Run.
+	SaveCheckpoint func(ctx context.Context, input int, data []byte) error
+	LoadCheckpoint func(ctx context.Context, input int) (data []byte, err error)
 	// NextInput, if set, is called by Run before each call of a function except the first.
 	NextInput func()
 	// StackBytes limits the stack of one goroutine in the engine vm. 0 means

@@ -119,6 +119,9 @@ func (s *hostPackages) farmMembers() map[string]any {
 			}
 		},
 		"Logf": func(format string, args ...any) { fmt.Fprintf(s.stderr, format+"\n", args...) },
+
+		"SaveCheckpoint": s.saveCheckpoint,
+		"LoadCheckpoint": s.loadCheckpoint,
 	}
 }
 

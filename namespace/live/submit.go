@@ -22,6 +22,7 @@ type submissions struct {
 	sources *sourceChecker
 	lim     ns.Limits
 	notes   // how the code waits
+	checkpointLink
 
 	mu     sync.Mutex // guards the following fields and sources
 	closed bool

@@ -37,7 +37,11 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 		return res, err
 	}
 	if main != nil {
-		err := t.runUnit(ctx, main, nil)
+		input := 0
+		if call != nil {
+			input = noInput
+		}
+		err := t.runUnit(ctx, main, input, nil)
 		exited := errors.Is(err, errExited)
 		if exited && call == nil {
 			err = nil
@@ -91,8 +95,8 @@ func (t *tx) addImported(res *ns.RunResult) (err error) {
 }
 
 // runUnit brings the variables of a unit up to date, calls args to set the parameters, and
-// runs the unit once.
-func (t *tx) runUnit(ctx context.Context, u *unit, args func() error) error {
+// runs the unit once. input selects its checkpoint.
+func (t *tx) runUnit(ctx context.Context, u *unit, input int, args func() error) error {
 	if err := t.loadVars(u); err != nil {
 		return err
 	}
@@ -104,7 +108,9 @@ func (t *tx) runUnit(ctx context.Context, u *unit, args func() error) error {
 			return err
 		}
 	}
+	t.submissions.setScope(checkpointScope{t, ctx, input, t.submissions.mark(), t.live.engine == ns.EngineYaegi})
 	end := t.inst.eng.Run(ctx, u.Unit, &t.run.Task, t.submissions)
+	t.submissions.setScope(checkpointScope{})
 	if e := t.submissions.firstError(); e != nil && ctx.Err() == nil {
 		if _, exited := errors.AsType[*ns.ExitError](end.err); !exited && !errors.Is(end.err, errExited) {
 			end.err = e
@@ -422,12 +428,12 @@ func (t *tx) rerunCell(ctx context.Context) error {
 	}
 	mark := t.submissions.mark()
 	defer t.submissions.truncate(mark)
-	return t.runUnit(ctx, main, nil)
+	return t.runUnit(ctx, main, noInput, nil)
 }
 
 // call calls the function with input i. It returns the function's result if wanted is true.
 func (t *tx) call(ctx context.Context, u *unit, i int, wanted bool) (ns.CallResult, error) {
-	err := t.runUnit(ctx, u, func() error { return t.setArgs(ctx, u, i) })
+	err := t.runUnit(ctx, u, i, func() error { return t.setArgs(ctx, u, i) })
 	if err != nil {
 		return ns.CallResult{}, exitError(err)
 	}

@@ -118,6 +118,7 @@ func getTask(q *api.GetTask) View {
 		}
 		v := Task(t)
 		v.Waiting, v.Earlier = s.WaitsFor(t), earlier(t)
+		v.CheckpointBytes, v.CheckpointSaved = s.CheckpointsOf(t.ID)
 		if q.Options {
 			v.Options = requestOf(t.Options)
 			fromRecord.Copy(v.Options, t)

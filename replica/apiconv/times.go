@@ -23,7 +23,7 @@ func ShiftTimes(r *api.Reply, shift int64) {
 	}
 	task := func(t *api.Task) {
 		before := deadlineText(t.Deadline)
-		move(&t.Submitted, &t.Started, &t.Finished, &t.NotBefore, &t.Deadline)
+		move(&t.Submitted, &t.Started, &t.Finished, &t.NotBefore, &t.Deadline, &t.CheckpointSaved)
 		if t.Error != nil {
 			t.Error.Message = strings.Replace(t.Error.Message, before, deadlineText(t.Deadline), 1)
 		}

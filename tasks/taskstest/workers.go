@@ -137,5 +137,13 @@ func (n *fakeNode) handleMessage(x *workerSession, m *api.FromWorker) error {
 			x.RefuseReport(report)
 		}
 	}
+	for _, q := range m.Checkpoints {
+		_, now := n.levelAndTime()
+		reply, c := x.Checkpoint(n.state, q, now)
+		if c != nil {
+			reply = leases.CheckpointReply(q.Number, n.step(c))
+		}
+		x.Push(&api.Instruction{Do: &api.Instruction_Checkpoint{Checkpoint: reply}})
+	}
 	return nil
 }

@@ -56,6 +56,7 @@ type Dispatcher struct {
 
 	mu           sync.Mutex
 	roster       *leases.Roster
+	pace         checkpointPace
 	leadingSince time.Time // start of this leadership
 }
 

@@ -198,7 +198,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 			return err
 		}
 	}
-	return nil
+	return x.handleCheckpoints(m.Checkpoints)
 }
 
 // dropForeignOutput removes output and progress of tasks that a worker with a token does not have.

@@ -46,6 +46,7 @@ func RunExcept(t *testing.T, except []string, addrs ...string) {
 		{"context", testContext}, {"last failure", testLastFailure}, {"results of others", testAfterResults}, {"parent", testParent},
 		{"time of a schedule", testScheduledTime}, {"thousand watches", testManyWatches}, {"earlier attempts", testEarlier},
 		{"concurrency", testConcurrency}, {"keys", testKeys}, {"rate", testRate}, {"pause", testPause}, {"unique", testUnique},
+		{"checkpoint", testCheckpoint}, {"checkpoint limits", testCheckpointLimits},
 	} {
 		if !slices.Contains(except, c.name) {
 			t.Run(c.name, func(t *testing.T) { c.test(t, s) })

@@ -137,6 +137,9 @@ func (a *actions) showTask(i *tasks.Info) {
 	if i.Progress != nil {
 		line("progress", console.ProgressText(i.Progress))
 	}
+	if i.CheckpointBytes > 0 {
+		line("checkpoint", fmt.Sprintf("%d bytes, saved %v ago", i.CheckpointBytes, max(time.Since(i.CheckpointSaved), 0).Round(time.Second)))
+	}
 	if i.Waiting != "" {
 		a.io.PrintField(0, "waiting for:", i.Waiting)
 	}

@@ -50,6 +50,9 @@ type TaskJSON struct {
 	Awaits    []string          `json:"awaits,omitempty" about:"those of after that have not finished"`
 	Waiting   string            `json:"waiting,omitempty" about:"reason why a queued task waits"`
 	taskopts.JSON
+
+	CheckpointBytes int64  `json:"checkpoint_bytes,omitempty" about:"size of its checkpoint, or of those of all its inputs; only in task show"`
+	CheckpointSaved string `json:"checkpoint_saved,omitempty" about:"time of its newest checkpoint; only in task show"`
 }
 
 // ProgressJSON is the progress of an attempt.
@@ -74,6 +77,7 @@ func Task(i *tasks.Info) TaskJSON {
 	t := TaskJSON{ID: i.ID, Namespace: i.Namespace, Job: i.Job, Parent: i.Parent, By: i.By, Kind: i.Kind, Handler: i.Handler, State: i.State, Attempt: i.Attempt, Worker: i.Worker, Value: i.Value, Type: i.Type,
 		Results: i.Results, Causes: i.Causes, Submitted: Time(i.Submitted), Started: Time(i.Started), Finished: Time(i.Finished),
 		Waiting: i.Waiting, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
+	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
 	options := taskopts.Of(i.Options)
 	optionsOfInfo.Copy(options, i)
 	options.Unique.Key = i.UniqueKey

@@ -1,0 +1,104 @@
+package checkpoint
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"math/big"
+	"math/rand/v2"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/scheduler"
+)
+
+type state struct {
+	Step    int
+	private []float64
+	Any     any
+	Keys    map[[2]int]string
+	Self    *state
+	When    time.Time
+	Big     *big.Int
+	Random  rand.PCG
+}
+
+func restore(t *testing.T, from, to any) {
+	t.Helper()
+	data, err := Encode(from)
+	if err == nil {
+		err = Decode(data, to)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestValuesThatJSONLoses(t *testing.T) {
+	s := state{1, []float64{math.NaN(), math.Inf(-1), math.Copysign(0, -1)}, int64(1<<63 - 1), map[[2]int]string{{1, 2}: "\xff"}, nil,
+		time.Unix(1, 2).UTC(), big.NewInt(-5), *rand.NewPCG(1, 2)}
+	s.Self = &s
+	got := state{Keys: map[[2]int]string{{3, 4}: "is replaced, not merged"}}
+	restore(t, &s, &got)
+	if fmt.Sprint(got.private) != "[NaN -Inf -0]" || got.Self != &got {
+		t.Errorf("restored %v, and the cycle %p in %p", got.private, got.Self, &got)
+	}
+	if s.private, got.private = nil, nil; !reflect.DeepEqual(s, got) {
+		t.Errorf("restored %+v, want %+v", got, s)
+	}
+	var n int
+	if restore(t, 7, &n); n != 7 {
+		t.Errorf("restored %d", n)
+	}
+}
+
+func TestRefusals(t *testing.T) {
+	for _, v := range []any{nil, (*state)(nil), func() {}, make(chan int), state{Any: state{}}} {
+		if _, err := Encode(v); err == nil {
+			t.Errorf("%T is encoded", v)
+		}
+	}
+	for _, v := range []any{nil, (*state)(nil), state{}} {
+		if CheckTarget(v) == nil {
+			t.Errorf("%T is a target", v)
+		}
+	}
+	data, err := Encode(struct{ A, B int }{1, 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, v := range []any{new(int), &struct{ A int }{}, &struct{ A, C int }{}, &struct{ A, B float64 }{}} {
+		if err := Decode(data, v); err == nil || !reflect.ValueOf(v).Elem().IsZero() {
+			t.Errorf("%T gets %v, %v", v, v, err)
+		}
+	}
+}
+
+func TestTypeGainsAField(t *testing.T) {
+	var old any
+	{
+		type progress struct{ A int }
+		old = progress{1}
+	}
+	type progress struct{ A, B int }
+	got := progress{5, 5}
+	if restore(t, old, &got); got != (progress{1, 0}) {
+		t.Errorf("restored %+v", got)
+	}
+}
+
+func TestLargestValue(t *testing.T) {
+	data, err := Encode(strings.Repeat("x", MaxBytes/2))
+	if err != nil || MaxBytes != scheduler.MaxCheckpointBytes {
+		t.Fatalf("%v; the limits are %d and %d", err, MaxBytes, scheduler.MaxCheckpointBytes)
+	}
+	largest, got := strings.Repeat("x", MaxBytes-(len(data)-MaxBytes/2)), ""
+	if restore(t, largest, &got); got != largest {
+		t.Error("the largest value has changed")
+	}
+	if _, err := Encode(largest + "x"); !errors.Is(err, ErrTooLarge) {
+		t.Errorf("one byte more: %v", err)
+	}
+}
