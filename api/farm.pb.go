@@ -4738,9 +4738,12 @@ type Task struct {
 	Kind        string        `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`      // as in Submit
 	// Only if GetTask.options is set: the options as in a submission, without the work. The fields
 	// not_before and deadline of this message take the place of delay, at and deadline.
-	Options       *Submit `protobuf:"bytes,341,opt,name=options,proto3" json:"options,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Options *Submit `protobuf:"bytes,341,opt,name=options,proto3" json:"options,omitempty"`
+	// Size of the task's checkpoints, and the time of the newest one. Only in the reply to GetTask.
+	CheckpointBytes uint64 `protobuf:"varint,440,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"`
+	CheckpointSaved int64  `protobuf:"varint,441,opt,name=checkpoint_saved,json=checkpointSaved,proto3" json:"checkpoint_saved,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -5114,6 +5117,20 @@ func (x *Task) GetOptions() *Submit {
 		return x.Options
 	}
 	return nil
+}
+
+func (x *Task) GetCheckpointBytes() uint64 {
+	if x != nil {
+		return x.CheckpointBytes
+	}
+	return 0
+}
+
+func (x *Task) GetCheckpointSaved() int64 {
+	if x != nil {
+		return x.CheckpointSaved
+	}
+	return 0
 }
 
 // AttemptLog is the output of one attempt.
@@ -8845,10 +8862,11 @@ type FromWorker struct {
 	Forgot        []string               `protobuf:"bytes,5,rep,name=forgot,proto3" json:"forgot,omitempty"`   // namespaces that the worker no longer has in memory
 	Outputs       []*Output              `protobuf:"bytes,6,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	Progress      []*Progress            `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
-	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`       // the worker is stopping and wants no new attempts
-	Isolation     string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`      // see WorkerInfo; sent once on each stream
-	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`           // new number of slots
-	Unanswered    bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"` // the leader's echoes do not arrive, so the worker may soon close the connection
+	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`        // the worker is stopping and wants no new attempts
+	Isolation     string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`       // see WorkerInfo; sent once on each stream
+	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`            // new number of slots
+	Unanswered    bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"`  // the leader's echoes do not arrive, so the worker may soon close the connection
+	Checkpoints   []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"` // only for attempts with Assign.may_checkpoint
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8960,6 +8978,186 @@ func (x *FromWorker) GetUnanswered() bool {
 	return false
 }
 
+func (x *FromWorker) GetCheckpoints() []*CheckpointRequest {
+	if x != nil {
+		return x.Checkpoints
+	}
+	return nil
+}
+
+// CheckpointRequest saves or loads a checkpoint of a running attempt. The worker repeats it on each new
+// stream until it has the reply.
+type CheckpointRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Number  uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // increases with each request of an incarnation of the worker
+	Task    string                 `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt uint32                 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Input   uint32                 `protobuf:"varint,4,opt,name=input,proto3" json:"input,omitempty"` // index of the input in the task; 0 if the task has at most one
+	Epoch   uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"` // as in Complete
+	Base    uint64                 `protobuf:"varint,6,opt,name=base,proto3" json:"base,omitempty"`   // as in Complete
+	// Hash of the stamps of Assign.shared and of the results in Assign.after, or empty if there are none. An
+	// attempt loads only a checkpoint that was saved with the same basis.
+	Basis         []byte `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
+	Data          []byte `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"` // the checkpoint to save; empty: load it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointRequest) Reset() {
+	*x = CheckpointRequest{}
+	mi := &file_farm_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointRequest) ProtoMessage() {}
+
+func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
+func (*CheckpointRequest) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{94}
+}
+
+func (x *CheckpointRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *CheckpointRequest) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *CheckpointRequest) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *CheckpointRequest) GetInput() uint32 {
+	if x != nil {
+		return x.Input
+	}
+	return 0
+}
+
+func (x *CheckpointRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *CheckpointRequest) GetBase() uint64 {
+	if x != nil {
+		return x.Base
+	}
+	return 0
+}
+
+func (x *CheckpointRequest) GetBasis() []byte {
+	if x != nil {
+		return x.Basis
+	}
+	return nil
+}
+
+func (x *CheckpointRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+// CheckpointReply answers a CheckpointRequest.
+type CheckpointReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"` // CONFLICT if the attempt is not the current one
+	Wait          int64                  `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`  // if not 0: nothing has happened; send a new request after this time
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`   // the loaded checkpoint; empty if there is none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointReply) Reset() {
+	*x = CheckpointReply{}
+	mi := &file_farm_proto_msgTypes[95]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointReply) ProtoMessage() {}
+
+func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[95]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
+func (*CheckpointReply) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{95}
+}
+
+func (x *CheckpointReply) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *CheckpointReply) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *CheckpointReply) GetWait() int64 {
+	if x != nil {
+		return x.Wait
+	}
+	return 0
+}
+
+func (x *CheckpointReply) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 type Slots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slots         uint32                 `protobuf:"varint,1,opt,name=slots,proto3" json:"slots,omitempty"` // 0: no attempts for now
@@ -8969,7 +9167,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8981,7 +9179,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8994,7 +9192,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -9027,7 +9225,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9039,7 +9237,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9052,7 +9250,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Hello) GetWorker() string {
@@ -9133,7 +9331,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9145,7 +9343,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9158,7 +9356,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 type Location struct {
@@ -9174,7 +9372,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9186,7 +9384,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9199,7 +9397,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Location) GetCluster() string {
@@ -9251,7 +9449,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9263,7 +9461,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9276,7 +9474,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -9327,7 +9525,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9339,7 +9537,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9352,7 +9550,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Complete) GetTask() string {
@@ -9482,7 +9680,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9494,7 +9692,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9507,7 +9705,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -9564,7 +9762,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9576,7 +9774,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9589,7 +9787,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Item) GetKey() string {
@@ -9631,7 +9829,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9643,7 +9841,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9656,7 +9854,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -9683,7 +9881,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9695,7 +9893,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9708,7 +9906,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -9735,7 +9933,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9747,7 +9945,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9760,7 +9958,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -9788,7 +9986,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9800,7 +9998,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9813,7 +10011,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -9846,7 +10044,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9858,7 +10056,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9871,7 +10069,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -9891,7 +10089,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9903,7 +10101,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9916,7 +10114,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -9943,7 +10141,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9955,7 +10153,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9968,7 +10166,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -9995,7 +10193,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10007,7 +10205,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10020,7 +10218,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -10042,6 +10240,7 @@ type Instruction struct {
 	//	*Instruction_Forget
 	//	*Instruction_Missing
 	//	*Instruction_Patience
+	//	*Instruction_Checkpoint
 	Do            isInstruction_Do `protobuf_oneof:"do"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10049,7 +10248,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10061,7 +10260,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10074,7 +10273,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -10156,6 +10355,15 @@ func (x *Instruction) GetPatience() int64 {
 	return 0
 }
 
+func (x *Instruction) GetCheckpoint() *CheckpointReply {
+	if x != nil {
+		if x, ok := x.Do.(*Instruction_Checkpoint); ok {
+			return x.Checkpoint
+		}
+	}
+	return nil
+}
+
 type isInstruction_Do interface {
 	isInstruction_Do()
 }
@@ -10194,6 +10402,10 @@ type Instruction_Patience struct {
 	Patience int64 `protobuf:"varint,430,opt,name=patience,proto3,oneof"` // the farm has stored Hello.patience, and this is its value; valid until the next Welcome
 }
 
+type Instruction_Checkpoint struct {
+	Checkpoint *CheckpointReply `protobuf:"bytes,440,opt,name=checkpoint,proto3,oneof"`
+}
+
 func (*Instruction_Welcome) isInstruction_Do() {}
 
 func (*Instruction_Assign) isInstruction_Do() {}
@@ -10210,6 +10422,8 @@ func (*Instruction_Missing) isInstruction_Do() {}
 
 func (*Instruction_Patience) isInstruction_Do() {}
 
+func (*Instruction_Checkpoint) isInstruction_Do() {}
+
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         int64                  `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"` // a worker that sends nothing for this time is considered lost
@@ -10220,7 +10434,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10232,7 +10446,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10245,7 +10459,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -10279,19 +10493,21 @@ type Assign struct {
 	Order         uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
 	Encoded       [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
 	ResultType    string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	LargeResult   *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // instead of results, encoded and result_type: as in Complete
-	Last          bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                  // if this attempt fails, the task has failed for good
-	Left          int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                  // time from the assignment to the task's deadline; 0: no deadline
-	After         []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                // results of the tasks that a cell depends on
-	Trace         string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                // W3C traceparent of the attempt's span; empty without tracing
-	Kind          string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                  // as in Submit
+	LargeResult   *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`        // instead of results, encoded and result_type: as in Complete
+	Last          bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                         // if this attempt fails, the task has failed for good
+	Left          int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                         // time from the assignment to the task's deadline; 0: no deadline
+	After         []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                       // results of the tasks that a cell depends on
+	Trace         string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                       // W3C traceparent of the attempt's span; empty without tracing
+	Kind          string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                         // as in Submit
+	MayCheckpoint bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"` // the farm has feature level 3, so every leader answers a CheckpointRequest
+	HasCheckpoint bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"` // the task has a checkpoint
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10303,7 +10519,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10316,7 +10532,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Assign) GetTask() string {
@@ -10466,6 +10682,20 @@ func (x *Assign) GetKind() string {
 	return ""
 }
 
+func (x *Assign) GetMayCheckpoint() bool {
+	if x != nil {
+		return x.MayCheckpoint
+	}
+	return false
+}
+
+func (x *Assign) GetHasCheckpoint() bool {
+	if x != nil {
+		return x.HasCheckpoint
+	}
+	return false
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10479,7 +10709,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10491,7 +10721,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10504,7 +10734,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Dependency) GetTask() string {
@@ -10549,7 +10779,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10561,7 +10791,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10574,7 +10804,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -10610,7 +10840,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10622,7 +10852,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10635,7 +10865,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Shared) GetOwn() string {
@@ -10670,7 +10900,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10682,7 +10912,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10695,7 +10925,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -10724,7 +10954,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10736,7 +10966,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10749,7 +10979,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -10785,7 +11015,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10797,7 +11027,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10810,7 +11040,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -10846,7 +11076,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10858,7 +11088,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10871,7 +11101,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -10911,7 +11141,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10923,7 +11153,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10936,7 +11166,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Commit) GetId() string {
@@ -10977,7 +11207,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10989,7 +11219,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11002,7 +11232,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -11046,7 +11276,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11058,7 +11288,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11071,7 +11301,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -11113,7 +11343,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11125,7 +11355,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11138,7 +11368,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -11166,7 +11396,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11178,7 +11408,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11191,7 +11421,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -11224,7 +11454,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11236,7 +11466,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11249,7 +11479,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -11308,7 +11538,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11320,7 +11550,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11333,7 +11563,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -11387,7 +11617,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11399,7 +11629,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11412,7 +11642,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 type RemoveRequest struct {
@@ -11424,7 +11654,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11436,7 +11666,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11449,7 +11679,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -11470,7 +11700,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11482,7 +11712,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11495,7 +11725,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -11527,7 +11757,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11539,7 +11769,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11552,7 +11782,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 type TrustReply struct {
@@ -11564,7 +11794,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11576,7 +11806,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11589,7 +11819,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -11613,7 +11843,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11625,7 +11855,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11638,7 +11868,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Security) GetMode() string {
@@ -11690,7 +11920,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11702,7 +11932,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11715,7 +11945,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Token) GetId() string {
@@ -11814,7 +12044,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11826,7 +12056,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11839,7 +12069,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -11873,7 +12103,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11885,7 +12115,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11898,7 +12128,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -11917,7 +12147,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11929,7 +12159,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11942,7 +12172,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -11961,7 +12191,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11973,7 +12203,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11986,7 +12216,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -12006,7 +12236,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12018,7 +12248,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12031,7 +12261,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -12050,7 +12280,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12062,7 +12292,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12075,7 +12305,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -12099,7 +12329,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12111,7 +12341,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12124,7 +12354,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -12179,7 +12409,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12191,7 +12421,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12204,7 +12434,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -12223,7 +12453,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12235,7 +12465,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12248,7 +12478,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -12261,7 +12491,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12273,7 +12503,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12286,7 +12516,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -12308,7 +12538,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12320,7 +12550,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12333,7 +12563,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Enroll) GetNode() string {
@@ -12366,7 +12596,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12378,7 +12608,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12391,7 +12621,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -12404,7 +12634,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12416,7 +12646,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12429,7 +12659,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -12791,7 +13021,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x03own\x18< \x01(\bR\x03own\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x8e\v\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xe6\v\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -12847,7 +13077,9 @@ const file_farm_proto_rawDesc = "" +
 	"\aearlier\x18P \x03(\v2\x13.farm.v1.AttemptLogR\aearlier\x12\x0f\n" +
 	"\x02by\x18\xb4\x01 \x01(\tR\x02by\x12\x13\n" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12*\n" +
-	"\aoptions\x18\xd5\x02 \x01(\v2\x0f.farm.v1.SubmitR\aoptions\"\x80\x01\n" +
+	"\aoptions\x18\xd5\x02 \x01(\v2\x0f.farm.v1.SubmitR\aoptions\x12*\n" +
+	"\x10checkpoint_bytes\x18\xb8\x03 \x01(\x04R\x0fcheckpointBytes\x12*\n" +
+	"\x10checkpoint_saved\x18\xb9\x03 \x01(\x03R\x0fcheckpointSaved\"\x80\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -13195,7 +13427,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x04 \x01(\x03R\x05total\x12\x18\n" +
-	"\amessage\x18\x1e \x01(\tR\amessage\"\xb2\x03\n" +
+	"\amessage\x18\x1e \x01(\tR\amessage\"\xf1\x03\n" +
 	"\n" +
 	"FromWorker\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.farm.v1.HelloR\x05hello\x12/\n" +
@@ -13210,7 +13442,22 @@ const file_farm_proto_rawDesc = "" +
 	"\x06resize\x18\x1e \x01(\v2\x0e.farm.v1.SlotsR\x06resize\x12\x1f\n" +
 	"\n" +
 	"unanswered\x18\xae\x03 \x01(\bR\n" +
-	"unanswered\"\x1d\n" +
+	"unanswered\x12=\n" +
+	"\vcheckpoints\x18\xb8\x03 \x03(\v2\x1a.farm.v1.CheckpointRequestR\vcheckpoints\"\xc3\x01\n" +
+	"\x11CheckpointRequest\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
+	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\x14\n" +
+	"\x05input\x18\x04 \x01(\rR\x05input\x12\x14\n" +
+	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x12\n" +
+	"\x04base\x18\x06 \x01(\x04R\x04base\x12\x14\n" +
+	"\x05basis\x18\a \x01(\fR\x05basis\x12\x12\n" +
+	"\x04data\x18\b \x01(\fR\x04data\"w\n" +
+	"\x0fCheckpointReply\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12$\n" +
+	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x12\n" +
+	"\x04wait\x18\x03 \x01(\x03R\x04wait\x12\x12\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
 	"\x05slots\x18\x01 \x01(\rR\x05slots\"\x9b\x02\n" +
 	"\x05Hello\x12\x16\n" +
@@ -13291,7 +13538,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05error\x18\x01 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x14\n" +
 	"\x05parts\x18\x02 \x03(\fR\x05parts\"D\n" +
 	"\bToWorker\x128\n" +
-	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xe1\x02\n" +
+	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\x9e\x03\n" +
 	"\vInstruction\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x10.farm.v1.WelcomeH\x00R\awelcome\x12)\n" +
 	"\x06assign\x18\x02 \x01(\v2\x0f.farm.v1.AssignH\x00R\x06assign\x12/\n" +
@@ -13300,11 +13547,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x04stop\x18\x05 \x01(\v2\x13.farm.v1.AttemptRefH\x00R\x04stop\x12\x18\n" +
 	"\x06forget\x18\x06 \x01(\tH\x00R\x06forget\x12/\n" +
 	"\amissing\x18\a \x01(\v2\x13.farm.v1.AttemptRefH\x00R\amissing\x12\x1d\n" +
-	"\bpatience\x18\xae\x03 \x01(\x03H\x00R\bpatienceB\x04\n" +
+	"\bpatience\x18\xae\x03 \x01(\x03H\x00R\bpatience\x12;\n" +
+	"\n" +
+	"checkpoint\x18\xb8\x03 \x01(\v2\x18.farm.v1.CheckpointReplyH\x00R\n" +
+	"checkpointB\x04\n" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xd5\x04\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xa5\x05\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -13328,7 +13578,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x04left\x18Q \x01(\x03R\x04left\x12*\n" +
 	"\x05after\x18\xaa\x01 \x03(\v2\x13.farm.v1.DependencyR\x05after\x12\x15\n" +
 	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\x12\x13\n" +
-	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\"\x86\x01\n" +
+	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12&\n" +
+	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x12&\n" +
+	"\x0ehas_checkpoint\x18\xb9\x03 \x01(\bR\rhasCheckpoint\"\x86\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -13525,162 +13777,164 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 152)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 154)
 var file_farm_proto_goTypes = []any{
-	(Code)(0),                // 0: farm.v1.Code
-	(Ending)(0),              // 1: farm.v1.Ending
-	(*Calls)(nil),            // 2: farm.v1.Calls
-	(*Replies)(nil),          // 3: farm.v1.Replies
-	(*Call)(nil),             // 4: farm.v1.Call
-	(*Reply)(nil),            // 5: farm.v1.Reply
-	(*Error)(nil),            // 6: farm.v1.Error
-	(*Work)(nil),             // 7: farm.v1.Work
-	(*Submit)(nil),           // 8: farm.v1.Submit
-	(*RetryTask)(nil),        // 9: farm.v1.RetryTask
-	(*DropTask)(nil),         // 10: farm.v1.DropTask
-	(*ChangeTasks)(nil),      // 11: farm.v1.ChangeTasks
-	(*Refusals)(nil),         // 12: farm.v1.Refusals
-	(*Refusal)(nil),          // 13: farm.v1.Refusal
-	(*Schedule)(nil),         // 14: farm.v1.Schedule
-	(*ScheduleList)(nil),     // 15: farm.v1.ScheduleList
-	(*PutSchedule)(nil),      // 16: farm.v1.PutSchedule
-	(*GetSchedule)(nil),      // 17: farm.v1.GetSchedule
-	(*ListSchedules)(nil),    // 18: farm.v1.ListSchedules
-	(*ChangeSchedule)(nil),   // 19: farm.v1.ChangeSchedule
-	(*Unique)(nil),           // 20: farm.v1.Unique
-	(*ListQueues)(nil),       // 21: farm.v1.ListQueues
-	(*SetQueue)(nil),         // 22: farm.v1.SetQueue
-	(*Rate)(nil),             // 23: farm.v1.Rate
-	(*QueueList)(nil),        // 24: farm.v1.QueueList
-	(*Queue)(nil),            // 25: farm.v1.Queue
-	(*QueueKey)(nil),         // 26: farm.v1.QueueKey
-	(*Wait)(nil),             // 27: farm.v1.Wait
-	(*Cancel)(nil),           // 28: farm.v1.Cancel
-	(*GetTask)(nil),          // 29: farm.v1.GetTask
-	(*ListTasks)(nil),        // 30: farm.v1.ListTasks
-	(*GetKey)(nil),           // 31: farm.v1.GetKey
-	(*SetKey)(nil),           // 32: farm.v1.SetKey
-	(*DeleteKey)(nil),        // 33: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),   // 34: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),     // 35: farm.v1.GetNamespace
-	(*DropNamespace)(nil),    // 36: farm.v1.DropNamespace
-	(*GetHistory)(nil),       // 37: farm.v1.GetHistory
-	(*RestoreNamespace)(nil), // 38: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),    // 39: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),  // 40: farm.v1.ImportNamespace
-	(*OpenJob)(nil),          // 41: farm.v1.OpenJob
-	(*JobSpec)(nil),          // 42: farm.v1.JobSpec
-	(*SealJob)(nil),          // 43: farm.v1.SealJob
-	(*GetJob)(nil),           // 44: farm.v1.GetJob
-	(*CancelJob)(nil),        // 45: farm.v1.CancelJob
-	(*ListFailures)(nil),     // 46: farm.v1.ListFailures
-	(*RetryJob)(nil),         // 47: farm.v1.RetryJob
-	(*ListJobs)(nil),         // 48: farm.v1.ListJobs
-	(*GetStatus)(nil),        // 49: farm.v1.GetStatus
-	(*DrainWorker)(nil),      // 50: farm.v1.DrainWorker
-	(*Task)(nil),             // 51: farm.v1.Task
-	(*AttemptLog)(nil),       // 52: farm.v1.AttemptLog
-	(*TaskError)(nil),        // 53: farm.v1.TaskError
-	(*Outcome)(nil),          // 54: farm.v1.Outcome
-	(*InputError)(nil),       // 55: farm.v1.InputError
-	(*FailureList)(nil),      // 56: farm.v1.FailureList
-	(*Failure)(nil),          // 57: farm.v1.Failure
-	(*TaskList)(nil),         // 58: farm.v1.TaskList
-	(*SearchTasks)(nil),      // 59: farm.v1.SearchTasks
-	(*GetOverview)(nil),      // 60: farm.v1.GetOverview
-	(*Overview)(nil),         // 61: farm.v1.Overview
-	(*QueueActivity)(nil),    // 62: farm.v1.QueueActivity
-	(*FailureGroup)(nil),     // 63: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),     // 64: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),     // 65: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),     // 66: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),      // 67: farm.v1.AttemptSpan
-	(*GetWork)(nil),          // 68: farm.v1.GetWork
-	(*TaskWork)(nil),         // 69: farm.v1.TaskWork
-	(*ListChanges)(nil),      // 70: farm.v1.ListChanges
-	(*ChangeList)(nil),       // 71: farm.v1.ChangeList
-	(*VersionChanges)(nil),   // 72: farm.v1.VersionChanges
-	(*ItemChange)(nil),       // 73: farm.v1.ItemChange
-	(*ListMapTasks)(nil),     // 74: farm.v1.ListMapTasks
-	(*Variable)(nil),         // 75: farm.v1.Variable
-	(*NamespaceList)(nil),    // 76: farm.v1.NamespaceList
-	(*Namespace)(nil),        // 77: farm.v1.Namespace
-	(*History)(nil),          // 78: farm.v1.History
-	(*Version)(nil),          // 79: farm.v1.Version
-	(*VariableInfo)(nil),     // 80: farm.v1.VariableInfo
-	(*Declaration)(nil),      // 81: farm.v1.Declaration
-	(*Job)(nil),              // 82: farm.v1.Job
-	(*JobList)(nil),          // 83: farm.v1.JobList
-	(*Status)(nil),           // 84: farm.v1.Status
-	(*Problem)(nil),          // 85: farm.v1.Problem
-	(*LimitUsage)(nil),       // 86: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),    // 87: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),         // 88: farm.v1.NodeInfo
-	(*Mark)(nil),             // 89: farm.v1.Mark
-	(*WorkerInfo)(nil),       // 90: farm.v1.WorkerInfo
-	(*WatchRequest)(nil),     // 91: farm.v1.WatchRequest
-	(*Event)(nil),            // 92: farm.v1.Event
-	(*Output)(nil),           // 93: farm.v1.Output
-	(*Progress)(nil),         // 94: farm.v1.Progress
-	(*FromWorker)(nil),       // 95: farm.v1.FromWorker
-	(*Slots)(nil),            // 96: farm.v1.Slots
-	(*Hello)(nil),            // 97: farm.v1.Hello
-	(*LocateRequest)(nil),    // 98: farm.v1.LocateRequest
-	(*Location)(nil),         // 99: farm.v1.Location
-	(*AttemptRef)(nil),       // 100: farm.v1.AttemptRef
-	(*Complete)(nil),         // 101: farm.v1.Complete
-	(*Condition)(nil),        // 102: farm.v1.Condition
-	(*Item)(nil),             // 103: farm.v1.Item
-	(*Manifest)(nil),         // 104: farm.v1.Manifest
-	(*OfferParts)(nil),       // 105: farm.v1.OfferParts
-	(*PartsNeeded)(nil),      // 106: farm.v1.PartsNeeded
-	(*PutParts)(nil),         // 107: farm.v1.PutParts
-	(*PartsKept)(nil),        // 108: farm.v1.PartsKept
-	(*GetParts)(nil),         // 109: farm.v1.GetParts
-	(*PartsFound)(nil),       // 110: farm.v1.PartsFound
-	(*ToWorker)(nil),         // 111: farm.v1.ToWorker
-	(*Instruction)(nil),      // 112: farm.v1.Instruction
-	(*Welcome)(nil),          // 113: farm.v1.Welcome
-	(*Assign)(nil),           // 114: farm.v1.Assign
-	(*Dependency)(nil),       // 115: farm.v1.Dependency
-	(*Load)(nil),             // 116: farm.v1.Load
-	(*Shared)(nil),           // 117: farm.v1.Shared
-	(*SharedNamespace)(nil),  // 118: farm.v1.SharedNamespace
-	(*Stamp)(nil),            // 119: farm.v1.Stamp
-	(*Access)(nil),           // 120: farm.v1.Access
-	(*NamespaceDelta)(nil),   // 121: farm.v1.NamespaceDelta
-	(*Commit)(nil),           // 122: farm.v1.Commit
-	(*ReadVariables)(nil),    // 123: farm.v1.ReadVariables
-	(*VariableList)(nil),     // 124: farm.v1.VariableList
-	(*VariableOrError)(nil),  // 125: farm.v1.VariableOrError
-	(*NodeStart)(nil),        // 126: farm.v1.NodeStart
-	(*InfoRequest)(nil),      // 127: farm.v1.InfoRequest
-	(*JoinRequest)(nil),      // 128: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),  // 129: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),    // 130: farm.v1.RemoveRequest
-	(*JoinReply)(nil),        // 131: farm.v1.JoinReply
-	(*TrustRequest)(nil),     // 132: farm.v1.TrustRequest
-	(*TrustReply)(nil),       // 133: farm.v1.TrustReply
-	(*Security)(nil),         // 134: farm.v1.Security
-	(*Token)(nil),            // 135: farm.v1.Token
-	(*CreateToken)(nil),      // 136: farm.v1.CreateToken
-	(*ListTokens)(nil),       // 137: farm.v1.ListTokens
-	(*TokenList)(nil),        // 138: farm.v1.TokenList
-	(*RemoveToken)(nil),      // 139: farm.v1.RemoveToken
-	(*ReadAudit)(nil),        // 140: farm.v1.ReadAudit
-	(*AuditList)(nil),        // 141: farm.v1.AuditList
-	(*AuditEvent)(nil),       // 142: farm.v1.AuditEvent
-	(*SecureFarm)(nil),       // 143: farm.v1.SecureFarm
-	(*RequireTokens)(nil),    // 144: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),  // 145: farm.v1.RotateAuthority
-	(*Enroll)(nil),           // 146: farm.v1.Enroll
-	(*BackupRequest)(nil),    // 147: farm.v1.BackupRequest
-	(*BackupData)(nil),       // 148: farm.v1.BackupData
-	nil,                      // 149: farm.v1.Work.ArgsEntry
-	nil,                      // 150: farm.v1.Work.FilesEntry
-	nil,                      // 151: farm.v1.JobSpec.FilesEntry
-	nil,                      // 152: farm.v1.Overview.TasksEntry
-	nil,                      // 153: farm.v1.TaskWork.FilesEntry
+	(Code)(0),                 // 0: farm.v1.Code
+	(Ending)(0),               // 1: farm.v1.Ending
+	(*Calls)(nil),             // 2: farm.v1.Calls
+	(*Replies)(nil),           // 3: farm.v1.Replies
+	(*Call)(nil),              // 4: farm.v1.Call
+	(*Reply)(nil),             // 5: farm.v1.Reply
+	(*Error)(nil),             // 6: farm.v1.Error
+	(*Work)(nil),              // 7: farm.v1.Work
+	(*Submit)(nil),            // 8: farm.v1.Submit
+	(*RetryTask)(nil),         // 9: farm.v1.RetryTask
+	(*DropTask)(nil),          // 10: farm.v1.DropTask
+	(*ChangeTasks)(nil),       // 11: farm.v1.ChangeTasks
+	(*Refusals)(nil),          // 12: farm.v1.Refusals
+	(*Refusal)(nil),           // 13: farm.v1.Refusal
+	(*Schedule)(nil),          // 14: farm.v1.Schedule
+	(*ScheduleList)(nil),      // 15: farm.v1.ScheduleList
+	(*PutSchedule)(nil),       // 16: farm.v1.PutSchedule
+	(*GetSchedule)(nil),       // 17: farm.v1.GetSchedule
+	(*ListSchedules)(nil),     // 18: farm.v1.ListSchedules
+	(*ChangeSchedule)(nil),    // 19: farm.v1.ChangeSchedule
+	(*Unique)(nil),            // 20: farm.v1.Unique
+	(*ListQueues)(nil),        // 21: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 22: farm.v1.SetQueue
+	(*Rate)(nil),              // 23: farm.v1.Rate
+	(*QueueList)(nil),         // 24: farm.v1.QueueList
+	(*Queue)(nil),             // 25: farm.v1.Queue
+	(*QueueKey)(nil),          // 26: farm.v1.QueueKey
+	(*Wait)(nil),              // 27: farm.v1.Wait
+	(*Cancel)(nil),            // 28: farm.v1.Cancel
+	(*GetTask)(nil),           // 29: farm.v1.GetTask
+	(*ListTasks)(nil),         // 30: farm.v1.ListTasks
+	(*GetKey)(nil),            // 31: farm.v1.GetKey
+	(*SetKey)(nil),            // 32: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 33: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 34: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 35: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 36: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 37: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 38: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 39: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 40: farm.v1.ImportNamespace
+	(*OpenJob)(nil),           // 41: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 42: farm.v1.JobSpec
+	(*SealJob)(nil),           // 43: farm.v1.SealJob
+	(*GetJob)(nil),            // 44: farm.v1.GetJob
+	(*CancelJob)(nil),         // 45: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 46: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 47: farm.v1.RetryJob
+	(*ListJobs)(nil),          // 48: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 49: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 50: farm.v1.DrainWorker
+	(*Task)(nil),              // 51: farm.v1.Task
+	(*AttemptLog)(nil),        // 52: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 53: farm.v1.TaskError
+	(*Outcome)(nil),           // 54: farm.v1.Outcome
+	(*InputError)(nil),        // 55: farm.v1.InputError
+	(*FailureList)(nil),       // 56: farm.v1.FailureList
+	(*Failure)(nil),           // 57: farm.v1.Failure
+	(*TaskList)(nil),          // 58: farm.v1.TaskList
+	(*SearchTasks)(nil),       // 59: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 60: farm.v1.GetOverview
+	(*Overview)(nil),          // 61: farm.v1.Overview
+	(*QueueActivity)(nil),     // 62: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 63: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 64: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 65: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 66: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 67: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 68: farm.v1.GetWork
+	(*TaskWork)(nil),          // 69: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 70: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 71: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 72: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 73: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 74: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 75: farm.v1.Variable
+	(*NamespaceList)(nil),     // 76: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 77: farm.v1.Namespace
+	(*History)(nil),           // 78: farm.v1.History
+	(*Version)(nil),           // 79: farm.v1.Version
+	(*VariableInfo)(nil),      // 80: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 81: farm.v1.Declaration
+	(*Job)(nil),               // 82: farm.v1.Job
+	(*JobList)(nil),           // 83: farm.v1.JobList
+	(*Status)(nil),            // 84: farm.v1.Status
+	(*Problem)(nil),           // 85: farm.v1.Problem
+	(*LimitUsage)(nil),        // 86: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 87: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 88: farm.v1.NodeInfo
+	(*Mark)(nil),              // 89: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 90: farm.v1.WorkerInfo
+	(*WatchRequest)(nil),      // 91: farm.v1.WatchRequest
+	(*Event)(nil),             // 92: farm.v1.Event
+	(*Output)(nil),            // 93: farm.v1.Output
+	(*Progress)(nil),          // 94: farm.v1.Progress
+	(*FromWorker)(nil),        // 95: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 96: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 97: farm.v1.CheckpointReply
+	(*Slots)(nil),             // 98: farm.v1.Slots
+	(*Hello)(nil),             // 99: farm.v1.Hello
+	(*LocateRequest)(nil),     // 100: farm.v1.LocateRequest
+	(*Location)(nil),          // 101: farm.v1.Location
+	(*AttemptRef)(nil),        // 102: farm.v1.AttemptRef
+	(*Complete)(nil),          // 103: farm.v1.Complete
+	(*Condition)(nil),         // 104: farm.v1.Condition
+	(*Item)(nil),              // 105: farm.v1.Item
+	(*Manifest)(nil),          // 106: farm.v1.Manifest
+	(*OfferParts)(nil),        // 107: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 108: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 109: farm.v1.PutParts
+	(*PartsKept)(nil),         // 110: farm.v1.PartsKept
+	(*GetParts)(nil),          // 111: farm.v1.GetParts
+	(*PartsFound)(nil),        // 112: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 113: farm.v1.ToWorker
+	(*Instruction)(nil),       // 114: farm.v1.Instruction
+	(*Welcome)(nil),           // 115: farm.v1.Welcome
+	(*Assign)(nil),            // 116: farm.v1.Assign
+	(*Dependency)(nil),        // 117: farm.v1.Dependency
+	(*Load)(nil),              // 118: farm.v1.Load
+	(*Shared)(nil),            // 119: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 120: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 121: farm.v1.Stamp
+	(*Access)(nil),            // 122: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 123: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 124: farm.v1.Commit
+	(*ReadVariables)(nil),     // 125: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 126: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 127: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 128: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 129: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 130: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 131: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 132: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 133: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 134: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 135: farm.v1.TrustReply
+	(*Security)(nil),          // 136: farm.v1.Security
+	(*Token)(nil),             // 137: farm.v1.Token
+	(*CreateToken)(nil),       // 138: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 139: farm.v1.ListTokens
+	(*TokenList)(nil),         // 140: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 141: farm.v1.RemoveToken
+	(*ReadAudit)(nil),         // 142: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 143: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 144: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 145: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 146: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 147: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 148: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 149: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 150: farm.v1.BackupData
+	nil,                       // 151: farm.v1.Work.ArgsEntry
+	nil,                       // 152: farm.v1.Work.FilesEntry
+	nil,                       // 153: farm.v1.JobSpec.FilesEntry
+	nil,                       // 154: farm.v1.Overview.TasksEntry
+	nil,                       // 155: farm.v1.TaskWork.FilesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -13706,8 +13960,8 @@ var file_farm_proto_depIdxs = []int32{
 	38,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	39,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	40,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	123, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	122, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	125, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	124, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	41,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	43,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	44,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -13726,14 +13980,14 @@ var file_farm_proto_depIdxs = []int32{
 	19,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
 	50,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	11,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	136, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	137, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	139, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	140, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	143, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	144, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	145, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	146, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	138, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	139, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	141, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	142, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	145, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	146, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	147, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	148, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	87,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	6,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
 	51,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -13743,7 +13997,7 @@ var file_farm_proto_depIdxs = []int32{
 	69,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
 	71,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
 	75,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	124, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	126, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	76,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	77,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	78,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -13756,13 +14010,13 @@ var file_farm_proto_depIdxs = []int32{
 	15,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	90,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	12,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	134, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
-	138, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	141, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	136, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
+	140, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	143, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 76: farm.v1.Error.code:type_name -> farm.v1.Code
-	149, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	151, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	32,  // 78: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	150, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	152, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	7,   // 80: farm.v1.Submit.work:type_name -> farm.v1.Work
 	20,  // 81: farm.v1.Submit.unique:type_name -> farm.v1.Unique
 	13,  // 82: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
@@ -13776,15 +14030,15 @@ var file_farm_proto_depIdxs = []int32{
 	23,  // 90: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	23,  // 91: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	26,  // 92: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	104, // 93: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	103, // 94: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	106, // 93: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	105, // 94: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	42,  // 95: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	151, // 96: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	153, // 96: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	53,  // 97: farm.v1.Task.error:type_name -> farm.v1.TaskError
 	55,  // 98: farm.v1.Task.failed:type_name -> farm.v1.InputError
 	55,  // 99: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	104, // 100: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	104, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	106, // 100: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	106, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
 	94,  // 102: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	52,  // 103: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	8,   // 104: farm.v1.Task.options:type_name -> farm.v1.Submit
@@ -13792,128 +14046,131 @@ var file_farm_proto_depIdxs = []int32{
 	53,  // 106: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
 	55,  // 107: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
 	55,  // 108: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	104, // 109: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	106, // 109: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
 	53,  // 110: farm.v1.InputError.error:type_name -> farm.v1.TaskError
 	57,  // 111: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
 	53,  // 112: farm.v1.Failure.error:type_name -> farm.v1.TaskError
 	51,  // 113: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
 	30,  // 114: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	152, // 115: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	154, // 115: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	62,  // 116: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	63,  // 117: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	64,  // 118: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
 	63,  // 119: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
 	67,  // 120: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	7,   // 121: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	153, // 122: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	155, // 122: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
 	72,  // 123: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	73,  // 124: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	104, // 125: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	106, // 125: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
 	77,  // 126: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
 	80,  // 127: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
 	81,  // 128: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	103, // 129: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	105, // 129: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	79,  // 130: farm.v1.History.versions:type_name -> farm.v1.Version
 	82,  // 131: farm.v1.JobList.jobs:type_name -> farm.v1.Job
 	88,  // 132: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	90,  // 133: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	25,  // 134: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	134, // 135: farm.v1.Status.security:type_name -> farm.v1.Security
+	136, // 135: farm.v1.Status.security:type_name -> farm.v1.Security
 	85,  // 136: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	89,  // 137: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	126, // 138: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	128, // 138: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	86,  // 139: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	93,  // 140: farm.v1.Event.output:type_name -> farm.v1.Output
 	94,  // 141: farm.v1.Event.progress:type_name -> farm.v1.Progress
 	51,  // 142: farm.v1.Event.task:type_name -> farm.v1.Task
-	97,  // 143: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	101, // 144: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	100, // 145: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	100, // 146: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	99,  // 143: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	103, // 144: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	102, // 145: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	102, // 146: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
 	93,  // 147: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
 	94,  // 148: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	96,  // 149: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	100, // 150: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	100, // 151: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	1,   // 152: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	103, // 153: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 154: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 155: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	120, // 156: farm.v1.Complete.access:type_name -> farm.v1.Access
-	102, // 157: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	104, // 158: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	104, // 159: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 160: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 161: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 162: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	112, // 163: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	113, // 164: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	114, // 165: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	100, // 166: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	100, // 167: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	100, // 168: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	100, // 169: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	42,  // 170: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	116, // 171: farm.v1.Assign.load:type_name -> farm.v1.Load
-	117, // 172: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	104, // 173: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	115, // 174: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	104, // 175: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	103, // 176: farm.v1.Load.items:type_name -> farm.v1.Item
-	118, // 177: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	119, // 178: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	103, // 179: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	119, // 180: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	121, // 181: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 182: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	103, // 183: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	120, // 184: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 185: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	119, // 186: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	119, // 187: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	125, // 188: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 189: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 190: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	126, // 191: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	126, // 192: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 193: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	135, // 194: farm.v1.Security.token:type_name -> farm.v1.Token
-	135, // 195: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	135, // 196: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	142, // 197: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 198: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 199: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 200: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	147, // 201: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 202: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	98,  // 203: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	105, // 204: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	107, // 205: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	109, // 206: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	127, // 207: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	128, // 208: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	130, // 209: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	129, // 210: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	132, // 211: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 212: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 213: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 214: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	148, // 215: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	111, // 216: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	99,  // 217: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	106, // 218: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	108, // 219: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	110, // 220: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 221: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	131, // 222: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	131, // 223: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	131, // 224: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	133, // 225: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	212, // [212:226] is the sub-list for method output_type
-	198, // [198:212] is the sub-list for method input_type
-	198, // [198:198] is the sub-list for extension type_name
-	198, // [198:198] is the sub-list for extension extendee
-	0,   // [0:198] is the sub-list for field type_name
+	98,  // 149: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	96,  // 150: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	6,   // 151: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	102, // 152: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	102, // 153: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	1,   // 154: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	105, // 155: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 156: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 157: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	122, // 158: farm.v1.Complete.access:type_name -> farm.v1.Access
+	104, // 159: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	106, // 160: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	106, // 161: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 162: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 163: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 164: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	114, // 165: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	115, // 166: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	116, // 167: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	102, // 168: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	102, // 169: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	102, // 170: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	102, // 171: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	97,  // 172: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	42,  // 173: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	118, // 174: farm.v1.Assign.load:type_name -> farm.v1.Load
+	119, // 175: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	106, // 176: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	117, // 177: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	106, // 178: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	105, // 179: farm.v1.Load.items:type_name -> farm.v1.Item
+	120, // 180: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	121, // 181: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	105, // 182: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	121, // 183: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	123, // 184: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 185: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	105, // 186: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	122, // 187: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 188: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	121, // 189: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	121, // 190: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	127, // 191: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 192: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 193: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	128, // 194: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	128, // 195: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 196: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	137, // 197: farm.v1.Security.token:type_name -> farm.v1.Token
+	137, // 198: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	137, // 199: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	144, // 200: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 201: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 202: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 203: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	149, // 204: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 205: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	100, // 206: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	107, // 207: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	109, // 208: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	111, // 209: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	129, // 210: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	130, // 211: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	132, // 212: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	131, // 213: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	134, // 214: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 215: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 216: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 217: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	150, // 218: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	113, // 219: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	101, // 220: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	108, // 221: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	110, // 222: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	112, // 223: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 224: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	133, // 225: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	133, // 226: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	133, // 227: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	135, // 228: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	215, // [215:229] is the sub-list for method output_type
+	201, // [201:215] is the sub-list for method input_type
+	201, // [201:201] is the sub-list for extension type_name
+	201, // [201:201] is the sub-list for extension extendee
+	0,   // [0:201] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -14006,7 +14263,7 @@ func file_farm_proto_init() {
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[110].OneofWrappers = []any{
+	file_farm_proto_msgTypes[112].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -14015,15 +14272,16 @@ func file_farm_proto_init() {
 		(*Instruction_Forget)(nil),
 		(*Instruction_Missing)(nil),
 		(*Instruction_Patience)(nil),
+		(*Instruction_Checkpoint)(nil),
 	}
-	file_farm_proto_msgTypes[125].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[127].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   152,
+			NumMessages:   154,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -61,7 +61,8 @@ const (
 	cmdConditioned     = 68 // Condition, then the Complete to which it belongs
 	cmdWorkerSilent    = 73
 	cmdWorkerHeard     = 74
-	cmdNewest          = cmdWorkerHeard
+	cmdSaveCheckpoint  = 75
+	cmdNewest          = cmdSaveCheckpoint
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -530,6 +531,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &ConfirmBackup{Taken: r.Int()}
 	case cmdNodeStarted:
 		return readNodeStarted(r)
+	case cmdSaveCheckpoint:
+		return readSaveCheckpoint(r)
 	}
 	return readSecurity(t, r)
 }

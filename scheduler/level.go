@@ -98,6 +98,8 @@ const (
 	// WorkerMachines is the level from which workers that are no nodes can run cells, and from which
 	// tokens can have the role worker, see machine.go.
 	WorkerMachines = 3
+	// Checkpoints is the level from which attempts can save checkpoints.
+	Checkpoints = 3
 )
 
 // RaiseLevel raises the feature level.

@@ -40,6 +40,7 @@ type checker struct {
 	changes         []namespaceChange // namespaces that must be compared
 	bank            bank
 	waits           expectedWaits
+	checkpoints     expectedCheckpoints
 	oldAttempts     map[attemptID]bool // attempts that were assigned before the feature level rose
 }
 
@@ -109,7 +110,7 @@ type expectedJob struct {
 
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
-		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits()}
+		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints()}
 	var err error
 	if c.state, err = scheduler.Load(c.records); err != nil {
 		panic(err)
@@ -193,6 +194,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.checkOverdue()
 	c.checkSharers()
 	c.checkPatience()
+	c.checkCheckpoints()
 	if index%checkChunksEvery == 0 {
 		c.checkChunks()
 	}
@@ -221,6 +223,8 @@ func describe(cmd scheduler.Command, r scheduler.Result) string {
 		text += fmt.Sprintf(" %s/%d began %v guess %v awaited %v", x.Worker, x.Incarnation, x.Began, x.Guess, x.Awaited)
 	case *scheduler.WorkerHeard:
 		text += fmt.Sprintf(" %s/%d patience %v resent %v", x.Worker, x.Incarnation, time.Duration(x.Patience), x.Resent)
+	case *scheduler.SaveCheckpoint:
+		text += fmt.Sprintf(" %q, number %d of %s/%d", x.Data, x.Number, x.Worker, x.Incarnation)
 	case *scheduler.OpenJob:
 		text += " " + x.ID
 	case *scheduler.SealJob:
@@ -351,6 +355,7 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 		}
 	default:
 		if ok {
+			c.followCheckpoint(cmd)
 			c.followCommand(cmd, b)
 		}
 	}
