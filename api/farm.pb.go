@@ -4584,7 +4584,8 @@ func (x *ListJobs) GetLimit() uint32 {
 
 type GetStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Own           bool                   `protobuf:"varint,60,opt,name=own,proto3" json:"own,omitempty"` // with Call.stale: return only what the called node knows itself, which needs no majority
+	Own           bool                   `protobuf:"varint,60,opt,name=own,proto3" json:"own,omitempty"`          // with Call.stale: return only what the called node knows itself, which needs no majority
+	Members       bool                   `protobuf:"varint,422,opt,name=members,proto3" json:"members,omitempty"` // with Call.stale: return only cluster, leader, term, nodes and ask_after; older nodes return more
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4622,6 +4623,13 @@ func (*GetStatus) Descriptor() ([]byte, []int) {
 func (x *GetStatus) GetOwn() bool {
 	if x != nil {
 		return x.Own
+	}
+	return false
+}
+
+func (x *GetStatus) GetMembers() bool {
+	if x != nil {
+		return x.Members
 	}
 	return false
 }
@@ -7687,25 +7695,27 @@ func (x *JobList) GetJobs() []*Job {
 }
 
 type Status struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Leader        string                 `protobuf:"bytes,1,opt,name=leader,proto3" json:"leader,omitempty"`
-	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	Nodes         []*NodeInfo            `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	Workers       []*WorkerInfo          `protobuf:"bytes,4,rep,name=workers,proto3" json:"workers,omitempty"`
-	Queued        uint64                 `protobuf:"varint,5,opt,name=queued,proto3" json:"queued,omitempty"`
-	Running       uint64                 `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"`
-	Succeeded     uint64                 `protobuf:"varint,7,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
-	Failed        uint64                 `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`
-	Cancelled     uint64                 `protobuf:"varint,9,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	Cluster       string                 `protobuf:"bytes,10,opt,name=cluster,proto3" json:"cluster,omitempty"`                                 // ID of the cluster
-	Queues        []*Queue               `protobuf:"bytes,70,rep,name=queues,proto3" json:"queues,omitempty"`                                   // as in the reply to ListQueues
-	Level         uint64                 `protobuf:"varint,71,opt,name=level,proto3" json:"level,omitempty"`                                    // feature level of the farm; 0 means level 1 and comes from older nodes
-	Full          string                 `protobuf:"bytes,72,opt,name=full,proto3" json:"full,omitempty"`                                       // reason why the farm refuses new work; empty if it accepts work
-	Asked         string                 `protobuf:"bytes,73,opt,name=asked,proto3" json:"asked,omitempty"`                                     // if GetStatus.own is set: ID of the node that answered
-	Security      *Security              `protobuf:"bytes,180,opt,name=security,proto3" json:"security,omitempty"`                              // not set by older nodes, whose farms are open
-	RestoredFrom  int64                  `protobuf:"varint,210,opt,name=restored_from,json=restoredFrom,proto3" json:"restored_from,omitempty"` // date of the backup from which the farm was created, in unix nanoseconds; 0 for other farms
-	Examined      bool                   `protobuf:"varint,211,opt,name=examined,proto3" json:"examined,omitempty"`                             // the leader has looked for problems; older nodes do not
-	Problems      []*Problem             `protobuf:"bytes,212,rep,name=problems,proto3" json:"problems,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Leader       string                 `protobuf:"bytes,1,opt,name=leader,proto3" json:"leader,omitempty"`
+	Term         uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	Nodes        []*NodeInfo            `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Workers      []*WorkerInfo          `protobuf:"bytes,4,rep,name=workers,proto3" json:"workers,omitempty"`
+	Queued       uint64                 `protobuf:"varint,5,opt,name=queued,proto3" json:"queued,omitempty"`
+	Running      uint64                 `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"`
+	Succeeded    uint64                 `protobuf:"varint,7,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	Failed       uint64                 `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`
+	Cancelled    uint64                 `protobuf:"varint,9,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	Cluster      string                 `protobuf:"bytes,10,opt,name=cluster,proto3" json:"cluster,omitempty"`                                 // ID of the cluster
+	Queues       []*Queue               `protobuf:"bytes,70,rep,name=queues,proto3" json:"queues,omitempty"`                                   // as in the reply to ListQueues
+	Level        uint64                 `protobuf:"varint,71,opt,name=level,proto3" json:"level,omitempty"`                                    // feature level of the farm; 0 means level 1 and comes from older nodes
+	Full         string                 `protobuf:"bytes,72,opt,name=full,proto3" json:"full,omitempty"`                                       // reason why the farm refuses new work; empty if it accepts work
+	Asked        string                 `protobuf:"bytes,73,opt,name=asked,proto3" json:"asked,omitempty"`                                     // if GetStatus.own is set: ID of the node that answered
+	Security     *Security              `protobuf:"bytes,180,opt,name=security,proto3" json:"security,omitempty"`                              // not set by older nodes, whose farms are open
+	RestoredFrom int64                  `protobuf:"varint,210,opt,name=restored_from,json=restoredFrom,proto3" json:"restored_from,omitempty"` // date of the backup from which the farm was created, in unix nanoseconds; 0 for other farms
+	Examined     bool                   `protobuf:"varint,211,opt,name=examined,proto3" json:"examined,omitempty"`                             // the leader has looked for problems; older nodes do not
+	Problems     []*Problem             `protobuf:"bytes,212,rep,name=problems,proto3" json:"problems,omitempty"`
+	// If GetStatus.members is set: nanoseconds after which an idle client should ask again. Older nodes send 0.
+	AskAfter      int64 `protobuf:"varint,423,opt,name=ask_after,json=askAfter,proto3" json:"ask_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7864,6 +7874,13 @@ func (x *Status) GetProblems() []*Problem {
 		return x.Problems
 	}
 	return nil
+}
+
+func (x *Status) GetAskAfter() int64 {
+	if x != nil {
+		return x.AskAfter
+	}
+	return 0
 }
 
 // Problem is a reason why work fails, has stopped or is about to stop.
@@ -9001,6 +9018,7 @@ type Hello struct {
 	Has []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`
 	// Send an empty message in each interval beat, so that the worker notices the loss of the leader.
 	Echo          bool `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
+	Paced         bool `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"` // the worker follows Instruction.pace
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9087,6 +9105,13 @@ func (x *Hello) GetHas() []string {
 func (x *Hello) GetEcho() bool {
 	if x != nil {
 		return x.Echo
+	}
+	return false
+}
+
+func (x *Hello) GetPaced() bool {
+	if x != nil {
+		return x.Paced
 	}
 	return false
 }
@@ -9895,6 +9920,7 @@ type Instruction struct {
 	//	*Instruction_Stop
 	//	*Instruction_Forget
 	//	*Instruction_Missing
+	//	*Instruction_Pace
 	Do            isInstruction_Do `protobuf_oneof:"do"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10000,6 +10026,15 @@ func (x *Instruction) GetMissing() *AttemptRef {
 	return nil
 }
 
+func (x *Instruction) GetPace() *Welcome {
+	if x != nil {
+		if x, ok := x.Do.(*Instruction_Pace); ok {
+			return x.Pace
+		}
+	}
+	return nil
+}
+
 type isInstruction_Do interface {
 	isInstruction_Do()
 }
@@ -10034,6 +10069,10 @@ type Instruction_Missing struct {
 	Missing *AttemptRef `protobuf:"bytes,7,opt,name=missing,proto3,oneof"`
 }
 
+type Instruction_Pace struct {
+	Pace *Welcome `protobuf:"bytes,421,opt,name=pace,proto3,oneof"` // replaces the times of welcome; only for a worker with Hello.paced
+}
+
 func (*Instruction_Welcome) isInstruction_Do() {}
 
 func (*Instruction_Assign) isInstruction_Do() {}
@@ -10047,6 +10086,8 @@ func (*Instruction_Stop) isInstruction_Do() {}
 func (*Instruction_Forget) isInstruction_Do() {}
 
 func (*Instruction_Missing) isInstruction_Do() {}
+
+func (*Instruction_Pace) isInstruction_Do() {}
 
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12624,9 +12665,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x06resume\x18\xc0\x02 \x01(\bR\x06resume\"6\n" +
 	"\bListJobs\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\rR\x05limit\"\x1d\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\"8\n" +
 	"\tGetStatus\x12\x10\n" +
-	"\x03own\x18< \x01(\bR\x03own\"9\n" +
+	"\x03own\x18< \x01(\bR\x03own\x12\x19\n" +
+	"\amembers\x18\xa6\x03 \x01(\bR\amembers\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x8e\v\n" +
@@ -12924,7 +12966,7 @@ const file_farm_proto_rawDesc = "" +
 	"cancelling\x18\xc1\x02 \x01(\bR\n" +
 	"cancelling\"+\n" +
 	"\aJobList\x12 \n" +
-	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xb6\x04\n" +
+	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xd4\x04\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12'\n" +
@@ -12944,7 +12986,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bsecurity\x18\xb4\x01 \x01(\v2\x11.farm.v1.SecurityR\bsecurity\x12$\n" +
 	"\rrestored_from\x18\xd2\x01 \x01(\x03R\frestoredFrom\x12\x1b\n" +
 	"\bexamined\x18\xd3\x01 \x01(\bR\bexamined\x12-\n" +
-	"\bproblems\x18\xd4\x01 \x03(\v2\x10.farm.v1.ProblemR\bproblems\"\x93\x01\n" +
+	"\bproblems\x18\xd4\x01 \x03(\v2\x10.farm.v1.ProblemR\bproblems\x12\x1c\n" +
+	"\task_after\x18\xa7\x03 \x01(\x03R\baskAfter\"\x93\x01\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x18\n" +
@@ -13046,7 +13089,7 @@ const file_farm_proto_rawDesc = "" +
 	"\tisolation\x18\t \x01(\tR\tisolation\x12&\n" +
 	"\x06resize\x18\x1e \x01(\v2\x0e.farm.v1.SlotsR\x06resize\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
-	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xe7\x01\n" +
+	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xfe\x01\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -13056,7 +13099,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05began\x18\x06 \x03(\v2\x13.farm.v1.AttemptRefR\x05began\x12\x10\n" +
 	"\x03has\x18\n" +
 	" \x03(\tR\x03has\x12\x12\n" +
-	"\x04echo\x18\x1f \x01(\bR\x04echo\"T\n" +
+	"\x04echo\x18\x1f \x01(\bR\x04echo\x12\x15\n" +
+	"\x05paced\x18\xa4\x03 \x01(\bR\x05paced\"T\n" +
 	"\n" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
@@ -13116,7 +13160,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05error\x18\x01 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x14\n" +
 	"\x05parts\x18\x02 \x03(\fR\x05parts\"D\n" +
 	"\bToWorker\x128\n" +
-	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xc2\x02\n" +
+	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xeb\x02\n" +
 	"\vInstruction\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x10.farm.v1.WelcomeH\x00R\awelcome\x12)\n" +
 	"\x06assign\x18\x02 \x01(\v2\x0f.farm.v1.AssignH\x00R\x06assign\x12/\n" +
@@ -13124,7 +13168,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06voided\x18\x04 \x01(\v2\x13.farm.v1.AttemptRefH\x00R\x06voided\x12)\n" +
 	"\x04stop\x18\x05 \x01(\v2\x13.farm.v1.AttemptRefH\x00R\x04stop\x12\x18\n" +
 	"\x06forget\x18\x06 \x01(\tH\x00R\x06forget\x12/\n" +
-	"\amissing\x18\a \x01(\v2\x13.farm.v1.AttemptRefH\x00R\amissingB\x04\n" +
+	"\amissing\x18\a \x01(\v2\x13.farm.v1.AttemptRefH\x00R\amissing\x12'\n" +
+	"\x04pace\x18\xa5\x03 \x01(\v2\x10.farm.v1.WelcomeH\x00R\x04paceB\x04\n" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
@@ -13673,65 +13718,66 @@ var file_farm_proto_depIdxs = []int32{
 	98,  // 167: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
 	98,  // 168: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
 	98,  // 169: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	42,  // 170: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	114, // 171: farm.v1.Assign.load:type_name -> farm.v1.Load
-	115, // 172: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	102, // 173: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	113, // 174: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	102, // 175: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	101, // 176: farm.v1.Load.items:type_name -> farm.v1.Item
-	116, // 177: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	117, // 178: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	101, // 179: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	117, // 180: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	119, // 181: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 182: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	101, // 183: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	118, // 184: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 185: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	117, // 186: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	117, // 187: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	123, // 188: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 189: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 190: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	124, // 191: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	124, // 192: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 193: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	133, // 194: farm.v1.Security.token:type_name -> farm.v1.Token
-	133, // 195: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	133, // 196: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	140, // 197: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 198: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 199: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 200: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	145, // 201: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 202: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	103, // 203: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	105, // 204: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	107, // 205: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	125, // 206: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	126, // 207: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	128, // 208: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	127, // 209: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	130, // 210: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 211: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 212: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 213: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	146, // 214: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	109, // 215: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	104, // 216: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	106, // 217: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	108, // 218: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 219: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	129, // 220: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	129, // 221: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	129, // 222: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	131, // 223: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	211, // [211:224] is the sub-list for method output_type
-	198, // [198:211] is the sub-list for method input_type
-	198, // [198:198] is the sub-list for extension type_name
-	198, // [198:198] is the sub-list for extension extendee
-	0,   // [0:198] is the sub-list for field type_name
+	111, // 170: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	42,  // 171: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	114, // 172: farm.v1.Assign.load:type_name -> farm.v1.Load
+	115, // 173: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	102, // 174: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	113, // 175: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	102, // 176: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	101, // 177: farm.v1.Load.items:type_name -> farm.v1.Item
+	116, // 178: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	117, // 179: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	101, // 180: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	117, // 181: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	119, // 182: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 183: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	101, // 184: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	118, // 185: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 186: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	117, // 187: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	117, // 188: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	123, // 189: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 190: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 191: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	124, // 192: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	124, // 193: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 194: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	133, // 195: farm.v1.Security.token:type_name -> farm.v1.Token
+	133, // 196: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	133, // 197: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	140, // 198: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 199: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 200: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 201: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	145, // 202: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 203: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	103, // 204: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	105, // 205: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	107, // 206: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	125, // 207: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	126, // 208: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	128, // 209: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	127, // 210: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	130, // 211: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 212: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 213: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 214: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	146, // 215: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	109, // 216: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	104, // 217: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	106, // 218: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	108, // 219: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 220: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	129, // 221: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	129, // 222: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	129, // 223: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	131, // 224: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	212, // [212:225] is the sub-list for method output_type
+	199, // [199:212] is the sub-list for method input_type
+	199, // [199:199] is the sub-list for extension type_name
+	199, // [199:199] is the sub-list for extension extendee
+	0,   // [0:199] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -13832,6 +13878,7 @@ func file_farm_proto_init() {
 		(*Instruction_Stop)(nil),
 		(*Instruction_Forget)(nil),
 		(*Instruction_Missing)(nil),
+		(*Instruction_Pace)(nil),
 	}
 	file_farm_proto_msgTypes[123].OneofWrappers = []any{}
 	type x struct{}
