@@ -60,6 +60,10 @@ type TraceFunc func(*scheduler.State, *scheduler.TaskRecord) string
 type Roster struct {
 	TraceOf TraceFunc  // set it before the first session; can be nil
 	Pinned  PinnedFunc // likewise
+	// Delays reports whether the leader is still handling a message of a worker, and so hears no
+	// further one. link is nil for a worker without a session. Delays can be nil.
+	Delays func(worker string, link Link) bool
+	pace   farmPace
 
 	times        Times
 	leading      bool
@@ -95,6 +99,7 @@ func (r *Roster) Lead(leads bool, now time.Time) {
 		r.sessions[id].link.End(ErrNotLeader)
 	}
 	r.leading, r.leadingSince, r.sessions = leads, now, map[string]*Session{}
+	r.pace = farmPace{}
 }
 
 // SendEffects sends workers the instructions that follow from the effects of a log entry.
@@ -137,16 +142,20 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 // command of a connected worker again.
 func (r *Roster) LostWorkers(s *scheduler.State, now time.Time) []*scheduler.WorkerLost {
 	var out []*scheduler.WorkerLost
+	r.adjustPace(s, now)
 	for _, w := range s.Workers() {
 		x := r.sessions[w.ID]
-		times := r.times
+		if r.delayed(w.ID, x, now) {
+			continue
+		}
+		times := r.timesOf(w, x)
 		nodeDead := r.nodeSilent != nil && w.Node != "" && r.nodeSilent(w.Node)
 		if nodeDead {
 			times.Lease = times.Dead
 		}
 		if x == nil || x.incarnation != w.Incarnation {
 			if nodeDead || now.Sub(r.leadingSince) > times.Lease {
-				cause := fmt.Sprintf("it did not connect within %v", r.times.Lease)
+				cause := fmt.Sprintf("it did not connect within %v", times.Lease)
 				if nodeDead {
 					cause = "its node does not answer"
 				}
@@ -209,7 +218,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	}
 	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf, pinned: r.Pinned,
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{}}
-	link.Push(&api.Instruction{Do: &api.Instruction_Welcome{Welcome: &api.Welcome{Lease: int64(r.times.Lease), Beat: int64(r.times.Beat)}}})
+	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
 	x.resync(s, h)
 	r.sessions[h.Worker] = x
@@ -235,6 +244,7 @@ func (r *Roster) Connections() map[string]Connection {
 // Session holds the leader's facts about a worker since it connected.
 type Session struct {
 	link           Link
+	pace           sessionPace
 	worker         string
 	incarnation    uint64
 	traceOf        TraceFunc         // can be nil
