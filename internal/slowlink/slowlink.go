@@ -47,41 +47,74 @@ func count(c net.Conn, err error) (net.Conn, error) {
 
 type countingConn struct {
 	net.Conn
-	received atomic.Int64 // bytes
+	counter
+}
+
+// counter counts the bytes that a connection receives.
+type counter struct {
+	received atomic.Int64
+	awaited  atomic.Pointer[chan struct{}] // closed at the next multiple of minProgress; nil if nobody waits
+}
+
+func (c *counter) add(n int64) {
+	if sum := c.received.Add(n); sum/minProgress != (sum-n)/minProgress && c.awaited.Load() != nil {
+		if waiting := c.awaited.Swap(nil); waiting != nil {
+			close(*waiting)
+		}
+	}
 }
 
 func (c *countingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.received.Add(int64(n))
+	c.add(int64(n))
 	return n, err
 }
 
 // LocalAddr attaches the counter to the address, because gRPC shows a stream the addresses of its
 // connection, but not the connection itself.
-func (c *countingConn) LocalAddr() net.Addr { return countingAddr{c.Conn.LocalAddr(), &c.received} }
+func (c *countingConn) LocalAddr() net.Addr { return countingAddr{c.Conn.LocalAddr(), &c.counter} }
 
 type countingAddr struct {
 	net.Addr
-	received *atomic.Int64
+	counter *counter
 }
 
 // Probe observes the bytes that a connection receives. It is safe for concurrent use.
 type Probe struct {
-	received *atomic.Int64
-	seen     atomic.Int64 // value of received at the last call of Progressed
+	*counter
+	seen atomic.Int64 // value of received at the last call of Progressed
 }
 
 // NewProbe returns a probe for the connection of the gRPC stream with the given context. If the
 // connection comes from neither Dial nor Listener, the probe never reports progress.
 func NewProbe(stream context.Context) *Probe {
-	p := &Probe{received: new(atomic.Int64)}
+	p := &Probe{counter: &counter{}}
 	if ends, ok := peer.FromContext(stream); ok {
 		if a, ok := ends.LocalAddr.(countingAddr); ok {
-			p.received = a.received
+			p.counter = a.counter
 		}
 	}
 	p.seen.Store(p.received.Load())
 	return p
+}
+
+// Await waits until bytes arrive that may begin a large message, so that an idle connection needs no
+// timer. Progressed counts from then. Await returns false if ctx ends first.
+func (p *Probe) Await(ctx context.Context) bool {
+	arrived := make(chan struct{})
+	for own := &arrived; !p.awaited.CompareAndSwap(nil, own); {
+		if shared := p.awaited.Load(); shared != nil {
+			arrived = *shared
+			break
+		}
+	}
+	select {
+	case <-arrived:
+		p.seen.Store(p.received.Load())
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // Progressed reports whether more than pings and heartbeats has arrived since the last call.
