@@ -26,18 +26,20 @@ type Settings struct {
 	Run      time.Duration // length of one run; 0: one second
 	Runs     int           // number of runs, of which the report contains the median; 0: 3
 	InFlight []int         // numbers of simultaneous calls; 0: 1, 16, 256, 4096
-	Only     []string      // names of the cases to measure; empty: all
+	Only     []string      // names of the cases to measure; empty: those of Cases
+	Workers  []int         // numbers of workers in the case "workers"; 0: 1000, 5000
 	Logf     func(format string, args ...any)
 }
 
 // Measurement contains the results of a measurement.
 type Measurement struct {
-	CPUs    int          `json:"cpus"`
-	Go      string       `json:"go"`
-	Nodes   int          `json:"nodes"`
-	Fsync   Fsync        `json:"fsync"`
-	Results []CaseResult `json:"results"`
-	Memory  Memory       `json:"memory"`
+	CPUs    int             `json:"cpus"`
+	Go      string          `json:"go"`
+	Nodes   int             `json:"nodes"`
+	Fsync   Fsync           `json:"fsync"`
+	Results []CaseResult    `json:"results"`
+	Memory  Memory          `json:"memory"`
+	Workers []WorkersResult `json:"workers,omitempty"`
 }
 
 // Fsync is the speed at which the disk makes single writes of 4 KiB durable. It is measured
@@ -100,12 +102,18 @@ func (o *Settings) defaults() error {
 	if len(o.InFlight) == 0 {
 		o.InFlight = []int{1, 16, 256, 4096}
 	}
+	if len(o.Workers) == 0 {
+		o.Workers = []int{1000, 5000}
+	}
+	if slices.Min(o.Workers) < 1 {
+		return fmt.Errorf("the number of workers is %d, but must be positive", slices.Min(o.Workers))
+	}
 	if o.Logf == nil {
 		o.Logf = func(string, ...any) {}
 	}
 	for _, name := range o.Only {
 		if !HasCase(name) {
-			return fmt.Errorf("unknown case %q: use %s", name, strings.Join(Cases(), ", "))
+			return fmt.Errorf("unknown case %q: use %s or %s", name, strings.Join(Cases(), ", "), workersCase)
 		}
 	}
 	return nil
@@ -126,12 +134,30 @@ func Run(ctx context.Context, o Settings) (*Measurement, error) {
 	if r.Fsync, err = measureFsync(ctx, dir, o.Run); err != nil {
 		return r, err
 	}
-	farm, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, Binary: o.Binary, Nodes: o.Nodes, Args: o.NodeArgs, Open: o.Open})
-	if err != nil {
-		return r, err
+	if len(o.Only) == 0 || slices.ContainsFunc(o.Only, func(name string) bool { return name != workersCase }) {
+		farm, err := o.startFarm(ctx, dir)
+		if err != nil {
+			return r, err
+		}
+		if err := errors.Join(r.measure(ctx, &o, farm), farm.Stop()); err != nil {
+			return r, err
+		}
 	}
-	err = r.measure(ctx, &o, farm)
-	return r, errors.Join(err, farm.Stop())
+	if !slices.Contains(o.Only, workersCase) {
+		return r, nil
+	}
+	for _, n := range o.Workers {
+		res, err := measureWorkers(ctx, &o, dir, n)
+		if err != nil {
+			return r, fmt.Errorf("%d workers: %w", n, err)
+		}
+		r.Workers = append(r.Workers, res)
+	}
+	return r, nil
+}
+
+func (o *Settings) startFarm(ctx context.Context, dir string) (*localfarm.Cluster, error) {
+	return localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, Binary: o.Binary, Nodes: o.Nodes, Args: o.NodeArgs, Open: o.Open})
 }
 
 func (r *Measurement) measure(ctx context.Context, o *Settings, farm *localfarm.Cluster) error {

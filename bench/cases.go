@@ -31,7 +31,7 @@ var cases = []benchCase{
 	{"get", get},
 }
 
-// Cases returns the names of the cases: a cell without effect in private namespaces; a
+// Cases returns the names of the usual cases: a cell without effect in private namespaces; a
 // handler in a worker in this process; n++ in 1, 10 and 1000 namespaces; transactions over
 // two of 2 and 1000 namespaces; setting and reading one variable.
 func Cases() []string {
@@ -42,8 +42,8 @@ func Cases() []string {
 	return out
 }
 
-// HasCase reports whether a case with this name exists.
-func HasCase(name string) bool { return slices.Contains(Cases(), name) }
+// HasCase reports whether a case with this name exists: one of Cases, or "workers" (see WorkersResult).
+func HasCase(name string) bool { return name == workersCase || slices.Contains(Cases(), name) }
 
 func nothingToCheck(context.Context) error { return nil }
 

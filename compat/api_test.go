@@ -20,7 +20,9 @@ import (
 // harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no
 // caller can break.
 var harmless = map[string]string{
-	"farm/scheduler: NewestLevel: value changed from 2 to 3": "the constant is documented as the level of the build, so its callers ask for the present value",
+	"farm/scheduler: MaxWorkers: value changed from 1000 to 6000":     "the limit has risen, and its callers ask for the present value",
+	"farm/replica: MaxConnections: value changed from 10000 to 15000": "likewise",
+	"farm/scheduler: NewestLevel: value changed from 2 to 3":          "the constant is documented as the level of the build, so its callers ask for the present value",
 }
 
 // Programs that compile with the last release also compile with this version.

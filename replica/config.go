@@ -19,7 +19,7 @@ import (
 
 // Limits of the connections to the API.
 const (
-	MaxConnections = 10_000              // open connections to the API; further ones wait
+	MaxConnections = 15_000              // open connections to the API; further ones wait; a handler worker has two
 	MaxStreams     = MaxWatchers + 1_000 // streams of one connection; a client uses one connection for all its watches
 	ConnectionIdle = 10 * time.Minute    // time after which an unused connection is closed
 )

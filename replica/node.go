@@ -153,6 +153,10 @@ func (n *Node) listen() error {
 	return nil
 }
 
+// readBuffer is the size of gRPC's buffer for each connection, in bytes. It is small, because a leader can have
+// thousands of them, and TLS has a buffer of its own.
+const readBuffer = 4 << 10
+
 func (n *Node) serve() {
 	n.server = grpc.NewServer(
 		grpc.ForceServerCodecV2(text.NewCodec(text.Repair)),
@@ -162,6 +166,7 @@ func (n *Node) serve() {
 		grpc.ChainUnaryInterceptor(n.router.CheckUnary),
 		grpc.ChainStreamInterceptor(n.router.CheckStream),
 		grpc.StaticStreamWindowSize(streams.Window), grpc.StaticConnWindowSize(streams.ConnectionWindow),
+		grpc.ReadBufferSize(readBuffer),
 		grpc.ConnectionTimeout(5*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: ConnectionIdle, Time: 10 * time.Second, Timeout: 5 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))

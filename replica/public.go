@@ -55,7 +55,8 @@ const (
 // Times after which a worker counts as lost. The leader gives up a worker that was silent for
 // LeaseTime, or whose connection broke and did not return within Grace. It gives up a worker
 // after DeadTime if the worker's node does not answer heartbeats either. Workers send a message
-// every BeatTime.
+// every BeatTime. With hundreds of workers, LeaseTime and BeatTime are multiplied for those that belong to no
+// node, and many workers that connect at once get additional time.
 const (
 	DeadTime  = dispatch.DeadTime
 	LeaseTime = dispatch.LeaseTime

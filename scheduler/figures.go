@@ -126,7 +126,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		Usage("upload_bytes", s.chunks.leasedBytes, MaxUploadBytes),
 		Usage("jobs", len(s.jobs), MaxJobs),
 		Usage("schedules", len(s.schedules.byName), MaxSchedules),
-		Usage("workers", len(s.workers.list), MaxWorkers),
+		Usage("workers", len(s.workers.list), maxWorkers(s.Level)),
 		Usage("tokens", len(s.tokens.byID), MaxTokens),
 		Usage("node_keys", len(s.trust.Members), MaxMembers),
 		expires("finished_tasks", s.finished.next-s.finished.first, MaxFinished),

@@ -93,6 +93,8 @@ const (
 	// StatedKinds is the level from which tasks and jobs can state their kind of work, and from which the
 	// tasks of a map can call a handler.
 	StatedKinds = 3
+	// manyWorkers is the level from which a farm can have MaxWorkers instead of firstMaxWorkers.
+	manyWorkers = 3
 )
 
 // RaiseLevel raises the feature level.

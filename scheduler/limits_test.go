@@ -73,10 +73,16 @@ func TestWorkerAndJobLimits(t *testing.T) {
 	code(&WorkerUp{Worker: "a/b", Incarnation: 1, Slots: 1}, Invalid)
 	code(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 0}, Invalid)
 	code(&WorkerUp{Worker: "w", Incarnation: 1, Slots: MaxSlots + 1}, Invalid)
-	for i := range MaxWorkers {
-		code(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: MaxSlots}, OK)
+	for _, at := range []struct {
+		level   uint64
+		workers int
+	}{{FirstLevel, 1000}, {2, 1000}, {3, MaxWorkers}} {
+		s.Step(&RaiseLevel{Level: at.level})
+		for i := len(s.Workers()); i < at.workers; i++ {
+			code(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: MaxSlots}, OK)
+		}
+		code(&WorkerUp{Worker: "more", Incarnation: 1, Slots: 1}, Limit)
 	}
-	code(&WorkerUp{Worker: "more", Incarnation: 1, Slots: 1}, Limit)
 	code(&WorkerUp{Worker: "w0", Incarnation: 2, Slots: 1}, OK)
 	code(&OpenJob{ID: "a/b"}, Invalid)
 	code(&OpenJob{ID: "j", Fold: "a/b"}, Invalid)

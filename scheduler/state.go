@@ -47,7 +47,7 @@ const (
 	MaxChangeBytes    = 1 << 20   // bytes of the keys and values that one task puts, without values in chunks
 	MaxNamespaceBytes = 1 << 30   // bytes of the keys and values of a namespace, without its history
 	MaxWholeBytes     = 32 << 20  // bytes of the keys and values of a namespace that are not in chunks
-	MaxWorkers        = 1_000     // workers at the same time
+	MaxWorkers        = 6_000     // workers at the same time; see maxWorkers
 	MaxSlots          = 4_096     // slots of one worker
 	MaxJobs           = 10_000    // open jobs
 	MaxFinished       = 1_000_000 // finished tasks and jobs that are kept

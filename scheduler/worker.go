@@ -79,7 +79,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	}
 	w := s.workers.get(c.Worker)
 	switch {
-	case w == nil && len(s.workers.list) >= MaxWorkers:
+	case w == nil && len(s.workers.list) >= maxWorkers(s.Level):
 		return refuse(Limit, "there are %d workers, which is the limit", len(s.workers.list))
 	case w == nil:
 		w = &Worker{ID: c.Worker, Average: initialAverage}

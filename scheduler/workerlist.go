@@ -37,7 +37,8 @@ func (l *workerList) add(w *Worker) {
 }
 
 func (l *workerList) remove(w *Worker) {
-	l.list = slices.DeleteFunc(l.list, func(o *Worker) bool { return o == w })
+	i, _ := l.index(w.ID)
+	l.list = slices.Delete(l.list, i, i+1)
 	l.placement.RemoveWorker(&w.place)
 	l.rec.Delete("w/" + w.ID)
 }

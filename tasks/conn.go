@@ -99,6 +99,7 @@ type conn struct {
 	stopped     sync.WaitGroup
 	pendingRoom *semaphore.Weighted
 	wake        chan struct{} // holds a token when queue has grown
+	active      chan struct{} // holds a token when a call has ended the rest of checkTimeouts
 	level       atomic.Uint64 // feature level of the farm, from the newest answer that atLevel received
 
 	mu            sync.Mutex
@@ -111,21 +112,23 @@ type conn struct {
 	downSince     time.Time     // when the client last lost its connection; zero when a node answers
 	lastTransfer  time.Time     // when a transfer that delays answers last made progress
 	lastErr       error
-	denied        error        // reason why the farm has refused the last attempt to connect, or nil
-	givenAddrs    []string     // addresses from the caller of Dial
-	addrs         []string     // givenAddrs, and the members' addresses from the newest answer
-	nextAddr      int          // index in addrs of the next address to try
-	membersCall   *pendingCall // newest call that asks for the members
-	preferredAddr string       // address to try first, or empty
-	movedTerm     uint64       // Raft term in which the client last moved to the leader
-	cluster       string       // ID of the cluster, from the first node that answered; the client accepts no other cluster
+	denied        error         // reason why the farm has refused the last attempt to connect, or nil
+	givenAddrs    []string      // addresses from the caller of Dial
+	addrs         []string      // givenAddrs, and the members' addresses from the newest answer
+	nextAddr      int           // index in addrs of the next address to try
+	membersCall   *pendingCall  // newest call that asks for the members
+	askAfter      time.Duration // see askInterval
+	resting       bool          // checkTimeouts waits for the next question, or for a token in active
+	preferredAddr string        // address to try first, or empty
+	movedTerm     uint64        // Raft term in which the client last moved to the leader
+	cluster       string        // ID of the cluster, from the first node that answered; the client accepts no other cluster
 }
 
 func newConn(timeout time.Duration, addrs []string, d *dialer) *conn {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &conn{
 		timeout: timeout, dialer: d, ctx: ctx, cancel: cancel, pendingRoom: semaphore.NewWeighted(maxPending),
-		wake: make(chan struct{}, 1), pending: map[uint64]*pendingCall{}, changed: make(chan struct{}),
+		wake: make(chan struct{}, 1), active: make(chan struct{}, 1), pending: map[uint64]*pendingCall{}, changed: make(chan struct{}),
 		downSince: time.Now(), givenAddrs: slices.Clone(addrs), addrs: slices.Clone(addrs),
 	}
 	c.stopped.Go(c.run)
@@ -281,6 +284,13 @@ func (c *conn) addCall(cl *pendingCall) {
 	c.seq++
 	cl.msg.Seq, cl.msg.LargeResults = c.seq, true
 	c.pending[c.seq] = cl
+	if c.resting {
+		c.resting = false
+		select {
+		case c.active <- struct{}{}:
+		default:
+		}
+	}
 	c.enqueue(cl)
 }
 

@@ -13,7 +13,7 @@ func (c *conn) askMembers(s *session, move bool) {
 	if c.closed {
 		return
 	}
-	cl := &pendingCall{internal: true, started: time.Now(), msg: &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}}
+	cl := &pendingCall{internal: true, started: time.Now(), msg: &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{Members: true}}}}
 	cl.done = func(r *api.Reply, err error) {
 		if err == nil && r.GetStatus() != nil {
 			c.updateMembers(s, r.GetStatus(), move)
@@ -27,9 +27,29 @@ func (c *conn) askMembers(s *session, move bool) {
 // caller must hold mu.
 func (c *conn) refreshMembers(now time.Time) {
 	last := c.membersCall
-	if c.session != nil && last != nil && now.Sub(last.started) > memberInterval && c.pending[last.msg.Seq] != last {
+	if c.session != nil && last != nil && now.Sub(last.started) > c.askInterval() && c.pending[last.msg.Seq] != last {
 		c.askMembers(c.session, false)
 	}
+}
+
+// idle reports whether no call of the user is pending. The caller must hold mu.
+func (c *conn) idle() bool {
+	return len(c.pending) == 0 || len(c.pending) == 1 && c.membersCall != nil && c.pending[c.membersCall.msg.Seq] == c.membersCall
+}
+
+// askInterval returns the time between two questions for the members. A farm with many workers makes
+// it longer for idle clients. The caller must hold mu.
+func (c *conn) askInterval() time.Duration {
+	if c.idle() {
+		return max(c.askAfter, memberInterval)
+	}
+	return memberInterval
+}
+
+// answerTimeout returns the time that a node has to answer that question. It grows with the interval,
+// so that many idle clients do not leave a busy node together. The caller must hold mu.
+func (c *conn) answerTimeout() time.Duration {
+	return memberTimeout + (c.askInterval()-memberInterval)/2
 }
 
 // updateMembers stores the addresses of the members. With move, it changes to the leader, at most
@@ -40,6 +60,7 @@ func (c *conn) updateMembers(s *session, st *api.Status, move bool) {
 	if c.cluster == "" {
 		c.cluster = st.Cluster
 	}
+	c.askAfter = time.Duration(st.AskAfter)
 	addrs := slices.Clone(c.givenAddrs) // without the addresses of members that have left
 	if st.Leader == "" {
 		addrs = c.addrs // a node without a leader may have left the cluster, so keep the known addresses

@@ -10,12 +10,15 @@ import (
 
 // checkTimeouts ends calls that have timed out and streams that have gone silent.
 func (c *conn) checkTimeouts() {
-	tick := time.NewTicker(checkInterval)
+	tick := time.NewTimer(checkInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-c.ctx.Done():
 			return
+		case <-c.active:
+			tick.Reset(checkInterval)
+			continue
 		case <-tick.C:
 		}
 		c.mu.Lock()
@@ -23,11 +26,21 @@ func (c *conn) checkTimeouts() {
 		c.checkSession(now)
 		c.refreshMembers(now)
 		late := c.removeAllPending(func(cl *pendingCall) bool { return !cl.internal && c.timedOut(cl, now) })
+		tick.Reset(c.nextCheck(now))
 		c.mu.Unlock()
 		for _, cl := range late {
 			cl.done(nil, c.withLastError(fmt.Errorf("%w: no answer within %v", ErrUnavailable, c.timeout)))
 		}
 	}
+}
+
+// nextCheck returns the time until checkTimeouts has work. Without pending calls, that is the next
+// question for the members. The caller must hold mu.
+func (c *conn) nextCheck(now time.Time) time.Duration {
+	if c.resting = len(c.pending) == 0 && c.session != nil && c.membersCall != nil; c.resting {
+		return max(c.membersCall.started.Add(c.askInterval()).Sub(now), checkInterval)
+	}
+	return checkInterval
 }
 
 // timedOut reports whether a call has timed out. A short call may take c.timeout from its start.
@@ -65,7 +78,7 @@ func (c *conn) checkSession(now time.Time) {
 		return
 	}
 	owed := func(cl *pendingCall, limit time.Duration) bool { return !cl.sent.IsZero() && now.Sub(cl.sent) > limit }
-	if a := c.membersCall; a != nil && c.pending[a.msg.Seq] == a && owed(a, memberTimeout) {
+	if a := c.membersCall; a != nil && c.pending[a.msg.Seq] == a && owed(a, c.answerTimeout()) {
 		s.fail(errStalled)
 		return
 	}

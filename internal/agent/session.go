@@ -21,6 +21,7 @@ func (g session) Connected() *api.Hello {
 	g.outbox.BeginHello()
 	h := &api.Hello{Worker: g.cfg.ID, Incarnation: g.cfg.Incarnation, Node: g.cfg.Node, Slots: uint32(g.cfg.Slots), Has: g.cfg.Has, Echo: g.cfg.Echo}
 	g.tracker.FillHello(h)
+	h.Paced = true
 	return h
 }
 
@@ -47,6 +48,8 @@ func (g session) Handle(m *api.ToWorker) (ok bool) {
 	for _, i := range m.Instructions {
 		if w := i.GetWelcome(); w != nil {
 			g.resume(w)
+		} else if p := i.GetPace(); p != nil {
+			g.lease = time.Duration(p.Lease)
 		} else if !g.tracker.Handle(i, now) {
 			ok = false
 		}

@@ -1,6 +1,9 @@
 // Package gate stands between a listening port and its server. It recognises TLS by the first byte,
 // carries out the handshake, and passes on only the connections that its user admits. Until then, a
 // connection can use only little time and memory, and cannot keep others out.
+//
+// Handshakes take turns on the processors, so that many of them at once do not delay the server. A
+// connection has a turn only while it has sent something to work on, so a silent one delays nobody.
 package gate
 
 import (
@@ -10,7 +13,7 @@ import (
 	"errors"
 	"io"
 	"net"
-	"slices"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,14 +25,20 @@ import (
 const (
 	// MaxStrangers is their number at one port. Another one replaces the oldest stranger of the
 	// host that has the most. A low limit of open files lowers it.
-	MaxStrangers  = openfiles.MaxStrangers
+	MaxStrangers = openfiles.MaxStrangers
+	// MaxHandshakes is their number at a port with Settings.Crowds. MaxStrangers still applies to those
+	// that were refused, or have sent more than a handshake needs.
+	MaxHandshakes = openfiles.MaxHandshakes
 	StrangerTime  = 5 * time.Second
 	StrangerBytes = 128 << 10 // bytes that are read from one
 )
 
 const (
-	tlsHandshake = 0x16                  // first byte of each TLS connection
-	acceptPause  = 50 * time.Millisecond // after an error such as too many open files
+	tlsHandshake   = 0x16                  // first byte of each TLS connection
+	acceptPause    = 50 * time.Millisecond // after an error such as too many open files
+	handshakeBytes = 8 << 10               // more than a client sends in a handshake
+	// admittingFor is the time after an admission in which a full gate lets new connections wait.
+	admittingFor = 100 * time.Millisecond
 )
 
 // Peer is the other side of a connection. RemoteAddr returns it for the connections of a Gate.
@@ -49,31 +58,41 @@ type Settings struct {
 	Admitted *Set
 	// Explain passes refused connections to Gate.Refused. Otherwise the gate closes them.
 	Explain bool
+	// Crowds means that thousands of callers can arrive at once, see MaxHandshakes.
+	Crowds bool
 }
 
 // Gate is a listener whose connections have been admitted.
 type Gate struct {
 	inner             net.Listener
 	config            Settings
-	maxStrangers      int
+	turns             *turns
+	left              chan struct{} // holds a token when a stranger has left
 	admitted, refused chan net.Conn
 	ctx               context.Context
 	cancel            context.CancelFunc
 	goroutines        sync.WaitGroup
 
-	mu        sync.Mutex
-	strangers []*socket // oldest first
+	mu            sync.Mutex
+	strangers     crowd
+	costly        crowd // the strangers that were refused or have sent much
+	lastAdmission time.Time
 }
 
 // New returns a gate that accepts the connections of l until it is closed.
 func New(l net.Listener, c Settings) *Gate {
-	g := newGate(l, c, openfiles.Current().Strangers())
+	files := openfiles.Current()
+	g := newGate(l, c, files.Strangers())
+	if c.Crowds {
+		g.strangers.limit = files.Handshakes()
+	}
 	g.goroutines.Go(func() { g.run(g.examine) })
 	return g
 }
 
 func newGate(l net.Listener, c Settings, maxStrangers int) *Gate {
-	g := &Gate{inner: l, config: c, maxStrangers: maxStrangers, admitted: make(chan net.Conn), refused: make(chan net.Conn)}
+	g := &Gate{inner: l, config: c, admitted: make(chan net.Conn), refused: make(chan net.Conn), left: make(chan struct{}, 1),
+		turns: newTurns(runtime.GOMAXPROCS(0)), strangers: newCrowd(maxStrangers), costly: newCrowd(maxStrangers)}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return g
 }
@@ -111,7 +130,8 @@ func (g *Gate) next(from <-chan net.Conn) (net.Conn, error) {
 
 // run accepts connections. Each one is a stranger until handle returns.
 func (g *Gate) run(handle func(context.Context, *socket)) {
-	for g.ctx.Err() == nil {
+	for number := uint64(0); g.ctx.Err() == nil; number++ {
+		g.awaitRoom()
 		raw, err := g.inner.Accept()
 		if err != nil {
 			select {
@@ -121,9 +141,9 @@ func (g *Gate) run(handle func(context.Context, *socket)) {
 			continue
 		}
 		ctx, cancel := context.WithCancel(g.ctx)
-		s := &socket{Conn: raw, cancel: cancel}
+		s := &socket{Conn: raw, gate: g, number: number, ctx: ctx, cancel: cancel}
 		s.host, _, _ = net.SplitHostPort(raw.RemoteAddr().String())
-		g.addStranger(s)
+		g.addTo(&g.strangers, s)
 		g.goroutines.Go(func() {
 			defer g.removeStranger(s)
 			defer cancel()
@@ -132,11 +152,28 @@ func (g *Gate) run(handle func(context.Context, *socket)) {
 	}
 }
 
+// awaitRoom leaves new connections in the queue of the operating system while the gate is full of callers
+// that wait for their turns. It does not wait for strangers that are silent or are all refused.
+func (g *Gate) awaitRoom() {
+	for g.turns.queued() {
+		g.mu.Lock()
+		full, patience := g.strangers.full(), admittingFor-time.Since(g.lastAdmission)
+		g.mu.Unlock()
+		if !full || patience <= 0 {
+			return
+		}
+		select {
+		case <-g.left:
+		case <-time.After(patience):
+		}
+	}
+}
+
 // examine decides on a stranger. It returns when the stranger is admitted or closed.
 func (g *Gate) examine(ctx context.Context, s *socket) {
 	ctx, cancel := context.WithTimeout(ctx, StrangerTime)
 	defer cancel()
-	keep := context.AfterFunc(ctx, func() { s.Conn.Close() })
+	keep := context.AfterFunc(ctx, func() { s.Close() })
 	c, err := g.handshake(s)
 	if err != nil {
 		return
@@ -145,8 +182,12 @@ func (g *Gate) examine(ctx context.Context, s *socket) {
 	switch {
 	case c.peer.Refusal == nil && g.removeStranger(s) && keep():
 		s.admitted.Store(true)
+		g.mu.Lock()
+		g.lastAdmission = time.Now()
+		g.mu.Unlock()
 		g.pass(g.ctx, g.admitted, g.config.Admitted.Add(c, func() bool { return g.config.Valid(c.peer) }))
 	case c.peer.Refusal != nil && g.config.Explain:
+		g.addTo(&g.costly, s)
 		g.pass(ctx, g.refused, c)
 		<-ctx.Done()
 	}
@@ -170,46 +211,54 @@ func (g *Gate) handshake(s *socket) (*peerConn, error) {
 		return c, nil
 	}
 	secured := tls.Server(s, g.config.TLS)
+	s.shaking = true
 	err = secured.Handshake()
+	s.shaking = false
+	g.turns.end(s)
 	c.Conn, c.peer.Chain = secured, secured.ConnectionState().PeerCertificates
 	return c, err
 }
 
-func (g *Gate) addStranger(s *socket) {
+// addTo adds a stranger to one of the gate's crowds, and closes another one if that is full.
+func (g *Gate) addTo(c *crowd, s *socket) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.strangers = append(g.strangers, s); len(g.strangers) <= g.maxStrangers {
+	if c == &g.costly && !g.strangers.has(s) {
 		return
 	}
-	counts, most := map[string]int{}, 0
-	for _, x := range g.strangers {
-		counts[x.host]++
-		most = max(most, counts[x.host])
+	if c.add(s); c.size > c.limit {
+		oldest := c.oldestOfMost()
+		_ = oldest.Close()
+		g.strangers.remove(oldest)
+		g.costly.remove(oldest)
 	}
-	i := slices.IndexFunc(g.strangers, func(x *socket) bool { return counts[x.host] == most })
-	_ = g.strangers[i].Close()
-	g.strangers = slices.Delete(g.strangers, i, i+1)
 }
 
 // removeStranger reports whether s was still a stranger.
 func (g *Gate) removeStranger(s *socket) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	i := slices.Index(g.strangers, s)
-	if i >= 0 {
-		g.strangers = slices.Delete(g.strangers, i, i+1)
+	select {
+	case g.left <- struct{}{}:
+	default:
 	}
-	return i >= 0
+	g.costly.remove(s)
+	return g.strangers.remove(s)
 }
 
 // socket is an accepted connection below TLS.
 type socket struct {
 	net.Conn
+	gate     *Gate
+	number   uint64 // rises with each connection of the gate
 	host     string
+	ctx      context.Context    // of the examination
 	cancel   context.CancelFunc // ends the examination
 	unread   []byte             // the first byte, until Read returns it
 	received int                // bytes before the admission
 	admitted atomic.Bool
+	shaking  bool          // the gate carries out the handshake, so Read takes turns
+	turn     chan struct{} // closed when its turn begins; nil unless it has or awaits one
 }
 
 // beginsWithTLS waits for the first byte, and reports whether it begins a TLS handshake.
@@ -232,8 +281,14 @@ func (s *socket) Read(b []byte) (int, error) {
 	case s.received >= StrangerBytes:
 		return 0, errTooManyBytes
 	}
+	s.gate.turns.end(s)
 	n, err := s.Conn.Read(b[:min(len(b), StrangerBytes-s.received)])
-	s.received += n
+	if s.received += n; s.received > handshakeBytes {
+		s.gate.addTo(&s.gate.costly, s)
+	}
+	if s.shaking && err == nil {
+		err = s.gate.turns.await(s)
+	}
 	return n, err
 }
 

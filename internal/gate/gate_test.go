@@ -62,7 +62,7 @@ func TestStrangersCannotKeepOthersOut(t *testing.T) {
 	}
 	awaitClose(t, flood[MaxStrangers])
 	g.mu.Lock()
-	n, kept := len(g.strangers), len(g.strangers) > 0 && g.strangers[0].host == friend.String()
+	n, kept := g.strangers.size, len(g.strangers.hosts[friend.String()]) == 1
 	g.mu.Unlock()
 	if n != MaxStrangers || !kept {
 		t.Fatalf("there are %d strangers; the other host is among them: %v", n, kept)

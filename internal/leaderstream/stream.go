@@ -1,11 +1,11 @@
 package leaderstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"farm/api"
@@ -49,12 +49,6 @@ var (
 	errSilent  = errors.New("leaderstream: the leader does not answer")
 )
 
-// Delays between attempts to reach the leader.
-const (
-	dialDelayMin = 50 * time.Millisecond
-	dialDelayMax = 200 * time.Millisecond // a new leader can be without workers for this long
-)
-
 // defaultHeartbeat is the interval of heartbeats until the leader chooses one.
 const defaultHeartbeat = 200 * time.Millisecond
 
@@ -80,7 +74,8 @@ type Connection struct {
 	// error does.
 	Fatal func(error) bool
 
-	closed chan struct{}
+	closed  chan struct{}
+	backoff backoff // only Run uses it
 }
 
 // New returns a connection. It does nothing before Run.
@@ -98,16 +93,12 @@ func (l *Connection) Close() {
 // Run keeps a stream open. It returns nil when ctx ends, or after Close. It returns an
 // error if Fatal reports one.
 func (l *Connection) Run(ctx context.Context) error {
-	delay := dialDelayMin
 	for ctx.Err() == nil {
-		began := time.Now()
 		err := l.runStream(ctx)
 		if l.Fatal != nil && err != nil && l.Fatal(err) {
 			return err
 		}
-		if time.Since(began) > dialDelayMax {
-			delay = dialDelayMin
-		}
+		delay := l.backoff.next(time.Now())
 		l.Log.Debug("no stream to the leader", "error", err, "retry_in", delay)
 		select {
 		case <-ctx.Done():
@@ -115,7 +106,6 @@ func (l *Connection) Run(ctx context.Context) error {
 			return nil
 		case <-time.After(delay):
 		}
-		delay = min(2*delay, dialDelayMax)
 	}
 	return nil
 }
@@ -144,13 +134,10 @@ func (l *Connection) runStream(ctx context.Context) error {
 		cancel(nil)
 		sending.Wait()
 	}()
-	silence := l.silenceTimer(cancel)
-	defer silence.Stop()
-	var lease atomic.Int64 // nanoseconds that the leader may be silent
-	lease.Store(int64(helloTimeout))
-	heard := func() { silence.Reset(time.Duration(lease.Load())) }
-	if p, ok := s.(progressReporter); ok && l.Echo {
-		sending.Go(func() { watchProgress(ctx, p, heard) })
+	var silence *silenceTimer
+	if l.Echo {
+		silence = watchSilence(s, cancel)
+		defer silence.stop()
 	}
 	if err := s.Send(&api.FromWorker{Hello: hello}); err != nil {
 		_, err = s.Recv() // returns the reason
@@ -170,15 +157,16 @@ func (l *Connection) runStream(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if wel := welcome(m); wel != nil {
+		if every := newestBeat(m); every > 0 {
 			select {
-			case beat <- time.Duration(wel.Beat):
+			case <-beat: // send has not taken the previous one
 			default:
 			}
-			lease.Store(maxMissedBeats * wel.Beat)
+			beat <- every
+			l.backoff.welcomed(every, time.Now())
 		}
 		if l.Echo {
-			heard()
+			silence.heard(maxMissedBeats * l.backoff.beat)
 		}
 		if !l.Worker.Handle(m) {
 			return errRestart
@@ -186,38 +174,58 @@ func (l *Connection) runStream(ctx context.Context) error {
 	}
 }
 
-// watchProgress calls heard regularly while data arrives, until ctx ends.
-func watchProgress(ctx context.Context, p progressReporter, heard func()) {
-	tick := time.NewTicker(defaultHeartbeat)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		if p.Progressed() {
-			heard()
-		}
-	}
+// silenceTimer ends a stream whose leader is silent.
+type silenceTimer struct {
+	progress progressReporter // can be nil
+
+	mu    sync.Mutex
+	timer *time.Timer
+	limit time.Duration // 0 after stop
 }
 
-// silenceTimer returns the timer that ends a silent stream.
-func (l *Connection) silenceTimer(cancel context.CancelCauseFunc) *time.Timer {
-	t := time.AfterFunc(helloTimeout, func() { cancel(errSilent) })
-	if !l.Echo {
-		t.Stop()
-	}
+func watchSilence(s Stream, cancel context.CancelCauseFunc) *silenceTimer {
+	t := &silenceTimer{limit: helloTimeout}
+	t.progress, _ = s.(progressReporter)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.timer = time.AfterFunc(t.limit, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.limit > 0 && t.progress != nil && t.progress.Progressed() {
+			t.timer.Reset(t.limit)
+		} else {
+			cancel(errSilent)
+		}
+	})
 	return t
 }
 
-func welcome(m *api.ToWorker) *api.Welcome {
+// heard records a whole message. The leader can then be silent for the given time. 0 means as long as before.
+func (t *silenceTimer) heard(limit time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.progress != nil {
+		t.progress.Progressed() // these bytes belong to the message
+	}
+	t.limit = cmp.Or(limit, t.limit)
+	t.timer.Reset(t.limit)
+}
+
+func (t *silenceTimer) stop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.limit = 0
+	t.timer.Stop()
+}
+
+// newestBeat returns the interval of heartbeats that a message sets, or 0.
+func newestBeat(m *api.ToWorker) (beat time.Duration) {
 	for _, i := range m.Instructions {
-		if w := i.GetWelcome(); w != nil {
-			return w
+		if w := cmp.Or(i.GetWelcome(), i.GetPace()); w != nil {
+			beat = time.Duration(w.Beat)
 		}
 	}
-	return nil
+	return beat
 }
 
 // send sends the content of the outbox, and heartbeats if it is empty. It returns true
@@ -230,11 +238,8 @@ func (l *Connection) send(ctx context.Context, s Stream, beat <-chan time.Durati
 		select {
 		case <-ctx.Done():
 			return false
-		case d := <-beat:
-			if d > 0 {
-				every = d
-			}
-			t.Reset(every)
+		case every = <-beat:
+			t.Reset(jitter(every)) // many workers get a new interval at the same moment
 			continue
 		case <-t.C:
 		case <-l.Out.wake:

@@ -12,9 +12,10 @@ const Least = 512
 
 // Numbers of connections that a high limit permits.
 const (
-	MaxWeb       = 512 // at the HTTP port
-	MaxStrangers = 128 // that have not been admitted, at each other port
-	MaxPeers     = 256 // admitted ones at the raft port; each peer needs about four
+	MaxWeb        = 512  // at the HTTP port
+	MaxStrangers  = 128  // that have not been admitted, at each other port
+	MaxHandshakes = 2048 // likewise at the API port, where many callers arrive at once
+	MaxPeers      = 256  // admitted ones at the raft port; each peer needs about four
 )
 
 const (
@@ -44,6 +45,9 @@ func (l Limit) Web() int { return l.share(8, MaxWeb) }
 
 // Strangers returns the greatest number of connections at one port that have not been admitted.
 func (l Limit) Strangers() int { return l.share(8, MaxStrangers) }
+
+// Handshakes is like Strangers, for the API port. These connections are part of Needs.Connections.
+func (l Limit) Handshakes() int { return l.share(8, MaxHandshakes) }
 
 // Peers returns the greatest number of admitted connections at the raft port.
 func (l Limit) Peers() int { return l.share(16, MaxPeers) }

@@ -23,8 +23,8 @@ func TestAllUsesFitIntoTheLimit(t *testing.T) {
 
 // The installation guide has these figures.
 func TestGrantsForEightSlots(t *testing.T) {
-	for l, want := range map[Limit]Needs{512: {96, 8, 16}, 1024: {352, 8, 32}, 4096: {2496, 8, 32}, 16384: {10_000, 8, 32}} {
-		if got := l.Grant(Needs{10_000, 8, ProcessesFor(8)}, 0); got != want {
+	for l, want := range map[Limit]Needs{512: {96, 8, 16}, 1024: {352, 8, 32}, 4096: {2496, 8, 32}, 16384: {13_248, 8, 32}, 20_000: {15_000, 8, 32}} {
+		if got := l.Grant(Needs{15_000, 8, ProcessesFor(8)}, 0); got != want {
 			t.Errorf("%d: %+v, want %+v", l, got, want)
 		}
 	}

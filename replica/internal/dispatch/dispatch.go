@@ -56,13 +56,15 @@ type Dispatcher struct {
 
 	mu           sync.Mutex
 	roster       *leases.Roster
-	leadingSince time.Time // start of this leadership
+	leadingSince time.Time      // start of this leadership
+	arriving     map[string]int // number of Hellos of each worker, see arrive
 }
 
 // New returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
 func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
 	d := &Dispatcher{store: st, guard: g, values: vals, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
-		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime})}
+		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime}), arriving: map[string]int{}}
+	d.roster.Delays = d.delays
 	d.roster.WatchNodes(d.nodeSilent)
 	d.roster.TraceOf = tracer.RunSpan
 	d.roster.Pinned = st.FSM.Pinned
@@ -136,9 +138,6 @@ func (d *Dispatcher) setLeading(leader bool) {
 const (
 	tickEvery  = 50 * time.Millisecond // a delayed task can start this much too late
 	clockTicks = 40                    // number of ticks after which the clock follows the state
-	// suspendedAfter is the gap between two ticks from which the machine must have been
-	// suspended.
-	suspendedAfter = 500 * time.Millisecond
 )
 
 // run checks deadlines, schedules and leases until ctx ends.
@@ -146,22 +145,18 @@ func (d *Dispatcher) run(ctx context.Context) {
 	tick := time.NewTicker(tickEvery)
 	defer tick.Stop()
 	var ticking atomic.Bool
-	last := time.Now()
+	checks := leaseClock{last: time.Now()}
 	for n := 1; ; n++ {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		now := time.Now()
-		if gap := now.Sub(last); gap > suspendedAfter {
-			d.addSuspension(gap)
-		}
-		last = now
 		if n%clockTicks == 0 {
 			d.store.FSM.View(d.store.Clock.FollowState) // Applied is not called for a snapshot from another node
 		}
 		if !d.store.Leads() {
+			checks = leaseClock{last: time.Now()}
 			continue
 		}
 		if at := d.nextDeadline.Load(); at != 0 && at <= d.store.Clock.LogTime() && !ticking.Swap(true) {
@@ -170,19 +165,10 @@ func (d *Dispatcher) run(ctx context.Context) {
 		if !d.full.Load() { // the schedules catch up later
 			d.runSchedules(d.store.Clock.CalendarTime())
 		}
-		for _, c := range d.lostWorkers() {
+		for _, c := range d.lostWorkers(&checks) {
 			d.giveUp(c)
 		}
 	}
-}
-
-// addSuspension records that this machine was suspended. That time does not count as silence of
-// the workers.
-func (d *Dispatcher) addSuspension(by time.Duration) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.leadingSince = time.Now()
-	d.roster.AddSuspension(by)
 }
 
 // nodeSilent reports whether a node has not answered this leader for DeadTime. After an
@@ -197,16 +183,6 @@ func (d *Dispatcher) nodeSilent(node string) bool {
 		heard = begun
 	}
 	return time.Since(heard) > DeadTime
-}
-
-// lostWorkers returns commands that report workers with an expired lease as lost.
-func (d *Dispatcher) lostWorkers() (out []*scheduler.WorkerLost) {
-	d.store.FSM.View(func(s *scheduler.State) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		out = d.roster.LostWorkers(s, time.Now())
-	})
-	return out
 }
 
 // giveUp proposes to report a worker as lost. If the proposal fails, the next round of run

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -98,6 +99,7 @@ func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 	if denied := d.guard.CheckWorker(token, up); denied != nil { // it must not end the session of another worker
 		return denied
 	}
+	defer d.arrive(h.Worker)()
 	if c := d.endPreviousSession(h); c != nil {
 		if _, err := d.store.ProposeWait(ctx, c); err != nil {
 			return status.Error(codes.Unavailable, err.Error())
@@ -125,7 +127,8 @@ type session struct {
 	token  string // token of a handler worker, or empty
 	cancel context.CancelCauseFunc
 
-	lastWholeMessage time.Time // when the newest message arrived; the dispatcher's mu protects it
+	lastWholeMessage time.Time   // when the newest message arrived; the dispatcher's mu protects it
+	handling         atomic.Bool // the leader handles a message, and reads no further one
 
 	outMu           sync.Mutex
 	out             []*api.Instruction
@@ -289,21 +292,21 @@ func (x *session) receiveMessages(g api.Workers_AttachServer) error {
 		if err != nil {
 			return err
 		}
-		if err := x.handleMessage(m); err != nil {
+		x.handling.Store(true)
+		err = x.handleMessage(m)
+		x.handling.Store(false)
+		if err != nil {
 			return status.Error(codes.Unavailable, err.Error())
 		}
 	}
 }
 
 // sendInstructions sends instructions until the session ends. If echo is true, it also sends an
-// empty message every BeatTime, because the worker leaves a leader that is silent.
+// empty message in each beat of the worker, because the worker leaves a leader that is silent.
 func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServer, received <-chan error, echo bool) error {
-	var beat <-chan time.Time
-	if echo {
-		t := time.NewTicker(streams.BeatTime)
-		defer t.Stop()
-		beat = t.C
-	}
+	beat := time.NewTicker(streams.BeatTime)
+	beat.Stop() // until the Welcome names the time
+	defer beat.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -312,7 +315,7 @@ func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServ
 			return err
 		case <-x.d.life.Ctx.Done():
 			return errs.ErrStopping
-		case <-beat:
+		case <-beat.C:
 			if err := g.Send(&api.ToWorker{}); err != nil {
 				return err
 			}
@@ -323,6 +326,9 @@ func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServ
 		out := x.out
 		x.out = nil
 		x.outMu.Unlock()
+		if every := newestBeat(out); echo && every > 0 {
+			beat.Reset(every)
+		}
 		for len(out) > 0 {
 			n := streams.BatchLength(out)
 			if err := g.Send(&api.ToWorker{Instructions: out[:n]}); err != nil {

@@ -23,7 +23,7 @@ import (
 func (n *Guard) ProtectAPI(l net.Listener) *gate.Gate {
 	var logged atomic.Int64 // clock.Elapsed at which the next refusal may be logged
 	return gate.New(l, gate.Settings{
-		TLS: n.keys.serverTLS(), Admitted: &n.keys.conns, Explain: true,
+		TLS: n.keys.serverTLS(), Admitted: &n.keys.conns, Explain: true, Crowds: true,
 		Valid: func(p *gate.Peer) bool {
 			_, err := n.identify(p)
 			return err == nil

@@ -2,15 +2,22 @@ package service
 
 import (
 	"context"
+	"time"
 
 	"farm/api"
+	"farm/internal/pace"
 	"farm/replica/apiconv"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/route"
+	"farm/replica/internal/streams"
 	"farm/scheduler"
 )
 
 func (n *Service) answerStatus(c *route.Call) {
+	if c.Stale && c.GetStatus().GetMembers() {
+		n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: n.memberStatus()}})
+		return
+	}
 	v := n.statusFor(n.life.Ctx, c.Stale, c.GetStatus().GetOwn())
 	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
 	var err error
@@ -25,6 +32,21 @@ func (n *Service) answerStatus(c *route.Call) {
 		return
 	}
 	n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
+}
+
+// askEvery is the time between two questions of an idle client in a farm with few workers. Each handler
+// worker has a client, so the questions slow down like heartbeats, up to the same interval.
+const askEvery = 2 * streams.BeatTime
+
+// memberStatus answers the regular question of a client. Its cost does not depend on the number of
+// workers or queues.
+func (n *Service) memberStatus() *api.Status {
+	v := &api.Status{Cluster: n.store.Cluster(), Nodes: n.members.Nodes(n.life.Ctx, true, false)}
+	v.Leader, _, v.Term = n.store.Raft.Leader()
+	n.store.FSM.View(func(s *scheduler.State) {
+		v.AskAfter = int64(min(askEvery*time.Duration(pace.Factor(len(s.Workers()))), pace.MaxFactor*streams.BeatTime))
+	})
+	return v
 }
 
 // statusFor returns the status of the cluster. If stale is true, it contains only the addresses
@@ -51,8 +73,8 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	return v
 }
 
-// maxStatusLabels limits the labels and handlers in one status, in bytes, because every client
-// requests the status once a second.
+// maxStatusLabels limits the labels and handlers in one status, in bytes, because clients of
+// earlier releases request the status once a second.
 const maxStatusLabels = 2 << 20
 
 // limitLabels removes labels and handlers when they exceed maxStatusLabels.

@@ -10,7 +10,8 @@ import (
 	"farm/replica/internal/background"
 )
 
-// BeatTime is the time between two signs of life on a stream.
+// BeatTime is the time between two signs of life on a stream. Package pace multiplies it for the
+// heartbeats of many workers.
 const BeatTime = 500 * time.Millisecond
 
 // Windows of gRPC's flow control, in bytes. They are fixed, because gRPC would otherwise measure the
@@ -38,8 +39,8 @@ func BatchLength[M proto.Message](list []M) int {
 // received data. It returns when the stream's context ends.
 func WhileReceiving(stream context.Context, progressed func()) {
 	probe := slowlink.NewProbe(stream)
-	for background.Sleep(stream, BeatTime) {
-		if probe.Progressed() {
+	for probe.Await(stream) {
+		for background.Sleep(stream, BeatTime) && probe.Progressed() {
 			progressed()
 		}
 	}

@@ -24,6 +24,7 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 	}
 	if !b.Shared {
 		b.Worker.load++
+		b.Worker.updateMembers()
 	}
 }
 
@@ -43,6 +44,7 @@ func (p *Placement) Release(b Booking, served uint64) {
 	if !b.Shared {
 		b.Worker.load--
 	}
+	b.Worker.updateMembers()
 	if !b.Shared || p.exact { // the worker may have stopped being Exclusive
 		p.updateGroups(b.Worker)
 	}

@@ -10,7 +10,8 @@
 //	Book      an attempt uses the worker and counts for the limits, until Release
 //	Leave     the task has ended
 //
-// worker.go decides whether a task fits on a worker, and booking.go counts what attempts use.
+// worker.go decides whether a task fits on a worker, and booking.go counts what attempts use. group.go
+// keeps the workers in groups by the needs that they satisfy, and member.go finds the best one of a group.
 //
 // # The tree of heaps
 //

@@ -7,18 +7,25 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// needsSet is a set of needs that live tasks have.
+// needsSet is a set of needs that live tasks have, or a spare one.
 type needsSet struct {
 	needs     []string
-	subqueues []*subqueue // one for each queue with such tasks
+	key       string      // see needsKey
+	subqueues []*subqueue // one for each queue with such tasks; none in a spare set
 	group     *workerGroup
 	served    bool // a worker of the group takes work, see UpdateServed
 }
 
-// workerGroup is a set of workers that satisfy the same sets of needs.
+// maxSpareSets is the number of sets of needs that are kept after their last task. A new set must examine
+// every worker, and tasks that run one after the other would each need a new one.
+const maxSpareSets = 16
+
+// workerGroup is a set of workers that satisfy the same sets of needs. No two groups have the same workers.
 type workerGroup struct {
-	workers   []*Worker // by ID
-	needsSets int
+	workers   []*Worker          // by ID
+	open      heap.Heap[*member] // see member.go
+	takers    int                // workers that accept tasks, now or when they have a free slot
+	sets      []*needsSet
 	ready     heap.Heap[*subqueue]
 	turns     heap.Heap[byTurn[*subqueue]]
 	full      bool          // no worker had room at the last attempt to assign a task, and none has gained room since
@@ -31,84 +38,142 @@ func needsKey(needs []string) string { return strings.Join(needs, "\x00") }
 func (p *Placement) openNeedsSet(needs []string) *needsSet {
 	key := needsKey(needs)
 	set := p.needsSets[key]
-	if set == nil {
-		set = &needsSet{needs: needs}
-		p.needsSets[key] = set
-		p.needsList = append(p.needsList, set)
-		p.joinGroup(set)
-		set.served = set.group.takesWork()
+	if set != nil {
+		return set
 	}
+	if i := slices.IndexFunc(p.spareSets, func(s *needsSet) bool { return s.key == key }); i >= 0 {
+		set = p.spareSets[i]
+		p.spareSets = slices.Delete(p.spareSets, i, i+1)
+	} else {
+		set = &needsSet{needs: needs, key: key}
+		p.moveSet(set, p.groupFor(needs))
+	}
+	p.needsSets[key] = set
+	p.needsList = append(p.needsList, set)
+	set.served = set.group.takers > 0
 	return set
 }
 
+// removeEmptyNeedsSet turns a set without tasks into a spare one.
 func (p *Placement) removeEmptyNeedsSet(set *needsSet) {
 	if len(set.subqueues) > 0 {
 		return
 	}
-	delete(p.needsSets, needsKey(set.needs))
+	delete(p.needsSets, set.key)
 	p.needsList = without(p.needsList, set)
-	g := set.group
-	if g.needsSets--; g.needsSets == 0 {
-		p.groups = without(p.groups, g)
-		for _, w := range g.workers {
-			w.groups = without(w.groups, g)
-		}
+	if g := set.group; !slices.ContainsFunc(g.sets, func(s *needsSet) bool { return len(s.subqueues) > 0 }) {
+		g.full = false // like a new group, so that spare sets influence no decision
+	}
+	if p.spareSets = append(p.spareSets, set); len(p.spareSets) > maxSpareSets {
+		p.leaveGroup(p.spareSets[0])
+		p.spareSets = slices.Delete(p.spareSets, 0, 1)
 	}
 }
 
-// joinGroup finds or creates the worker group for a set of needs.
-func (p *Placement) joinGroup(set *needsSet) {
+// groupFor finds or creates the worker group for a set of needs.
+func (p *Placement) groupFor(needs []string) *workerGroup {
 	var fit []*Worker
 	for _, w := range p.workers {
-		if w.fits(set.needs) {
+		if w.fits(needs) {
 			fit = append(fit, w)
 		}
 	}
+	if i := slices.IndexFunc(p.groups, func(g *workerGroup) bool { return slices.Equal(g.workers, fit) }); i >= 0 {
+		return p.groups[i]
+	}
+	return p.newGroup(fit)
+}
+
+// newGroup creates a group of workers, which must be sorted by ID. It must get a set of needs.
+func (p *Placement) newGroup(workers []*Worker) *workerGroup {
+	g := &workerGroup{}
+	for _, w := range workers {
+		g.add(w)
+	}
+	p.groups = append(p.groups, g)
+	return g
+}
+
+// moveSet moves a set of needs with its candidates to another group.
+func (p *Placement) moveSet(set *needsSet, to *workerGroup) {
+	if set.group != nil {
+		p.leaveGroup(set)
+	}
+	set.group, to.sets = to, append(to.sets, set)
+	for _, sub := range set.subqueues {
+		p.updateSubqueue(sub)
+	}
+}
+
+// leaveGroup takes a set of needs out of its group, and removes the group if it has no other set.
+func (p *Placement) leaveGroup(set *needsSet) {
+	g := set.group
+	for _, sub := range set.subqueues {
+		g.ready.Remove(sub)
+		g.turns.Remove(byTurn[*subqueue]{sub})
+	}
+	p.updateGroup(g)
+	if g.sets = without(g.sets, set); len(g.sets) > 0 {
+		return
+	}
+	p.groups = without(p.groups, g)
+	for _, w := range g.workers {
+		w.members = without(w.members, w.memberOf(g))
+	}
+}
+
+// joinGroups adds a worker to the groups whose needs it satisfies. If it satisfies only some sets of
+// a group, these get a new group.
+func (p *Placement) joinGroups(w *Worker) {
+	for _, g := range p.groups { // without the groups that the loop appends
+		fit := slices.DeleteFunc(slices.Clone(g.sets), func(set *needsSet) bool { return !w.fits(set.needs) })
+		if len(fit) == 0 {
+			continue
+		}
+		if len(fit) < len(g.sets) {
+			g = p.newGroup(g.workers)
+			for _, set := range fit {
+				p.moveSet(set, g)
+			}
+		}
+		g.add(w)
+	}
+}
+
+// leaveGroups takes a worker out of its groups, and merges each of them with a group that differed from it
+// only in this worker.
+func (p *Placement) leaveGroups(w *Worker) {
+	for len(w.members) > 0 {
+		g := w.members[0].group
+		g.remove(w)
+		i := slices.IndexFunc(p.groups, func(o *workerGroup) bool { return o != g && slices.Equal(o.workers, g.workers) })
+		if i < 0 {
+			continue
+		}
+		for twin := p.groups[i]; len(g.sets) > 0; {
+			p.moveSet(g.sets[0], twin)
+		}
+	}
+}
+
+// reopenGroups forgets which groups are full. Without SetExact, decisions depend on that.
+func (p *Placement) reopenGroups() {
 	for _, g := range p.groups {
-		if slices.Equal(g.workers, fit) {
-			g.needsSets++
-			set.group = g
-			return
-		}
-	}
-	set.group = &workerGroup{workers: fit, needsSets: 1}
-	p.groups = append(p.groups, set.group)
-	for _, w := range fit {
-		w.groups = append(w.groups, set.group)
-	}
-}
-
-// rebuildGroups creates the worker groups again after workers have changed.
-func (p *Placement) rebuildGroups() {
-	for _, w := range p.workers {
-		w.groups = nil
-	}
-	p.groups, p.readyGroups, p.turns = nil, heap.Heap[*workerGroup]{}, heap.Heap[byTurn[*workerGroup]]{}
-	for _, set := range p.needsList {
-		p.joinGroup(set)
-		for _, sub := range set.subqueues {
-			sub.heapIndex, sub.turnIndex = 0, 0
-			p.updateSubqueue(sub)
-		}
-	}
-}
-
-// updateGroups returns the groups of a worker to their heap if the worker has room now.
-func (p *Placement) updateGroups(w *Worker) {
-	for _, g := range w.groups {
-		if g.full && w.hasRoom() {
+		if g.full {
 			g.full = false
 			p.updateGroup(g)
 		}
 	}
 }
 
-// has reports whether a worker belongs to the group.
-func (g *workerGroup) has(w *Worker) bool { return slices.Contains(w.groups, g) }
-
-// takesWork reports whether a worker of the group accepts tasks, now or when it has a free slot.
-func (g *workerGroup) takesWork() bool {
-	return slices.ContainsFunc(g.workers, func(w *Worker) bool { return !w.capacity.Drain && w.capacity.Slots > 0 })
+// updateGroups returns the groups of a worker to their heap if the worker has room now.
+func (p *Placement) updateGroups(w *Worker) {
+	for _, m := range w.members {
+		if g := m.group; g.full && w.hasRoom() {
+			g.full = false
+			p.updateGroup(g)
+		}
+	}
 }
 
 // UpdateServed updates the result of Task.Served after workers have changed. It reports whether
@@ -116,7 +181,7 @@ func (g *workerGroup) takesWork() bool {
 func (p *Placement) UpdateServed() (changed bool) {
 	for _, set := range p.needsList {
 		was := set.served
-		set.served = set.group.takesWork()
+		set.served = set.group.takers > 0
 		changed = changed || set.served != was
 	}
 	return changed

@@ -1,10 +1,6 @@
 package placement
 
-import (
-	"slices"
-
-	"farm/scheduler/internal/heap"
-)
+import "farm/scheduler/internal/heap"
 
 // Placement contains the workers, the queues with their keys and limits, and the candidates. It is
 // not safe for concurrent use.
@@ -28,6 +24,7 @@ type Placement struct {
 	defaultBucket *bucket              // bucket of tasks without needs, queue and key
 	needsSets     map[string]*needsSet // by needsKey
 	needsList     []*needsSet          // the same in the order of creation
+	spareSets     []*needsSet          // sets without tasks, the oldest first; see maxSpareSets
 
 	dirtyQueues []*Queue
 	dirtyKeys   []*key
@@ -49,6 +46,7 @@ func (p *Placement) SetTime(now int64) { p.now = now }
 func (p *Placement) SetExact() {
 	p.exact = true
 	for _, w := range p.workers {
+		w.updateMembers()
 		p.updateGroups(w)
 	}
 }
@@ -81,7 +79,7 @@ func (p *Placement) Next(fair bool) *Task {
 	g := p.readyGroups.Min()
 	c := g.best()
 	// A candidate without a worker must not begin a turn. Take will mark its group as full.
-	if fair && c.bucket.key != nil && (!p.exact || slices.ContainsFunc(g.workers, (*Worker).hasRoom)) {
+	if fair && c.bucket.key != nil && (!p.exact || g.freest() != nil) {
 		c = p.turns.Min().item.next().best()
 	}
 	return c.Task
@@ -112,13 +110,9 @@ func (p *Placement) Take(t *Task, prefer Preference) *Worker {
 // the most free slots gets the candidate, and the first one by ID among equals. A candidate that must
 // run alone gets the worker with the lowest load instead.
 func (g *workerGroup) chooseWorker(prefer Preference) *Worker {
-	var best *Worker
-	for _, w := range g.workers {
-		switch {
-		case !w.hasRoom():
-		case best == nil, prefer.Alone && w.load < best.load, !prefer.Alone && w.freeSlots() > best.freeSlots():
-			best = w
-		}
+	best := g.freest()
+	if prefer.Alone {
+		best = g.leastLoaded()
 	}
 	if h := prefer.Holder; h != nil && g.has(h) && h.hasRoom() && (h.freeSlots() > 0 || best.freeSlots() <= 0) {
 		return h

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 )
@@ -29,6 +30,27 @@ func start(p *Placement, prefer Preference) *Booking {
 		}
 	}
 	return nil
+}
+
+func TestSpareSetsAreFew(t *testing.T) {
+	p := New(newMemoryStore())
+	for i := range 3 * maxSpareSets {
+		label := fmt.Sprint("label:", i)
+		addWorker(p, label, Capacity{Slots: 1}, label)
+	}
+	for i := range 6 * maxSpareSets {
+		label := fmt.Sprint("label:", i%(3*maxSpareSets))
+		task := addTask(p, 1, Demand{Needs: []string{label}})
+		b := start(p, Preference{})
+		if b == nil || b.Worker.ID != label {
+			t.Fatalf("the task for %s has the booking %+v", label, b)
+		}
+		p.Release(*b, 0)
+		p.Leave(task)
+		if err := checkGroups(p); err != nil || len(p.groups) > 1+maxSpareSets || p.NeedsSets() != 1 {
+			t.Fatalf("%d groups for %d sets, %v", len(p.groups), p.NeedsSets(), err)
+		}
+	}
 }
 
 func TestChoiceOfWorker(t *testing.T) {

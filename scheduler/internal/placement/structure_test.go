@@ -66,8 +66,8 @@ func checkGroups(p *Placement) error {
 		return fmt.Errorf("%d sets of needs, listed %d", len(p.needsSets), len(p.needsList))
 	}
 	sets := map[*workerGroup]int{}
-	for _, set := range p.needsList {
-		if p.needsSets[needsKey(set.needs)] != set || len(set.subqueues) == 0 {
+	for _, set := range slices.Concat(p.needsList, p.spareSets) {
+		if live := !slices.Contains(p.spareSets, set); (p.needsSets[needsKey(set.needs)] == set) != live || (len(set.subqueues) > 0) != live {
 			return fmt.Errorf("the needs %q are not known, or have no subqueue", set.needs)
 		}
 		sets[set.group]++
@@ -78,8 +78,11 @@ func checkGroups(p *Placement) error {
 		}
 	}
 	for i, g := range p.groups {
-		if sets[g] != g.needsSets || g.needsSets == 0 || slices.ContainsFunc(p.groups[:i], func(o *workerGroup) bool { return slices.Equal(o.workers, g.workers) }) {
-			return fmt.Errorf("worker group %d has %d sets of needs, counted %d, or exists twice", i, sets[g], g.needsSets)
+		if sets[g] != len(g.sets) || len(g.sets) == 0 || slices.ContainsFunc(p.groups[:i], func(o *workerGroup) bool { return slices.Equal(o.workers, g.workers) }) {
+			return fmt.Errorf("worker group %d has %d sets of needs, counted %d, or exists twice", i, sets[g], len(g.sets))
+		}
+		if !ordered(g.open) || slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.hasRoom() && !slices.Contains(g.open.Items(), w.memberOf(g)) }) {
+			return fmt.Errorf("the workers with room of group %d are out of order or incomplete", i)
 		}
 		if g.full && slices.ContainsFunc(g.workers, (*Worker).hasRoom) {
 			return fmt.Errorf("worker group %d is marked as full and has room", i)

@@ -2,7 +2,6 @@ package placement
 
 import (
 	"slices"
-	"strings"
 
 	"farm/internal/kinds"
 )
@@ -17,9 +16,9 @@ type Worker struct {
 	Exclusive bool
 
 	capacity    Capacity
-	load        int            // booked slots, including those in advance
-	groups      []*workerGroup // to which it belongs
-	hasHandlers bool           // offers handlers, so it runs no cells
+	load        int       // booked slots, including those in advance
+	members     []*member // one for each group to which it belongs
+	hasHandlers bool      // offers handlers, so it runs no cells
 }
 
 // Capacity is the amount of work that a worker takes.
@@ -72,23 +71,28 @@ func (w *Worker) CanFollow(t *Task) bool {
 func (p *Placement) AddWorkers(workers ...*Worker) {
 	for _, w := range workers {
 		w.hasHandlers = kinds.Hosted(w.Has)
-		i, found := slices.BinarySearchFunc(p.workers, w.ID, func(o *Worker, id string) int { return strings.Compare(o.ID, id) })
-		if !found {
+		if i, found := indexOf(p.workers, w); !found {
 			p.workers = slices.Insert(p.workers, i, w)
 		}
+		p.leaveGroups(w)
+		p.joinGroups(w)
 	}
-	p.rebuildGroups()
+	p.reopenGroups()
 }
 
 // RemoveWorker removes a worker without bookings.
 func (p *Placement) RemoveWorker(w *Worker) {
-	p.workers = without(p.workers, w)
-	p.rebuildGroups()
+	if i, found := indexOf(p.workers, w); found {
+		p.workers = slices.Delete(p.workers, i, i+1)
+	}
+	p.leaveGroups(w)
+	p.reopenGroups()
 }
 
 // SetCapacity changes the capacity of a worker, before or after AddWorkers. Its bookings remain.
 func (p *Placement) SetCapacity(w *Worker, c Capacity) {
 	w.capacity = c
+	w.updateMembers()
 	p.updateGroups(w)
 }
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -42,13 +43,14 @@ func (a *actions) benchCommand() *cli.Command {
 		Name:        "bench",
 		Usage:       "measure farm on this machine",
 		UsageText:   "farm bench [--seconds N] [--json] [--nodes 3] [--only CASE,...]",
-		Description: "Start a new farm in a temporary folder, and measure how many calls it completes per second. Cases: " + strings.Join(bench.Cases(), ", ") + ". Rates and times are medians of several short runs. CPU is the time that nodes and their children used. ALLOCS and BYTES are the objects that all nodes together allocate for one call, without their children and the client.",
+		Description: "Start a new farm in a temporary folder, and measure how many calls it completes per second. Cases: " + strings.Join(bench.Cases(), ", ") + ". Rates and times are medians of several short runs. CPU is the time that nodes and their children used. ALLOCS and BYTES are the objects that all nodes together allocate for one call, without their children and the client. The case workers runs only if --only names it, and takes minutes. It starts many workers at once, measures the idle leader, keeps the workers busy, and kills the leader.",
 		Flags: append([]cli.Flag{
 			&cli.Float64Flag{Name: "seconds", Usage: "measure for `N` seconds in each run", Value: 1, Destination: &o.seconds},
 			&cli.IntFlag{Name: "runs", Usage: "repeat each measurement `N` times and print the median", Value: 3, Destination: &o.Runs},
 			&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes", Value: 3, Destination: &o.Nodes},
-			&cli.StringFlag{Name: "only", Usage: "measure only `CASES`, separated by commas (default: all)", Destination: &o.only},
-			cmdline.ListFlag("in-flight", "make `N` calls at the same time; may be repeated (default: 1, 16, 256, 4096)", o.setInFlight),
+			&cli.StringFlag{Name: "only", Usage: "measure only `CASES`, separated by commas (default: all except workers)", Destination: &o.only},
+			cmdline.ListFlag("in-flight", "make `N` calls at the same time; may be repeated (default: 1, 16, 256, 4096)", setNumbers(&o.InFlight)),
+			cmdline.ListFlag("workers", "start `N` workers in the case workers; may be repeated (default: 1000, 5000)", setNumbers(&o.Workers)),
 			&cli.StringFlag{Name: "dir", Usage: "make the temporary folder in `FOLDER`, to measure its disk", Destination: &o.Dir},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb", Destination: &o.logStore},
 			&cli.BoolFlag{Name: "open", Usage: "measure an open farm, without TLS and tokens", Destination: &o.Open},
@@ -63,16 +65,19 @@ func (a *actions) benchCommand() *cli.Command {
 	}
 }
 
-func (o *benchOptions) setInFlight(all []string) error {
-	o.InFlight = nil
-	for _, text := range all {
-		n, err := strconv.Atoi(text)
-		if err != nil {
-			return errors.New("is not a number")
+// setNumbers returns the function with which a list flag stores its numbers.
+func setNumbers(list *[]int) func([]string) error {
+	return func(all []string) error {
+		*list = nil
+		for _, text := range all {
+			n, err := strconv.Atoi(text)
+			if err != nil {
+				return errors.New("is not a number")
+			}
+			*list = append(*list, n)
 		}
-		o.InFlight = append(o.InFlight, n)
+		return nil
 	}
-	return nil
 }
 
 func (o *benchOptions) validate() error {
@@ -88,9 +93,12 @@ func (o *benchOptions) validate() error {
 	if o.only != "" {
 		o.Only = strings.Split(o.only, ",")
 	}
+	if len(o.Workers) > 0 && (slices.Min(o.Workers) < 1 || !slices.Contains(o.Only, "workers")) {
+		return cmdline.UsageErrorf("bench: --workers must be positive, and needs --only workers")
+	}
 	for _, name := range o.Only {
 		if !bench.HasCase(name) {
-			return cmdline.UsageErrorf("bench: there is no case %q; the cases are %s", name, strings.Join(bench.Cases(), ", "))
+			return cmdline.UsageErrorf("bench: there is no case %q; the cases are %s and workers", name, strings.Join(bench.Cases(), ", "))
 		}
 	}
 	if o.logStore != "" {
@@ -105,7 +113,7 @@ func (a *actions) runBench(ctx context.Context, o *benchOptions) error {
 	}
 	gcpace.AdjustEachCycle(gcpace.NodeGarbage) // the garbage of this process must not affect the figures
 	r, err := bench.Run(ctx, o.Settings)
-	if r == nil || len(r.Results) == 0 {
+	if r == nil || len(r.Results)+len(r.Workers) == 0 {
 		return err
 	}
 	if o.json {
@@ -114,8 +122,22 @@ func (a *actions) runBench(ctx context.Context, o *benchOptions) error {
 		}
 		return err
 	}
-	a.showBench(r)
+	if len(r.Results) > 0 {
+		a.showBench(r)
+	}
+	if len(r.Workers) > 0 {
+		a.showWorkers(r.Workers)
+	}
 	return err
+}
+
+func (a *actions) showWorkers(list []bench.WorkersResult) {
+	t := a.io.Table("WORKERS", "CONNECT S", "IDLE CPU %", "IDLE MIB", "TASK S", "BUSY %", "CPU MS/TASK", "RECOVERY S", "REPEATED")
+	for _, x := range list {
+		t.Row(x.Workers, fmt.Sprintf("%.1f", x.Connect), fmt.Sprintf("%.1f", 100*x.IdleCPU), x.IdleMemory>>20, fmt.Sprintf("%.0f", x.Task),
+			fmt.Sprintf("%.1f", 100*x.Busy), fmt.Sprintf("%.2f", x.TaskCPU), fmt.Sprintf("%.1f", x.Recovery), x.Repeated)
+	}
+	t.Print()
 }
 
 func (a *actions) showBench(r *bench.Measurement) {

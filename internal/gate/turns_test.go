@@ -1,0 +1,123 @@
+package gate
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+)
+
+// startCrowdGate returns a gate with TLS and room for limit strangers, which admits the host friend.
+func startCrowdGate(t *testing.T, limit int) *Gate {
+	public, private, _ := ed25519.GenerateKey(nil)
+	der, err := x509.CreateCertificate(nil, &x509.Certificate{}, &x509.Certificate{}, public, private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := New(l, Settings{Admitted: &Set{}, Explain: true, Crowds: true, Valid: func(*Peer) bool { return true },
+		TLS: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}},
+		Admit: func(_ context.Context, p *Peer) error {
+			if p.Addr.(*net.TCPAddr).IP.Equal(friend) {
+				return nil
+			}
+			return errors.New("unknown")
+		}})
+	t.Cleanup(func() { g.Close() })
+	if g.strangers.limit < limit {
+		t.Skipf("the limit of open files permits only %d handshakes", g.strangers.limit)
+	}
+	return g
+}
+
+func shakeHands(t *testing.T, c net.Conn) {
+	if err := tls.Client(c, &tls.Config{InsecureSkipVerify: true}).Handshake(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestHandshakesQueue(t *testing.T) {
+	const callers = MaxStrangers + 20
+	g := startCrowdGate(t, callers+1)
+	var conns []net.Conn
+	for range callers + 1 {
+		conns = append(conns, connect(t, g, friend))
+	}
+	conns[callers].Write([]byte("a"))
+	last, _ := g.Accept() // so the gate has all others
+	last.Close()
+	var shaking sync.WaitGroup
+	for _, c := range conns[:callers] {
+		shaking.Go(func() { shakeHands(t, c) })
+	}
+	shaking.Wait()
+}
+
+// Strangers that stop within their handshakes have no turn, also if they share the host of a caller.
+func TestStalledHandshakesDelayNobody(t *testing.T) {
+	const stalled = MaxStrangers + 20
+	g := startCrowdGate(t, stalled+1)
+	for range stalled {
+		connect(t, g, friend).Write([]byte{tlsHandshake, 3, 1, 1, 0, 1})
+	}
+	shakeHands(t, connect(t, g, friend))
+	admitted, _ := g.Accept()
+	defer admitted.Close()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.strangers.size != stalled {
+		t.Errorf("the caller was admitted when %d of %d strangers were left", g.strangers.size, stalled)
+	}
+}
+
+func TestCostlyStrangersAreFew(t *testing.T) {
+	largeRecord := append([]byte{tlsHandshake, 3, 1, 0x40, 0}, make([]byte, handshakeBytes)...)
+	for _, sent := range [][]byte{[]byte("refused"), largeRecord} {
+		g := startCrowdGate(t, 2*MaxStrangers)
+		closed := make(chan time.Duration, 2*MaxStrangers)
+		begun := time.Now()
+		for range 2 * MaxStrangers {
+			c := connect(t, g, stranger)
+			c.Write(sent)
+			go func() { c.Read(make([]byte, 1)); closed <- time.Since(begun) }()
+		}
+		for range MaxStrangers {
+			if after := <-closed; after >= StrangerTime {
+				t.Fatalf("a stranger that has sent %d bytes was closed only after its time", len(sent))
+			}
+		}
+	}
+}
+
+func TestHostsTakeTurns(t *testing.T) {
+	turns := newTurns(1)
+	closed, cancel := context.WithCancel(t.Context())
+	cancel() // await then returns at once, and leaves the socket in line
+	var line []*socket
+	for _, s := range []*socket{{host: "a", number: 1}, {host: "a", number: 5}, {host: "a", number: 2}, {host: "a", number: 3},
+		{host: "gone", number: 4}, {host: "b", number: 6}, {host: "b", number: 7}} {
+		s.ctx, line = closed, append(line, s)
+		turns.await(s)
+	}
+	turns.end(line[4])
+	var order []uint64
+	for line = slices.Delete(line, 4, 5); len(line) > 0; {
+		i := slices.IndexFunc(line, func(s *socket) bool { return !turns.waiting.has(s) })
+		<-line[i].turn
+		order = append(order, line[i].number)
+		turns.end(line[i])
+		line = slices.Delete(line, i, i+1)
+	}
+	if !slices.Equal(order, []uint64{1, 2, 6, 3, 7, 5}) || turns.free != 1 || turns.queued() {
+		t.Errorf("the order is %v, and %d turns are free", order, turns.free)
+	}
+}

@@ -1,0 +1,94 @@
+package dispatch
+
+import (
+	"runtime"
+	"time"
+
+	"farm/api"
+	"farm/internal/pace"
+	"farm/replica/leases"
+	"farm/scheduler"
+)
+
+// A busy leader hears its workers late. It must not count that as their silence, because each lost
+// worker would add to its load. The leader's own delay has three forms: a Hello that waits for the log, a
+// report that waits for room in the log, and goroutines that wait for a processor or for the state.
+
+// suspendedAfter is the gap between two ticks from which the machine must have been suspended.
+const suspendedAfter = 500 * time.Millisecond
+
+// leaseClock decides when the leases are checked, and measures how late the ticks are. Only run uses it.
+type leaseClock struct {
+	last  time.Time     // of the newest call of tick
+	delay time.Duration // of this leader since the last check
+	wait  int           // ticks until the next check
+}
+
+// tick records the time since its last call, and reports whether the machine was suspended. A tick
+// that is only a little late is no delay.
+func (c *leaseClock) tick(now time.Time) (suspended bool) {
+	gap := now.Sub(c.last)
+	c.last = now
+	if gap > 2*tickEvery {
+		c.delay += gap - tickEvery
+	}
+	return gap > suspendedAfter
+}
+
+// lostWorkers returns commands that report workers with an expired lease as lost. A check examines
+// every worker, so checks slow down like heartbeats.
+func (d *Dispatcher) lostWorkers(c *leaseClock) (out []*scheduler.WorkerLost) {
+	runtime.Gosched() // waits behind the goroutines that have messages of workers
+	d.store.FSM.View(func(s *scheduler.State) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		now := time.Now()
+		if c.tick(now) {
+			d.leadingSince = now
+		}
+		if c.wait--; c.wait > 0 {
+			return
+		}
+		if c.delay > 0 {
+			d.roster.AddSuspension(c.delay)
+		}
+		c.delay, c.wait = 0, pace.Factor(len(s.Workers()))
+		out = d.roster.LostWorkers(s, now)
+	})
+	return out
+}
+
+// arrive records that the leader handles the Hello of a worker. Call the result when the log has answered.
+// The worker then has Grace to get its session, or to send another Hello if this one has failed.
+func (d *Dispatcher) arrive(worker string) (answered func()) {
+	count := func(by int) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.arriving[worker] += by; d.arriving[worker] == 0 {
+			delete(d.arriving, worker)
+		}
+	}
+	count(1)
+	return func() { time.AfterFunc(Grace, func() { count(-1) }) }
+}
+
+// delays implements leases.Roster.Delays. The caller must hold mu.
+func (d *Dispatcher) delays(worker string, link leases.Link) bool {
+	if x, ok := link.(*session); ok {
+		return x.handling.Load()
+	}
+	return d.arriving[worker] > 0
+}
+
+// newestBeat returns the time between heartbeats that a list of instructions sets, or 0.
+func newestBeat(list []*api.Instruction) (beat time.Duration) {
+	for _, i := range list {
+		switch do := i.Do.(type) {
+		case *api.Instruction_Welcome:
+			beat = time.Duration(do.Welcome.Beat)
+		case *api.Instruction_Pace:
+			beat = time.Duration(do.Pace.Beat)
+		}
+	}
+	return beat
+}

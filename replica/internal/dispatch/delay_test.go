@@ -1,0 +1,40 @@
+package dispatch
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestLateTicksAreDelay(t *testing.T) {
+	now := time.Unix(1000, 0)
+	c := leaseClock{last: now}
+	for _, x := range []struct {
+		gap, delay time.Duration
+		suspended  bool
+	}{{tickEvery, 0, false}, {2 * tickEvery, 0, false}, {5 * tickEvery, 4 * tickEvery, false}, {time.Minute + tickEvery, time.Minute + 4*tickEvery, true}} {
+		if now = now.Add(x.gap); c.tick(now) != x.suspended || c.delay != x.delay {
+			t.Errorf("%+v: the delay is %v", x, c.delay)
+		}
+	}
+}
+
+func TestHelloDelaysUntilTheLogAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &Dispatcher{arriving: map[string]int{}}
+		after := func(wait time.Duration, want bool) {
+			t.Helper()
+			time.Sleep(wait)
+			synctest.Wait()
+			if d.delays("w", nil) != want || (len(d.arriving) > 0) != want {
+				t.Fatalf("arriving: %v", d.arriving)
+			}
+		}
+		first, second := d.arrive("w"), d.arrive("w")
+		first()
+		after(time.Minute, true)
+		second()
+		after(Grace/2, true)
+		after(Grace, false)
+	})
+}

@@ -1,0 +1,108 @@
+package placement
+
+import (
+	"slices"
+	"strings"
+
+	"farm/scheduler/internal/heap"
+)
+
+// The heap workerGroup.open contains all workers of a group that have room, so the choice of a worker
+// does not depend on their number. It may also contain workers that have lost their room through
+// Exclusive or StopAhead. They leave it when they reach its top.
+
+// member is the place of a worker in one group.
+type member struct {
+	*Worker
+	group     *workerGroup
+	takes     bool          // the worker counts in group.takers
+	heapIndex heap.Position // in group.open
+}
+
+// Before orders workers by their free slots, the most first, and then by ID.
+func (m *member) Before(o *member) bool {
+	if mine, other := m.freeSlots(), o.freeSlots(); mine != other {
+		return mine > other
+	}
+	return m.ID < o.ID
+}
+
+func (m *member) Position() *heap.Position { return &m.heapIndex }
+
+// set updates the group of a member.
+func (m *member) set(takes, hasRoom bool) {
+	switch {
+	case takes && !m.takes:
+		m.group.takers++
+	case m.takes && !takes:
+		m.group.takers--
+	}
+	m.takes = takes
+	m.group.open.Update(m, hasRoom)
+}
+
+func (m *member) update() { m.set(!m.capacity.Drain && m.capacity.Slots > 0, m.hasRoom()) }
+
+// updateMembers must follow each change of a worker's load or capacity.
+func (w *Worker) updateMembers() {
+	for _, m := range w.members {
+		m.update()
+	}
+}
+
+// memberOf returns the place of the worker in a group, or nil.
+func (w *Worker) memberOf(g *workerGroup) *member {
+	for _, m := range w.members {
+		if m.group == g {
+			return m
+		}
+	}
+	return nil
+}
+
+// indexOf returns the position of a worker in a list that is sorted by ID, and whether it is there.
+func indexOf(list []*Worker, w *Worker) (int, bool) {
+	return slices.BinarySearchFunc(list, w.ID, func(o *Worker, id string) int { return strings.Compare(o.ID, id) })
+}
+
+func (g *workerGroup) add(w *Worker) {
+	i, _ := indexOf(g.workers, w)
+	g.workers = slices.Insert(g.workers, i, w)
+	m := &member{Worker: w, group: g}
+	w.members = append(w.members, m)
+	m.update()
+}
+
+func (g *workerGroup) remove(w *Worker) {
+	i, _ := indexOf(g.workers, w)
+	g.workers = slices.Delete(g.workers, i, i+1)
+	m := w.memberOf(g)
+	w.members = without(w.members, m)
+	m.set(false, false)
+}
+
+// has reports whether a worker belongs to the group.
+func (g *workerGroup) has(w *Worker) bool { return w.memberOf(g) != nil }
+
+// freest returns the worker with the most free slots among those that have room, or nil.
+func (g *workerGroup) freest() *Worker {
+	for g.open.Len() > 0 {
+		m := g.open.Min()
+		if m.hasRoom() {
+			return m.Worker
+		}
+		g.open.Remove(m)
+	}
+	return nil
+}
+
+// leastLoaded returns the worker with the lowest load among those that have room, or nil. It examines
+// each of them, because few tasks must run alone.
+func (g *workerGroup) leastLoaded() (best *Worker) {
+	for _, m := range g.open.Items() {
+		if m.hasRoom() && (best == nil || m.load < best.load || m.load == best.load && m.ID < best.ID) {
+			best = m.Worker
+		}
+	}
+	return best
+}
