@@ -192,6 +192,7 @@ func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
 		}
 		addr = s.addr
 	}
+	defer awaitDialTurn(ctx, addr)()
 	client, err := d.conn.dialer.dial(addr, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage)))
 	if err != nil {
 		return nil, err
