@@ -117,10 +117,12 @@ func (f *fleet) connect(ctx context.Context, o *Settings, r *WorkersResult) erro
 			f.fail(fmt.Errorf("a worker has ended: %w", err))
 		})
 	}
-	_, err := f.await(ctx, "all workers are connected", func() bool { return true })
+	if _, err := f.await(ctx, "all workers are connected", func() bool { return true }); err != nil {
+		return err
+	}
 	r.Connect = time.Since(begun).Seconds()
 	o.Logf("%d workers: connected after %.1f s", f.size, r.Connect)
-	return err
+	return nil
 }
 
 // await waits until all workers are connected and ready returns true. It returns the number of the leader.

@@ -65,10 +65,11 @@ func (c *conn) run() {
 		if c.downSince.IsZero() {
 			c.downSince = time.Now()
 		}
+		slower := c.askInterval() / memberInterval // the idle clients of many workers have failed together
 		c.mu.Unlock()
 		// Try each address once before the first pause.
 		if failures++; failures >= round && !errors.Is(err, errMove) {
-			c.pause(c.ctx, backoffFor(failures-round))
+			c.pause(c.ctx, slower*backoffFor(failures-round))
 		}
 	}
 }
@@ -123,14 +124,15 @@ func (c *conn) openAny() (s *session, round int, err error) {
 	}
 	answers := make(chan opened, maxNodes)
 	var tried []*session
-	next := func() {
-		addr, n := c.nextAddress()
+	next := func(addr string, n int) {
 		ctx, fail := context.WithCancelCause(c.ctx)
 		x := &session{addr: addr, ctx: ctx, fail: fail}
 		tried, round = append(tried, x), min(n, maxNodes)
 		c.stopped.Go(func() { answers <- opened{x, c.open(x)} })
 	}
-	next()
+	first, known := c.nextAddress()
+	defer awaitDialTurn(c.ctx, first)()
+	next(first, known)
 	patience := time.NewTicker(parallelDialDelay)
 	defer patience.Stop()
 	for pending := 1; pending > 0; {
@@ -160,7 +162,7 @@ func (c *conn) openAny() (s *session, round int, err error) {
 		case <-patience.C:
 		}
 		if len(tried) < round {
-			next()
+			next(c.nextAddress())
 			pending++
 		}
 	}

@@ -3,6 +3,7 @@ package gate
 import (
 	"context"
 	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -16,7 +17,7 @@ import (
 // startCrowdGate returns a gate with TLS and room for limit strangers, which admits the host friend.
 func startCrowdGate(t *testing.T, limit int) *Gate {
 	public, private, _ := ed25519.GenerateKey(nil)
-	der, err := x509.CreateCertificate(nil, &x509.Certificate{}, &x509.Certificate{}, public, private)
+	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,37 @@
+package tasks
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+)
+
+func TestDialsTakeTurnsByAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		turns := make(chan func(), 2*maxDials)
+		want := func(n int) {
+			t.Helper()
+			if synctest.Wait(); len(turns) != n {
+				t.Fatalf("%d dials run, want %d", len(turns), n)
+			}
+		}
+		for range maxDials + 2 {
+			go func() { turns <- awaitDialTurn(ctx, "crowded") }()
+		}
+		want(maxDials)
+		awaitDialTurn(ctx, "other")()
+		(<-turns)()
+		want(maxDials)
+		cancel()
+		want(maxDials + 1)
+		for len(turns) > 0 {
+			(<-turns)()
+		}
+		dialLines.Lock()
+		defer dialLines.Unlock()
+		if dialLines.byAddress["crowded"] != nil {
+			t.Error("the line stays")
+		}
+	})
+}
