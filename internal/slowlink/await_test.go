@@ -24,8 +24,8 @@ func TestAwaitWakesAllProbesOfAConnection(t *testing.T) {
 				t.Fatalf("%d woke after %d further bytes", woken.Load(), step[0])
 			}
 		}
-		if first.Progressed() {
-			t.Error("bytes before the end of Await count as progress")
+		if !first.Progressed() {
+			t.Error("the bytes that end Await are no progress")
 		}
 	})
 }
