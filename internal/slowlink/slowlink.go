@@ -99,7 +99,7 @@ func NewProbe(stream context.Context) *Probe {
 }
 
 // Await waits until bytes arrive that may begin a large message, so that an idle connection needs no
-// timer. Progressed counts from then. Await returns false if ctx ends first.
+// timer. Await returns false if ctx ends first.
 func (p *Probe) Await(ctx context.Context) bool {
 	arrived := make(chan struct{})
 	for own := &arrived; !p.awaited.CompareAndSwap(nil, own); {
@@ -110,7 +110,6 @@ func (p *Probe) Await(ctx context.Context) bool {
 	}
 	select {
 	case <-arrived:
-		p.seen.Store(p.received.Load())
 		return true
 	case <-ctx.Done():
 		return false
