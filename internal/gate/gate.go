@@ -7,6 +7,7 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -60,6 +61,8 @@ type Settings struct {
 	Explain bool
 	// Crowds means that thousands of callers can arrive at once, see MaxHandshakes.
 	Crowds bool
+
+	strangerTime time.Duration // 0: StrangerTime; tests change it
 }
 
 // Gate is a listener whose connections have been admitted.
@@ -171,7 +174,7 @@ func (g *Gate) awaitRoom() {
 
 // examine decides on a stranger. It returns when the stranger is admitted or closed.
 func (g *Gate) examine(ctx context.Context, s *socket) {
-	ctx, cancel := context.WithTimeout(ctx, StrangerTime)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(g.config.strangerTime, StrangerTime))
 	defer cancel()
 	keep := context.AfterFunc(ctx, func() { s.Close() })
 	c, err := g.handshake(s)

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -25,7 +26,7 @@ func startCrowdGate(t *testing.T, limit int) *Gate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := New(l, Settings{Admitted: &Set{}, Explain: true, Crowds: true, Valid: func(*Peer) bool { return true },
+	g := New(l, Settings{Admitted: &Set{}, Explain: true, Crowds: true, strangerTime: time.Hour, Valid: func(*Peer) bool { return true },
 		TLS: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}},
 		Admit: func(_ context.Context, p *Peer) error {
 			if p.Addr.(*net.TCPAddr).IP.Equal(friend) {
@@ -84,16 +85,18 @@ func TestCostlyStrangersAreFew(t *testing.T) {
 	largeRecord := append([]byte{tlsHandshake, 3, 1, 0x40, 0}, make([]byte, handshakeBytes)...)
 	for _, sent := range [][]byte{[]byte("refused"), largeRecord} {
 		g := startCrowdGate(t, 2*MaxStrangers)
-		closed := make(chan time.Duration, 2*MaxStrangers)
-		begun := time.Now()
+		ended := make(chan error, 2*MaxStrangers)
 		for range 2 * MaxStrangers {
 			c := connect(t, g, stranger)
 			c.Write(sent)
-			go func() { c.Read(make([]byte, 1)); closed <- time.Since(begun) }()
+			go func() {
+				_, err := c.Read(make([]byte, 1))
+				ended <- err
+			}()
 		}
 		for range MaxStrangers {
-			if after := <-closed; after >= StrangerTime {
-				t.Fatalf("a stranger that has sent %d bytes was closed only after its time", len(sent))
+			if errors.Is(<-ended, os.ErrDeadlineExceeded) {
+				t.Fatalf("too many strangers stay that have sent %d bytes", len(sent))
 			}
 		}
 	}
