@@ -100,6 +100,8 @@ const (
 	WorkerMachines = 3
 	// Checkpoints is the level from which attempts can save checkpoints.
 	Checkpoints = 3
+	// manyWorkers is the level from which a farm can have MaxWorkers instead of firstMaxWorkers.
+	manyWorkers = 3
 )
 
 // RaiseLevel raises the feature level.

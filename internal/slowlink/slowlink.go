@@ -55,8 +55,17 @@ type countingConn struct {
 
 // traffic holds the observations of a connection.
 type traffic struct {
-	received atomic.Int64 // bytes
+	received atomic.Int64                  // bytes
+	awaited  atomic.Pointer[chan struct{}] // closed at the next multiple of minProgress; nil if nobody waits
 	hungUp   atomic.Bool
+}
+
+func (t *traffic) add(n int64) {
+	if sum := t.received.Add(n); sum/minProgress != (sum-n)/minProgress && t.awaited.Load() != nil {
+		if waiting := t.awaited.Swap(nil); waiting != nil {
+			close(*waiting)
+		}
+	}
 }
 
 func (t *traffic) observe(err error) {
@@ -73,7 +82,7 @@ func (c *countingConn) Write(b []byte) (int, error) {
 
 func (c *countingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.received.Add(int64(n))
+	c.add(int64(n))
 	c.observe(err)
 	return n, err
 }
@@ -104,6 +113,24 @@ func NewProbe(stream context.Context) *Probe {
 	}
 	p.seen.Store(p.received.Load())
 	return p
+}
+
+// Await waits until bytes arrive that may begin a large message, so that an idle connection needs no
+// timer. Await returns false if ctx ends first.
+func (p *Probe) Await(ctx context.Context) bool {
+	arrived := make(chan struct{})
+	for own := &arrived; !p.awaited.CompareAndSwap(nil, own); {
+		if shared := p.awaited.Load(); shared != nil {
+			arrived = *shared
+			break
+		}
+	}
+	select {
+	case <-arrived:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // Progressed reports whether more than pings and heartbeats has arrived since the last call.

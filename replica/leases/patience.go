@@ -138,9 +138,6 @@ func (r *Roster) sessionOf(w *scheduler.Worker) *Session {
 	return nil
 }
 
-// timesOf returns the periods after which a worker is lost. x is its session, or nil.
-func (v *review) timesOf(*scheduler.Worker, *Session) Times { return v.times }
-
 // connecting reports whether a worker has sent a Hello within a lease.
 func (v *review) connecting(c *contact) bool {
 	return c.greeted && v.patience.now-c.greetedAt <= v.times.Lease

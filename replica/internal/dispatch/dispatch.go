@@ -57,13 +57,15 @@ type Dispatcher struct {
 	mu           sync.Mutex
 	roster       *leases.Roster
 	pace         checkpointPace
-	leadingSince time.Time // start of this leadership
+	leadingSince time.Time      // start of this leadership
+	arriving     map[string]int // number of Hellos of each worker, see arrive
 }
 
 // New returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
 func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
 	d := &Dispatcher{store: st, guard: g, values: vals, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
-		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime})}
+		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime}), arriving: map[string]int{}}
+	d.roster.Delays = d.delays
 	d.roster.WatchNodes(d.nodeSilent)
 	d.roster.NodeEnded = newNodeProbe(st, life).ended
 	d.roster.TraceOf = tracer.RunSpan
@@ -139,9 +141,6 @@ func (d *Dispatcher) setLeading(leader bool) {
 const (
 	tickEvery  = 50 * time.Millisecond // a delayed task can start this much too late
 	clockTicks = 40                    // number of ticks after which the clock follows the state
-	// suspendedAfter is the gap between two ticks from which the machine must have been
-	// suspended.
-	suspendedAfter = 500 * time.Millisecond
 )
 
 // run checks deadlines, schedules and leases until ctx ends.
@@ -149,22 +148,18 @@ func (d *Dispatcher) run(ctx context.Context) {
 	tick := time.NewTicker(tickEvery)
 	defer tick.Stop()
 	var ticking atomic.Bool
-	last := time.Now()
+	checks := leaseClock{last: time.Now()}
 	for n := 1; ; n++ {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		now := time.Now()
-		if gap := now.Sub(last); gap > suspendedAfter {
-			d.addSuspension(gap)
-		}
-		last = now
 		if n%clockTicks == 0 {
 			d.store.FSM.View(d.store.Clock.FollowState) // Applied is not called for a snapshot from another node
 		}
 		if !d.store.Leads() {
+			checks = leaseClock{last: time.Now()}
 			continue
 		}
 		if at := d.nextDeadline.Load(); at != 0 && at <= d.store.Clock.LogTime() && !ticking.Swap(true) {
@@ -173,17 +168,8 @@ func (d *Dispatcher) run(ctx context.Context) {
 		if !d.full.Load() { // the schedules catch up later
 			d.runSchedules(d.store.Clock.CalendarTime())
 		}
-		d.reviewWorkers()
+		d.reviewWorkers(&checks)
 	}
-}
-
-// addSuspension records that this machine was suspended. That time does not count as silence of
-// the workers.
-func (d *Dispatcher) addSuspension(by time.Duration) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.leadingSince = time.Now()
-	d.roster.AddSuspension(by)
 }
 
 // nodeSilent reports whether a node has not answered this leader for DeadTime. After an

@@ -18,15 +18,8 @@ import (
 
 // reviewWorkers proposes that workers are silent, lost or back. If a proposal fails, the next call
 // repeats it.
-func (d *Dispatcher) reviewWorkers() {
-	var commands []scheduler.Command
-	logTime := d.store.Clock.LogTime()
-	d.store.FSM.View(func(s *scheduler.State) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		commands = d.roster.Review(s, time.Now(), logTime)
-	})
-	for _, command := range commands {
+func (d *Dispatcher) reviewWorkers(c *leaseClock) {
+	for _, command := range d.checkLeases(c) {
 		switch c := command.(type) {
 		case *scheduler.WorkerLost:
 			d.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
