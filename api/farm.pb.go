@@ -1835,7 +1835,12 @@ type Submit struct {
 	Trace      string `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                              // W3C traceparent of the submitter's span; empty without tracing
 	// Kind of the work. Empty: "handler" if the work names one, and "cell" otherwise. Nodes ignore this
 	// field below feature level 3, so state other kinds only from that level on.
-	Kind          string `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
+	Kind string `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
+	// What each attempt needs of its worker. Nodes ignore these fields below feature level 3.
+	Cpus          uint32            `protobuf:"varint,460,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	Memory        int64             `protobuf:"varint,461,opt,name=memory,proto3" json:"memory,omitempty"`                                                                                 // bytes
+	Resources     map[string]uint32 `protobuf:"bytes,462,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // counted resources, such as "gpu"
+	Duration      int64             `protobuf:"varint,463,opt,name=duration,proto3" json:"duration,omitempty"`                                                                             // time for which the worker must still live when the attempt starts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2043,6 +2048,34 @@ func (x *Submit) GetKind() string {
 		return x.Kind
 	}
 	return ""
+}
+
+func (x *Submit) GetCpus() uint32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *Submit) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
+func (x *Submit) GetResources() map[string]uint32 {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *Submit) GetDuration() int64 {
+	if x != nil {
+		return x.Duration
+	}
+	return 0
 }
 
 // RetryTask makes a failed or cancelled task run again.
@@ -4750,6 +4783,7 @@ type Task struct {
 	// Size of the task's checkpoints, and the time of the newest one. Only in the reply to GetTask.
 	CheckpointBytes uint64 `protobuf:"varint,440,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"`
 	CheckpointSaved int64  `protobuf:"varint,441,opt,name=checkpoint_saved,json=checkpointSaved,proto3" json:"checkpoint_saved,omitempty"`
+	Usage           *Usage `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"` // of the newest attempt that has ended
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -5141,6 +5175,13 @@ func (x *Task) GetCheckpointSaved() int64 {
 	return 0
 }
 
+func (x *Task) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
 // AttemptLog is the output of one attempt.
 type AttemptLog struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5148,6 +5189,7 @@ type AttemptLog struct {
 	Stdout        []byte                 `protobuf:"bytes,2,opt,name=stdout,proto3" json:"stdout,omitempty"`
 	Stderr        []byte                 `protobuf:"bytes,3,opt,name=stderr,proto3" json:"stderr,omitempty"`
 	Error         *TaskError             `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	Usage         *Usage                 `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5206,6 +5248,13 @@ func (x *AttemptLog) GetStderr() []byte {
 func (x *AttemptLog) GetError() *TaskError {
 	if x != nil {
 		return x.Error
+	}
+	return nil
+}
+
+func (x *AttemptLog) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
 	}
 	return nil
 }
@@ -6435,6 +6484,7 @@ type AttemptSpan struct {
 	Started       int64                  `protobuf:"varint,9,opt,name=started,proto3" json:"started,omitempty"`
 	Ended         int64                  `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`
 	Outcome       string                 `protobuf:"bytes,11,opt,name=outcome,proto3" json:"outcome,omitempty"` // running, succeeded, failed, cancelled, postponed, blocked, rerun, lost or returned
+	Usage         *Usage                 `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`
 	Cause         string                 `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6545,6 +6595,13 @@ func (x *AttemptSpan) GetOutcome() string {
 		return x.Outcome
 	}
 	return ""
+}
+
+func (x *AttemptSpan) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
 }
 
 func (x *AttemptSpan) GetCause() string {
@@ -8434,10 +8491,16 @@ type WorkerInfo struct {
 	Assigned uint32                 `protobuf:"varint,6,opt,name=assigned,proto3" json:"assigned,omitempty"`
 	// How well the worker's child processes are isolated: "full", or the missing protections, such
 	// as "no landlock, no seccomp". Empty if the leader does not know it yet.
-	Isolation     string   `protobuf:"bytes,7,opt,name=isolation,proto3" json:"isolation,omitempty"`
-	Has           []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`           // labels and handlers, in the same form as Submit.needs
-	By            string   `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`            // token of a worker that is no node
-	Awaited       uint32   `protobuf:"varint,430,opt,name=awaited,proto3" json:"awaited,omitempty"` // attempts for which the farm waits, although the worker is silent
+	Isolation string     `protobuf:"bytes,7,opt,name=isolation,proto3" json:"isolation,omitempty"`
+	Has       []string   `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`           // labels and handlers, in the same form as Submit.needs
+	By        string     `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`            // token of a worker that is no node
+	Awaited   uint32     `protobuf:"varint,430,opt,name=awaited,proto3" json:"awaited,omitempty"` // attempts for which the farm waits, although the worker is silent
+	Offers    *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`    // as in Hello
+	Booked    *Resources `protobuf:"bytes,461,opt,name=booked,proto3" json:"booked,omitempty"`    // the part of offers that the worker's attempts have asked for
+	Ends      int64      `protobuf:"varint,462,opt,name=ends,proto3" json:"ends,omitempty"`       // end of the worker's lifetime; 0: no limit
+	// What the worker's running attempts use at present, as far as the leader knows.
+	UsedMillicpus uint32 `protobuf:"varint,470,opt,name=used_millicpus,json=usedMillicpus,proto3" json:"used_millicpus,omitempty"`
+	UsedMemory    int64  `protobuf:"varint,471,opt,name=used_memory,json=usedMemory,proto3" json:"used_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8538,6 +8601,41 @@ func (x *WorkerInfo) GetBy() string {
 func (x *WorkerInfo) GetAwaited() uint32 {
 	if x != nil {
 		return x.Awaited
+	}
+	return 0
+}
+
+func (x *WorkerInfo) GetOffers() *Resources {
+	if x != nil {
+		return x.Offers
+	}
+	return nil
+}
+
+func (x *WorkerInfo) GetBooked() *Resources {
+	if x != nil {
+		return x.Booked
+	}
+	return nil
+}
+
+func (x *WorkerInfo) GetEnds() int64 {
+	if x != nil {
+		return x.Ends
+	}
+	return 0
+}
+
+func (x *WorkerInfo) GetUsedMillicpus() uint32 {
+	if x != nil {
+		return x.UsedMillicpus
+	}
+	return 0
+}
+
+func (x *WorkerInfo) GetUsedMemory() int64 {
+	if x != nil {
+		return x.UsedMemory
 	}
 	return 0
 }
@@ -8884,6 +8982,7 @@ type FromWorker struct {
 	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`            // new number of slots
 	Unanswered    bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"`  // the leader's echoes do not arrive, so the worker may soon close the connection
 	Checkpoints   []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"` // only for attempts with Assign.may_checkpoint
+	Use           *Use                   `protobuf:"bytes,470,opt,name=use,proto3" json:"use,omitempty"`                 // sent with a heartbeat when it has changed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8998,6 +9097,13 @@ func (x *FromWorker) GetUnanswered() bool {
 func (x *FromWorker) GetCheckpoints() []*CheckpointRequest {
 	if x != nil {
 		return x.Checkpoints
+	}
+	return nil
+}
+
+func (x *FromWorker) GetUse() *Use {
+	if x != nil {
+		return x.Use
 	}
 	return nil
 }
@@ -9175,6 +9281,59 @@ func (x *CheckpointReply) GetData() []byte {
 	return nil
 }
 
+// Use is what the running attempts of a worker use at present.
+type Use struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Millicpus     uint32                 `protobuf:"varint,1,opt,name=millicpus,proto3" json:"millicpus,omitempty"` // 1000 is one busy processor
+	Memory        int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`       // bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Use) Reset() {
+	*x = Use{}
+	mi := &file_farm_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Use) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Use) ProtoMessage() {}
+
+func (x *Use) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Use.ProtoReflect.Descriptor instead.
+func (*Use) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *Use) GetMillicpus() uint32 {
+	if x != nil {
+		return x.Millicpus
+	}
+	return 0
+}
+
+func (x *Use) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
 type Slots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slots         uint32                 `protobuf:"varint,1,opt,name=slots,proto3" json:"slots,omitempty"` // 0: no attempts for now
@@ -9184,7 +9343,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9196,7 +9355,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9209,7 +9368,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -9234,16 +9393,18 @@ type Hello struct {
 	// handlers.
 	Has []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`
 	// Send an empty message in each interval beat, so that the worker notices the loss of the leader.
-	Echo          bool   `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
-	Level         uint64 `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"` // highest feature level that a worker machine supports; 0 for other workers
-	Paced         bool   `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"` // the worker follows Instruction.pace
+	Echo          bool       `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
+	Level         uint64     `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"`       // highest feature level that a worker machine supports; 0 for other workers
+	Paced         bool       `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"`       // the worker follows Instruction.pace
+	Offers        *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`      // what the worker has; nil if it does not say
+	Lifetime      int64      `protobuf:"varint,461,opt,name=lifetime,proto3" json:"lifetime,omitempty"` // time from now until the worker ends; 0: no limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9255,7 +9416,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9268,7 +9429,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Hello) GetWorker() string {
@@ -9348,6 +9509,134 @@ func (x *Hello) GetPaced() bool {
 	return false
 }
 
+func (x *Hello) GetOffers() *Resources {
+	if x != nil {
+		return x.Offers
+	}
+	return nil
+}
+
+func (x *Hello) GetLifetime() int64 {
+	if x != nil {
+		return x.Lifetime
+	}
+	return 0
+}
+
+// Resources are amounts of what a worker has, or of what attempts need.
+type Resources struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cpus          uint32                 `protobuf:"varint,1,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	Memory        int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`                                                                             // bytes
+	Counted       map[string]uint32      `protobuf:"bytes,3,rep,name=counted,proto3" json:"counted,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by name, such as "gpu"
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Resources) Reset() {
+	*x = Resources{}
+	mi := &file_farm_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Resources) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Resources) ProtoMessage() {}
+
+func (x *Resources) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Resources.ProtoReflect.Descriptor instead.
+func (*Resources) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *Resources) GetCpus() uint32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *Resources) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
+func (x *Resources) GetCounted() map[string]uint32 {
+	if x != nil {
+		return x.Counted
+	}
+	return nil
+}
+
+// Usage is what an attempt has used. A field is 0 if the worker cannot measure it.
+type Usage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cpu           int64                  `protobuf:"varint,1,opt,name=cpu,proto3" json:"cpu,omitempty"`                                 // processor time
+	PeakMemory    int64                  `protobuf:"varint,2,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"` // bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Usage) Reset() {
+	*x = Usage{}
+	mi := &file_farm_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Usage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Usage) ProtoMessage() {}
+
+func (x *Usage) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Usage.ProtoReflect.Descriptor instead.
+func (*Usage) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *Usage) GetCpu() int64 {
+	if x != nil {
+		return x.Cpu
+	}
+	return 0
+}
+
+func (x *Usage) GetPeakMemory() int64 {
+	if x != nil {
+		return x.PeakMemory
+	}
+	return 0
+}
+
 type LocateRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -9356,7 +9645,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9368,7 +9657,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9381,7 +9670,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 type Location struct {
@@ -9397,7 +9686,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9409,7 +9698,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9422,7 +9711,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Location) GetCluster() string {
@@ -9474,7 +9763,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9486,7 +9775,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9499,7 +9788,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -9544,13 +9833,14 @@ type Complete struct {
 	Access        *Access    `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
 	Condition     *Condition `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
 	LargeResult   *Manifest  `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
+	Usage         *Usage     `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`                                // ignored below feature level 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9562,7 +9852,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9575,7 +9865,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Complete) GetTask() string {
@@ -9690,6 +9980,13 @@ func (x *Complete) GetLargeResult() *Manifest {
 	return nil
 }
 
+func (x *Complete) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
 // Condition describes for what an attempt waits, and how it has used the channels of package coord.
 type Condition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9705,7 +10002,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9717,7 +10014,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9730,7 +10027,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -9787,7 +10084,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9799,7 +10096,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9812,7 +10109,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Item) GetKey() string {
@@ -9854,7 +10151,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9866,7 +10163,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9879,7 +10176,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -9906,7 +10203,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9918,7 +10215,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9931,7 +10228,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -9958,7 +10255,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9970,7 +10267,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9983,7 +10280,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -10011,7 +10308,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10023,7 +10320,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10036,7 +10333,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -10069,7 +10366,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10081,7 +10378,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10094,7 +10391,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -10114,7 +10411,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10126,7 +10423,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10139,7 +10436,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -10166,7 +10463,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10178,7 +10475,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10191,7 +10488,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -10218,7 +10515,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10230,7 +10527,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10243,7 +10540,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -10274,7 +10571,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10286,7 +10583,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10299,7 +10596,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -10475,7 +10772,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10487,7 +10784,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10500,7 +10797,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -10542,13 +10839,15 @@ type Assign struct {
 	Kind          string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                         // as in Submit
 	MayCheckpoint bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"` // the farm has feature level 3, so every leader answers a CheckpointRequest
 	HasCheckpoint bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"` // the task has a checkpoint
+	Resources     *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                               // what the task has asked for; nil if nothing
+	Duration      int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                // as in Submit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10560,7 +10859,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10573,7 +10872,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Assign) GetTask() string {
@@ -10737,6 +11036,20 @@ func (x *Assign) GetHasCheckpoint() bool {
 	return false
 }
 
+func (x *Assign) GetResources() *Resources {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *Assign) GetDuration() int64 {
+	if x != nil {
+		return x.Duration
+	}
+	return 0
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10750,7 +11063,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10762,7 +11075,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10775,7 +11088,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Dependency) GetTask() string {
@@ -10820,7 +11133,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10832,7 +11145,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10845,7 +11158,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -10881,7 +11194,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10893,7 +11206,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10906,7 +11219,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Shared) GetOwn() string {
@@ -10941,7 +11254,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10953,7 +11266,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10966,7 +11279,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -10995,7 +11308,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11007,7 +11320,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11020,7 +11333,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -11056,7 +11369,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11068,7 +11381,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11081,7 +11394,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -11117,7 +11430,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11129,7 +11442,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11142,7 +11455,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -11182,7 +11495,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11194,7 +11507,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11207,7 +11520,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Commit) GetId() string {
@@ -11248,7 +11561,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11260,7 +11573,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11273,7 +11586,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -11317,7 +11630,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11329,7 +11642,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11342,7 +11655,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -11384,7 +11697,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11396,7 +11709,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11409,7 +11722,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -11437,7 +11750,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11449,7 +11762,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11462,7 +11775,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -11495,7 +11808,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11507,7 +11820,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11520,7 +11833,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -11579,7 +11892,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11591,7 +11904,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11604,7 +11917,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -11658,7 +11971,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11670,7 +11983,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11683,7 +11996,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 type RemoveRequest struct {
@@ -11695,7 +12008,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11707,7 +12020,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11720,7 +12033,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -11741,7 +12054,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11753,7 +12066,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11766,7 +12079,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -11798,7 +12111,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11810,7 +12123,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11823,7 +12136,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 type TrustReply struct {
@@ -11835,7 +12148,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11847,7 +12160,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11860,7 +12173,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -11884,7 +12197,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11896,7 +12209,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11909,7 +12222,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Security) GetMode() string {
@@ -11961,7 +12274,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11973,7 +12286,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11986,7 +12299,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Token) GetId() string {
@@ -12085,7 +12398,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12097,7 +12410,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12110,7 +12423,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -12144,7 +12457,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12156,7 +12469,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12169,7 +12482,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -12188,7 +12501,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12200,7 +12513,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12213,7 +12526,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -12232,7 +12545,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12244,7 +12557,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12257,7 +12570,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -12277,7 +12590,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12289,7 +12602,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12302,7 +12615,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -12321,7 +12634,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12333,7 +12646,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12346,7 +12659,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -12370,7 +12683,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12382,7 +12695,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12395,7 +12708,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -12450,7 +12763,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12462,7 +12775,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12475,7 +12788,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -12494,7 +12807,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12506,7 +12819,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12519,7 +12832,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -12532,7 +12845,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12544,7 +12857,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12557,7 +12870,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -12579,7 +12892,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12591,7 +12904,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12604,7 +12917,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Enroll) GetNode() string {
@@ -12637,7 +12950,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12649,7 +12962,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12662,7 +12975,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -12675,7 +12988,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12687,7 +13000,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12700,7 +13013,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -12842,7 +13155,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\x80\x05\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xc8\x06\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -12872,7 +13185,14 @@ const file_farm_proto_rawDesc = "" +
 	"\vroom_waited\x18\xab\x01 \x01(\x03R\n" +
 	"roomWaited\x12\x15\n" +
 	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\x12\x13\n" +
-	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\"5\n" +
+	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12\x13\n" +
+	"\x04cpus\x18\xcc\x03 \x01(\rR\x04cpus\x12\x17\n" +
+	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\x12=\n" +
+	"\tresources\x18\xce\x03 \x03(\v2\x1e.farm.v1.Submit.ResourcesEntryR\tresources\x12\x1b\n" +
+	"\bduration\x18\xcf\x03 \x01(\x03R\bduration\x1a<\n" +
+	"\x0eResourcesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
 	"\tRetryTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\arequest\x18\x02 \x01(\tR\arequest\"\x1a\n" +
@@ -13063,7 +13383,7 @@ const file_farm_proto_rawDesc = "" +
 	"\amembers\x18\xa6\x03 \x01(\bR\amembers\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xe6\v\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x8d\f\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -13121,13 +13441,15 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12*\n" +
 	"\aoptions\x18\xd5\x02 \x01(\v2\x0f.farm.v1.SubmitR\aoptions\x12*\n" +
 	"\x10checkpoint_bytes\x18\xb8\x03 \x01(\x04R\x0fcheckpointBytes\x12*\n" +
-	"\x10checkpoint_saved\x18\xb9\x03 \x01(\x03R\x0fcheckpointSaved\"\x80\x01\n" +
+	"\x10checkpoint_saved\x18\xb9\x03 \x01(\x03R\x0fcheckpointSaved\x12%\n" +
+	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\"\xa7\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
 	"\x06stdout\x18\x02 \x01(\fR\x06stdout\x12\x16\n" +
 	"\x06stderr\x18\x03 \x01(\fR\x06stderr\x12(\n" +
-	"\x05error\x18\x04 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\"a\n" +
+	"\x05error\x18\x04 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12%\n" +
+	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\"a\n" +
 	"\tTaskError\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
@@ -13240,7 +13562,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05spans\x18\x01 \x03(\v2\x14.farm.v1.AttemptSpanR\x05spans\x12\x18\n" +
 	"\aomitted\x18\x02 \x01(\x04R\aomitted\x12\x12\n" +
 	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x1a\n" +
-	"\bcomplete\x18\x04 \x01(\x03R\bcomplete\"\xad\x02\n" +
+	"\bcomplete\x18\x04 \x01(\x03R\bcomplete\"\xd4\x02\n" +
 	"\vAttemptSpan\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x16\n" +
@@ -13253,7 +13575,8 @@ const file_farm_proto_rawDesc = "" +
 	"\astarted\x18\t \x01(\x03R\astarted\x12\x14\n" +
 	"\x05ended\x18\n" +
 	" \x01(\x03R\x05ended\x12\x18\n" +
-	"\aoutcome\x18\v \x01(\tR\aoutcome\x12\x14\n" +
+	"\aoutcome\x18\v \x01(\tR\aoutcome\x12%\n" +
+	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\x12\x14\n" +
 	"\x05cause\x18\f \x01(\tR\x05cause\"\x1d\n" +
 	"\aGetWork\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\"\xaf\x01\n" +
@@ -13435,7 +13758,7 @@ const file_farm_proto_rawDesc = "" +
 	"nearLimits\".\n" +
 	"\x04Mark\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
-	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xe8\x01\n" +
+	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xa1\x03\n" +
 	"\n" +
 	"WorkerInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -13448,7 +13771,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x03has\x18\n" +
 	" \x03(\tR\x03has\x12\x0f\n" +
 	"\x02by\x18\xb4\x01 \x01(\tR\x02by\x12\x19\n" +
-	"\aawaited\x18\xae\x03 \x01(\rR\aawaited\"S\n" +
+	"\aawaited\x18\xae\x03 \x01(\rR\aawaited\x12+\n" +
+	"\x06offers\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\x06offers\x12+\n" +
+	"\x06booked\x18\xcd\x03 \x01(\v2\x12.farm.v1.ResourcesR\x06booked\x12\x13\n" +
+	"\x04ends\x18\xce\x03 \x01(\x03R\x04ends\x12&\n" +
+	"\x0eused_millicpus\x18\xd6\x03 \x01(\rR\rusedMillicpus\x12 \n" +
+	"\vused_memory\x18\xd7\x03 \x01(\x03R\n" +
+	"usedMemory\"S\n" +
 	"\fWatchRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rlarge_results\x18\x02 \x01(\bR\flargeResults\x12\x0e\n" +
@@ -13470,7 +13799,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x04 \x01(\x03R\x05total\x12\x18\n" +
-	"\amessage\x18\x1e \x01(\tR\amessage\"\xf1\x03\n" +
+	"\amessage\x18\x1e \x01(\tR\amessage\"\x92\x04\n" +
 	"\n" +
 	"FromWorker\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.farm.v1.HelloR\x05hello\x12/\n" +
@@ -13486,7 +13815,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"unanswered\x18\xae\x03 \x01(\bR\n" +
 	"unanswered\x12=\n" +
-	"\vcheckpoints\x18\xb8\x03 \x03(\v2\x1a.farm.v1.CheckpointRequestR\vcheckpoints\"\xc3\x01\n" +
+	"\vcheckpoints\x18\xb8\x03 \x03(\v2\x1a.farm.v1.CheckpointRequestR\vcheckpoints\x12\x1f\n" +
+	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\"\xc3\x01\n" +
 	"\x11CheckpointRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
@@ -13500,9 +13830,12 @@ const file_farm_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x12\n" +
 	"\x04wait\x18\x03 \x01(\x03R\x04wait\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"\x1d\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\";\n" +
+	"\x03Use\x12\x1c\n" +
+	"\tmillicpus\x18\x01 \x01(\rR\tmillicpus\x12\x16\n" +
+	"\x06memory\x18\x02 \x01(\x03R\x06memory\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
-	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xb2\x02\n" +
+	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xfc\x02\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -13515,7 +13848,20 @@ const file_farm_proto_rawDesc = "" +
 	" \x03(\tR\x03has\x12\x12\n" +
 	"\x04echo\x18\x1f \x01(\bR\x04echo\x12\x15\n" +
 	"\x05level\x18\x90\x03 \x01(\x04R\x05level\x12\x15\n" +
-	"\x05paced\x18\xa4\x03 \x01(\bR\x05paced\"\x0f\n" +
+	"\x05paced\x18\xa4\x03 \x01(\bR\x05paced\x12+\n" +
+	"\x06offers\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\x06offers\x12\x1b\n" +
+	"\blifetime\x18\xcd\x03 \x01(\x03R\blifetime\"\xae\x01\n" +
+	"\tResources\x12\x12\n" +
+	"\x04cpus\x18\x01 \x01(\rR\x04cpus\x12\x16\n" +
+	"\x06memory\x18\x02 \x01(\x03R\x06memory\x129\n" +
+	"\acounted\x18\x03 \x03(\v2\x1f.farm.v1.Resources.CountedEntryR\acounted\x1a:\n" +
+	"\fCountedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\":\n" +
+	"\x05Usage\x12\x10\n" +
+	"\x03cpu\x18\x01 \x01(\x03R\x03cpu\x12\x1f\n" +
+	"\vpeak_memory\x18\x02 \x01(\x03R\n" +
+	"peakMemory\"\x0f\n" +
 	"\rLocateRequest\"~\n" +
 	"\bLocation\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
@@ -13527,7 +13873,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\x81\x04\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xa8\x04\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -13545,7 +13891,8 @@ const file_farm_proto_rawDesc = "" +
 	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x12(\n" +
 	"\x06access\x18\x84\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x121\n" +
 	"\tcondition\x18\x85\x02 \x01(\v2\x12.farm.v1.ConditionR\tcondition\x125\n" +
-	"\flarge_result\x18\x96\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\"\x96\x01\n" +
+	"\flarge_result\x18\x96\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12%\n" +
+	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -13599,7 +13946,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xa5\x05\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xf5\x05\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -13625,7 +13972,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\x12\x13\n" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12&\n" +
 	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x12&\n" +
-	"\x0ehas_checkpoint\x18\xb9\x03 \x01(\bR\rhasCheckpoint\"\x86\x01\n" +
+	"\x0ehas_checkpoint\x18\xb9\x03 \x01(\bR\rhasCheckpoint\x121\n" +
+	"\tresources\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\tresources\x12\x1b\n" +
+	"\bduration\x18\xcd\x03 \x01(\x03R\bduration\"\x86\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -13822,7 +14171,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 154)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 159)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Ending)(0),               // 1: farm.v1.Ending
@@ -13922,64 +14271,69 @@ var file_farm_proto_goTypes = []any{
 	(*FromWorker)(nil),        // 95: farm.v1.FromWorker
 	(*CheckpointRequest)(nil), // 96: farm.v1.CheckpointRequest
 	(*CheckpointReply)(nil),   // 97: farm.v1.CheckpointReply
-	(*Slots)(nil),             // 98: farm.v1.Slots
-	(*Hello)(nil),             // 99: farm.v1.Hello
-	(*LocateRequest)(nil),     // 100: farm.v1.LocateRequest
-	(*Location)(nil),          // 101: farm.v1.Location
-	(*AttemptRef)(nil),        // 102: farm.v1.AttemptRef
-	(*Complete)(nil),          // 103: farm.v1.Complete
-	(*Condition)(nil),         // 104: farm.v1.Condition
-	(*Item)(nil),              // 105: farm.v1.Item
-	(*Manifest)(nil),          // 106: farm.v1.Manifest
-	(*OfferParts)(nil),        // 107: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 108: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 109: farm.v1.PutParts
-	(*PartsKept)(nil),         // 110: farm.v1.PartsKept
-	(*GetParts)(nil),          // 111: farm.v1.GetParts
-	(*PartsFound)(nil),        // 112: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 113: farm.v1.ToWorker
-	(*Instruction)(nil),       // 114: farm.v1.Instruction
-	(*Welcome)(nil),           // 115: farm.v1.Welcome
-	(*Assign)(nil),            // 116: farm.v1.Assign
-	(*Dependency)(nil),        // 117: farm.v1.Dependency
-	(*Load)(nil),              // 118: farm.v1.Load
-	(*Shared)(nil),            // 119: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 120: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 121: farm.v1.Stamp
-	(*Access)(nil),            // 122: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 123: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 124: farm.v1.Commit
-	(*ReadVariables)(nil),     // 125: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 126: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 127: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 128: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 129: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 130: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 131: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 132: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 133: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 134: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 135: farm.v1.TrustReply
-	(*Security)(nil),          // 136: farm.v1.Security
-	(*Token)(nil),             // 137: farm.v1.Token
-	(*CreateToken)(nil),       // 138: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 139: farm.v1.ListTokens
-	(*TokenList)(nil),         // 140: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 141: farm.v1.RemoveToken
-	(*ReadAudit)(nil),         // 142: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 143: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 144: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 145: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 146: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 147: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 148: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 149: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 150: farm.v1.BackupData
-	nil,                       // 151: farm.v1.Work.ArgsEntry
-	nil,                       // 152: farm.v1.Work.FilesEntry
-	nil,                       // 153: farm.v1.JobSpec.FilesEntry
-	nil,                       // 154: farm.v1.Overview.TasksEntry
-	nil,                       // 155: farm.v1.TaskWork.FilesEntry
+	(*Use)(nil),               // 98: farm.v1.Use
+	(*Slots)(nil),             // 99: farm.v1.Slots
+	(*Hello)(nil),             // 100: farm.v1.Hello
+	(*Resources)(nil),         // 101: farm.v1.Resources
+	(*Usage)(nil),             // 102: farm.v1.Usage
+	(*LocateRequest)(nil),     // 103: farm.v1.LocateRequest
+	(*Location)(nil),          // 104: farm.v1.Location
+	(*AttemptRef)(nil),        // 105: farm.v1.AttemptRef
+	(*Complete)(nil),          // 106: farm.v1.Complete
+	(*Condition)(nil),         // 107: farm.v1.Condition
+	(*Item)(nil),              // 108: farm.v1.Item
+	(*Manifest)(nil),          // 109: farm.v1.Manifest
+	(*OfferParts)(nil),        // 110: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 111: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 112: farm.v1.PutParts
+	(*PartsKept)(nil),         // 113: farm.v1.PartsKept
+	(*GetParts)(nil),          // 114: farm.v1.GetParts
+	(*PartsFound)(nil),        // 115: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 116: farm.v1.ToWorker
+	(*Instruction)(nil),       // 117: farm.v1.Instruction
+	(*Welcome)(nil),           // 118: farm.v1.Welcome
+	(*Assign)(nil),            // 119: farm.v1.Assign
+	(*Dependency)(nil),        // 120: farm.v1.Dependency
+	(*Load)(nil),              // 121: farm.v1.Load
+	(*Shared)(nil),            // 122: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 123: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 124: farm.v1.Stamp
+	(*Access)(nil),            // 125: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 126: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 127: farm.v1.Commit
+	(*ReadVariables)(nil),     // 128: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 129: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 130: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 131: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 132: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 133: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 134: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 135: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 136: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 137: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 138: farm.v1.TrustReply
+	(*Security)(nil),          // 139: farm.v1.Security
+	(*Token)(nil),             // 140: farm.v1.Token
+	(*CreateToken)(nil),       // 141: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 142: farm.v1.ListTokens
+	(*TokenList)(nil),         // 143: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 144: farm.v1.RemoveToken
+	(*ReadAudit)(nil),         // 145: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 146: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 147: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 148: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 149: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 150: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 151: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 152: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 153: farm.v1.BackupData
+	nil,                       // 154: farm.v1.Work.ArgsEntry
+	nil,                       // 155: farm.v1.Work.FilesEntry
+	nil,                       // 156: farm.v1.Submit.ResourcesEntry
+	nil,                       // 157: farm.v1.JobSpec.FilesEntry
+	nil,                       // 158: farm.v1.Overview.TasksEntry
+	nil,                       // 159: farm.v1.TaskWork.FilesEntry
+	nil,                       // 160: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -14005,8 +14359,8 @@ var file_farm_proto_depIdxs = []int32{
 	38,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	39,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	40,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	125, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	124, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	128, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	127, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	41,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	43,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	44,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -14025,14 +14379,14 @@ var file_farm_proto_depIdxs = []int32{
 	19,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
 	50,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	11,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	138, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	139, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	141, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	142, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	145, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	146, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	147, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	148, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	141, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	142, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	144, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	145, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	148, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	149, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	150, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	151, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	87,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	6,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
 	51,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -14042,7 +14396,7 @@ var file_farm_proto_depIdxs = []int32{
 	69,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
 	71,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
 	75,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	126, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	129, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	76,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	77,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	78,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -14055,168 +14409,179 @@ var file_farm_proto_depIdxs = []int32{
 	15,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	90,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	12,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	136, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
-	140, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	143, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	139, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
+	143, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	146, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 76: farm.v1.Error.code:type_name -> farm.v1.Code
-	151, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	154, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	32,  // 78: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	152, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	155, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	7,   // 80: farm.v1.Submit.work:type_name -> farm.v1.Work
 	20,  // 81: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	13,  // 82: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	6,   // 83: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	8,   // 84: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	14,  // 85: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	14,  // 86: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	23,  // 87: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	23,  // 88: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	25,  // 89: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	23,  // 90: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	23,  // 91: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	26,  // 92: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	106, // 93: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	105, // 94: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	42,  // 95: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	153, // 96: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	53,  // 97: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	55,  // 98: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	55,  // 99: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	106, // 100: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	106, // 101: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	94,  // 102: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	52,  // 103: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	8,   // 104: farm.v1.Task.options:type_name -> farm.v1.Submit
-	53,  // 105: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	53,  // 106: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	55,  // 107: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	55,  // 108: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	106, // 109: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	53,  // 110: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	57,  // 111: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	53,  // 112: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	51,  // 113: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	30,  // 114: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	154, // 115: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	62,  // 116: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	63,  // 117: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	64,  // 118: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	63,  // 119: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	67,  // 120: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	7,   // 121: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	155, // 122: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	72,  // 123: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	73,  // 124: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	106, // 125: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	77,  // 126: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	80,  // 127: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	81,  // 128: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	105, // 129: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	79,  // 130: farm.v1.History.versions:type_name -> farm.v1.Version
-	82,  // 131: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	88,  // 132: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	90,  // 133: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 134: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	136, // 135: farm.v1.Status.security:type_name -> farm.v1.Security
-	85,  // 136: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	89,  // 137: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	128, // 138: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	86,  // 139: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	93,  // 140: farm.v1.Event.output:type_name -> farm.v1.Output
-	94,  // 141: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 142: farm.v1.Event.task:type_name -> farm.v1.Task
-	99,  // 143: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	103, // 144: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	102, // 145: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	102, // 146: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	93,  // 147: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	94,  // 148: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	98,  // 149: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	96,  // 150: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	6,   // 151: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	102, // 152: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	102, // 153: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	1,   // 154: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	105, // 155: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 156: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 157: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	122, // 158: farm.v1.Complete.access:type_name -> farm.v1.Access
-	104, // 159: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	106, // 160: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	106, // 161: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 162: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 163: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 164: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	114, // 165: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	115, // 166: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	116, // 167: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	102, // 168: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	102, // 169: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	102, // 170: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	102, // 171: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	97,  // 172: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	115, // 173: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	42,  // 174: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	118, // 175: farm.v1.Assign.load:type_name -> farm.v1.Load
-	119, // 176: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	106, // 177: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	117, // 178: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	106, // 179: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	105, // 180: farm.v1.Load.items:type_name -> farm.v1.Item
-	120, // 181: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	121, // 182: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	105, // 183: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	121, // 184: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	123, // 185: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 186: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	105, // 187: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	122, // 188: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 189: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	121, // 190: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	121, // 191: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	127, // 192: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 193: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 194: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	128, // 195: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	128, // 196: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 197: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	137, // 198: farm.v1.Security.token:type_name -> farm.v1.Token
-	137, // 199: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	137, // 200: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	144, // 201: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 202: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 203: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 204: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	149, // 205: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 206: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	100, // 207: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	107, // 208: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	109, // 209: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	111, // 210: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	129, // 211: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	130, // 212: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	132, // 213: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	131, // 214: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	134, // 215: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 216: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 217: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 218: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	150, // 219: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	113, // 220: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	101, // 221: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	108, // 222: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	110, // 223: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	112, // 224: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 225: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	133, // 226: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	133, // 227: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	133, // 228: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	135, // 229: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	216, // [216:230] is the sub-list for method output_type
-	202, // [202:216] is the sub-list for method input_type
-	202, // [202:202] is the sub-list for extension type_name
-	202, // [202:202] is the sub-list for extension extendee
-	0,   // [0:202] is the sub-list for field type_name
+	156, // 82: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	13,  // 83: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	6,   // 84: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	8,   // 85: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	14,  // 86: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	14,  // 87: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	23,  // 88: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	23,  // 89: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	25,  // 90: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	23,  // 91: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	23,  // 92: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	26,  // 93: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	109, // 94: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	108, // 95: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	42,  // 96: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	157, // 97: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	53,  // 98: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	55,  // 99: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	55,  // 100: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	109, // 101: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	109, // 102: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	94,  // 103: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	52,  // 104: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	8,   // 105: farm.v1.Task.options:type_name -> farm.v1.Submit
+	102, // 106: farm.v1.Task.usage:type_name -> farm.v1.Usage
+	53,  // 107: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	102, // 108: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	53,  // 109: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	55,  // 110: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	55,  // 111: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	109, // 112: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	53,  // 113: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	57,  // 114: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	53,  // 115: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	51,  // 116: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	30,  // 117: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	158, // 118: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	62,  // 119: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	63,  // 120: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	64,  // 121: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	63,  // 122: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	67,  // 123: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	102, // 124: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	7,   // 125: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	159, // 126: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	72,  // 127: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	73,  // 128: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	109, // 129: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	77,  // 130: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	80,  // 131: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	81,  // 132: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	108, // 133: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	79,  // 134: farm.v1.History.versions:type_name -> farm.v1.Version
+	82,  // 135: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	88,  // 136: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	90,  // 137: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	25,  // 138: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	139, // 139: farm.v1.Status.security:type_name -> farm.v1.Security
+	85,  // 140: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	89,  // 141: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	131, // 142: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	86,  // 143: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	101, // 144: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	101, // 145: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	93,  // 146: farm.v1.Event.output:type_name -> farm.v1.Output
+	94,  // 147: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	51,  // 148: farm.v1.Event.task:type_name -> farm.v1.Task
+	100, // 149: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	106, // 150: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	105, // 151: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	105, // 152: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	93,  // 153: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	94,  // 154: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	99,  // 155: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	96,  // 156: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	98,  // 157: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	6,   // 158: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	105, // 159: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	105, // 160: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	101, // 161: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	160, // 162: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	1,   // 163: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	108, // 164: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 165: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 166: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	125, // 167: farm.v1.Complete.access:type_name -> farm.v1.Access
+	107, // 168: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	109, // 169: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	102, // 170: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	109, // 171: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 172: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 173: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 174: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	117, // 175: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	118, // 176: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	119, // 177: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	105, // 178: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	105, // 179: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	105, // 180: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	105, // 181: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	97,  // 182: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	118, // 183: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	42,  // 184: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	121, // 185: farm.v1.Assign.load:type_name -> farm.v1.Load
+	122, // 186: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	109, // 187: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	120, // 188: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	101, // 189: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	109, // 190: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	108, // 191: farm.v1.Load.items:type_name -> farm.v1.Item
+	123, // 192: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	124, // 193: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	108, // 194: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	124, // 195: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	126, // 196: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 197: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	108, // 198: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	125, // 199: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 200: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	124, // 201: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	124, // 202: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	130, // 203: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 204: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 205: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	131, // 206: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	131, // 207: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 208: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	140, // 209: farm.v1.Security.token:type_name -> farm.v1.Token
+	140, // 210: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	140, // 211: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	147, // 212: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 213: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 214: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 215: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	152, // 216: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 217: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	103, // 218: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	110, // 219: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	112, // 220: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	114, // 221: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	132, // 222: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	133, // 223: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	135, // 224: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	134, // 225: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	137, // 226: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 227: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 228: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 229: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	153, // 230: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	116, // 231: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	104, // 232: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	111, // 233: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	113, // 234: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	115, // 235: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 236: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	136, // 237: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	136, // 238: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	136, // 239: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	138, // 240: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	227, // [227:241] is the sub-list for method output_type
+	213, // [213:227] is the sub-list for method input_type
+	213, // [213:213] is the sub-list for extension type_name
+	213, // [213:213] is the sub-list for extension extendee
+	0,   // [0:213] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -14309,7 +14674,7 @@ func file_farm_proto_init() {
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[112].OneofWrappers = []any{
+	file_farm_proto_msgTypes[115].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -14321,14 +14686,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[127].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[130].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   154,
+			NumMessages:   159,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -100,6 +100,11 @@ const (
 	WorkerMachines = 3
 	// Checkpoints is the level from which attempts can save checkpoints.
 	Checkpoints = 3
+	// Resources is the level from which workers can state their resources and lifetimes, and from which tasks can
+	// ask for them.
+	Resources = 3
+	// RecordedUsage is the level from which the farm records the processor time and peak memory of attempts.
+	RecordedUsage = 3
 	// manyWorkers is the level from which a farm can have MaxWorkers instead of firstMaxWorkers.
 	manyWorkers = 3
 )
