@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 
-	"farm/api"
 	"farm/internal/kinds"
 	"farm/namespace/value"
 )
@@ -77,7 +76,7 @@ func (c *conn) atLevel(ctx context.Context, level uint64) (bool, error) {
 	if c.level.Load() >= level {
 		return true, nil
 	}
-	r, err := c.do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
+	r, err := c.do(ctx, membersQuestion(), false)
 	if err != nil {
 		return false, err
 	}

@@ -1,22 +1,28 @@
 package tasks
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"farm/api"
 )
 
-// askMembers requests the list of members. With move, the client then changes to the leader. The
-// caller must hold mu.
-func (c *conn) askMembers(s *session, move bool) {
+// membersQuestion returns a call that asks a node for the members and the leader.
+func membersQuestion() *api.Call {
+	return &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{Members: true}}}
+}
+
+// askMembers requests the list of members. The caller must hold mu.
+func (c *conn) askMembers(s *session) {
 	if c.closed {
 		return
 	}
-	cl := &pendingCall{internal: true, started: time.Now(), msg: &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{Members: true}}}}
+	cl := &pendingCall{internal: true, started: time.Now(), msg: membersQuestion()}
 	cl.done = func(r *api.Reply, err error) {
 		if err == nil && r.GetStatus() != nil {
-			c.updateMembers(s, r.GetStatus(), move)
+			c.updateMembers(s, r.GetStatus())
 		}
 	}
 	c.membersCall = cl
@@ -28,7 +34,7 @@ func (c *conn) askMembers(s *session, move bool) {
 func (c *conn) refreshMembers(now time.Time) {
 	last := c.membersCall
 	if c.session != nil && last != nil && now.Sub(last.started) > c.askInterval() && c.pending[last.msg.Seq] != last {
-		c.askMembers(c.session, false)
+		c.askMembers(c.session)
 	}
 }
 
@@ -36,6 +42,9 @@ func (c *conn) refreshMembers(now time.Time) {
 func (c *conn) idle() bool {
 	return len(c.pending) == 0 || len(c.pending) == 1 && c.membersCall != nil && c.pending[c.membersCall.msg.Seq] == c.membersCall
 }
+
+// crowded reports whether the farm has so many workers that each handshake counts. The caller must hold mu.
+func (c *conn) crowded() bool { return c.askAfter > memberInterval }
 
 // askInterval returns the time between two questions for the members. A farm with many workers makes
 // it longer for idle clients. The caller must hold mu.
@@ -52,15 +61,18 @@ func (c *conn) answerTimeout() time.Duration {
 	return memberTimeout + (c.askInterval()-memberInterval)/2
 }
 
-// updateMembers stores the addresses of the members. With move, it changes to the leader, at most
-// once in a term, because the leader need not forward calls.
-func (c *conn) updateMembers(s *session, st *api.Status, move bool) {
+// updateMembers stores the addresses of the members. After the first answer of a session it changes to
+// the leader, at most once in a term, because the leader need not forward calls. In a farm with many workers,
+// a client does that only when it has calls, so that their idle clients spread over all nodes.
+func (c *conn) updateMembers(s *session, st *api.Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cluster == "" {
 		c.cluster = st.Cluster
 	}
 	c.askAfter = time.Duration(st.AskAfter)
+	move := !s.settled && (!c.crowded() || !c.idle())
+	s.settled = s.settled || move
 	addrs := slices.Clone(c.givenAddrs) // without the addresses of members that have left
 	if st.Leader == "" {
 		addrs = c.addrs // a node without a leader may have left the cluster, so keep the known addresses
@@ -78,4 +90,29 @@ func (c *conn) updateMembers(s *session, st *api.Status, move bool) {
 		}
 	}
 	c.addrs = addrs
+}
+
+// workerAddress returns the address at which a worker should look for the leader. In a farm with many workers
+// it asks for the leader first, which costs the nodes less than a connection that they refuse.
+func (c *conn) workerAddress(ctx context.Context) (string, error) {
+	s, err := c.current(ctx)
+	if err != nil {
+		return "", err
+	}
+	c.mu.Lock()
+	crowded := c.crowded()
+	c.mu.Unlock()
+	if !crowded {
+		return s.addr, nil
+	}
+	r, err := c.do(ctx, membersQuestion(), false)
+	if err != nil {
+		return "", err
+	}
+	for _, n := range r.GetStatus().GetNodes() {
+		if n.Id == r.GetStatus().GetLeader() && n.Api != "" {
+			return n.Api, nil
+		}
+	}
+	return "", fmt.Errorf("%w: there is no leader", ErrUnavailable)
 }

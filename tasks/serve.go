@@ -194,11 +194,10 @@ type leaderDialer struct {
 func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
 	addr := d.next
 	if d.next = ""; addr == "" {
-		s, err := d.conn.current(ctx)
-		if err != nil {
+		var err error
+		if addr, err = d.conn.workerAddress(ctx); err != nil {
 			return nil, err
 		}
-		addr = s.addr
 	}
 	defer awaitDialTurn(ctx, addr)()
 	client, err := d.conn.dialer.dial(addr, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage)))

@@ -38,6 +38,7 @@ type session struct {
 	lastReply  time.Time // when the newest reply arrived, not counting replies to the client's own calls
 	lastServed time.Time // when a node last served a user's call
 
+	settled      bool // the client has decided whether to leave this node for the leader
 	nodeReceives bool // the node has acknowledged bytes since the last observeTransfer
 }
 
@@ -253,7 +254,7 @@ func (c *conn) beginSession(s *session) {
 	slices.SortFunc(c.queue, func(a, b *pendingCall) int { return cmp.Compare(a.msg.Seq, b.msg.Seq) })
 	c.removeAllPending(func(cl *pendingCall) bool { return cl.internal })
 	c.setSession(s)
-	c.askMembers(s, true)
+	c.askMembers(s)
 }
 
 // write sends the queued calls, as many in one message as fit.

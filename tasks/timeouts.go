@@ -17,7 +17,9 @@ func (c *conn) checkTimeouts() {
 		case <-c.ctx.Done():
 			return
 		case <-c.active:
-			tick.Reset(checkInterval)
+			c.mu.Lock()
+			tick.Reset(c.nextCheck(time.Now()))
+			c.mu.Unlock()
 			continue
 		case <-tick.C:
 		}
@@ -37,10 +39,13 @@ func (c *conn) checkTimeouts() {
 // nextCheck returns the time until checkTimeouts has work. Without pending calls, that is the next
 // question for the members. The caller must hold mu.
 func (c *conn) nextCheck(now time.Time) time.Duration {
-	if c.resting = len(c.pending) == 0 && c.session != nil && c.membersCall != nil; c.resting {
-		return max(c.membersCall.started.Add(c.askInterval()).Sub(now), checkInterval)
+	switch c.resting = c.idle(); {
+	case len(c.pending) > 0:
+		return checkInterval * (c.askInterval() / memberInterval)
+	case c.session == nil || c.membersCall == nil:
+		return c.askInterval()
 	}
-	return checkInterval
+	return max(c.membersCall.started.Add(c.askInterval()).Sub(now), checkInterval)
 }
 
 // timedOut reports whether a call has timed out. A short call may take c.timeout from its start.

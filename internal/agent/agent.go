@@ -69,6 +69,7 @@ type Agent struct {
 	heardAt   time.Time     // arrival of the leader's last message
 	warnedAt  time.Time     // see warnUnanswered
 	patience  time.Duration // Config.Patience, after the leader has confirmed it
+	ticker    ticker
 }
 
 // New returns an agent without executors. It does nothing before Run.
@@ -77,6 +78,7 @@ func New(cfg Config) *Agent {
 		drainSignal: make(chan struct{}, 1), uploadSignal: make(chan struct{}, 1)}
 	g.tracker = attempts.New(g.outbox, cfg.Slots)
 	g.tracker.NoChunks = cfg.Chunks == nil
+	g.ticker.sooner = make(chan struct{}, 1)
 	return g
 }
 
@@ -103,7 +105,7 @@ func (g *Agent) Unlock() { g.mu.Unlock() }
 
 // Times of an agent.
 const (
-	// TickInterval is the longest time between two checks of the timeouts.
+	// TickInterval is the time between two checks of the timeouts while attempts run in a farm with few workers.
 	TickInterval = 50 * time.Millisecond
 	// settleTimeout limits the time that Run waits for the leader's answers to the last reports. With
 	// these answers, the leader does not have to ask anybody about the attempts.
@@ -153,20 +155,6 @@ func (g *Agent) Run(ctx context.Context) error {
 	case <-time.After(finalSendTimeout):
 	}
 	return nil
-}
-
-// runTicks calls tick regularly.
-func (g *Agent) runTicks(ctx context.Context) {
-	t := time.NewTicker(min(TickInterval, g.cfg.ReturnAfter/2+1))
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-			g.tick(time.Now())
-		}
-	}
 }
 
 // tick gives up the attempts if the leader has been away for too long, returns attempts that have

@@ -34,7 +34,7 @@ type Service interface {
 	// Run maintains the resources. When the agent has drained, ctx ends, and Run releases them and
 	// returns.
 	Run(ctx context.Context)
-	// Tick is called at least once in each TickInterval.
+	// Tick is called regularly, see TickInterval.
 	Tick(now time.Time)
 }
 

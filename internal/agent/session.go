@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/leaderstream"
 )
 
 // session implements leaderstream.Endpoint.
@@ -51,7 +52,7 @@ func (g session) Handle(m *api.ToWorker) (ok bool) {
 		if w := i.GetWelcome(); w != nil {
 			g.resume(w)
 		} else if p := i.GetPace(); p != nil {
-			g.lease = time.Duration(p.Lease)
+			g.setPace(p)
 		} else if !g.tracker.Handle(i, now) {
 			ok = false
 		}
@@ -67,7 +68,8 @@ func (g session) Handle(m *api.ToWorker) (ok bool) {
 // repeats everything that the previous leader may not have received. The caller must hold
 // the lock.
 func (g *Agent) resume(w *api.Welcome) {
-	g.lease, g.awaySince = time.Duration(w.Lease), time.Time{}
+	g.setPace(w)
+	g.awaySince = time.Time{}
 	g.outbox.Open()
 	if g.isolation != "" {
 		g.SetIsolation(g.isolation)
@@ -79,6 +81,10 @@ func (g *Agent) resume(w *api.Welcome) {
 		g.sendDraining()
 	}
 	g.tracker.Resume()
+}
+
+func (g *Agent) setPace(w *api.Welcome) {
+	g.lease, g.ticker.slowness = time.Duration(w.Lease), leaderstream.Slowness(time.Duration(w.Beat))
 }
 
 // SetIsolation tells this leader and all later ones how well the processes of attempts are confined.

@@ -19,6 +19,7 @@ func (g *Agent) Dispatch() {
 	g.startAttempts()
 	g.signalUploads()
 	g.signalDrain()
+	g.hastenTick()
 }
 
 // full reports whether all slots are occupied.

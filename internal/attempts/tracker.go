@@ -102,6 +102,9 @@ func (t *Tracker) Count(s Phase) (n int) {
 	return n
 }
 
+// Len returns the number of attempts in all phases.
+func (t *Tracker) Len() int { return len(t.attempts) }
+
 // ---- instructions of the leader ----
 
 // Handle carries out an instruction. It returns false if the program of a job is missing.

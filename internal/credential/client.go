@@ -57,7 +57,7 @@ func (t *Token) Handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
 		return raw, nil
 	}
 	now := time.Unix(0, clock.Now())
-	own, err := (*Authority)(nil).Issue("farm client", t.Secret, now)
+	own, err := t.certificate(now)
 	if err != nil {
 		return nil, err
 	}
@@ -67,6 +67,27 @@ func (t *Token) Handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
 		}
 		return verifyDates(chain[0], now)
 	})
+}
+
+// ownCertificate is the certificate with which a client shows that it has a token.
+type ownCertificate struct {
+	*tls.Certificate
+	secret Secret
+	issued time.Time
+}
+
+// newestOwn lets connections share a certificate, which costs a fifth of a handshake.
+var newestOwn atomic.Pointer[ownCertificate]
+
+func (t *Token) certificate(now time.Time) (*tls.Certificate, error) {
+	if own := newestOwn.Load(); own != nil && own.secret == t.Secret && now.Sub(own.issued).Abs() < time.Minute {
+		return own.Certificate, nil
+	}
+	c, err := (*Authority)(nil).Issue("farm client", t.Secret, now)
+	if err == nil {
+		newestOwn.Store(&ownCertificate{c, t.Secret, now})
+	}
+	return c, err
 }
 
 // HandshakeFunc secures a new connection.

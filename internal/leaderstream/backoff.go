@@ -17,6 +17,9 @@ const (
 	usualBeat = 500 * time.Millisecond
 )
 
+// Slowness returns the factor by which an interval of heartbeats is longer than in a farm with few workers.
+func Slowness(beat time.Duration) time.Duration { return max(beat/usualBeat, 1) }
+
 // backoff chooses the delays between attempts to reach the leader. Each attempt costs a node a
 // handshake. Slow heartbeats mean that many workers try at the same time, so they make the delays longer too.
 type backoff struct {
@@ -41,7 +44,7 @@ func (b *backoff) next(now time.Time) time.Duration {
 	if b.failures++; b.failures == 1 { // a single broken stream must return within its grace
 		return jitter(dialDelayMin)
 	}
-	factor := max(b.beat/usualBeat, 1)
+	factor := Slowness(b.beat)
 	limit := max(factor*dialDelayMax, min(now.Sub(b.since)/10, outageDelayMax))
 	return jitter(min(factor*dialDelayMin<<min(b.failures-1, 8), limit))
 }

@@ -44,6 +44,7 @@ func (n *Service) memberStatus() *api.Status {
 	v := &api.Status{Cluster: n.store.Cluster(), Nodes: n.members.Nodes(n.life.Ctx, true, false)}
 	v.Leader, _, v.Term = n.store.Raft.Leader()
 	n.store.FSM.View(func(s *scheduler.State) {
+		v.Level = s.Level
 		v.AskAfter = int64(min(askEvery*time.Duration(pace.Factor(len(s.Workers()))), pace.MaxFactor*streams.BeatTime))
 	})
 	return v
