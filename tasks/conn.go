@@ -61,6 +61,8 @@ const (
 	// node has stalled, and the client tries another one.
 	memberInterval = time.Second
 	memberTimeout  = 1500 * time.Millisecond
+	// maxStalls is the greatest number of times that memberTimeout doubles.
+	maxStalls = 2
 	// maxNodes is the greatest number of addresses that a client keeps.
 	maxNodes = 64
 )
@@ -120,6 +122,7 @@ type conn struct {
 	nextAddr      int           // index in addrs of the next address to try
 	membersCall   *pendingCall  // newest call that asks for the members
 	askAfter      time.Duration // see askInterval
+	stalls        int           // see answerTimeout
 	resting       bool          // checkTimeouts waits for the next question, or for a token in active
 	preferredAddr string        // address to try first, or empty
 	movedTerm     uint64        // Raft term in which the client last moved to the leader

@@ -56,9 +56,13 @@ func (c *conn) askInterval() time.Duration {
 }
 
 // answerTimeout returns the time that a node has to answer that question. It grows with the interval,
-// so that many idle clients do not leave a busy node together. The caller must hold mu.
+// so that many idle clients do not leave a busy node together. For an idle client it also doubles with each
+// node that was too slow, because further handshakes would make a busy farm slower. The caller must hold mu.
 func (c *conn) answerTimeout() time.Duration {
-	return memberTimeout + (c.askInterval()-memberInterval)/2
+	if !c.idle() {
+		return memberTimeout
+	}
+	return (memberTimeout + (c.askInterval()-memberInterval)/2) << c.stalls
 }
 
 // updateMembers stores the addresses of the members. After the first answer of a session it changes to
@@ -71,6 +75,9 @@ func (c *conn) updateMembers(s *session, st *api.Status) {
 		c.cluster = st.Cluster
 	}
 	c.askAfter = time.Duration(st.AskAfter)
+	if time.Since(c.membersCall.started) < memberTimeout/2 {
+		c.stalls = max(c.stalls-1, 0)
+	}
 	move := !s.settled && (!c.crowded() || !c.idle())
 	s.settled = s.settled || move
 	addrs := slices.Clone(c.givenAddrs) // without the addresses of members that have left

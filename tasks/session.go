@@ -134,7 +134,9 @@ func (c *conn) openAny() (s *session, round int, err error) {
 	first, known := c.nextAddress()
 	defer awaitDialTurn(c.ctx, first)()
 	next(first, known)
-	patience := time.NewTicker(parallelDialDelay)
+	c.mu.Lock()
+	patience := time.NewTicker(parallelDialDelay * (c.askInterval() / memberInterval))
+	c.mu.Unlock()
 	defer patience.Stop()
 	for pending := 1; pending > 0; {
 		select {

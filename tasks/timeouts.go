@@ -84,6 +84,7 @@ func (c *conn) checkSession(now time.Time) {
 	}
 	owed := func(cl *pendingCall, limit time.Duration) bool { return !cl.sent.IsZero() && now.Sub(cl.sent) > limit }
 	if a := c.membersCall; a != nil && c.pending[a.msg.Seq] == a && owed(a, c.answerTimeout()) {
+		c.stalls = min(c.stalls+1, maxStalls)
 		s.fail(errStalled)
 		return
 	}

@@ -26,6 +26,8 @@ const (
 	slowAfter = time.Minute
 	pauseSlow = 2 * time.Second
 	warnEvery = 10 * time.Second
+	// refreshEvery is the longest time between two questions to a leader for the members.
+	refreshEvery = time.Minute
 	// levelWait is the time that a farm has to reach Config.LeastLevel. A new farm needs a moment for that.
 	levelWait = 2 * time.Second
 )
@@ -103,6 +105,21 @@ func (l *Link) remember(at *api.Location) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.cluster, l.nodes = at.Cluster, at.Nodes
+}
+
+// followMembers keeps the addresses of the members up to date until ctx ends. All other nodes may be
+// replaced under one leader.
+func (l *Link) followMembers(ctx context.Context, r *route) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(l.refresh/2 + rand.N(l.refresh/2)):
+		}
+		if at, err := api.NewLocatorClient(r).Locate(l.outgoing(ctx, r.cluster), &api.LocateRequest{}); err == nil && at.Leads {
+			l.remember(at)
+		}
+	}
 }
 
 // follow asks the leader that a node has named, and notes the other members.

@@ -38,8 +38,9 @@ type Config struct {
 
 // Link is the way from one worker to the leader. Create it with New.
 type Link struct {
-	cfg    Config
-	leader atomic.Pointer[route] // of the newest stream; nil before the first
+	cfg     Config
+	leader  atomic.Pointer[route] // of the newest stream; nil before the first
+	refresh time.Duration         // see followMembers
 
 	mu      sync.Mutex
 	cluster string   // ID of the farm that the worker has found first
@@ -53,7 +54,7 @@ type route struct {
 }
 
 // New returns a link. It connects when Dial is called.
-func New(cfg Config) *Link { return &Link{cfg: cfg} }
+func New(cfg Config) *Link { return &Link{cfg: cfg, refresh: refreshEvery} }
 
 var dialOptions = []grpc.DialOption{
 	grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)),
@@ -72,6 +73,7 @@ func (l *Link) Dial(ctx context.Context) (leaderstream.Stream, error) {
 	}
 	context.AfterFunc(ctx, func() { r.Close() }) // this also ends transfers from a leader that hangs
 	l.leader.Store(r)
+	go l.followMembers(ctx, r)
 	g, err := api.NewWorkersClient(r).Attach(l.outgoing(ctx, r.cluster), grpc.ForceCodecV2(text.NewCodec(text.Repair)))
 	if err != nil {
 		return nil, err

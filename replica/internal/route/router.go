@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -63,6 +64,7 @@ type Router struct {
 
 	forwarder     *forwarder
 	leaderStreams leaderStreams
+	clients       atomic.Int64 // see Clients
 }
 
 // New returns the router of a node.
@@ -96,6 +98,8 @@ func (n *Router) CheckStream(srv any, s grpc.ServerStream, info *grpc.StreamServ
 
 // Do implements api.FarmServer. It answers the calls of a stream.
 func (n *Router) Do(g api.Farm_DoServer) error {
+	n.clients.Add(1)
+	defer n.clients.Add(-1)
 	s := NewStream()
 	ctx, cancel := context.WithCancel(g.Context())
 	var wg sync.WaitGroup
@@ -310,6 +314,9 @@ func (n *Router) Attach(g api.Workers_AttachServer) error {
 	}
 	return n.local.Attach(g)
 }
+
+// Clients returns the number of open streams of calls.
+func (n *Router) Clients() int { return int(n.clients.Load()) }
 
 // Watch implements api.FarmServer.
 func (n *Router) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {

@@ -34,8 +34,9 @@ func (n *Service) answerStatus(c *route.Call) {
 	n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
 }
 
-// askEvery is the time between two questions of an idle client in a farm with few workers. Each handler
-// worker has a client, so the questions slow down like heartbeats, up to the same interval.
+// askEvery is the time between two questions of an idle client in a farm with few workers. The questions
+// slow down like heartbeats, up to the same interval. Each handler worker has a client, which connects
+// first, so the clients of this node count too.
 const askEvery = 2 * streams.BeatTime
 
 // memberStatus answers the regular question of a client. Its cost does not depend on the number of
@@ -45,7 +46,7 @@ func (n *Service) memberStatus() *api.Status {
 	v.Leader, _, v.Term = n.store.Raft.Leader()
 	n.store.FSM.View(func(s *scheduler.State) {
 		v.Level = s.Level
-		v.AskAfter = int64(min(askEvery*time.Duration(pace.Factor(len(s.Workers()))), pace.MaxFactor*streams.BeatTime))
+		v.AskAfter = int64(min(askEvery*time.Duration(pace.Factor(max(len(s.Workers()), n.router.Clients()))), pace.MaxFactor*streams.BeatTime))
 	})
 	return v
 }

@@ -1,0 +1,61 @@
+package uplink
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"farm/api"
+)
+
+// leader is a node that leads, and names any members.
+type leader struct {
+	api.UnimplementedLocatorServer
+	addr    string
+	members atomic.Pointer[[]string]
+	server  *grpc.Server
+}
+
+func (n *leader) Locate(context.Context, *api.LocateRequest) (*api.Location, error) {
+	return &api.Location{Cluster: "c", Leads: true, Leader: n.addr, Nodes: *n.members.Load()}, nil
+}
+
+func startLeader(t *testing.T) *leader {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := &leader{addr: l.Addr().String(), server: grpc.NewServer()}
+	n.members.Store(&[]string{n.addr})
+	api.RegisterLocatorServer(n.server, n)
+	go n.server.Serve(l)
+	t.Cleanup(n.server.Stop)
+	return n
+}
+
+func TestWorkerFindsNodesThatJoinedAfterIt(t *testing.T) {
+	first, later := startLeader(t), startLeader(t)
+	l := New(Config{Worker: "w", Join: []string{first.addr}, Log: slog.New(slog.DiscardHandler)})
+	l.refresh = time.Millisecond
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := l.Dial(ctx); err != nil {
+		t.Fatal(err)
+	}
+	first.members.Store(&[]string{first.addr, later.addr})
+	for _, known := l.known(); !slices.Contains(known, later.addr); _, known = l.known() {
+		if time.Sleep(time.Millisecond); ctx.Err() != nil {
+			t.Fatalf("the worker knows only %v", known)
+		}
+	}
+	first.server.Stop()
+	if _, err := l.Dial(ctx); err != nil || l.leader.Load().addr != later.addr {
+		t.Errorf("the worker has found %s: %v", l.leader.Load().addr, err)
+	}
+}
