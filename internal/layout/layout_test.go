@@ -54,7 +54,7 @@ var places = []place{
 	{pkg: "bench", uses: []string{"localfarm", "tasks", "api", "leaf"}},
 	{pkg: "bench/internal/budget", tests: []string{"replica", "worker", "tasks", "fsm", "scheduler", "leaf"}},
 	{pkg: "internal/chunk/transfer", uses: []string{"api", "leaf"}},
-	{pkg: "internal/leaderstream", uses: []string{"api"}},
+	{pkg: "internal/leaderstream", uses: []string{"api", "internal/pace"}},
 	{pkg: "internal/agent", uses: []string{"api", "internal/attempts", "internal/leaderstream", "internal/kinds", "internal/chunk/...", "internal/text"}},
 	{pkg: "internal/uplink", uses: []string{"api", "leaf"}},
 	{pkg: "internal/checkpoint", uses: []string{"namespace/value"}},

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"time"
+
+	"farm/internal/pace"
 )
 
 // Delays between attempts to reach the leader.
@@ -18,7 +20,7 @@ const (
 )
 
 // Slowness returns the factor by which an interval of heartbeats is longer than in a farm with few workers.
-func Slowness(beat time.Duration) time.Duration { return max(beat/usualBeat, 1) }
+func Slowness(beat time.Duration) time.Duration { return min(max(beat/usualBeat, 1), pace.MaxFactor) }
 
 // backoff chooses the delays between attempts to reach the leader. Each attempt costs a node a
 // handshake. Slow heartbeats mean that many workers try at the same time, so they make the delays longer too.
