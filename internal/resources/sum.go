@@ -1,0 +1,79 @@
+package resources
+
+// WholeCPU is one CPU in the unit of Room.CPU.
+const WholeCPU = 1_000_000
+
+// Room is an amount of processors and memory that may contain parts of a CPU.
+type Room struct {
+	CPU    int64 // see WholeCPU
+	Memory int64 // bytes
+}
+
+// Share returns the CPUs and the memory with which an attempt counts that does not ask for them: an equal
+// part for each slot, but at most one CPU and 1 GiB. Attempts that ask for nothing therefore fill all slots.
+func Share(offer Amounts, slots int) Room {
+	n := int64(max(slots, 1))
+	return Room{min(WholeCPU, int64(offer.CPUs)*WholeCPU/n), min(GiB, offer.Memory/n)}
+}
+
+// Sum adds up the requests of the attempts on one worker. The zero value has no attempts.
+type Sum struct {
+	asked            Amounts
+	noCPUs, noMemory int64 // attempts that count with the share
+}
+
+// Add adds an attempt. Its request may be empty.
+func (s *Sum) Add(request Amounts) { s.change(request, 1) }
+
+// Remove is the opposite of Add.
+func (s *Sum) Remove(request Amounts) { s.change(request, -1) }
+
+func (s *Sum) change(request Amounts, sign int64) {
+	s.asked.CPUs += uint32(sign) * request.CPUs
+	s.asked.Memory += sign * request.Memory
+	if request.CPUs == 0 {
+		s.noCPUs += sign
+	}
+	if request.Memory == 0 {
+		s.noMemory += sign
+	}
+	for name, n := range request.Counted {
+		if s.asked.Counted == nil {
+			s.asked.Counted = map[string]uint32{}
+		}
+		if s.asked.Counted[name] += uint32(sign) * n; s.asked.Counted[name] == 0 {
+			delete(s.asked.Counted, name)
+		}
+	}
+}
+
+// Asked returns what the attempts have asked for together, without shares. The next change modifies its map.
+func (s *Sum) Asked() Amounts { return s.asked }
+
+// Free returns the CPUs and the memory that the attempts leave of an offer. They can be negative after the
+// offer or the slots have changed.
+func (s *Sum) Free(offer Amounts, slots int) Room {
+	share := Share(offer, slots)
+	return Room{
+		CPU:    (int64(offer.CPUs)-int64(s.asked.CPUs))*WholeCPU - s.noCPUs*share.CPU,
+		Memory: offer.Memory - s.asked.Memory - s.noMemory*share.Memory,
+	}
+}
+
+// Fits reports whether the sum stays within an offer if one more attempt with this request is added. The
+// caller checks that a slot is free.
+func (s *Sum) Fits(offer Amounts, slots int, request Amounts) bool {
+	for name, n := range request.Counted {
+		if s.asked.Counted[name]+n > offer.Counted[name] {
+			return false
+		}
+	}
+	need, free := Share(offer, slots), s.Free(offer, slots)
+	if request.CPUs > 0 {
+		need.CPU = int64(request.CPUs) * WholeCPU
+	}
+	if request.Memory > 0 {
+		need.Memory = request.Memory
+	}
+	return need.CPU <= free.CPU && need.Memory <= free.Memory
+}
