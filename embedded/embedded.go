@@ -24,6 +24,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,12 +33,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"farm/internal/credential"
+	"farm/internal/offer"
 	"farm/internal/ports"
 	"farm/replica"
 	"farm/tasks"
@@ -83,6 +84,12 @@ type Options struct {
 	// Slots is the number of cells that can run at the same time. 0 means the number of
 	// CPUs.
 	Slots int
+	// CPUs and Memory, in bytes, are what the farm offers to cells that ask for them. 0 means the CPUs
+	// that the program may use, and its memory less a reserve. Resources has the units of each counted
+	// resource, such as {"licence": {"a", "b"}}. With three replicas, the first one runs all such cells.
+	CPUs      int
+	Memory    int64
+	Resources map[string][]string
 	// Logger receives the log of the nodes. Nil discards it.
 	Logger *slog.Logger
 	// Open makes the farm accept clients without a token, so that every user of this machine can
@@ -156,13 +163,13 @@ func Open(ctx context.Context, dir string, o Options) (*Farm, error) {
 
 // replicaConfig returns the configuration of replica i.
 func replicaConfig(dir string, places []nodeAddrs, i int, o Options) replica.Config {
-	slots := o.Slots
-	if slots == 0 {
-		slots = runtime.NumCPU()
-	}
+	slots := cmp.Or(o.Slots, o.CPUs, offer.Detect().CPUs)
 	c := replica.Config{ID: fmt.Sprintf("n%d", i+1), Data: filepath.Join(dir, fmt.Sprintf("n%d", i+1)),
 		Listen: places[i].API, Raft: places[i].Raft, Slots: (slots + len(places) - 1) / len(places),
 		BootstrapExpect: len(places), Heartbeat: singleHeartbeat, Logger: o.Logger, Version: "embedded"}
+	if c.NoResources = i > 0; i == 0 { // the replicas share one machine
+		c.CPUs, c.Memory, c.Resources = o.CPUs, o.Memory, o.Resources
+	}
 	c.Traces.Endpoint = o.TraceEndpoint
 	if len(o.HTTP) > 0 {
 		c.HTTP.Address = o.HTTP[i]

@@ -49,6 +49,8 @@ type ClusterOptions struct {
 	Nodes    int      // 1 to 9; 0: the number in the folder, or 3 for a new one
 	Args     []string // additional arguments of "farm node"
 	Env      []string // additional environment variables of the nodes
+	// NodeArgs, if set, returns further arguments for node i.
+	NodeArgs func(i int) []string
 	// Open makes the farm accept clients without a token. Otherwise Start secures it, also if it
 	// was open before, and only programs of this user find the token.
 	Open bool
@@ -192,6 +194,9 @@ func (c *Cluster) startProcess(i int) error {
 	}
 	if c.token != nil {
 		args = append(args, "--secret", credential.SecretPath(c.opt.Dir))
+	}
+	if c.opt.NodeArgs != nil {
+		args = append(args, c.opt.NodeArgs(i)...)
 	}
 	cmd := exec.Command(c.binary(i), append(args, c.opt.Args...)...)
 	cmd.Env = slices.Concat(os.Environ(), []string{"FARM_NODE_HTTP=" + c.http[i]}, c.opt.Env) // older releases would refuse a flag

@@ -128,6 +128,11 @@ type TaskInfo struct {
 	Files     map[string][]byte `json:"files,omitempty"` // content by file name
 	// Results has the results of the tasks that this task depends on, by task ID.
 	Results map[string]TaskResult `json:"results,omitempty"`
+	// CPUs and Memory, in bytes, are what the task has asked for. Resources has the attempt's units of
+	// each counted resource.
+	CPUs      int                 `json:"cpus,omitempty"`
+	Memory    int64               `json:"memory,omitempty"`
+	Resources map[string][]string `json:"resources,omitempty"`
 }
 
 // TaskResult is the result of a finished task.

@@ -3,15 +3,16 @@ package replica
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
-	"runtime"
 	"time"
 
 	"farm/internal/credential"
 	"farm/internal/label"
 	"farm/internal/names"
+	"farm/internal/offer"
 	"farm/replica/internal/folder"
 	"farm/replica/monitor"
 	"farm/scheduler"
@@ -37,6 +38,13 @@ type Config struct {
 	BootstrapExpect int      // number of nodes that found a new cluster together; 0: 1 if Join is empty
 	Slots           int      // attempts that the node's worker runs at once; 0: the number of CPUs
 	NoWork          bool     // the node has no worker, and leaves all cells to other workers; Slots and Labels have no effect
+	// CPUs, Memory in bytes, and the units of counted Resources are what the node's worker offers to tasks. 0:
+	// the CPUs that the process may use, and its memory less a reserve for the node.
+	CPUs      int
+	Memory    int64
+	Resources map[string][]string
+	// NoResources makes the node offer nothing, so that it runs only tasks that ask for no resources.
+	NoResources bool
 	// Token is the secret of a new secured farm, or a token with which the node can join a secured
 	// farm. A member of a secured farm no longer needs it. Without it, a new farm is open.
 	Token *credential.Token
@@ -107,8 +115,8 @@ func (c *Config) Validate() error {
 	if c.Slots < 0 || c.Slots > scheduler.MaxSlots {
 		return bad("a worker can have 1 to %d slots, not %d", scheduler.MaxSlots, c.Slots)
 	}
-	if c.Slots == 0 {
-		c.Slots = runtime.NumCPU()
+	if err := c.completeOffer(); err != nil {
+		return bad("%v", err)
 	}
 	for k, v := range c.Labels {
 		if err := label.Check(k, v); err != nil {
@@ -126,6 +134,23 @@ func (c *Config) Validate() error {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	return nil
+}
+
+// completeOffer checks the offer of the node, and fills in its defaults and that of Slots.
+func (c *Config) completeOffer() error {
+	stated := offer.Offer{CPUs: c.CPUs, Memory: c.Memory, Units: c.Resources}
+	if err := stated.Check(); err != nil {
+		return err
+	}
+	none := c.NoWork || c.NoResources
+	if none && !stated.Amounts().None() {
+		return errors.New("a node with --no-work or --no-resources offers nothing: remove --cpus, --memory and --resource")
+	}
+	o, slots := offer.Detect().Complete(stated, c.Slots, offer.NodeReserve)
+	if c.Slots = slots; !none {
+		c.CPUs, c.Memory = o.CPUs, o.Memory
 	}
 	return nil
 }

@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -10,10 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"strings"
 	"syscall"
 
+	"farm/internal/offer"
 	"farm/internal/openfiles"
 )
 
@@ -53,8 +51,8 @@ func checkLimits(dir string) error {
 			check(l.name, is.Cur, l.need)
 		}
 	}
-	if groups, err := os.ReadFile("/proc/self/cgroup"); err == nil {
-		check("the memory in bytes (of the control group)", groupMemory("/sys/fs/cgroup", groups), leastMemory)
+	if limit := offer.GroupMemory(); limit > 0 {
+		check("the memory in bytes (of the control group)", uint64(limit), leastMemory)
 	}
 	if len(low) > 0 {
 		return fmt.Errorf("%w: %s", ErrLimits, strings.Join(low, "; "))
@@ -83,34 +81,4 @@ func (n *Node) grantFiles() openfiles.Needs {
 		n.log.Info("the limit of open files (ulimit -n) lowers the number of connections; further clients wait", "connections", granted.Connections, "open_files", int(limit))
 	}
 	return granted
-}
-
-// groupMemory returns the lowest memory limit, in bytes, of the control groups in
-// /proc/self/cgroup and their parents. groups is the content of that file, and root is the
-// mount point of the control groups.
-func groupMemory(root string, groups []byte) uint64 {
-	lowest := uint64(1 << 63)
-	lines := bufio.NewScanner(bytes.NewReader(groups))
-	for lines.Scan() {
-		fields := strings.SplitN(lines.Text(), ":", 3) // number, controllers, path
-		if len(fields) < 3 {
-			continue
-		}
-		base, file := root, "memory.max" // control groups version 2
-		if fields[1] == "memory" {
-			base, file = filepath.Join(root, "memory"), "memory.limit_in_bytes" // control groups version 1
-		} else if fields[1] != "" {
-			continue
-		}
-		for group := filepath.Clean("/" + fields[2]); ; group = filepath.Dir(group) {
-			b, _ := os.ReadFile(filepath.Join(base, group, file))
-			if limit, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64); err == nil {
-				lowest = min(lowest, limit)
-			}
-			if group == "/" {
-				break
-			}
-		}
-	}
-	return lowest
 }

@@ -31,6 +31,12 @@ type Attempt struct {
 	Last bool
 	// Scheduled is the time for which a schedule submitted the task. It is zero for other tasks.
 	Scheduled time.Time
+	// CPUs and Memory, in bytes, are what the task has asked for, or 0. The handler should not use more.
+	CPUs   int
+	Memory int64
+	// Resources has the attempt's units of each counted resource that the task has asked for, such as
+	// {"gpu": {"2", "3"}}. No other handler of the worker gets them before this one has returned.
+	Resources map[string][]string
 
 	live *liveAttempt // nil outside a worker
 }
@@ -100,6 +106,8 @@ func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
 	l.lastBeat.Store(a.Started.UnixNano())
 	l.attempt = Attempt{Task: a.Task, Number: int(a.Number), Job: a.Assign.Job, Handler: a.Work.GetHandler(), Args: a.Work.GetArgs(),
 		Last: a.Assign.Last, Scheduled: taskopts.ScheduledFor(a.Task), live: l}
+	grant := g.Granted(a.Attempt)
+	l.attempt.CPUs, l.attempt.Memory, l.attempt.Resources = int(grant.CPUs), grant.Memory, grant.CloneUnits()
 	return &l.attempt
 }
 

@@ -56,6 +56,7 @@ type assignment struct {
 	visible    *Attempt        // the attempt as the handler sees it
 	graceTimer *time.Timer     // calls detach; nil until the context has ended
 	detached   bool            // the worker has stopped waiting, but the handler still runs
+	release    func()          // frees the resources of a detached handler
 	final      *settledFailure // nil unless the task fails for good
 }
 
@@ -71,7 +72,7 @@ func newRunner(base context.Context, m *Mux, o WorkerOptions, link agent.Config)
 	r := &runner{handlers: m.wrapped(), options: o, log: o.Logger.With("worker", o.Name), baseContext: base}
 	link.ID, link.Incarnation, link.Slots, link.Has, link.Log = o.Name, uint64(time.Now().UnixNano()), o.Slots, label.Capabilities(o.Labels), r.log
 	link.AwayLeases, link.ReturnAfter, link.DrainTimeout = awayLeases, maxSlotWait, o.DrainTimeout
-	link.Patience = o.Patience
+	link.Patience, link.Offers = o.Patience, o.offer()
 	link.Grace = o.Grace + time.Second // detach ends each attempt after o.Grace
 	r.agent = agent.New(link)
 	r.agent.Add(r)
@@ -138,14 +139,14 @@ func (r *runner) interrupt(a *assignment, why error) {
 }
 
 // detach ends an attempt whose handler has not returned in time. The handler still occupies its
-// slot.
+// slot and its resources.
 func (r *runner) detach(a *assignment) {
 	r.agent.Lock()
 	defer r.agent.Unlock()
 	if a.routine == nil || a.detached {
 		return
 	}
-	a.detached = true
+	a.detached, a.release = true, r.agent.Retain(a.Attempt)
 	r.log.Warn("a handler has not returned in time; it occupies its slot until it returns", "task", a.Task, "attempt", a.Number, "handler", a.visible.Handler, "cause", a.cause)
 	r.finish(a, outcome{err: a.cause, waited: r.options.Grace})
 	r.agent.Withhold(1)
@@ -164,6 +165,7 @@ func (r *runner) handlerEnded(e *routine, a *assignment, out outcome) (next *ass
 	a.cancel(nil)
 	if a.detached {
 		r.log.Info("a late handler has returned; its slot is free", "task", a.Task, "attempt", a.Number)
+		a.release()
 		r.agent.Withhold(-1)
 	} else {
 		r.finish(a, out)

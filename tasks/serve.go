@@ -19,6 +19,7 @@ import (
 	"farm/internal/label"
 	"farm/internal/leaderstream"
 	"farm/internal/names"
+	"farm/internal/offer"
 	"farm/internal/slowlink"
 	"farm/internal/text"
 )
@@ -72,6 +73,17 @@ type WorkerOptions struct {
 	// has ended, so it also waits that long if the process dies, unless a new worker takes the Name.
 	// 0: the farm waits for no handler. The greatest value is 24 hours. Below feature level 3 it has no effect.
 	Patience time.Duration
+	// CPUs and Memory, in bytes, are what the worker offers to tasks that ask for them. The worker runs only
+	// as many handlers as fit into its offer, but it cannot stop one that uses more. 0: it gets no such tasks.
+	CPUs   int
+	Memory int64
+	// Resources has the units of each counted resource that the worker offers, such as {"gpu": {"0", "1"}}.
+	// Attempt.Resources tells a handler which of them it may use.
+	Resources map[string][]string
+}
+
+func (o *WorkerOptions) offer() offer.Offer {
+	return offer.Offer{CPUs: o.CPUs, Memory: o.Memory, Units: o.Resources}
 }
 
 func (o *WorkerOptions) defaults() error {
@@ -109,6 +121,9 @@ func (o *WorkerOptions) defaults() error {
 		if err := label.Check(k, v); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
+	}
+	if err := o.offer().Check(); err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	return nil
 }

@@ -10,19 +10,7 @@ import (
 	"farm/internal/confine"
 	"farm/namespace"
 	"farm/namespace/live"
-
-	"golang.org/x/sys/unix"
 )
-
-// processCPU returns the processor time of another process, or 0 if the process has ended.
-func processCPU(pid int) time.Duration {
-	const cpuOfProcess = 2
-	var t unix.Timespec
-	if err := unix.ClockGettime(int32(^pid<<3|cpuOfProcess), &t); err != nil {
-		return 0
-	}
-	return time.Duration(t.Nano())
-}
 
 // benchChild starts a child for each operation and passes it to use. confined states
 // whether the thread that starts the children is confined.

@@ -46,7 +46,7 @@ const (
 // maxThreads returns the maximum number of threads in a child. The runtime ends a child
 // that needs more. Cells cannot make blocking system calls, so a child needs few threads
 // beyond those that run Go code.
-func maxThreads() int { return 32 + 2*runtime.GOMAXPROCS(0) }
+func maxThreads(processors int) int { return 32 + 2*processors }
 
 // Exit statuses of a child that ends by itself. Cells hardly use exitProtocol.
 const (
@@ -86,9 +86,9 @@ func Child() {
 // limitRuntime sets the limits that the Go runtime enforces.
 func limitRuntime(memory int64, stack int) {
 	debug.SetMaxStack(stack)
-	debug.SetMemoryLimit(memory / 10 * 9)
+	debug.SetMemoryLimit(heapGoal(memory))
 	gcpace.AdjustEachCycle(gcpace.ChildGarbage)
-	debug.SetMaxThreads(maxThreads())
+	debug.SetMaxThreads(maxThreads(runtime.GOMAXPROCS(0)))
 }
 
 // runChild confines this process and answers requests until the worker ends. It returns the
@@ -104,7 +104,7 @@ func runChild(start func(host) engine) int {
 	limitRuntime(l.memory, l.stack)
 	syscall.CloseOnExec(requestFD)
 	syscall.CloseOnExec(responseFD)
-	return answerRequests(start, l, confine.Self(l.memory))
+	return answerRequests(start, l, confine.Self(l.memory, l.ceiling))
 }
 
 // answerRequests reports the denied confinement measures to the worker, and then answers
@@ -114,6 +114,9 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 	c.in = bufio.NewReaderSize(os.NewFile(requestFD, "requests"), readAhead)
 	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) } // after that, the worker kills this process; if sending fails, the worker has ended
 	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, stuck: stuck, limits: l, checkpoint: c.checkpoint})
+	limits := runtimeLimits{usualMemory: l.memory, usualProcessors: runtime.GOMAXPROCS(0)}
+	var allocations allocationCounter
+	allocations.take()
 	if err := c.send(frameReady, func(b []byte) []byte { return appendStrings(b, denied) }); err != nil {
 		return exitOrphan
 	}
@@ -132,12 +135,14 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		if err != nil {
 			return exitProtocol
 		}
+		limits.apply(req.allotment)
 		ctx, cancel := context.WithCancel(context.Background())
 		c.lastInput = time.Now()
 		c.requestStarted(cancel)
 		resp := runRequest(ctx, e, req)
 		c.requestEnded()
 		cancel()
+		resp.allocated = allocations.take()
 		if err := c.send(frameResponse, resp.append); err != nil {
 			return exitOrphan
 		}
@@ -157,10 +162,11 @@ type childLimits struct {
 	memory       int64
 	stack        int
 	value, delta int64 // 0 means the default of package namespace
+	ceiling      int64 // the worker can raise memory up to this
 }
 
-// parseChildEnv parses "memory,stack,value,delta". An invalid or missing number means the
-// default.
+// parseChildEnv parses "memory,stack,value,delta,ceiling". An invalid or missing number means
+// the default.
 func parseChildEnv(s string) (l childLimits) {
 	fields := strings.Split(s, ",")
 	number := func(i int, other int64) int64 {
@@ -171,7 +177,7 @@ func parseChildEnv(s string) (l childLimits) {
 		}
 		return other
 	}
-	return childLimits{number(0, DefaultMemoryBytes), int(number(1, DefaultStackBytes)), number(2, 0), number(3, 0)}
+	return childLimits{number(0, DefaultMemoryBytes), int(number(1, DefaultStackBytes)), number(2, 0), number(3, 0), number(4, 0)}
 }
 
 // runRequest runs a request. If the engine panics, the worker replaces this child.

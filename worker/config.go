@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"time"
 
+	"farm/internal/offer"
 	"farm/internal/openfiles"
 	"farm/namespace"
 )
@@ -28,8 +29,8 @@ const (
 
 // Limits limits the resources of attempts. A field that is zero has its default value.
 type Limits struct {
-	// MemoryBytes is the memory of a child process, in bytes. The child gets a little more
-	// for the threads of each processor.
+	// MemoryBytes is the memory of a child process while it runs a task that does not ask for memory, in
+	// bytes. The child gets a little more for the threads of each processor.
 	MemoryBytes  int64
 	StackBytes   int           // stack of one goroutine in a child, in bytes
 	Timeout      time.Duration // running time of an attempt without its own timeout
@@ -49,7 +50,8 @@ type Limits struct {
 	// wait in their children.
 	UnsettledBytes int64
 
-	waiterOutputBytes int // like OutputBytes, for clients that wait for the task
+	waiterOutputBytes int   // like OutputBytes, for clients that wait for the task
+	memoryCeiling     int64 // see memoryCeiling; 0 if the worker offers no memory
 }
 
 // childTitle is an argument that marks children in a list of processes. The program ignores
@@ -90,6 +92,11 @@ type Setup struct {
 	Slots       int      // attempts that run at the same time; default: the number of CPUs
 	Has         []string // labels and other properties that tasks can require, sorted, as in api.Hello
 	Dial        Dialer
+	// CPUs, Memory in bytes, and the units of counted Resources are what the worker offers to tasks that
+	// ask for them. Default: nothing.
+	CPUs      int
+	Memory    int64
+	Resources map[string][]string
 	// Fatal is for a worker outside the nodes. It reports whether an error of Dial or of a stream makes further
 	// streams pointless, and Run then returns that error. Such a worker also leaves a leader that is silent.
 	Fatal func(error) bool
@@ -116,9 +123,16 @@ type Setup struct {
 // ErrConfig is wrapped by the errors of New that report an invalid Setup.
 var ErrConfig = errors.New("worker: invalid configuration")
 
+func (c Setup) offer() offer.Offer {
+	return offer.Offer{CPUs: c.CPUs, Memory: c.Memory, Units: c.Resources}
+}
+
 func (c Setup) withDefaults() (Setup, error) {
 	if c.ID == "" || c.Dial == nil {
 		return c, fmt.Errorf("%w: ID and Dial are required", ErrConfig)
+	}
+	if err := c.offer().Check(); err != nil {
+		return c, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	if c.Incarnation == 0 {
 		c.Incarnation = uint64(time.Now().UnixNano())
@@ -137,6 +151,9 @@ func (c Setup) withDefaults() (Setup, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	c.Limits = c.Limits.withDefaults()
+	if c.Memory > 0 {
+		c.Limits.memoryCeiling = memoryCeiling(c.Memory)
+	}
 	if c.Parts != nil {
 		c.Limits.waiterOutputBytes = maxWaiterOutput
 	}

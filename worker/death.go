@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
+	"time"
 
 	"farm/internal/text"
 )
@@ -17,6 +18,9 @@ type death struct {
 	brokeProtocol bool   // the worker killed the child because it broke the protocol
 	memoryKill    bool   // the kernel has killed a process for memory during the life of the child
 	crashMessage  []byte // crash message at the end of standard error, nil if there is none
+
+	cpu  time.Duration // processor time of the child's whole life
+	peak int64         // the kernel's last peak of its resident memory in bytes; 0 if it is unknown
 }
 
 // A crash message of the Go runtime begins with one of these.
@@ -58,7 +62,7 @@ func (d *death) describe(l Limits) *failure {
 	}
 	switch killed := d.status.Signaled() && d.status.Signal() == syscall.SIGKILL; {
 	case killed && d.memoryKill:
-		return &failure{kind: kindMemory, message: "out of memory: the kernel killed the cell's process; give the node more memory or fewer slots"}
+		return &failure{kind: kindMemory, message: "out of memory: the kernel killed the cell's process; give the machine more memory or the worker fewer slots, or let tasks ask for their memory with --memory"}
 	case killed:
 		return &failure{kind: kindCrash, message: "the cell's process was killed (signal 9); the system may be short of memory"}
 	case d.status.Signaled():
@@ -84,7 +88,7 @@ func (d *death) runtimeFailure(l Limits) *failure {
 	case bytes.HasPrefix(d.crashMessage, stackMessage):
 		return &failure{kind: kindCrash, message: "stack overflow: a goroutine's stack exceeded " + formatSize(int64(l.StackBytes))}
 	case lacksMemory(d.crashMessage):
-		return &failure{kind: kindMemory, message: "out of memory: limit " + formatSize(l.MemoryBytes)}
+		return outOfMemory(l.MemoryBytes)
 	}
 	return &failure{kind: kindCrash, message: text.Clip(strings.TrimSpace(string(cutTrace(d.crashMessage))), maxMessage)}
 }

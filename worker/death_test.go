@@ -26,7 +26,7 @@ func TestCausesOfDeath(t *testing.T) {
 		{"panic", "panic boom", kindCrash, "panic: boom"},
 		{"stack", "stack", kindCrash, "stack overflow: a goroutine's stack exceeded 64 MiB"},
 		{"memory", "memory", kindMemory, "out of memory: limit 512 MiB"},
-		{"threads", fmt.Sprint("threads ", maxThreads()), kindCrash, "thread exhaustion"},
+		{"threads", fmt.Sprint("threads ", maxThreads(runtime.GOMAXPROCS(0))), kindCrash, "thread exhaustion"},
 		{"timeout", "wait", kindTimeout, "timed out after 100ms"},
 		{"ignores-cancellation", "sleep 60s", kindTimeout, "timed out after 100ms"},
 		{"garbage", "garbage", kindCrash, "broke its connection"},
@@ -145,7 +145,7 @@ func TestChildMemory(t *testing.T) {
 		defer l.w.agent.Unlock()
 		most := int64(0)
 		for _, c := range l.w.cells.children {
-			most = max(most, c.process.residentBytes())
+			most = max(most, c.process.size().resident)
 		}
 		return most
 	}

@@ -15,6 +15,7 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	if c := e.chooseChild(a); c != nil {
 		return c
 	}
+	e.makeRoom()
 	e.startSpares()
 	return nil
 }
@@ -40,7 +41,7 @@ const (
 )
 
 // chooseChild returns the idle child with the best rank, and among equals the one that was
-// unused for the longest time. It returns nil if all children are busy.
+// unused for the longest time. It returns nil if all children are busy, or too large for the attempt.
 func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	var best *child
 	bestRank := noChild
@@ -53,7 +54,8 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 			c.namespace = nil // the worker has removed the namespace
 		}
 		rank := c.rank(a, hash)
-		if rank < bestRank || rank == bestRank && c.lastUse < best.lastUse {
+		better := rank < bestRank || rank == bestRank && c.lastUse < best.lastUse
+		if better && (c.lastUse == 0 || c.process.suits(a.Assign.GetResources().GetMemory())) {
 			best, bestRank = c, rank
 		}
 	}
@@ -114,7 +116,18 @@ func (c *child) Start(a *attempts.Attempt) {
 	}
 	e.lastUse++
 	c.busy, c.lastUse = true, e.lastUse
-	c.requests <- &childRequest{attempt: a, request: req, timeout: e.timeout(a)}
+	grant := e.agent.Granted(a)
+	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
+	if grant.Memory > 0 {
+		e.withMemory++
+	}
+	e.freeBookedMemory()
+	c.countedCPU = processorTime(c.process.cmd.Process.Pid)
+	cr := &childRequest{attempt: a, request: req, timeout: e.timeout(a), cpuBefore: c.countedCPU}
+	if req.mode != loadAll {
+		cr.heldBytes = 2 * a.Namespace.ItemBytes // the child has the items and their values
+	}
+	c.requests <- cr
 }
 
 // Cancel implements agent.Execution.

@@ -24,6 +24,9 @@
 // the same declarations. It ends a child after an attempt that was stopped, timed out or left
 // goroutines behind.
 //
+// The memory limit and the number of processors belong to the attempt, not to its child (memory.go). Each
+// report has the processor time and the peak memory of its attempt (usage.go).
+//
 // # Confinement
 //
 // The front end of cells already refuses code that reaches the system. If the front end or an

@@ -82,6 +82,7 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 		Encoded: req.encoded, InputType: req.inputType, Fold: req.forFold, Last: req.fold, Strict: req.strict,
 		Imports: req.imports, Omitted: req.omitted, Message: req.message,
 	}
+	r.Task.CPUs, r.Task.Memory, r.Task.Resources = req.allotment.cpus, req.allotment.memory, req.units
 	for _, in := range req.inputs {
 		r.Inputs = append(r.Inputs, in)
 	}

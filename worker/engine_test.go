@@ -340,7 +340,7 @@ func (l *leader) childCPU() (d time.Duration) {
 	l.w.agent.Lock()
 	defer l.w.agent.Unlock()
 	for _, c := range l.w.cells.children {
-		d += processCPU(c.process.cmd.Process.Pid)
+		d += processorTime(c.process.cmd.Process.Pid)
 	}
 	return d
 }

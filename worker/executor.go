@@ -29,6 +29,10 @@ type cellExecutor struct {
 	lastUse   uint64
 	closing   bool  // Run ends, and no more children start
 	stats     Stats // only the counters are used
+
+	withMemory int           // running attempts that have asked for memory
+	usedCPU    time.Duration // processor time of attempts since usedSince
+	usedSince  time.Time
 }
 
 func newCellExecutor(g *agent.Agent, cfg Setup, log *slog.Logger) *cellExecutor {
@@ -55,10 +59,11 @@ func (e *cellExecutor) Run(ctx context.Context) {
 	starter.Wait()
 }
 
-// Tick implements agent.Service. It sends new output.
-func (e *cellExecutor) Tick(time.Time) {
+// Tick implements agent.Service. It measures the busy children, and sends their new output.
+func (e *cellExecutor) Tick(now time.Time) {
 	var outputs []*outputReader
 	e.agent.Lock()
+	e.sampleUse(now)
 	for _, c := range e.children {
 		if c.busy {
 			outputs = append(outputs, c.process.output)

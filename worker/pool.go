@@ -26,6 +26,7 @@ type child struct {
 	declarationsHash uint64                    // hash of the declarations that it loaded last
 	namespace        *attempts.CachedNamespace // the namespace that it holds, nil if none
 	contentID        uint64
+	countedCPU       time.Duration // its processor time up to which the use of the worker has it
 }
 
 const (
@@ -143,33 +144,51 @@ func (e *cellExecutor) startFailed(err error) {
 
 // runAttempts runs the requested attempts in a child until the child is retired.
 func (e *cellExecutor) runAttempts(c *child) {
+	p := c.process
 	for cr := range c.requests {
 		a := cr.attempt
-		c.process.output.begin(func(stderr bool, at int64, data []byte) {
+		p.output.begin(func(stderr bool, at int64, data []byte) {
 			e.agent.Output(&api.Output{Task: a.Task, Attempt: a.Number, Stderr: stderr, At: uint64(at) + 1, Data: bytes.Clone(data)})
 		})
-		exchange := func() result {
-			return c.process.exchange(cr.request, cr.timeout, func(done, total int64) {
-				e.agent.Progress(&api.Progress{Task: a.Task, Attempt: a.Number, Done: done, Total: total})
-			})
-		}
-		c.process.checkpoints = checkpointRelay{agent: e.agent, attempt: a}
-		res, ready := e.fetchInputs(c.process, cr)
-		if ready && a.Assign.Shared != nil {
-			res = e.runShared(c.process, cr, exchange)
-		} else if ready {
-			res = exchange()
-		}
-		c.process.checkpoints = checkpointRelay{}
+		res := e.runAttempt(p, cr)
 		var out attemptOutput
-		out.stdout, out.stderr = c.process.output.end(res.death != nil)
-		if c.attempts++; res.death == nil && res.response != nil && c.attempts%memoryCheckInterval == 0 && c.process.residentBytes() > e.cfg.Limits.RecycleBytes {
+		out.stdout, out.stderr = p.output.end(res.death != nil)
+		out.usage = p.measure(cr)
+		c.attempts++
+		switch {
+		case res.death != nil || res.response == nil:
+		case !p.suits(cr.request.allotment.memory):
+			res.response.retireChild = true
+			p.kill() // its memory must be free before the next attempt books it
+		case c.attempts%memoryCheckInterval == 0 && p.size().resident > e.cfg.Limits.RecycleBytes:
 			res.response.retireChild = true
 		}
-		e.finish(c, a, res, out)
+		e.finish(c, cr, res, out)
 	}
-	c.process.kill()
-	c.process.close()
+	p.kill()
+	p.close()
+}
+
+// runAttempt sets the limits of a child, fetches what the attempt lacks, and runs it.
+func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
+	a := cr.attempt
+	if f := p.limit(cr.request.allotment, e.cfg.Limits); f != nil {
+		return result{response: &response{failure: f, retireChild: true}}
+	}
+	exchange := func() result {
+		return p.exchange(cr.request, cr.timeout, func(done, total int64) {
+			e.agent.Progress(&api.Progress{Task: a.Task, Attempt: a.Number, Done: done, Total: total})
+		})
+	}
+	p.checkpoints = checkpointRelay{agent: e.agent, attempt: a}
+	defer func() { p.checkpoints = checkpointRelay{} }()
+	switch res, ready := e.fetchInputs(p, cr); {
+	case !ready:
+		return res
+	case a.Assign.Shared != nil:
+		return e.runShared(p, cr, exchange)
+	}
+	return exchange()
 }
 
 // retire removes a child from the pool. The goroutine of serveChild then ends the process.

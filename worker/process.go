@@ -7,8 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -40,7 +38,10 @@ type process struct {
 	responses      *pipe         // responses and progress of the child
 	reader         *bufio.Reader // reads from responses
 	output         *outputReader
-	memoryFile     *os.File // file with the memory of the child; nil if the system has none
+	memoryFile     *os.File    // file with the memory of the child; nil if the system has none
+	fresh          processSize // memory of the child before its first attempt
+	meter          meter
+	allotment      allotment // for which the kernel's limit is set
 	grace          time.Duration
 	maxResponse    uint32        // maximum size of a response in bytes
 	responseMemory *memoryBudget // memory for large responses
@@ -77,6 +78,7 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 	if err := p.startWithPipes(max(l.waiterOutputBytes, l.OutputBytes)); err != nil {
 		return nil, err
 	}
+	p.meter.inherited = ownPeak()
 	p.reader = bufio.NewReaderSize(p.responses, readAhead)
 	return p, nil
 }
@@ -88,7 +90,7 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 // reserves no memory for each thread.
 func childEnvironment(l Limits) []string {
 	return []string{
-		fmt.Sprintf("%s=%d,%d,%d,%d", childEnv, l.MemoryBytes, l.StackBytes, l.ValueBytes, l.DeltaBytes),
+		fmt.Sprintf("%s=%d,%d,%d,%d,%d", childEnv, l.MemoryBytes, l.StackBytes, l.ValueBytes, l.DeltaBytes, l.memoryCeiling),
 		"TZ=UTC", "GOTRACEBACK=none", fmt.Sprint("GOMAXPROCS=", runtime.GOMAXPROCS(0)),
 		"MALLOC_ARENA_MAX=1", threadstack.Setting, gcpace.Setting,
 	}
@@ -149,9 +151,11 @@ func (p *process) setDeadline(t time.Time) {
 func (p *process) awaitReady(l Limits) error {
 	p.killsBefore = memoryKills()
 	confine.LowerPriority(p.cmd.Process)
-	p.memoryFile, _ = os.Open("/proc/" + strconv.Itoa(p.cmd.Process.Pid) + "/statm")
+	p.memoryFile, _ = os.Open(p.procFile("statm"))
 	err := p.readReady(l.StartTimeout)
 	if err == nil {
+		p.fresh = p.size()
+		p.resetPeak(p.fresh.resident)
 		return nil
 	}
 	d := p.connectionLost(err)
@@ -211,6 +215,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(do
 		resp, err := p.awaitResponse(progress)
 		switch {
 		case err == nil:
+			p.meter.allocated += resp.allocated
 			resp.retireChild = resp.retireChild || asked // the child may still receive the cancellation
 			return result{response: resp, interruption: p.endExchange()}
 		case !errors.Is(err, os.ErrDeadlineExceeded):
@@ -377,6 +382,7 @@ func (p *process) kill() *death {
 	if p.death != nil {
 		return p.death
 	}
+	peak := p.peakResident()
 	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
 	_ = p.cmd.Process.Kill()
 	err := p.cmd.Wait()
@@ -388,6 +394,7 @@ func (p *process) kill() *death {
 	case err != nil && !errors.As(err, &exit):
 		p.death.statusError = err
 	}
+	p.reaped(peak)
 	p.death.crashMessage = p.output.crashMessage()
 	return p.death
 }
@@ -398,22 +405,4 @@ func (p *process) close() {
 	_ = p.responses.Close()
 	_ = p.memoryFile.Close()
 	p.output.close()
-}
-
-// residentBytes returns the resident memory of the child, or 0 if it is unknown.
-func (p *process) residentBytes() int64 {
-	if p.memoryFile == nil {
-		return 0
-	}
-	var b [128]byte
-	n, _ := readStart(int(p.memoryFile.Fd()), b[:])
-	fields := strings.Fields(string(b[:n]))
-	if len(fields) < 2 {
-		return 0
-	}
-	pages, err := strconv.ParseInt(fields[1], 10, 64)
-	if err != nil {
-		return 0
-	}
-	return pages * int64(os.Getpagesize())
 }

@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/attempts"
 	"farm/internal/nsimport"
+	"farm/internal/resources"
 	"farm/internal/wire"
 	"farm/namespace"
 )
@@ -197,6 +198,9 @@ type request struct {
 	imports namespace.Imports
 	omitted []namespace.ItemName // large variables of which items and imports have only the beginning
 
+	allotment allotment
+	units     map[string][]string // units of counted resources
+
 	task      string
 	namespace string // empty if the namespace is private
 	attempt   uint32
@@ -255,6 +259,11 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendString(b, req.engine)
 	b = wire.AppendBool(wire.AppendBool(b, req.forFold), req.strict)
 	b = wire.AppendString(appendBlobs(b, req.encoded), req.inputType)
+	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
+	b = wire.AppendUint(b, uint64(len(req.units)))
+	for name, units := range req.units {
+		b = appendStrings(wire.AppendString(b, name), units)
+	}
 	return appendItems(appendItems(b, req.results), req.missing)
 }
 
@@ -276,6 +285,8 @@ func readRequest(body []byte) (*request, error) {
 	req.fold, req.message, req.set, req.value = r.Bool(), r.Bool(), r.String(), r.Bytes()
 	req.engine, req.forFold, req.strict = r.String(), r.Bool(), r.Bool()
 	req.encoded, req.inputType = readBlobs(r), r.String()
+	req.allotment = allotment{int(r.Int()), r.Int()}
+	req.units = readMap(r, func() []string { return readStrings(r) })
 	req.results, req.missing = readItems(r), readItems(r)
 	return req, r.Done()
 }
@@ -300,6 +311,7 @@ type response struct {
 	failure     *failure
 	failed      []inputError // errors of single inputs; results has the results of the others
 	retireChild bool         // the child must not be used again
+	allocated   int64        // bytes that the child has allocated for the request
 	condition   nsimport.Condition
 	// The code has not started because it lacks these namespaces or large values.
 	neededImports []string
@@ -321,7 +333,7 @@ type response struct {
 }
 
 func (resp *response) append(b []byte) []byte {
-	b = appendCondition(wire.AppendBool(b, resp.retireChild), resp.condition)
+	b = appendCondition(wire.AppendInt(wire.AppendBool(b, resp.retireChild), resp.allocated), resp.condition)
 	b = wire.AppendBool(b, resp.failure != nil)
 	if f := resp.failure; f != nil {
 		b = wire.AppendString(b, f.kind)
@@ -348,7 +360,7 @@ func (resp *response) append(b []byte) []byte {
 
 func readResponse(body []byte) (*response, error) {
 	r := wire.NewReader(body)
-	resp := &response{retireChild: r.Bool(), condition: readCondition(r)}
+	resp := &response{retireChild: r.Bool(), allocated: min(max(r.Int(), 0), resources.MaxMemory), condition: readCondition(r)}
 	if r.Bool() {
 		resp.failure = &failure{kind: r.String(), message: r.String(), stack: readStrings(r), permanent: r.Bool()}
 		resp.neededImports, resp.neededValues = readStrings(r), readItemNames(r)

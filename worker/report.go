@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,17 +33,25 @@ const (
 	maxStackLine = 1 << 10
 )
 
-// attemptOutput is the output of an attempt.
-type attemptOutput struct{ stdout, stderr streamCapture }
+// attemptOutput is the output of an attempt, and what it has used.
+type attemptOutput struct {
+	stdout, stderr streamCapture
+	usage          *api.Usage
+}
 
 // finish handles the result of an attempt: it reports the attempt and makes the child
 // available again.
-func (e *cellExecutor) finish(c *child, a *attempts.Attempt, res result, out attemptOutput) {
+func (e *cellExecutor) finish(c *child, cr *childRequest, res result, out attemptOutput) {
+	a := cr.attempt
 	report := e.buildReport(a, res, out)
 	e.agent.Lock()
 	defer e.agent.Unlock()
 	c.process.reset()
 	c.busy = false
+	c.countCPU(cr.cpuBefore + time.Duration(out.usage.Cpu))
+	if cr.request.allotment.memory > 0 {
+		e.withMemory--
+	}
 	if res.death != nil || res.response != nil && res.response.retireChild {
 		e.retire(c)
 	}
@@ -79,7 +88,7 @@ func succeededInChild(res result) bool { return res.response != nil && res.respo
 
 // buildReport returns the report of an attempt. It must be called without the lock.
 func (e *cellExecutor) buildReport(a *attempts.Attempt, res result, out attemptOutput) attempts.Report {
-	r := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started))}
+	r := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started)), Usage: out.usage}
 	r.Outcome = &api.Outcome{
 		Stdout: out.stdout.kept, StdoutCut: out.stdout.total > int64(len(out.stdout.kept)), StdoutBytes: uint64(out.stdout.total),
 		Stderr: out.stderr.kept, StderrCut: out.stderr.total > int64(len(out.stderr.kept)), StderrBytes: uint64(out.stderr.total),
@@ -198,7 +207,9 @@ func (e *cellExecutor) failureOf(a *attempts.Attempt, res result) *failure {
 	case res.interruption == timedOut:
 		return &failure{kind: kindTimeout, message: fmt.Sprintf("timed out after %v", e.timeout(a))}
 	case res.death != nil:
-		return res.death.describe(e.cfg.Limits)
+		l := e.cfg.Limits
+		l.MemoryBytes = cmp.Or(a.Assign.GetResources().GetMemory(), l.MemoryBytes)
+		return res.death.describe(l)
 	case res.response == nil:
 		return &failure{kind: kindInternal, message: "the worker stopped the attempt"}
 	case res.response.failure.kind == kindCancelled:
@@ -272,4 +283,7 @@ type childRequest struct {
 	attempt *attempts.Attempt
 	request *request
 	timeout time.Duration
+
+	cpuBefore time.Duration // processor time of the child before the attempt
+	heldBytes int64         // estimated memory of the namespace, if the child already has it
 }

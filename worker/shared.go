@@ -181,11 +181,18 @@ func addCondition(r *api.Complete, resp *response) {
 	r.Condition = &api.Condition{Guard: c.Guard, GuardIn: c.GuardIn[:min(len(c.GuardIn), maxCause)], Channel: c.Channel, Closes: c.Closes, Room: c.Room, Sent: c.Sent}
 }
 
-// checkLevel returns a failure for code that communicates or has checkpoints in a farm without these features. Old nodes could
-// not load a namespace that keeps such code, and a leader of their release does not refuse it.
+// noResources is the message for an attempt that began below the level of resources, which is that of checkpoints.
+const noResources = "farm.CPUs, farm.Memory and farm.Resource need feature level 3, and this attempt began at a lower one: upgrade all nodes"
+
+// checkLevel returns a failure for code that communicates, has checkpoints or reads its resources in a farm without these
+// features. Old nodes could not load a namespace that keeps such code, and a leader of their release does
+// not refuse it.
 func (e *cellExecutor) checkLevel(a *attempts.Attempt) *failure {
 	if f := checkCheckpoints(a); f != nil {
 		return f
+	}
+	if !a.Assign.MayCheckpoint && (nsimport.UsesResources(a.Work.GetSource()) || nsimport.UsesResources(a.JobSpec.GetSource())) {
+		return &failure{kind: kindInvalid, message: noResources, permanent: true}
 	}
 	if e.cfg.Messages == nil || e.cfg.Messages() || a.Assign.Shared != nil {
 		return nil

@@ -67,3 +67,15 @@ func endsWithin(pid int, within time.Duration) bool {
 		}
 	}
 }
+
+// processorTime returns the processor time of a child, or 0 if it has been reaped. The kernel may not have added
+// the last milliseconds of a thread that still runs.
+func processorTime(pid int) time.Duration {
+	const exactClock = 2 // as in clock_getcpuclockid
+	var t unix.Timespec
+	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, uintptr(^pid<<3|exactClock), uintptr(unsafe.Pointer(&t)), 0)
+	return time.Duration(t.Nano())
+}
+
+// peakOf returns the peak of resident memory in bytes.
+func peakOf(u *syscall.Rusage) int64 { return int64(u.Maxrss) << 10 } //nolint:unconvert // it has 32 bits on some systems

@@ -42,3 +42,9 @@ func selfCommand() ([]string, error) {
 	exe, err := os.Executable()
 	return []string{exe, childTitle}, err
 }
+
+// processorTime returns 0, because this system does not show the processor time of a running child.
+func processorTime(int) time.Duration { return 0 }
+
+// peakOf returns 0, because the worker does not measure memory on this system.
+func peakOf(*syscall.Rusage) int64 { return 0 }

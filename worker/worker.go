@@ -30,7 +30,7 @@ func New(cfg Setup) (*Worker, error) {
 	c := agent.Config{ID: cfg.ID, Node: cfg.Node, Incarnation: cfg.Incarnation, Slots: cfg.Slots, Has: cfg.Has, Log: log, Dial: cfg.Dial,
 		Echo: cfg.Fatal != nil, Fatal: cfg.Fatal,
 		ReturnAfter: l.ReturnAfter, DrainTimeout: l.DrainTimeout, ItemBytes: uint64(l.DeltaBytes), CacheBytes: l.CacheBytes}
-	c.Patience = l.Patience
+	c.Patience, c.Offers = l.Patience, cfg.offer()
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}
 	}
@@ -68,7 +68,7 @@ func (w *Worker) ChildMemory() (bytes int64) {
 	w.agent.Lock() // the files of a child stay open while it is in the pool
 	defer w.agent.Unlock()
 	for _, c := range w.cells.children {
-		bytes += c.process.residentBytes()
+		bytes += c.process.size().resident
 	}
 	return bytes
 }

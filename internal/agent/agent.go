@@ -7,9 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"farm/api"
 	"farm/internal/attempts"
 	"farm/internal/kinds"
 	"farm/internal/leaderstream"
+	"farm/internal/offer"
 )
 
 // Config configures an Agent. It has no defaults.
@@ -20,6 +22,9 @@ type Config struct {
 	Slots       int      // attempts that run at the same time, in all executors together
 	Has         []string // capabilities in addition to those of the executors, such as labels
 	Log         *slog.Logger
+
+	// Offers is what attempts can ask for. It must be valid.
+	Offers offer.Offer
 
 	Dial leaderstream.Dialer
 	// Echo makes the leader answer heartbeats, so that the agent replaces a silent stream.
@@ -59,9 +64,12 @@ type Agent struct {
 
 	mu        sync.Mutex // guards the fields below, and the state of the executors
 	tracker   *attempts.Tracker
-	running   int  // slots with an attempt
-	withheld  int  // slots that executors occupy without an attempt
-	resized   bool // the leader has been told another number of slots
+	bookings  *bookings
+	blocked   bool     // an attempt waits for resources, although a slot is free
+	use       *api.Use // as the leader knows it; nil before the first change
+	running   int      // slots with an attempt
+	withheld  int      // slots that executors occupy without an attempt
+	resized   bool     // the leader has been told another number of slots
 	isolation string
 	connected bool
 	awaySince time.Time // when the agent lost the leader; zero while it has one
@@ -76,6 +84,7 @@ func New(cfg Config) *Agent {
 	g := &Agent{cfg: cfg, executors: map[kinds.Name]Executor{}, outbox: leaderstream.NewOutbox(),
 		drainSignal: make(chan struct{}, 1), uploadSignal: make(chan struct{}, 1)}
 	g.tracker = attempts.New(g.outbox, cfg.Slots)
+	g.bookings = newBookings(cfg.Offers, cfg.Slots)
 	g.tracker.NoChunks = cfg.Chunks == nil
 	return g
 }
@@ -179,6 +188,8 @@ func (g *Agent) tick(now time.Time) {
 	g.warnUnanswered(now)
 	if g.full() || g.tracker.Draining {
 		g.tracker.ReturnWaiting(now.Add(-g.cfg.ReturnAfter))
+	} else if g.blocked {
+		g.tracker.ReturnWaiting(now.Add(-max(g.cfg.ReturnAfter, ResourceWait)))
 	}
 	g.Dispatch()
 	g.mu.Unlock()

@@ -14,8 +14,9 @@ type Executor interface {
 	Kind() kinds.Name
 	// Capabilities returns what the worker announces for it, as in api.Hello.Has.
 	Capabilities() []string
-	// Prepare returns the execution of an attempt for which a slot is free. It returns nil if the
-	// executor cannot start attempts now; each later Dispatch asks again. The agent holds the lock.
+	// Prepare returns the execution of an attempt for which a slot and its resources are free. It
+	// returns nil if the executor cannot start attempts now; each later Dispatch asks again. The agent
+	// holds the lock.
 	Prepare(*attempts.Attempt) Execution
 }
 

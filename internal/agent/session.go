@@ -20,6 +20,7 @@ func (g session) Connected() *api.Hello {
 	g.connected = true
 	g.outbox.BeginHello()
 	h := &api.Hello{Worker: g.cfg.ID, Incarnation: g.cfg.Incarnation, Node: g.cfg.Node, Slots: uint32(g.cfg.Slots), Has: g.cfg.Has, Echo: g.cfg.Echo}
+	h.Offers = g.bookings.message()
 	g.tracker.FillHello(h)
 	h.Patience = int64(g.cfg.Patience)
 	h.Paced = true
@@ -71,6 +72,9 @@ func (g *Agent) resume(w *api.Welcome) {
 	g.outbox.Open()
 	if g.isolation != "" {
 		g.SetIsolation(g.isolation)
+	}
+	if g.use != nil {
+		g.outbox.Use(g.use)
 	}
 	if g.resized {
 		g.sendSlots()

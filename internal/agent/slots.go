@@ -25,10 +25,12 @@ func (g *Agent) Dispatch() {
 func (g *Agent) full() bool { return g.running+g.withheld >= g.cfg.Slots }
 
 // startAttempts fills the free slots. The attempts of an executor that is not ready keep their places,
-// and do not delay those of other executors.
+// and do not delay those of other executors. An attempt whose resources are not free claims them and a
+// slot, so that later attempts pass it only if they cannot delay it.
 func (g *Agent) startAttempts() {
 	passed, unready := make([]*attempts.Attempt, 0, 4), make([]kinds.Name, 0, 4) // small enough for the stack
-	for !g.full() && len(unready) < len(g.executors) {
+	claims := make([]*attempts.Attempt, 0, 4)
+	for g.running+g.withheld+len(claims) < g.cfg.Slots && len(unready) < len(g.executors) {
 		a := g.tracker.Next()
 		if a == nil {
 			break
@@ -41,9 +43,16 @@ func (g *Agent) startAttempts() {
 			g.refuse(a, fmt.Sprintf("this worker does not run tasks of the kind %.64q", kind))
 		case slices.Contains(unready, kind):
 			passed = append(passed, a)
+		case !g.bookings.fits(a):
+			passed, claims = append(passed, a), append(claims, a)
+			g.bookings.sum.Add(requestOf(a))
 		case !g.start(e, a):
 			passed, unready = append(passed, a), append(unready, kind)
 		}
+	}
+	g.blocked = len(claims) > 0
+	for _, a := range claims {
+		g.bookings.sum.Remove(requestOf(a))
 	}
 	for _, a := range slices.Backward(passed) {
 		g.tracker.Requeue(a)
@@ -57,6 +66,7 @@ func (g *Agent) start(e Executor, a *attempts.Attempt) bool {
 		return false
 	}
 	g.running++
+	g.bookings.book(a)
 	g.tracker.Start(a, x, time.Now())
 	x.Start(a)
 	return true
@@ -71,10 +81,11 @@ func (g *Agent) refuse(a *attempts.Attempt, why string) {
 		Ending: api.Ending_PERMANENT, Cause: cause + ": " + why, Outcome: &api.Outcome{Error: text.TaskError(cause, why, nil)}}}, now)
 }
 
-// Finish frees the slot of an attempt, and reports its end unless it was discarded. The caller must
-// hold the lock, and then call Dispatch.
+// Finish frees the slot and the resources of an attempt, and reports its end unless it was discarded. The
+// caller must hold the lock, and then call Dispatch.
 func (g *Agent) Finish(a *attempts.Attempt, r attempts.Report) {
 	g.running--
+	g.bookings.release(a)
 	g.tracker.Finish(a, r, time.Now())
 }
 
@@ -90,6 +101,7 @@ func (g *Agent) Return(a *attempts.Attempt) {
 // begin. The attempt must not have been discarded.
 func (g *Agent) Unstart(a *attempts.Attempt) {
 	g.running--
+	g.bookings.release(a)
 	g.tracker.Unstart(a, time.Now())
 }
 

@@ -69,25 +69,28 @@ func (s *Thread) LastInherited(last int) int {
 }
 
 // Self restricts this process further than EnterThread did. A child calls it once, before
-// it runs foreign code. memory is in bytes. Self returns the measures that the system denied, as
-// "name: reason". The others are in force.
+// it runs foreign code. memory is its limit in bytes, which the parent can raise up to ceiling with SetMemory. Self
+// returns the measures that the system denied, as "name: reason". The others are in force.
 //
 // Go reserves much more address space than it uses. So memory is limited by RLIMIT_DATA,
 // which counts only private writable pages. RLIMIT_NPROC is not useful, because it counts
 // all processes of the user, including the node. Instead, the seccomp filter forbids new
 // processes.
-func Self(memory int64) (denied []string) {
+func Self(memory, ceiling int64) (denied []string) {
+	data := dataLimit(memory, runtime.GOMAXPROCS(0))
+	var inherited unix.Rlimit
+	_ = unix.Getrlimit(unix.RLIMIT_DATA, &inherited) // after an error, the limit cannot rise
 	for _, l := range []struct {
-		name  string
-		which int
-		max   uint64
+		name     string
+		which    int
+		cur, max uint64
 	}{
-		{"data", unix.RLIMIT_DATA, uint64(memory) + uint64(runtime.GOMAXPROCS(0))*processorBytes},
-		{"core", unix.RLIMIT_CORE, 0},
-		{"nofile", unix.RLIMIT_NOFILE, maxFiles},
-		{"fsize", unix.RLIMIT_FSIZE, 0},
+		{"data", unix.RLIMIT_DATA, data, max(data, min(dataLimit(ceiling, runtime.NumCPU()), inherited.Max))},
+		{"core", unix.RLIMIT_CORE, 0, 0},
+		{"nofile", unix.RLIMIT_NOFILE, maxFiles, maxFiles},
+		{"fsize", unix.RLIMIT_FSIZE, 0, 0},
 	} {
-		if err := unix.Setrlimit(l.which, &unix.Rlimit{Cur: l.max, Max: l.max}); err != nil {
+		if err := unix.Setrlimit(l.which, &unix.Rlimit{Cur: l.cur, Max: l.max}); err != nil {
 			denied = append(denied, fmt.Sprintf("rlimit %s: %v", l.name, err))
 		}
 	}
@@ -101,4 +104,19 @@ func Self(memory int64) (denied []string) {
 		denied = append(denied, err.Error())
 	}
 	return denied
+}
+
+func dataLimit(memory int64, processors int) uint64 {
+	return uint64(memory) + uint64(processors)*processorBytes
+}
+
+// SetMemory changes the limit of a child that has called Self, and that runs Go code on the given number of
+// processors. It needs no privileges. The child keeps the memory that it has mapped, even above the limit.
+func SetMemory(p *os.Process, memory int64, processors int) error {
+	var l unix.Rlimit
+	if err := unix.Prlimit(p.Pid, unix.RLIMIT_DATA, nil, &l); err != nil {
+		return err
+	}
+	l.Cur = min(dataLimit(memory, processors), l.Max)
+	return unix.Prlimit(p.Pid, unix.RLIMIT_DATA, &l, nil)
 }

@@ -11,7 +11,7 @@ import (
 func ChildAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
 // Self reports the measures of the Linux version as denied.
-func Self(int64) (denied []string) {
+func Self(_, _ int64) (denied []string) {
 	const why = ": not on this system"
 	return []string{"rlimits" + why, "no_new_privs" + why, "landlock" + why, "seccomp" + why}
 }
@@ -30,3 +30,6 @@ func (s *Thread) LastInherited(last int) int { return last }
 
 // LowerPriority does nothing on this system.
 func LowerPriority(*os.Process) {}
+
+// SetMemory does nothing on this system.
+func SetMemory(*os.Process, int64, int) error { return nil }

@@ -88,6 +88,15 @@ func (o *Outbox) Add(put func(m *api.FromWorker)) {
 	}
 }
 
+// Use adds the use of the worker to the next message, without causing one.
+func (o *Outbox) Use(u *api.Use) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.open {
+		o.next.Use = u
+	}
+}
+
 // Return tells the leader that the worker gives back an attempt. If a Hello that still
 // contains the attempt is on its way, the return follows it. Otherwise the leader would
 // wait for the attempt forever.

@@ -144,6 +144,12 @@ func UsesCheckpoints(src string) bool {
 	return strings.Contains(src, "Checkpoint") && usesFarm(src, "SaveCheckpoint", "LoadCheckpoint")
 }
 
+// UsesResources reports whether a cell uses farm.CPUs, farm.Memory or farm.Resource.
+func UsesResources(src string) bool {
+	members := []string{"CPUs", "Memory", "Resource"}
+	return slices.ContainsFunc(members, func(m string) bool { return strings.Contains(src, m) }) && usesFarm(src, members...)
+}
+
 // usesFarm reports whether a cell uses one of the given members of package farm.
 func usesFarm(src string, members ...string) (found bool) {
 	farm := map[string]bool{"farm": true} // the namespace may have imported it earlier

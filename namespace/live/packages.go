@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -120,6 +121,10 @@ func (s *hostPackages) farmMembers() map[string]any {
 		},
 		"Logf": func(format string, args ...any) { fmt.Fprintf(s.stderr, format+"\n", args...) },
 
+		"CPUs":     func() int { return s.ownTask().CPUs },
+		"Memory":   func() int64 { return s.ownTask().Memory },
+		"Resource": func(name string) []string { return slices.Clone(s.ownTask().Resources[name]) },
+
 		"SaveCheckpoint": s.saveCheckpoint,
 		"LoadCheckpoint": s.loadCheckpoint,
 	}
@@ -180,7 +185,7 @@ func (s *hostPackages) runtimeMembers() map[string]any {
 		"Gosched":      runtime.Gosched,
 		"KeepAlive":    func(any) {},
 		"NumGoroutine": s.goroutines,
-		"NumCPU":       runtime.NumCPU,
+		"NumCPU":       func() int { return cmp.Or(s.task.Load().CPUs, runtime.NumCPU()) },
 		"GOMAXPROCS":   s.maxProcs,
 		"Goexit":       runtime.Goexit,
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/internal/credential"
 	"farm/internal/hosts"
+	"farm/internal/offer"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -116,10 +118,25 @@ func connectRunning(ctx context.Context, addr string) (*Connection, error) {
 	return &Connection{Client: client}, nil
 }
 
+// OfferOnce returns the arguments with which the first node of a local farm offers the resources of the machine.
+// The other nodes offer none, because they would book the same ones again.
+func OfferOnce(o offer.Offer) func(node int) []string {
+	first := []string{"--cpus", strconv.Itoa(o.CPUs), "--memory", fmt.Sprint(o.Memory, "B")}
+	for name, units := range o.Units {
+		first = append(first, "--resource", name+"="+strings.Join(units, ",")+",")
+	}
+	return func(node int) []string {
+		if node == 0 {
+			return first
+		}
+		return []string{"--no-resources"}
+	}
+}
+
 // startLocal starts the farm in dir. Closing the connection stops the farm.
 func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
 	f.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
-	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir})
+	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, NodeArgs: OfferOnce(offer.Offer{})})
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
 	}

@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/internal/offer"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -34,6 +35,7 @@ type devOptions struct {
 	nodes, slots  int
 	dir, logStore string
 	open          bool
+	offer         offer.Offer
 }
 
 func (a *actions) devCommand() *cli.Command {
@@ -43,19 +45,23 @@ func (a *actions) devCommand() *cli.Command {
 		Usage:     "run a local farm of several nodes in the foreground",
 		UsageText: "farm dev [-n 3] [--dir .farm]",
 		Description: "Run until Ctrl-C. Commands in the same folder, or in one below it, use this farm. The data stays in --dir for " +
-			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it.\n\n" +
+			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it. Tasks that ask for CPUs, " +
+			"memory or other resources run on the first node, because all nodes share this machine.\n\n" +
 			"The farm is secured. Your commands and Go programs find its token by themselves, and other users are refused. " +
 			"The printed link opens the dashboard; it works once, and \"farm dashboard\" prints another.",
-		Flags: []cli.Flag{
+		Flags: append([]cli.Flag{
 			&cli.IntFlag{Name: "n", Usage: "start `N` nodes (default: as many as the folder has, or 3)", Destination: &o.nodes},
 			&cli.StringFlag{Name: "dir", Usage: "store data and logs in `FOLDER`", Value: connect.LocalDir, Destination: &o.dir},
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time on each node (default: the number of CPUs)", Destination: &o.slots},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal)", Destination: &o.logStore},
 			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token, such as programs built with an earlier version of farm", Destination: &o.open},
-		},
+		}, cmdline.OfferFlags(&o.offer)...),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			if o.nodes < 0 || o.slots < 0 {
 				return cmdline.UsageErrorf("dev: -n and --slots cannot be negative")
+			}
+			if err := o.offer.Check(); err != nil {
+				return cmdline.UsageErrorf("dev: %v", err)
 			}
 			return a.runDev(c.Context, &o)
 		}),
@@ -72,7 +78,7 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 		err  error
 	}
 	exits := make(chan exit, 64)
-	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, Open: o.open, OnExit: func(i int, err error) {
+	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, Open: o.open, NodeArgs: connect.OfferOnce(o.offer), OnExit: func(i int, err error) {
 		select {
 		case exits <- exit{i, err}:
 		case <-ctx.Done():

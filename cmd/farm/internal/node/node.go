@@ -18,6 +18,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/internal/gcpace"
+	"farm/internal/offer"
 	"farm/replica"
 )
 
@@ -41,6 +42,7 @@ type nodeOptions struct {
 	replica.Config
 	monitorOptions
 	pageOptions
+	offer offer.Offer // as the flags state it; validate fills in the defaults
 }
 
 func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
@@ -71,13 +73,14 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 			&cli.StringFlag{Name: "token", Usage: "join a secured farm with `TOKEN` (\"farm token create --node\")"},
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &o.Slots},
 			&cli.BoolFlag{Name: "no-work", Usage: "run no tasks on this node, and leave them to workers", Destination: &o.NoWork},
+			&cli.BoolFlag{Name: "no-resources", Usage: "run only tasks that ask for no CPUs, memory or other resources", Destination: &o.NoResources},
 			cmdline.LabelFlag("give the node the label `KEY=VALUE`, which tasks can require; may be repeated", &o.Labels),
 			&cli.StringFlag{Name: "id", Usage: "call the node `NAME` (default: the name in its data, or a new one)", Destination: &o.ID},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb; fixed at the first start (default: wal)", Destination: &o.LogStore},
 			&cli.IntFlag{Name: "snapshot-entries", Usage: "cut the log to its newest 10,240 entries after `N` new ones; large entries go earlier (default: 8192)", Destination: &o.SnapshotEntries},
 			&cli.DurationFlag{Name: "patience", Usage: "while this node is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", Destination: &o.Patience},
 			&cli.DurationFlag{Name: "snapshot-every", Usage: "check every `TIME` whether the log has too many entries (default: 20s)", Destination: &o.SnapshotEvery},
-		}, o.monitorFlags(), o.pageFlags(), o.levelFlags()),
+		}, cmdline.OfferFlags(&o.offer), o.monitorFlags(), o.pageFlags(), o.levelFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}
 			if c.NArg() > 0 && !c.IsSet("data") {
@@ -104,6 +107,9 @@ func (a *actions) checkOrRunNode(c *cli.Context, o *nodeOptions) error {
 		return a.checkNode(o, ignored)
 	}
 	logStart(c.Context, "node", o.Logger, unprepared, ignored)
+	if o.offer.CPUs > 0 {
+		logOffer(o.Logger, "node", offer.Detect(), o.offer)
+	}
 	return o.logFailure(o.Logger, "this node ends", a.runNode(c.Context, o))
 }
 
@@ -119,7 +125,10 @@ func (o *nodeOptions) validate(c *cli.Context, s *console.Streams) error {
 	}
 	o.defaultAddrs = !c.IsSet("listen") && !c.IsSet("raft")
 	o.defaultSample = !c.IsSet("trace-sample")
-	return errors.Join(tokenErr, workErr, o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
+	o.CPUs, o.Memory, o.Resources = o.offer.CPUs, o.offer.Memory, o.offer.Units
+	err := errors.Join(tokenErr, workErr, o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
+	o.offer.CPUs, o.offer.Memory = o.CPUs, o.Memory
+	return err
 }
 
 func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/internal/offer"
 	"farm/replica"
 )
 
@@ -17,6 +18,9 @@ func (a *actions) checkNode(o *nodeOptions, ignored []error) error {
 	}
 	if open {
 		a.io.Message("without --secret or --token the farm is open: everybody who reaches it can run code")
+	}
+	if o.offer.CPUs > 0 {
+		a.io.Message("this process may use %v; the node offers %s", offer.Detect(), describeOffer(o.Slots, o.offer))
 	}
 	fmt.Fprintf(a.io.Out, "ok data=%s api=%s raft=%s\n", o.Data, o.Listen, o.Raft)
 	return nil

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +23,7 @@ import (
 	"farm/internal/gcpace"
 	"farm/internal/label"
 	"farm/internal/names"
+	"farm/internal/offer"
 	"farm/internal/openfiles"
 	"farm/internal/uplink"
 	"farm/replica"
@@ -31,8 +31,11 @@ import (
 	"farm/worker"
 )
 
-// maxWorkerLabels limits the labels of a worker machine.
-const maxWorkerLabels = 64
+// Limits of the settings of a worker machine.
+const (
+	maxWorkerLabels   = 64
+	maxWorkerPatience = 24 * time.Hour
+)
 
 type workerOptions struct {
 	logOptions
@@ -40,11 +43,14 @@ type workerOptions struct {
 	slots        int
 	labels       map[string]string
 	drainTimeout time.Duration
+	patience     time.Duration
+	offer        offer.Offer
 
 	// validate sets these.
-	join  []string
-	token *credential.Token
-	log   *slog.Logger
+	machine offer.Machine
+	join    []string
+	token   *credential.Token
+	log     *slog.Logger
 }
 
 func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
@@ -66,10 +72,11 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 			&cli.StringFlag{Name: "token", Usage: "join a secured farm with `TOKEN`; other users of this machine can read it in the list of processes"},
 			&cli.StringFlag{Name: "token-file", Usage: "read the token from `FILE`"},
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &o.slots},
+			&cli.DurationFlag{Name: "patience", Usage: "while this worker is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", Destination: &o.patience},
 			cmdline.LabelFlag("give the worker the label `KEY=VALUE`, which tasks can require; may be repeated", &o.labels),
 			&cli.StringFlag{Name: "name", Usage: "call the worker `NAME` (default: the name of the host with a random part)", Destination: &o.name},
 			&cli.DurationFlag{Name: "drain-timeout", Usage: "after SIGTERM, give running attempts this `TIME`", Value: worker.DefaultDrainTimeout, Destination: &o.drainTimeout},
-		}, o.logFlags()),
+		}, cmdline.OfferFlags(&o.offer), o.logFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}
 			if c.NArg() > 0 && !c.IsSet("join") {
@@ -93,10 +100,12 @@ func (a *actions) checkOrRunWorker(c *cli.Context, o *workerOptions) error {
 		return a.reportMistakes(errors.Join(append(ignored, err)...))
 	}
 	if c.Bool("check") {
-		fmt.Fprintf(a.io.Out, "ok join=%s slots=%d\n", strings.Join(o.join, ","), o.slots)
+		a.io.Message("this process may use %v", o.machine)
+		fmt.Fprintf(a.io.Out, "ok join=%s %s\n", strings.Join(o.join, ","), describeOffer(o.slots, o.offer))
 		return nil
 	}
 	logStart(c.Context, "worker", o.log, unprepared, ignored)
+	logOffer(o.log, "worker", o.machine, o.offer)
 	return o.logFailure(o.log, "this worker ends", a.runWorker(c.Context, o))
 }
 
@@ -108,8 +117,14 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 		joinErr = cmdline.UsageErrorf("worker: name a node of the farm with --join HOST:PORT")
 	}
 	o.log, logErr = o.logger("worker", s)
-	o.name, o.slots = cmp.Or(o.name, uniqueName()), cmp.Or(o.slots, min(runtime.NumCPU(), tasks.MaxSlots))
+	o.name, o.machine = cmp.Or(o.name, uniqueName()), offer.Detect()
+	offerErr := o.offer.Check()
+	o.offer, o.slots = o.machine.Complete(o.offer, o.slots, offer.WorkerReserve)
 	switch {
+	case offerErr != nil:
+		limitErr = cmdline.UsageErrorf("%v", offerErr)
+	case o.patience < 0 || o.patience > maxWorkerPatience:
+		limitErr = cmdline.UsageErrorf("--patience must be 0 to %v, not %v", maxWorkerPatience, o.patience)
 	case o.slots < 0 || o.slots > tasks.MaxSlots:
 		limitErr = cmdline.UsageErrorf("a worker can have 1 to %d slots, not %d", tasks.MaxSlots, o.slots)
 	case len(o.labels) > maxWorkerLabels:
@@ -137,7 +152,7 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 		o.log.Warn("this worker has fewer slots, because it may open too few files: raise ulimit -n", "slots", granted.Slots, "wanted", o.slots, "open_files", int(limit))
 	}
 	service := &serviceNotifier{log: o.log}
-	ready := sync.OnceFunc(func() { fmt.Fprintf(a.io.Out, "ready name=%s slots=%d\n", o.name, granted.Slots) })
+	ready := sync.OnceFunc(func() { fmt.Fprintf(a.io.Out, "ready name=%s %s\n", o.name, describeOffer(granted.Slots, o.offer)) })
 	least, newest := replica.WorkerLevels()
 	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: newest, LeastLevel: least, Log: o.log,
 		OnWelcome: func(leader string) {
@@ -148,7 +163,8 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 	always := func() bool { return true } // the farm has at least the level least
 	w, err := worker.New(worker.Setup{ID: o.name, Slots: granted.Slots, MaxChildren: granted.Processes, Has: label.Capabilities(o.labels),
 		Dial: link.Dial, Parts: link, Fatal: func(err error) bool { return uplink.Refusal(err) != nil }, LargeResults: always, Messages: always,
-		Limits: worker.Limits{DrainTimeout: o.drainTimeout}, Logger: o.log})
+		CPUs: o.offer.CPUs, Memory: o.offer.Memory, Resources: o.offer.Units,
+		Limits: worker.Limits{DrainTimeout: o.drainTimeout, Patience: o.patience}, Logger: o.log})
 	if err != nil {
 		return err
 	}

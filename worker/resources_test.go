@@ -1,0 +1,236 @@
+//go:build linux
+
+package worker
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/api"
+	"farm/internal/resources"
+)
+
+const mib = resources.MiB
+
+// startOffering starts a worker with resources. It skips the test if children cannot have a memory limit.
+func startOffering(t *testing.T, change func(*Setup)) *leader {
+	if raceDetector {
+		t.Skip("the race detector needs more memory than a child can have")
+	}
+	l := start(t, func(c *Setup) {
+		c.CPUs, c.Memory, c.Resources = 8, 8*resources.GiB, map[string][]string{"gpu": {"4", "6"}}
+		if change != nil {
+			change(c)
+		}
+	})
+	l.onReport = settleReport
+	return l
+}
+
+// ask runs a private cell that asks for resources, and returns its report.
+func (l *leader) ask(r *api.Resources, source string, change ...func(*api.Assign)) *api.Complete {
+	l.t.Helper()
+	i := l.inPrivate(fmt.Sprint("t", l.nextOrder()), source)
+	a := i.GetAssign()
+	a.Resources, a.MayCheckpoint = r, true
+	for _, f := range change {
+		f(a)
+	}
+	l.send(i)
+	return l.report(a.Task, 1)
+}
+
+func memoryOf(bytes int64) *api.Resources { return &api.Resources{Memory: bytes} }
+
+// wantLimit checks that an attempt has failed at a limit, or has succeeded if limit is empty.
+func wantLimit(t *testing.T, c *api.Complete, limit string) {
+	t.Helper()
+	e := c.Outcome.Error
+	if limit == "" && e != nil || limit != "" && (e.GetKind() != kindMemory || !strings.Contains(e.Message, "limit "+limit+"; ask for more with --memory")) {
+		t.Errorf("%s has ended with %v, want the limit %q", c.Task, e, limit)
+	}
+}
+
+func allocate(bytes int64) string { return fmt.Sprintf("b := make([]byte, %d)\nb[len(b)-1]", bytes) }
+
+func TestMemoryLimitBelongsToTheAttempt(t *testing.T) {
+	for name, children := range map[string]int{"one child": 1, "many children": 0} {
+		t.Run(name, func(t *testing.T) {
+			l := startOffering(t, func(c *Setup) { withRealChildren(c); c.Slots, c.MaxChildren = 1, children })
+			for _, c := range []struct {
+				asked, used int64
+				limit       string
+			}{
+				{2048 * mib, 2048 * mib, ""},
+				{2048 * mib, 1, ""},
+				{0, 1100 * mib, "1 GiB"},
+				{0, 300 * mib, ""},
+				{64 * mib, 200 * mib, "64 MiB"}, // the last child could reuse its heap for this
+				{64 * mib, 64 * mib, ""},
+				{mib, 1, ""},
+				{0, 300 * mib, ""},
+				{1500e6, 1600e6, "1500MB"},
+			} {
+				wantLimit(t, l.ask(memoryOf(c.asked), allocate(c.used)), c.limit)
+			}
+		})
+	}
+}
+
+func TestMemoryLimitInANamespace(t *testing.T) {
+	l := startOffering(t, withRealChildren)
+	in := func(load *api.Load) func(*api.Assign) {
+		return func(a *api.Assign) { a.Namespace, a.Epoch, a.Load = "s", 1, load }
+	}
+	wantLimit(t, l.ask(memoryOf(2048*mib), "x := len(make([]byte, 1500<<20)) >> 20", in(loadOf(0, 0))), "")
+	wantLimit(t, l.ask(nil, "x += len(make([]byte, x<<20))", in(nil)), "1 GiB")
+	if c := l.ask(memoryOf(2048*mib), "len(make([]byte, x<<20)) >> 20", in(nil)); string(c.Outcome.Value) != "1500" {
+		t.Errorf("%v", c)
+	}
+}
+
+func TestNeighbourSurvivesExhaustedMemory(t *testing.T) {
+	l := startOffering(t, nil)
+	l.send(l.inPrivate("neighbour", "wait"))
+	l.awaitStarted("neighbour")
+	c := l.ask(memoryOf(400*mib), "memory")
+	wantLimit(t, c, "400 MiB")
+	if u := c.Usage; u.Cpu <= 0 || u.PeakMemory <= 0 || u.PeakMemory > 520*mib {
+		t.Errorf("the attempt has used %v", u)
+	}
+	l.send(stopTask("neighbour"))
+	if c := l.report("neighbour", 1); c.Ending != api.Ending_STOPPED {
+		t.Errorf("%v", c)
+	}
+}
+
+func TestIdleChildGivesUpBookedMemory(t *testing.T) {
+	l := startOffering(t, func(c *Setup) { c.Memory = 1024 * mib })
+	l.ask(nil, fmt.Sprint("use ", 150*mib))
+	if l.ask(memoryOf(512*mib), "value 1"); l.w.Stats().Died != 0 {
+		t.Error("a child has ended, although its memory was not booked")
+	}
+	if l.ask(memoryOf(1000*mib), "value 1"); l.w.Stats().Died != 1 {
+		t.Error("an idle child holds booked memory")
+	}
+	if l.ask(memoryOf(1000*mib), fmt.Sprint("use ", 150*mib)); l.w.Stats().Died != 2 {
+		t.Error("a child keeps the memory that its attempt has asked for")
+	}
+}
+
+func TestCellReadsItsResources(t *testing.T) {
+	l := startOffering(t, withRealChildren)
+	const source = `import ("farm"; "fmt"; "runtime")
+fmt.Sprint(farm.CPUs(), farm.Memory(), farm.Resource("gpu"), runtime.NumCPU(), runtime.GOMAXPROCS(0))`
+	usual := runtime.GOMAXPROCS(0)
+	for _, engine := range []string{"vm", "yaegi"} {
+		for _, c := range []struct {
+			ask  *api.Resources
+			want string
+		}{
+			{&api.Resources{Cpus: 1, Memory: 500 * mib, Counted: map[string]uint32{"gpu": 2}}, "1 524288000 [4 6] 1 1"},
+			{&api.Resources{Cpus: 8}, fmt.Sprint("8 0 [] 8 ", min(8, runtime.NumCPU()))},
+			{nil, fmt.Sprint("0 0 [] ", runtime.NumCPU(), usual)},
+		} {
+			r := l.ask(c.ask, "", func(a *api.Assign) { a.Work = encode(&api.Work{Source: source, Engine: engine}) })
+			if got := strings.Trim(string(r.Outcome.Value), `"`); got != c.want {
+				t.Errorf("%s, %v: %s, %v; want %s", engine, c.ask, got, r.Outcome.Error, c.want)
+			}
+		}
+	}
+	if c := l.ask(nil, source, func(a *api.Assign) { a.MayCheckpoint = false }); c.Outcome.Error.GetMessage() != noResources {
+		t.Errorf("below the feature level: %v", c)
+	}
+}
+
+func TestUsageOfAttempts(t *testing.T) {
+	l := startOffering(t, func(c *Setup) { c.Slots = 1 })
+	const large = 120 * mib
+	use := fmt.Sprint("use ", large)
+	timeout := func(a *api.Assign) { a.Timeout = int64(time.Millisecond) }
+	inOneChild := func(a *api.Assign) {
+		if a.Namespace, a.Epoch = "s", 1; len(l.soFar().completes) == 0 {
+			a.Load = loadOf(0, 0)
+		}
+	}
+	small := l.ask(nil, "value 1", inOneChild).Usage.PeakMemory
+	if small <= 0 {
+		t.Fatalf("a small cell has the peak %d", small)
+	}
+	for i, c := range []struct {
+		source string
+		peak   int64
+		change func(*api.Assign)
+	}{
+		{use, large, nil},
+		{"value 1", 0, nil},
+		{use + "\nfail panic no", large, nil},
+		{fmt.Sprint("use ", large/3), large / 3, nil},
+		{"sleep 60s", 0, timeout},
+	} {
+		r := l.ask(nil, c.source, inOneChild, func(a *api.Assign) {
+			if c.change != nil {
+				c.change(a)
+			}
+		})
+		if u := r.Usage; u.PeakMemory < c.peak || u.PeakMemory > small+c.peak+large/4 || c.peak > 0 && u.Cpu <= 0 || u.Cpu > r.Took*int64(runtime.NumCPU())+int64(time.Second) {
+			t.Errorf("attempt %d has used %v, want %d bytes more than %d", i, u, c.peak, small)
+		}
+	}
+}
+
+func TestUseOfAWorker(t *testing.T) {
+	l := startOffering(t, nil)
+	var use *api.Use
+	l.mu.Lock()
+	l.handle = func(m *api.FromWorker) []*api.Instruction {
+		if m.Use != nil {
+			use = m.Use
+		}
+		return nil
+	}
+	l.mu.Unlock()
+	const large = 100 * mib
+	l.send(l.inPrivate("a", fmt.Sprint("use ", large, "\nprogress\nsleep 60s")))
+	l.await("the memory to be used", func() bool { return len(l.progress) > 0 })
+	later := time.Now()
+	tick := func() {
+		later = later.Add(time.Hour)
+		l.w.cells.Tick(later)
+	}
+	tick()
+	l.await("the use", func() bool { return use.GetMemory() > 0 })
+	l.send(stopTask("a"))
+	if u := l.report("a", 1).Usage; u.PeakMemory < large || u.Cpu <= 0 {
+		t.Errorf("the killed attempt has used %v", u)
+	}
+	tick()
+	l.await("the end of the use", func() bool { return use.GetMemory() == 0 })
+}
+
+// BenchmarkMeasure measures what the usage of a tiny cell costs in the worker and in the child.
+func BenchmarkMeasure(b *testing.B) {
+	command, err := selfCommand()
+	if err != nil {
+		b.Fatal(err)
+	}
+	p, err := startProcess(command, Limits{}.withDefaults(), responseFD)
+	if err == nil {
+		err = p.awaitReady(Limits{}.withDefaults())
+	}
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer p.close()
+	defer p.kill()
+	var allocations allocationCounter
+	for b.Loop() {
+		cr := childRequest{cpuBefore: processorTime(p.cmd.Process.Pid)}
+		allocations.take()
+		p.meter.allocated = 32 << 10
+		p.measure(&cr)
+	}
+}
