@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/namespace"
 	"farm/api"
 	"farm/internal/resources"
 )
@@ -126,7 +127,7 @@ func TestCellReadsItsResources(t *testing.T) {
 	const source = `import ("farm"; "fmt"; "runtime")
 fmt.Sprint(farm.CPUs(), farm.Memory(), farm.Resource("gpu"), runtime.NumCPU(), runtime.GOMAXPROCS(0))`
 	usual := runtime.GOMAXPROCS(0)
-	for _, engine := range []string{"vm", "yaegi"} {
+	for _, engine := range namespace.Engines() {
 		for _, c := range []struct {
 			ask  *api.Resources
 			want string

@@ -28,7 +28,12 @@ func TestNodeCheck(t *testing.T) {
 		}
 	}
 	check("", 0, "the farm is open")
+	check("--cpus 3 --memory 5GiB --resource gpu=0,2", 0, "the node offers slots=3 cpus=3 memory=5GiB gpu=2")
 	for _, c := range [][2]string{
+		{"--cpus 4097", "1 to 4096 CPUs"},
+		{"--no-resources --memory 1GiB", "offers nothing"},
+		{"--no-work --resource gpu=1", "offers nothing"},
+		{"--patience 25h", "the patience must be 0 to 24h"},
 		{"--config missing", "no such file"},
 		{"--config .", "is a directory"},
 		{"--secret missing --slots -1", "no such file or directory\nfarm: invalid configuration: a worker"},
