@@ -18,14 +18,18 @@ func Resume() (n int) {
 }
 Resume()`
 
-// checkNoCheckpoints checks that a farm with a node of a release refuses checkpoints, and keeps no code that
-// this node could not load.
+// checkNoCheckpoints checks that a farm with a node of a release refuses checkpoints and the functions for
+// resources, and keeps no code that this node could not load.
 func (m *mixed) checkNoCheckpoints() {
 	m.t.Helper()
 	m.on(newNode, func() {
 		_, err := m.Run(m.ctx, tasks.Task{Namespace: "resuming", Source: resumingCell})
 		if err == nil || !strings.Contains(err.Error(), "checkpoints need feature level 3") {
 			m.t.Fatalf("a cell with checkpoints: %v", err)
+		}
+		_, err = m.Run(m.ctx, tasks.Task{Namespace: "resuming", Source: "import \"farm\"\nfunc Threads() int { return farm.CPUs() }"})
+		if err == nil || !strings.Contains(err.Error(), "farm.Resource need feature level 3") {
+			m.t.Fatalf("a cell that reads its resources: %v", err)
 		}
 	})
 	mux, name := tasks.NewMux(), "h-"+tasks.NewID()

@@ -59,8 +59,10 @@ spec:
             - {name: FARM_NODE_DATA, value: /var/lib/farm/data}
             - {name: FARM_NODE_SECRET, value: /etc/farm/farm.secret}
             - {name: FARM_NODE_LOG_FORMAT, value: json}
-            # The default would be the number of CPUs of the whole machine.
+            # The defaults would be the CPUs and the memory of the whole machine.
             - {name: FARM_NODE_SLOTS, value: "2"}
+            - {name: FARM_NODE_CPUS, value: "2"}
+            - {name: FARM_NODE_MEMORY, value: 2GiB}
             # For "kubectl exec farm-0 -- farm status".
             - {name: FARM_ADDR, value: "127.0.0.1:7401"}
             - {name: FARM_TOKEN_FILE, value: /etc/farm/farm.secret}
