@@ -63,6 +63,16 @@ func SaveCheckpoint(v any) error
 // changed since it was saved.
 func LoadCheckpoint(v any) (found bool, err error)
 
+// CPUs returns the number of CPUs that the task has asked for, or 0.
+func CPUs() int
+
+// Memory returns the bytes of memory that the task has asked for, or 0.
+func Memory() int64
+
+// Resource returns the attempt's units of a counted resource, such as the numbers of its GPUs. No other attempt
+// on the worker has them at the same time. It returns nil if the task has not asked for the resource.
+func Resource(name string) []string
+
 // Logf writes a line to the log of the task.
 func Logf(format string, args ...any)
 
