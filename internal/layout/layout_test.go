@@ -55,7 +55,7 @@ var places = []place{
 	{pkg: "bench/internal/budget", tests: []string{"replica", "worker", "tasks", "fsm", "scheduler", "leaf"}},
 	{pkg: "internal/chunk/transfer", uses: []string{"api", "leaf"}},
 	{pkg: "internal/leaderstream", uses: []string{"api"}},
-	{pkg: "internal/agent", uses: []string{"api", "internal/attempts", "internal/leaderstream", "internal/kinds", "internal/chunk/...", "internal/text"}},
+	{pkg: "internal/agent", uses: []string{"api", "internal/attempts", "internal/leaderstream", "internal/kinds", "internal/chunk/...", "internal/text", "internal/offer", "internal/resources"}},
 	{pkg: "internal/uplink", uses: []string{"api", "leaf"}},
 	{pkg: "internal/checkpoint", uses: []string{"namespace/value"}},
 	{pkg: "internal/confine", uses: []string{"internal/threadstack"}},
