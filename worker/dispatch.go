@@ -118,12 +118,14 @@ func (c *child) Start(a *attempts.Attempt) {
 	c.busy, c.lastUse = true, e.lastUse
 	grant := e.agent.Granted(a)
 	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
+	c.limit = c.process.sizeLimit(req.allotment, e.cfg.Limits)
 	if grant.Memory > 0 {
 		e.withMemory++
 	}
 	e.freeBookedMemory()
+	c.process.meter.begin()
 	c.countedCPU = processorTime(c.process.cmd.Process.Pid)
-	cr := &childRequest{attempt: a, request: req, timeout: e.timeout(a), cpuBefore: c.countedCPU}
+	cr := &childRequest{attempt: a, request: req, timeout: e.timeout(a), limit: c.limit, cpuBefore: c.countedCPU}
 	if req.mode != loadAll {
 		cr.heldBytes = 2 * a.Namespace.ItemBytes // the child has the items and their values
 	}

@@ -13,9 +13,13 @@ import (
 
 // This file gives each attempt the memory and the processors that its task has asked for.
 //
-// The kernel limits the memory that a child has mapped, and the Go runtime never unmaps its heap. So a lower
-// limit does not take back what earlier attempts have used. An attempt that asks for memory therefore
-// runs only in a child that has hardly grown since its start.
+// An attempt has two limits. The worker watches its resident memory, and kills the child at the next tick after
+// it has exceeded its amount. The kernel limits the memory that the child has mapped, which stops most large allocations
+// at once; the worker finds the others. For a task that asks for memory this limit is higher than the first, because a
+// heap has gaps, and garbage that was never written.
+//
+// The Go runtime never unmaps its heap, so a lower limit does not take back what earlier attempts have used. An attempt
+// that asks for memory therefore runs only in a child that has hardly grown since its start.
 
 // allotment is what the task of an attempt has asked for. A zero means the default.
 type allotment struct {
@@ -30,29 +34,42 @@ const (
 	idleBytes = 64 << 20
 )
 
-// slack returns the bytes that a child can map beyond the memory of its attempt. Half of them are for the
+// slack returns the bytes that a child can hold beyond the memory of its attempt. Half of them are for the
 // runtime's own records, and half for the remains of earlier attempts.
 func slack(memory int64) int64 { return 32<<20 + memory/32 }
 
+// mappable returns the bytes that an attempt with this much memory can map.
+func mappable(memory int64) int64 { return memory + memory/4 + 96<<20 }
+
 // memoryCeiling returns a number of bytes that no limit of a child exceeds, on a worker with this offer.
-func memoryCeiling(offered int64) int64 { return offered + slack(offered) + DefaultMemoryBytes }
+func memoryCeiling(offered int64) int64 { return mappable(offered) + DefaultMemoryBytes }
 
 // processors returns the number of threads that run Go code in a child. usual applies if the task does not say.
 func (a allotment) processors(usual int) int { return cmp.Or(min(a.cpus, runtime.NumCPU()), usual) }
 
-// limit sets the kernel's limit for the next attempt of a child.
-func (p *process) limit(a allotment, l Limits) *failure {
-	if a == p.allotment {
+// sizeLimit returns the greatest size of the child during an attempt.
+func (p *process) sizeLimit(a allotment, l Limits) processSize {
+	resident, mapped := l.MemoryBytes, l.MemoryBytes
+	if a.memory > 0 {
+		resident, mapped = a.memory+slack(a.memory), p.fresh.mapped+mappable(a.memory)
+	}
+	return processSize{p.fresh.resident + resident, int64(confine.DataLimit(mapped, a.processors(p.processors)))}
+}
+
+// exceeds reports whether a size is beyond a limit.
+func (s processSize) exceeds(limit processSize) bool {
+	return s.resident > limit.resident || s.mapped > limit.mapped
+}
+
+// limit sets the kernel's limit for the next attempt of a child, in bytes.
+func (p *process) limit(mapped int64) *failure {
+	if mapped == p.mappable {
 		return nil
 	}
-	memory := l.MemoryBytes
-	if a.memory > 0 {
-		memory = p.fresh.mapped + a.memory + slack(a.memory)
-	}
-	if err := confine.SetMemory(p.cmd.Process, memory, a.processors(runtime.GOMAXPROCS(0))); err != nil {
+	if err := confine.SetDataLimit(p.cmd.Process, uint64(mapped)); err != nil {
 		return &failure{kind: kindInternal, message: fmt.Sprintf("cannot set the memory limit of the cell's process: %v", err)}
 	}
-	p.allotment = a
+	p.mappable = mapped
 	return nil
 }
 

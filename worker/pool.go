@@ -26,6 +26,7 @@ type child struct {
 	declarationsHash uint64                    // hash of the declarations that it loaded last
 	namespace        *attempts.CachedNamespace // the namespace that it holds, nil if none
 	contentID        uint64
+	limit            processSize   // of its running attempt
 	countedCPU       time.Duration // its processor time up to which the use of the worker has it
 }
 
@@ -154,10 +155,11 @@ func (e *cellExecutor) runAttempts(c *child) {
 		var out attemptOutput
 		out.stdout, out.stderr = p.output.end(res.death != nil)
 		out.usage = p.measure(cr)
+		res.exceeded = p.meter.exceeded.Load()
 		c.attempts++
 		switch {
 		case res.death != nil || res.response == nil:
-		case !p.suits(cr.request.allotment.memory):
+		case res.exceeded || !p.suits(cr.request.allotment.memory):
 			res.response.retireChild = true
 			p.kill() // its memory must be free before the next attempt books it
 		case c.attempts%memoryCheckInterval == 0 && p.size().resident > e.cfg.Limits.RecycleBytes:
@@ -172,7 +174,7 @@ func (e *cellExecutor) runAttempts(c *child) {
 // runAttempt sets the limits of a child, fetches what the attempt lacks, and runs it.
 func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
 	a := cr.attempt
-	if f := p.limit(cr.request.allotment, e.cfg.Limits); f != nil {
+	if f := p.limit(cr.limit.mapped); f != nil {
 		return result{response: &response{failure: f, retireChild: true}}
 	}
 	exchange := func() result {

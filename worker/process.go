@@ -41,7 +41,8 @@ type process struct {
 	memoryFile     *os.File    // file with the memory of the child; nil if the system has none
 	fresh          processSize // memory of the child before its first attempt
 	meter          meter
-	allotment      allotment // for which the kernel's limit is set
+	processors     int   // of an attempt that asks for none
+	mappable       int64 // the kernel's limit of the child, in bytes
 	grace          time.Duration
 	maxResponse    uint32        // maximum size of a response in bytes
 	responseMemory *memoryBudget // memory for large responses
@@ -65,6 +66,8 @@ var memoryKills = confine.MemoryKills
 // would inherit the descriptors up to last, so they are closed in it.
 func startProcess(command []string, l Limits, last int) (*process, error) {
 	p := &process{grace: l.Grace, maxResponse: uint32(maxResponse + l.DeltaBytes)}
+	p.processors = runtime.GOMAXPROCS(0)
+	p.mappable = p.sizeLimit(allotment{}, l).mapped
 	p.cmd = exec.Command(command[0], command[1:]...)
 	p.cmd.Env = childEnvironment(l)
 	p.cmd.ExtraFiles = make([]*os.File, last-requestFD+1) // nil entries are closed in the child
@@ -183,6 +186,7 @@ type result struct {
 	response     *response
 	death        *death
 	unsent       bool
+	exceeded     bool // the attempt has used too much memory
 	interruption interruption
 }
 

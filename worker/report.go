@@ -52,7 +52,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result, out attemp
 	if cr.request.allotment.memory > 0 {
 		e.withMemory--
 	}
-	if res.death != nil || res.response != nil && res.response.retireChild {
+	if res.death != nil || res.response != nil && res.response.retireChild || c.process.meter.exceeded.Load() {
 		e.retire(c)
 	}
 	if res.unsent && res.interruption == notInterrupted && a.State == attempts.Running {
@@ -199,7 +199,10 @@ func endingOf(f *failure) api.Ending {
 
 // failureOf returns the reason why the attempt failed, or nil if it succeeded.
 func (e *cellExecutor) failureOf(a *attempts.Attempt, res result) *failure {
+	memory := cmp.Or(a.Assign.GetResources().GetMemory(), e.cfg.Limits.MemoryBytes)
 	switch {
+	case res.exceeded && res.interruption != stopped:
+		return outOfMemory(memory)
 	case succeededInChild(res):
 		return e.checkLevel(a)
 	case res.interruption == stopped:
@@ -208,7 +211,7 @@ func (e *cellExecutor) failureOf(a *attempts.Attempt, res result) *failure {
 		return &failure{kind: kindTimeout, message: fmt.Sprintf("timed out after %v", e.timeout(a))}
 	case res.death != nil:
 		l := e.cfg.Limits
-		l.MemoryBytes = cmp.Or(a.Assign.GetResources().GetMemory(), l.MemoryBytes)
+		l.MemoryBytes = memory
 		return res.death.describe(l)
 	case res.response == nil:
 		return &failure{kind: kindInternal, message: "the worker stopped the attempt"}
@@ -283,6 +286,7 @@ type childRequest struct {
 	attempt *attempts.Attempt
 	request *request
 	timeout time.Duration
+	limit   processSize
 
 	cpuBefore time.Duration // processor time of the child before the attempt
 	heldBytes int64         // estimated memory of the namespace, if the child already has it

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"farm/namespace"
 	"farm/api"
 	"farm/internal/resources"
+	"farm/namespace"
 )
 
 const mib = resources.MiB
@@ -69,11 +69,11 @@ func TestMemoryLimitBelongsToTheAttempt(t *testing.T) {
 				{2048 * mib, 1, ""},
 				{0, 1100 * mib, "1 GiB"},
 				{0, 300 * mib, ""},
-				{64 * mib, 200 * mib, "64 MiB"}, // the last child could reuse its heap for this
+				{64 * mib, 250 * mib, "64 MiB"}, // the last child could reuse its heap for this
 				{64 * mib, 64 * mib, ""},
 				{mib, 1, ""},
 				{0, 300 * mib, ""},
-				{1500e6, 1600e6, "1500MB"},
+				{1500e6, 2100e6, "1500MB"},
 			} {
 				wantLimit(t, l.ask(memoryOf(c.asked), allocate(c.used)), c.limit)
 			}
@@ -99,13 +99,25 @@ func TestNeighbourSurvivesExhaustedMemory(t *testing.T) {
 	l.awaitStarted("neighbour")
 	c := l.ask(memoryOf(400*mib), "memory")
 	wantLimit(t, c, "400 MiB")
-	if u := c.Usage; u.Cpu <= 0 || u.PeakMemory <= 0 || u.PeakMemory > 520*mib {
+	if u := c.Usage; u.Cpu <= 0 || u.PeakMemory <= 0 || u.PeakMemory > 700*mib {
 		t.Errorf("the attempt has used %v", u)
 	}
 	l.send(stopTask("neighbour"))
 	if c := l.report("neighbour", 1); c.Ending != api.Ending_STOPPED {
 		t.Errorf("%v", c)
 	}
+}
+
+// TestResidentMemoryIsLimited uses an amount that the kernel permits.
+func TestResidentMemoryIsLimited(t *testing.T) {
+	l := startOffering(t, nil)
+	for _, rest := range []string{"value 1", "sleep 1h"} {
+		c := l.ask(memoryOf(32*mib), fmt.Sprint("use ", 80*mib, "\n", rest))
+		if wantLimit(t, c, "32 MiB"); c.Usage.PeakMemory < 64*mib {
+			t.Errorf("the attempt has used %v", c.Usage)
+		}
+	}
+	wantLimit(t, l.ask(memoryOf(32*mib), fmt.Sprint("use ", 32*mib)), "")
 }
 
 func TestIdleChildGivesUpBookedMemory(t *testing.T) {

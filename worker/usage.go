@@ -81,7 +81,15 @@ type meter struct {
 	unread    int64        // allocated by ended attempts since then
 	allocated int64        // allocated by the current attempt, as far as the child has reported it
 	sampled   atomic.Int64 // the most resident memory that Tick has seen during the current attempt
+	exceeded  atomic.Bool  // the child has been beyond the limit of the current attempt
 	inherited int64        // the worker's own peak, which the kernel includes in the last peak of a child
+}
+
+// begin prepares the meter for an attempt.
+func (m *meter) begin() {
+	m.allocated = 0
+	m.sampled.Store(0)
+	m.exceeded.Store(false)
 }
 
 // resident estimates the resident memory of an idle child.
@@ -107,11 +115,10 @@ func (p *process) reaped(high int64) {
 	}
 }
 
-// measure returns the usage of the attempt that has just ended in the child.
+// measure returns the usage of the attempt that has just ended in the child, and notes whether it has exceeded its limit.
 func (p *process) measure(cr *childRequest) *api.Usage {
 	m := &p.meter
-	allocated, sampled, base := m.allocated, m.sampled.Swap(0), p.fresh.resident+cr.heldBytes
-	m.allocated = 0
+	allocated, sampled, base := m.allocated, m.sampled.Load(), p.fresh.resident+cr.heldBytes
 	if p.fresh.resident == 0 {
 		return &api.Usage{} // the system does not show it
 	}
@@ -129,6 +136,9 @@ func (p *process) measure(cr *childRequest) *api.Usage {
 	}
 	high := p.peakResident()
 	peak := min(high, base+max(allocated, high-m.resident()))
+	if (processSize{peak, p.size().mapped}).exceeds(cr.limit) {
+		m.exceeded.Store(true)
+	}
 	p.resetPeak(high)
 	return &api.Usage{Cpu: int64(cpu), PeakMemory: peak}
 }
@@ -156,16 +166,20 @@ func (c *child) countCPU(total time.Duration) {
 	c.countedCPU = max(total, c.countedCPU)
 }
 
-// sampleUse looks at the busy children, and passes their use to the agent once in each useInterval. The caller must
-// hold the lock.
+// sampleUse measures the busy children, and kills those that exceed their memory. It passes their use to the agent
+// once in each useInterval. The caller must hold the lock.
 func (e *cellExecutor) sampleUse(now time.Time) {
 	var memory int64
 	for _, c := range e.children {
 		if c.busy {
-			resident := c.process.size().resident
-			memory += resident
-			c.process.meter.sampled.Store(max(resident, c.process.meter.sampled.Load()))
+			size, m := c.process.size(), &c.process.meter
+			memory += size.resident
+			m.sampled.Store(max(size.resident, m.sampled.Load()))
 			c.countCPU(processorTime(c.process.cmd.Process.Pid))
+			if size.exceeds(c.limit) {
+				m.exceeded.Store(true)
+				_ = c.process.cmd.Process.Kill() // it fails only if the child has ended
+			}
 		}
 	}
 	if passed := now.Sub(e.usedSince); passed >= useInterval {

@@ -69,7 +69,7 @@ func (s *Thread) LastInherited(last int) int {
 }
 
 // Self restricts this process further than EnterThread did. A child calls it once, before
-// it runs foreign code. memory is its limit in bytes, which the parent can raise up to ceiling with SetMemory. Self
+// it runs foreign code. memory is its limit in bytes, which the parent can raise up to ceiling with SetDataLimit. Self
 // returns the measures that the system denied, as "name: reason". The others are in force.
 //
 // Go reserves much more address space than it uses. So memory is limited by RLIMIT_DATA,
@@ -77,7 +77,7 @@ func (s *Thread) LastInherited(last int) int {
 // all processes of the user, including the node. Instead, the seccomp filter forbids new
 // processes.
 func Self(memory, ceiling int64) (denied []string) {
-	data := dataLimit(memory, runtime.GOMAXPROCS(0))
+	data := DataLimit(memory, runtime.GOMAXPROCS(0))
 	var inherited unix.Rlimit
 	_ = unix.Getrlimit(unix.RLIMIT_DATA, &inherited) // after an error, the limit cannot rise
 	for _, l := range []struct {
@@ -85,7 +85,7 @@ func Self(memory, ceiling int64) (denied []string) {
 		which    int
 		cur, max uint64
 	}{
-		{"data", unix.RLIMIT_DATA, data, max(data, min(dataLimit(ceiling, runtime.NumCPU()), inherited.Max))},
+		{"data", unix.RLIMIT_DATA, data, max(data, min(DataLimit(ceiling, runtime.NumCPU()), inherited.Max))},
 		{"core", unix.RLIMIT_CORE, 0, 0},
 		{"nofile", unix.RLIMIT_NOFILE, maxFiles, maxFiles},
 		{"fsize", unix.RLIMIT_FSIZE, 0, 0},
@@ -106,17 +106,19 @@ func Self(memory, ceiling int64) (denied []string) {
 	return denied
 }
 
-func dataLimit(memory int64, processors int) uint64 {
+// DataLimit returns the bytes that a child with this memory and these processors can map. The kernel refuses
+// mappings only after the child has exceeded them, if it had reserved the addresses before, as Go does for its heap.
+func DataLimit(memory int64, processors int) uint64 {
 	return uint64(memory) + uint64(processors)*processorBytes
 }
 
-// SetMemory changes the limit of a child that has called Self, and that runs Go code on the given number of
-// processors. It needs no privileges. The child keeps the memory that it has mapped, even above the limit.
-func SetMemory(p *os.Process, memory int64, processors int) error {
+// SetDataLimit changes the limit of a child that has called Self, but not beyond its ceiling. It needs no
+// privileges. The child keeps the memory that it has mapped, even above the limit.
+func SetDataLimit(p *os.Process, bytes uint64) error {
 	var l unix.Rlimit
 	if err := unix.Prlimit(p.Pid, unix.RLIMIT_DATA, nil, &l); err != nil {
 		return err
 	}
-	l.Cur = min(dataLimit(memory, processors), l.Max)
+	l.Cur = min(bytes, l.Max)
 	return unix.Prlimit(p.Pid, unix.RLIMIT_DATA, &l, nil)
 }

@@ -31,5 +31,8 @@ func (s *Thread) LastInherited(last int) int { return last }
 // LowerPriority does nothing on this system.
 func LowerPriority(*os.Process) {}
 
-// SetMemory does nothing on this system.
-func SetMemory(*os.Process, int64, int) error { return nil }
+// SetDataLimit does nothing on this system.
+func SetDataLimit(*os.Process, uint64) error { return nil }
+
+// DataLimit returns memory, which this system does not enforce.
+func DataLimit(memory int64, _ int) uint64 { return uint64(memory) }
