@@ -4783,9 +4783,11 @@ type Task struct {
 	// Size of the task's checkpoints, and the time of the newest one. Only in the reply to GetTask.
 	CheckpointBytes uint64 `protobuf:"varint,440,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"`
 	CheckpointSaved int64  `protobuf:"varint,441,opt,name=checkpoint_saved,json=checkpointSaved,proto3" json:"checkpoint_saved,omitempty"`
-	Usage           *Usage `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"` // of the newest attempt that has ended
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As in Usage, for the last attempt after its end. A message would cost each task two allocations.
+	Cpu           int64 `protobuf:"varint,470,opt,name=cpu,proto3" json:"cpu,omitempty"`
+	PeakMemory    int64 `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -5175,11 +5177,18 @@ func (x *Task) GetCheckpointSaved() int64 {
 	return 0
 }
 
-func (x *Task) GetUsage() *Usage {
+func (x *Task) GetCpu() int64 {
 	if x != nil {
-		return x.Usage
+		return x.Cpu
 	}
-	return nil
+	return 0
+}
+
+func (x *Task) GetPeakMemory() int64 {
+	if x != nil {
+		return x.PeakMemory
+	}
+	return 0
 }
 
 // AttemptLog is the output of one attempt.
@@ -7550,13 +7559,15 @@ type Job struct {
 	FirstError    string                 `protobuf:"bytes,10,opt,name=first_error,json=firstError,proto3" json:"first_error,omitempty"`
 	Created       int64                  `protobuf:"varint,11,opt,name=created,proto3" json:"created,omitempty"`
 	Finished      int64                  `protobuf:"varint,12,opt,name=finished,proto3" json:"finished,omitempty"`
-	Inputs        uint64                 `protobuf:"varint,50,opt,name=inputs,proto3" json:"inputs,omitempty"`          // inputs of the job's tasks; 0 if they are not counted
-	Done          uint64                 `protobuf:"varint,51,opt,name=done,proto3" json:"done,omitempty"`              // inputs with a result
-	Retries       uint64                 `protobuf:"varint,52,opt,name=retries,proto3" json:"retries,omitempty"`        // number of retries of the job
-	Spawned       uint64                 `protobuf:"varint,40,opt,name=spawned,proto3" json:"spawned,omitempty"`        // those of the total tasks that other tasks submitted
-	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                  // token that opened the job
-	Incomplete    string                 `protobuf:"bytes,320,opt,name=incomplete,proto3" json:"incomplete,omitempty"`  // if the job lacks the end of its input: a sentence that says so, and how to continue it
-	Cancelling    bool                   `protobuf:"varint,321,opt,name=cancelling,proto3" json:"cancelling,omitempty"` // the job is cancelled, but some of its tasks have not ended
+	Inputs        uint64                 `protobuf:"varint,50,opt,name=inputs,proto3" json:"inputs,omitempty"`                            // inputs of the job's tasks; 0 if they are not counted
+	Done          uint64                 `protobuf:"varint,51,opt,name=done,proto3" json:"done,omitempty"`                                // inputs with a result
+	Retries       uint64                 `protobuf:"varint,52,opt,name=retries,proto3" json:"retries,omitempty"`                          // number of retries of the job
+	Spawned       uint64                 `protobuf:"varint,40,opt,name=spawned,proto3" json:"spawned,omitempty"`                          // those of the total tasks that other tasks submitted
+	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                                    // token that opened the job
+	Incomplete    string                 `protobuf:"bytes,320,opt,name=incomplete,proto3" json:"incomplete,omitempty"`                    // if the job lacks the end of its input: a sentence that says so, and how to continue it
+	Cancelling    bool                   `protobuf:"varint,321,opt,name=cancelling,proto3" json:"cancelling,omitempty"`                   // the job is cancelled, but some of its tasks have not ended
+	CpuMicros     int64                  `protobuf:"varint,470,opt,name=cpu_micros,json=cpuMicros,proto3" json:"cpu_micros,omitempty"`    // processor time of all its attempts, in microseconds; nanoseconds could overflow
+	PeakMemory    int64                  `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"` // greatest peak of its attempts, without those of folds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7722,6 +7733,20 @@ func (x *Job) GetCancelling() bool {
 		return x.Cancelling
 	}
 	return false
+}
+
+func (x *Job) GetCpuMicros() int64 {
+	if x != nil {
+		return x.CpuMicros
+	}
+	return 0
+}
+
+func (x *Job) GetPeakMemory() int64 {
+	if x != nil {
+		return x.PeakMemory
+	}
+	return 0
 }
 
 type JobList struct {
@@ -13383,7 +13408,7 @@ const file_farm_proto_rawDesc = "" +
 	"\amembers\x18\xa6\x03 \x01(\bR\amembers\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x8d\f\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x9b\f\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -13441,8 +13466,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12*\n" +
 	"\aoptions\x18\xd5\x02 \x01(\v2\x0f.farm.v1.SubmitR\aoptions\x12*\n" +
 	"\x10checkpoint_bytes\x18\xb8\x03 \x01(\x04R\x0fcheckpointBytes\x12*\n" +
-	"\x10checkpoint_saved\x18\xb9\x03 \x01(\x03R\x0fcheckpointSaved\x12%\n" +
-	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\"\xa7\x01\n" +
+	"\x10checkpoint_saved\x18\xb9\x03 \x01(\x03R\x0fcheckpointSaved\x12\x11\n" +
+	"\x03cpu\x18\xd6\x03 \x01(\x03R\x03cpu\x12 \n" +
+	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
+	"peakMemory\"\xa7\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -13654,7 +13681,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xed\x03\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xaf\x04\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -13681,7 +13708,11 @@ const file_farm_proto_rawDesc = "" +
 	"incomplete\x12\x1f\n" +
 	"\n" +
 	"cancelling\x18\xc1\x02 \x01(\bR\n" +
-	"cancelling\"+\n" +
+	"cancelling\x12\x1e\n" +
+	"\n" +
+	"cpu_micros\x18\xd6\x03 \x01(\x03R\tcpuMicros\x12 \n" +
+	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
+	"peakMemory\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xd4\x04\n" +
 	"\x06Status\x12\x16\n" +
@@ -14442,146 +14473,145 @@ var file_farm_proto_depIdxs = []int32{
 	94,  // 103: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	52,  // 104: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	8,   // 105: farm.v1.Task.options:type_name -> farm.v1.Submit
-	102, // 106: farm.v1.Task.usage:type_name -> farm.v1.Usage
-	53,  // 107: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	102, // 108: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	53,  // 109: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	55,  // 110: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	55,  // 111: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	109, // 112: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	53,  // 113: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	57,  // 114: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	53,  // 115: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	51,  // 116: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	30,  // 117: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	158, // 118: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	62,  // 119: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	63,  // 120: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	64,  // 121: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	63,  // 122: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	67,  // 123: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	102, // 124: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	7,   // 125: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	159, // 126: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	72,  // 127: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	73,  // 128: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	109, // 129: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	77,  // 130: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	80,  // 131: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	81,  // 132: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	108, // 133: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	79,  // 134: farm.v1.History.versions:type_name -> farm.v1.Version
-	82,  // 135: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	88,  // 136: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	90,  // 137: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 138: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	139, // 139: farm.v1.Status.security:type_name -> farm.v1.Security
-	85,  // 140: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	89,  // 141: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	131, // 142: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	86,  // 143: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	101, // 144: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	101, // 145: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	93,  // 146: farm.v1.Event.output:type_name -> farm.v1.Output
-	94,  // 147: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 148: farm.v1.Event.task:type_name -> farm.v1.Task
-	100, // 149: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	106, // 150: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	105, // 151: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	105, // 152: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	93,  // 153: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	94,  // 154: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	99,  // 155: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	96,  // 156: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	98,  // 157: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	6,   // 158: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	105, // 159: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	105, // 160: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	101, // 161: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	160, // 162: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	1,   // 163: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	108, // 164: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 165: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 166: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	125, // 167: farm.v1.Complete.access:type_name -> farm.v1.Access
-	107, // 168: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	109, // 169: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	102, // 170: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	109, // 171: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 172: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 173: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 174: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	117, // 175: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	118, // 176: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	119, // 177: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	105, // 178: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	105, // 179: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	105, // 180: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	105, // 181: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	97,  // 182: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	118, // 183: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	42,  // 184: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	121, // 185: farm.v1.Assign.load:type_name -> farm.v1.Load
-	122, // 186: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	109, // 187: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	120, // 188: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	101, // 189: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	109, // 190: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	108, // 191: farm.v1.Load.items:type_name -> farm.v1.Item
-	123, // 192: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	124, // 193: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	108, // 194: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	124, // 195: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	126, // 196: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 197: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	108, // 198: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	125, // 199: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 200: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	124, // 201: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	124, // 202: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	130, // 203: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 204: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 205: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	131, // 206: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	131, // 207: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 208: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	140, // 209: farm.v1.Security.token:type_name -> farm.v1.Token
-	140, // 210: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	140, // 211: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	147, // 212: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 213: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 214: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 215: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	152, // 216: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 217: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	103, // 218: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	110, // 219: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	112, // 220: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	114, // 221: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	132, // 222: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	133, // 223: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	135, // 224: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	134, // 225: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	137, // 226: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 227: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 228: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 229: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	153, // 230: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	116, // 231: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	104, // 232: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	111, // 233: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	113, // 234: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	115, // 235: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 236: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	136, // 237: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	136, // 238: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	136, // 239: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	138, // 240: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	227, // [227:241] is the sub-list for method output_type
-	213, // [213:227] is the sub-list for method input_type
-	213, // [213:213] is the sub-list for extension type_name
-	213, // [213:213] is the sub-list for extension extendee
-	0,   // [0:213] is the sub-list for field type_name
+	53,  // 106: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	102, // 107: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	53,  // 108: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	55,  // 109: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	55,  // 110: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	109, // 111: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	53,  // 112: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	57,  // 113: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	53,  // 114: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	51,  // 115: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	30,  // 116: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	158, // 117: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	62,  // 118: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	63,  // 119: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	64,  // 120: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	63,  // 121: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	67,  // 122: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	102, // 123: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	7,   // 124: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	159, // 125: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	72,  // 126: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	73,  // 127: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	109, // 128: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	77,  // 129: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	80,  // 130: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	81,  // 131: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	108, // 132: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	79,  // 133: farm.v1.History.versions:type_name -> farm.v1.Version
+	82,  // 134: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	88,  // 135: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	90,  // 136: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	25,  // 137: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	139, // 138: farm.v1.Status.security:type_name -> farm.v1.Security
+	85,  // 139: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	89,  // 140: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	131, // 141: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	86,  // 142: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	101, // 143: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	101, // 144: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	93,  // 145: farm.v1.Event.output:type_name -> farm.v1.Output
+	94,  // 146: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	51,  // 147: farm.v1.Event.task:type_name -> farm.v1.Task
+	100, // 148: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	106, // 149: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	105, // 150: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	105, // 151: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	93,  // 152: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	94,  // 153: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	99,  // 154: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	96,  // 155: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	98,  // 156: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	6,   // 157: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	105, // 158: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	105, // 159: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	101, // 160: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	160, // 161: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	1,   // 162: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	108, // 163: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 164: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 165: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	125, // 166: farm.v1.Complete.access:type_name -> farm.v1.Access
+	107, // 167: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	109, // 168: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	102, // 169: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	109, // 170: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	6,   // 171: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 172: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 173: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	117, // 174: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	118, // 175: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	119, // 176: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	105, // 177: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	105, // 178: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	105, // 179: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	105, // 180: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	97,  // 181: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	118, // 182: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	42,  // 183: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	121, // 184: farm.v1.Assign.load:type_name -> farm.v1.Load
+	122, // 185: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	109, // 186: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	120, // 187: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	101, // 188: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	109, // 189: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	108, // 190: farm.v1.Load.items:type_name -> farm.v1.Item
+	123, // 191: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	124, // 192: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	108, // 193: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	124, // 194: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	126, // 195: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 196: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	108, // 197: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	125, // 198: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 199: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	124, // 200: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	124, // 201: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	130, // 202: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 203: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 204: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	131, // 205: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	131, // 206: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 207: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	140, // 208: farm.v1.Security.token:type_name -> farm.v1.Token
+	140, // 209: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	140, // 210: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	147, // 211: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 212: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 213: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 214: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	152, // 215: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 216: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	103, // 217: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	110, // 218: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	112, // 219: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	114, // 220: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	132, // 221: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	133, // 222: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	135, // 223: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	134, // 224: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	137, // 225: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 226: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 227: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 228: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	153, // 229: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	116, // 230: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	104, // 231: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	111, // 232: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	113, // 233: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	115, // 234: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 235: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	136, // 236: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	136, // 237: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	136, // 238: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	138, // 239: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	226, // [226:240] is the sub-list for method output_type
+	212, // [212:226] is the sub-list for method input_type
+	212, // [212:212] is the sub-list for extension type_name
+	212, // [212:212] is the sub-list for extension extendee
+	0,   // [0:212] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
