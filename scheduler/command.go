@@ -62,6 +62,8 @@ const (
 	cmdWorkerSilent    = 73
 	cmdWorkerHeard     = 74
 	cmdSaveCheckpoint  = 75
+	cmdWorkerOffers    = 76
+	cmdOffering        = 77 // Offer, then the WorkerUp to which it belongs
 	cmdNewest          = cmdSaveCheckpoint
 )
 
@@ -165,6 +167,7 @@ type WorkerUp struct {
 	Node        string
 	Slots       uint32
 	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
+	Offer       Offer    // needs the level Resources, unless it is zero
 }
 
 // WorkerLost removes an incarnation of a worker, because the leader no longer considers it
@@ -329,6 +332,9 @@ func (c *Return) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *WorkerUp) AppendTo(b []byte) []byte {
+	if !c.Offer.none() {
+		b = c.Offer.append(append(b, cmdOffering))
+	}
 	if len(c.Has) > 0 {
 		b = append(b, cmdWorkerWith)
 	} else {
@@ -468,6 +474,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeCounted(r)
 	case cmdParts:
 		return decodeParts(r)
+	case cmdOffering:
+		return decodeOffering(r)
 	case cmdLargeResult:
 		return decodeLargeResult(r)
 	case cmdAccessed:
@@ -503,6 +511,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &WorkerSilent{WorkerLost: *readWorkerLost(r), Awaited: readAwaited(r)}
 	case cmdWorkerHeard:
 		return &WorkerHeard{Worker: r.String(), Incarnation: r.Uint(), Patience: r.Int(), Resent: readAttempts(r)}
+	case cmdWorkerOffers:
+		return &WorkerOffers{Worker: r.String(), Incarnation: r.Uint(), Offer: readOffer(r)}
 	case cmdWorkerIdle:
 		return &DrainWorker{Worker: r.String(), Drain: r.Bool()}
 	case cmdOpenJob, cmdOpenOrdered:
