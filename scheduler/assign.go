@@ -35,7 +35,7 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	}
 	d := placement.Demand{Needs: s.needsOf(t)}
 	if o := t.Options; o != nil {
-		d.Queue, d.Key = o.Queue, o.Key
+		d.Queue, d.Key, d.Request = o.Queue, o.Key, o.Requires.request()
 	}
 	t.placing.Owner = t
 	s.placement.Join(&t.placing, d)
@@ -145,7 +145,7 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 		return true
 	}
 	woken := t.Options != nil && t.Options.Sharing != nil
-	return !t.IsTransaction() && t.Order > before.Order && !s.inBackoff(t) && (t.Attempt < maxInAdvance || woken)
+	return !t.IsTransaction() && t.Order > before.Order && before.requires() == nil && !s.inBackoff(t) && (t.Attempt < maxInAdvance || woken)
 }
 
 // assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace.

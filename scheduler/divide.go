@@ -105,12 +105,14 @@ func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
 	if t.Body = bytes.Clone(parts[0].Body); ordered {
 		t.Options.Span = parts[0].Span
 	}
+	s.setInputs(t, parts[0].Span.Count)
 	s.enqueue(t)
 	for _, p := range parts[1:] {
 		n := s.copyTask(t, p.ID, p.Body)
 		if ordered {
 			n.Options.Span = p.Span
 		}
+		s.setInputs(n, p.Span.Count)
 		s.addTask(n)
 	}
 }

@@ -122,6 +122,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		Usage("keys", p.Keys(), maxKeys(s.Level)),
 		Usage("unique_keys", s.uniqueKeys.held, maxUniques(s.Level)),
 		Usage("needs", p.NeedsSets(), MaxNeedsSets),
+		Usage("requirements", p.Requests(), MaxRequirements),
 		Usage("namespaces", len(s.namespaces), MaxNamespaces),
 		Usage("upload_bytes", s.chunks.leasedBytes, MaxUploadBytes),
 		Usage("checkpoints", s.checkpoints.count, MaxCheckpoints),

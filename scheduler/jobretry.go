@@ -314,7 +314,9 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement) {
 	default:
 		j.Total++
 	}
-	s.addTask(s.copyTask(t, it.ID, it.Body))
+	n := s.copyTask(t, it.ID, it.Body)
+	s.setInputs(n, 1) // each input is tried again in a task of its own
+	s.addTask(n)
 }
 
 // copyTask returns a new task with the job and the options of t.

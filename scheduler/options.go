@@ -34,19 +34,22 @@ type TaskOptions struct {
 	// Work is the kind of work that a worker runs. It is empty for a cell, and for a handler, which
 	// Needs names.
 	Work string
+	// Requires is nil unless the task asks for resources or states a duration.
+	Requires *Requirements
 }
 
 // Tags of options. A tag is never used again for another option.
 const (
-	optNeeds   = 1
-	optQueue   = 2
-	optKey     = 3
-	optUnique  = 4
-	optSpan    = 40
-	optSharing = 50
-	optTrace   = 60
-	optWork    = 70
-	optNewest  = optWork
+	optNeeds    = 1
+	optQueue    = 2
+	optKey      = 3
+	optUnique   = 4
+	optSpan     = 40
+	optSharing  = 50
+	optTrace    = 60
+	optWork     = 70
+	optRequires = 80
+	optNewest   = optRequires
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -101,6 +104,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Work != "" {
 		w.put(optWork, wire.AppendString(w.room[:0], o.Work))
 	}
+	if o.Requires != nil {
+		w.put(optRequires, o.Requires.append(w.room[:0]))
+	}
 }
 
 // set decodes the option with a tag.
@@ -122,6 +128,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Trace = r.String()
 	case optWork:
 		o.Work = r.String()
+	case optRequires:
+		o.Requires = readRequirements(r)
 	default:
 		if !o.Timing.set(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
@@ -138,7 +146,7 @@ func (o *TaskOptions) None() bool {
 	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
 		return false
 	}
-	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Timing.none()
+	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none()
 }
 
 func (o *TaskOptions) append(b []byte) []byte {
@@ -198,13 +206,13 @@ func (s *State) optionsAllowed(c *Submit) Result {
 	if r := firstRefusal(o.allowed(), s.kindAllowed(o)); r.Code != OK || o == nil {
 		return r
 	}
-	if c.Kind != Run && (o.Queue != "" || o.Key != "" || len(o.Needs) > 0 || o.Work != "") {
+	if c.Kind != Run && (o.Queue != "" || o.Key != "" || len(o.Needs) > 0 || o.Work != "" || o.Requires != nil) {
 		return refuse(Invalid, "no worker carries this kind of task out: it has no queue, key or needs")
 	}
 	if c.Job != "" && o.Unique != nil {
 		return refuse(Invalid, "a task of a job cannot have a unique key")
 	}
-	return s.queues.hasRoomFor(o, s.Level)
+	return firstRefusal(s.requirementsAllowed(o.Requires), s.queues.hasRoomFor(o, s.Level))
 }
 
 // propertiesAllowed checks a list of labels and handlers. what begins the messages.
@@ -222,7 +230,8 @@ func propertiesAllowed(what string, things []string, most int) Result {
 
 // clone copies the options of a command. The bytes of a command belong to the log.
 func (o *TaskOptions) clone() *TaskOptions {
-	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work}
+	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
+		Requires: o.Requires}
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u

@@ -70,9 +70,9 @@ func readAwaited(r *wire.Reader) (list []AwaitedAttempt) {
 	return list
 }
 
-// appendPatience adds the optional end of a worker's record.
+// appendPatience adds the part of a worker's record that is only present if it or the offer after it has content.
 func (w *Worker) appendPatience(b []byte) []byte {
-	if w.Patience == 0 && !w.Silent() {
+	if w.Patience == 0 && !w.Silent() && w.Offer.none() {
 		return b
 	}
 	return appendAwaited(wire.AppendInt(b, w.Patience), w.awaited)
@@ -172,6 +172,10 @@ func (s *State) restartAge(t *TaskRecord) {
 	if s.Level >= Patience && s.Clock-t.Started > second {
 		t.Started = s.Clock
 		s.touch(t)
+		if w := s.workers.get(t.Worker); t.State == Running {
+			w.addBusy(t)
+			s.placement.SetCapacity(&w.place, w.capacity())
+		}
 	}
 }
 

@@ -75,7 +75,9 @@ func (s *State) Advance(now int64) {
 	s.Clock = max(s.Clock, now)
 	s.placement.SetTime(s.Clock)
 	s.startDelayed()
-	s.placement.Expire()
+	if s.placement.Expire() {
+		s.reviewPlaces()
+	}
 	s.uniqueKeys.expire(s.Clock)
 	if at := s.tokens.nextExpiry; at != 0 && at <= s.Clock {
 		s.tokens.findNextExpiry(s.Clock)
@@ -160,8 +162,9 @@ func (s *State) Step(c Command) Result {
 	case *Cancel:
 		r = s.cancel(c)
 	case *Return:
+		s.correctEnd(c)
 		r = s.returnAttempts(c)
-	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *DrainWorker, *WorkerSlots:
+	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *WorkerSlots:
 		r = s.stepWorker(c)
 	case *OpenJob:
 		r = s.openJob(c)

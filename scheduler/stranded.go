@@ -13,7 +13,7 @@ func (s *State) reviewPlacesAfter(c Command) {
 	switch c.(type) {
 	case *RaiseLevel:
 		s.reviewPlaces()
-	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *DrainWorker, *WorkerSlots:
+	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *WorkerSlots, *Return:
 		if s.placement.UpdateServed() {
 			s.reviewPlaces()
 		}

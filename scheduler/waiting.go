@@ -31,5 +31,5 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 	case !t.placing.Joined():
 		return ""
 	}
-	return s.placement.WaitsFor(&t.placing)
+	return s.placement.Describer().WaitsFor(&t.placing)
 }

@@ -18,12 +18,12 @@ type WaitReason struct {
 
 // WaitReasons finds the reasons of many tasks cheaply. It is valid until the state changes.
 type WaitReasons struct {
-	state   *State
-	byNeeds map[placement.NeedsID]WaitReason
+	state     *State
+	describer placement.Describer
 }
 
 // WaitReasons returns a WaitReasons for the present state.
-func (s *State) WaitReasons() WaitReasons { return WaitReasons{s, map[placement.NeedsID]WaitReason{}} }
+func (s *State) WaitReasons() WaitReasons { return WaitReasons{s, s.placement.Describer()} }
 
 // Of returns the reason of a task. It has a case for each case of WaitsFor.
 func (w WaitReasons) Of(t *TaskRecord) WaitReason {
@@ -59,10 +59,5 @@ func (w WaitReasons) ofPlacement(t *placement.Task) WaitReason {
 	case placement.QueueLimit:
 		return WaitReason{Text: "a limit of its queue", Limited: true}
 	}
-	reason, known := w.byNeeds[t.NeedsID()]
-	if !known {
-		reason = WaitReason{Text: w.state.placement.WaitsFor(t), Stuck: !t.Served()}
-		w.byNeeds[t.NeedsID()] = reason
-	}
-	return reason
+	return WaitReason{Text: w.describer.WaitsFor(t), Stuck: !t.Served()}
 }

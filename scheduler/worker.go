@@ -19,6 +19,7 @@ type Worker struct {
 	// Patience is the longest wait for an attempt while the worker is silent, in nanoseconds. 0 means
 	// DefaultPatience, or no wait if the worker runs handlers.
 	Patience int64
+	Offer    Offer
 
 	awaited []AwaitedAttempt // see Silent; can have attempts that have ended
 
@@ -87,6 +88,8 @@ func (s *State) stepWorker(c Command) Result {
 		return s.workerSilent(c)
 	case *WorkerHeard:
 		return s.workerHeard(c)
+	case *WorkerOffers:
+		return s.workerOffers(c)
 	case *DrainWorker:
 		return s.workers.drain(c)
 	}
@@ -97,7 +100,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	if !ValidName(c.Worker) || c.Slots == 0 || c.Slots > MaxSlots || len(c.Node) > MaxIDBytes {
 		return refuse(Invalid, "the worker needs a valid name and 1 to %d slots", MaxSlots)
 	}
-	if r := propertiesAllowed("the worker has", c.Has, MaxHas); r.Code != OK {
+	if r := firstRefusal(propertiesAllowed("the worker has", c.Has, MaxHas), s.offerAllowed(&c.Offer)); r.Code != OK {
 		return r
 	}
 	w := s.workers.get(c.Worker)
@@ -119,6 +122,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	w.equip(c.Has)
 	s.bindToToken(w)
 	s.workers.changed(w)
+	s.workers.setOffer(w, c.Offer)
 	s.placement.AddWorkers(&w.place)
 	return Result{Code: OK}
 }

@@ -101,6 +101,7 @@ func (l *workerList) holder(n *NamespaceRecord) *placement.Worker {
 // attach adds a running task to its worker, and returns the booking for the placement.
 func (l *workerList) attach(t *TaskRecord, w *Worker, shared bool, level uint64) placement.Booking {
 	w.addTask(t)
+	w.addBusy(t)
 	w.place.Exclusive = w.place.Exclusive || t.suspect(level)
 	l.running++
 	return placement.Booking{Task: &t.placing, Worker: &w.place, Shared: shared}
@@ -110,6 +111,7 @@ func (l *workerList) attach(t *TaskRecord, w *Worker, shared bool, level uint64)
 func (l *workerList) detach(t *TaskRecord, shared bool, level uint64) placement.Booking {
 	w := l.get(t.Worker)
 	w.removeTask(t)
+	w.removeBusy(t)
 	if w.place.Exclusive {
 		w.findSuspect(level)
 	}
@@ -146,7 +148,10 @@ func (w *Worker) append(b []byte) []byte {
 	if len(w.Has) > 0 {
 		b = appendStrings(b, w.Has)
 	}
-	return w.appendPatience(b)
+	if b = w.appendPatience(b); !w.Offer.none() {
+		b = w.Offer.append(b)
+	}
+	return b
 }
 
 func (l *workerList) load(b []byte) error {
@@ -162,7 +167,9 @@ func (l *workerList) load(b []byte) error {
 	}
 	w.By = by
 	w.equip(has)
-	w.readPatience(r)
+	if w.readPatience(r); len(r.Rest()) > 0 {
+		w.Offer = readOffer(r)
+	}
 	l.list = append(l.list, w)
 	return r.Done()
 }
@@ -172,6 +179,7 @@ func (l *workerList) loaded() {
 	all := make([]*placement.Worker, len(l.list))
 	for i, w := range l.list {
 		l.placement.SetCapacity(&w.place, w.capacity())
+		l.placement.SetOffer(&w.place, placement.Offer(w.Offer))
 		all[i] = &w.place
 	}
 	l.placement.AddWorkers(all...)

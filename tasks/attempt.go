@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -140,7 +141,7 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("submit %s: %w", t.ID, err)
 	}
-	if err := text.Check(m); err != nil {
+	if err := cmp.Or(text.Check(m), taskopts.CheckSubtasks(l.tracked.Assign, m)); err != nil {
 		return "", fmt.Errorf("submit %s: %w: %w", t.ID, ErrInvalid, err)
 	}
 	size := proto.Size(m)

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/kinds"
 )
 
 // Limits of a client.
@@ -226,10 +225,8 @@ func (c *conn) doAll(ctx context.Context, calls []*api.Call, each func(i int, r 
 // start queues a call. A goroutine of the connection calls done once with the result; done must not
 // block. start itself waits only while the pending calls have reached maxPending.
 func (c *conn) start(ctx context.Context, msg *api.Call, long bool, done func(*api.Reply, error)) (*pendingCall, error) {
-	if name := cmp.Or(msg.GetSubmit().GetKind(), msg.GetPutSchedule().GetSchedule().GetTask().GetKind()); name != "" {
-		if err := c.checkKind(ctx, kinds.Of(name, "")); err != nil {
-			return nil, err
-		}
+	if err := c.checkLevel(ctx, cmp.Or(msg.GetSubmit(), msg.GetPutSchedule().GetSchedule().GetTask())); err != nil {
+		return nil, err
 	}
 	size := proto.Size(msg)
 	if size > MaxCall {

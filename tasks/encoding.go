@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/kinds"
+	"farm/internal/taskopts"
 	"farm/namespace/value"
 )
 
@@ -100,6 +101,28 @@ func (c *conn) checkKind(ctx context.Context, k *kinds.Kind) error {
 		err = fmt.Errorf("%w: this work of the kind %s needs feature level %d: upgrade all nodes", ErrInvalid, k.Name, level)
 	}
 	return err
+}
+
+// checkResources returns an error unless all nodes know the options CPUs, Memory, Resources and Duration.
+func (c *conn) checkResources(ctx context.Context) error {
+	ok, err := c.atLevel(ctx, taskopts.ResourcesLevel)
+	if err == nil && !ok {
+		err = fmt.Errorf("%w: %w", ErrInvalid, taskopts.ErrResourcesLevel)
+	}
+	return err
+}
+
+// checkLevel returns an error if a node could misread a submission. s can be nil.
+func (c *conn) checkLevel(ctx context.Context, s *api.Submit) error {
+	if taskopts.AsksForResources(s) {
+		if err := c.checkResources(ctx); err != nil {
+			return err
+		}
+	}
+	if name := s.GetKind(); name != "" {
+		return c.checkKind(ctx, kinds.Of(name, ""))
+	}
+	return nil
 }
 
 // wireEngine returns the name that the API has for an engine.

@@ -111,6 +111,15 @@ type Task struct {
 	// Labels are labels that a worker must have to execute the task. The task waits while no worker
 	// has all of them.
 	Labels map[string]string
+	// CPUs, Memory in bytes, and counted Resources such as {"gpu": 2} are what each attempt needs. The task
+	// waits until a worker has that much free. These fields and Duration need feature level 3.
+	CPUs      int
+	Memory    int64
+	Resources map[string]int
+	// Duration is how long an attempt is expected to take, with Inputs for each of them. A worker that ends
+	// sooner does not get the task. It must not exceed Timeout. If Timeout is 0 and Duration is more than
+	// 5 minutes, the timeout is twice the Duration.
+	Duration time.Duration
 	// Job is the ID of the task's job, and First the position of its first input in that job. See
 	// OpenJob.
 	Job   string

@@ -97,6 +97,12 @@ type Map struct {
 	Keep                time.Duration
 	// Labels are the labels that a worker must have to execute the tasks.
 	Labels map[string]string
+	// CPUs, Memory and Resources are what each task needs, which runs its inputs one after the other. Duration
+	// is the expected time of one input. See Task. The fold needs none of them.
+	CPUs      int
+	Memory    int64
+	Resources map[string]int
+	Duration  time.Duration
 }
 
 // Values returns the elements of a slice as the inputs of a map.
@@ -905,6 +911,9 @@ func (m *mapper) adaptBatchSize() {
 	aim := int(perSlot * taskTimeAim.Seconds())
 	if m.yieldedResults > 0 && m.yieldedBytes > 0 {
 		aim = min(aim, int(MaxChunkBytes/2*m.yieldedResults/m.yieldedBytes))
+	}
+	if d := m.spec.Duration; d > 0 { // a larger batch could outlast every worker
+		aim = min(aim, int(taskTimeAim/d))
 	}
 	old := int(m.batchSize.Load())
 	target := min(max(aim, 1), 2*old, MaxChunk)

@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/kinds"
 	"farm/internal/names"
+	"farm/internal/taskopts"
 )
 
 // kind returns the kind of work of the map's tasks.
@@ -34,6 +35,14 @@ func (s *Map) check() error {
 func (m *mapper) check(ctx context.Context) error {
 	if err := m.spec.check(); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	if s := &m.spec; s.CPUs != 0 || s.Memory != 0 || len(s.Resources) > 0 || s.Duration != 0 {
+		if err := taskopts.CheckLimits(s); err != nil {
+			return fmt.Errorf("%w: %w", ErrInvalid, err)
+		}
+		if err := m.c.conn.checkResources(ctx); err != nil {
+			return err
+		}
 	}
 	if k := m.spec.kind(); k.Name != kinds.Cell {
 		return m.c.conn.checkKind(ctx, k)

@@ -12,6 +12,7 @@ import (
 	"farm/api"
 	"farm/internal/attempts"
 	"farm/internal/leaderstream"
+	"farm/internal/taskopts"
 	"farm/internal/text"
 	"farm/namespace"
 )
@@ -96,7 +97,7 @@ func (e *cellExecutor) buildReport(a *attempts.Attempt, res result, out attemptO
 	f := e.failureOf(a, res)
 	switch {
 	case f == nil:
-		f = e.fillSuccess(r, res.response)
+		f = e.fillSuccess(r, a.Assign, res.response)
 	case res.response != nil && f == res.response.failure:
 		e.fillPartial(r.Outcome, res.response)
 	}
@@ -220,7 +221,7 @@ func (e *cellExecutor) failureOf(a *attempts.Attempt, res result) *failure {
 
 // fillSuccess adds the results of a successful attempt to its report. It returns a failure
 // if they exceed a limit.
-func (e *cellExecutor) fillSuccess(r *api.Complete, resp *response) *failure {
+func (e *cellExecutor) fillSuccess(r *api.Complete, assign *api.Assign, resp *response) *failure {
 	o := r.Outcome
 	o.Value, o.Type = resp.value, resp.valueType
 	o.ValueMissing, o.ValueShown = resp.valueMissing, resp.valueShown
@@ -235,6 +236,10 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, resp *response) *failure {
 	if slices.ContainsFunc(r.Submits, func(s *api.Submit) bool { return s.Work.IsMessage }) && (e.cfg.Messages == nil || !e.cfg.Messages()) {
 		r.Submits = nil
 		return &failure{kind: kindInvalid, message: api.NoTransactions, permanent: true}
+	}
+	if err := taskopts.CheckSubtasks(assign, r.Submits...); err != nil {
+		r.Submits = nil
+		return &failure{kind: kindInvalid, message: err.Error(), permanent: true}
 	}
 	n := 0
 	for k, v := range resp.delta.Put {

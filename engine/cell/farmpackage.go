@@ -130,6 +130,13 @@ type Task struct {
 	AfterWhen string
 	// Keep is the time for which farm keeps the finished task. 0 selects farm's default.
 	Keep time.Duration
+	// CPUs, Memory in bytes, and counted Resources such as {"gpu": 2} are what each attempt needs of its worker.
+	CPUs      int
+	Memory    int64
+	Resources map[string]int
+	// Duration is the expected time of an attempt, with Inputs for each of them. A worker that ends sooner
+	// does not get the task.
+	Duration time.Duration
 }
 
 // Unique is a unique key, which only one task can hold at a time. With While "queued", a task holds it while it

@@ -33,8 +33,8 @@ type place struct {
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
 	{pkg: "api/..."},
-	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/kinds"}},
-	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/kinds", "internal/names", "internal/unicode15"}},
+	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/kinds", "internal/resources"}},
+	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/kinds", "internal/names", "internal/resources", "internal/unicode15"}},
 	{pkg: "fsm", uses: []string{"scheduler", "leaf"}},
 	{pkg: "replica/consensus", uses: []string{"leaf"}, tests: []string{"fsm", "scheduler"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers")},
@@ -210,7 +210,7 @@ func refusal(pkg, imp string, uses []string, test bool) string {
 		return ""
 	}
 	if !strings.Contains(strings.SplitN(imp, "/", 2)[0], ".") {
-		if !test && (fits("scheduler/...", pkg) || pkg == "internal/wire" || pkg == "internal/chunk" || pkg == "internal/kinds") && !slices.Contains(pure, imp) {
+		if !test && (fits("scheduler/...", pkg) || pkg == "internal/wire" || pkg == "internal/chunk" || pkg == "internal/kinds" || pkg == "internal/resources") && !slices.Contains(pure, imp) {
 			return "it must stay a pure function of its input"
 		}
 		return ""

@@ -68,6 +68,14 @@ func (a Amounts) Names() []string {
 	return slices.Sorted(maps.Keys(a.Counted))
 }
 
+// Units returns the number of units of all counted resources.
+func (a Amounts) Units() (units int64) {
+	for _, n := range a.Counted {
+		units += int64(n)
+	}
+	return units
+}
+
 // Covers reports whether an offer has at least the amounts of a request.
 func (a Amounts) Covers(request Amounts) bool {
 	for name, n := range request.Counted {

@@ -37,6 +37,9 @@ func (s *Sum) change(request Amounts, sign int64) {
 	if request.Memory == 0 {
 		s.noMemory += sign
 	}
+	if len(request.Counted) == 0 { // a loop over no entries takes longer than all the above
+		return
+	}
 	for name, n := range request.Counted {
 		if s.asked.Counted == nil {
 			s.asked.Counted = map[string]uint32{}

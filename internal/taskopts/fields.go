@@ -5,6 +5,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 	"unsafe"
 )
@@ -18,7 +19,7 @@ type step struct{ to, from place }
 
 // place is a field of a struct. Access by offset is several times faster than through reflect.Value.
 // Only placeOf creates places, so that the kind determines the layout of the memory: a slice is a
-// []string, a map is a map[string]string, and a struct is a time.Time.
+// []string, a map is a map[string]string or map[string]int, and a struct is a time.Time.
 type place struct {
 	offset uintptr
 	kind   reflect.Kind // reflect.Invalid: a step cannot copy the field
@@ -31,7 +32,8 @@ func placeOf(t reflect.Type, field reflect.StructField) (p place) {
 	}
 	switch kind := t.Kind(); {
 	case slices.Contains(integers, kind), kind == reflect.Float64, kind == reflect.Bool, kind == reflect.String,
-		t == reflect.TypeFor[[]string](), t == reflect.TypeFor[map[string]string](), t == reflect.TypeFor[time.Time]():
+		t == reflect.TypeFor[[]string](), t == reflect.TypeFor[map[string]string](), t == reflect.TypeFor[map[string]int](),
+		t == reflect.TypeFor[time.Time]():
 		p.kind = kind
 	}
 	return p
@@ -61,13 +63,13 @@ func NewCopier[To, From any](except ...string) Copier[To, From] {
 
 // stepsFor returns the steps that copy a field, or none if one of the structs lacks it.
 func stepsFor(name string, toStruct, fromStruct reflect.Type) (steps []step) {
-	to, hasTo := toStruct.FieldByName(name)
-	from, hasFrom := fromStruct.FieldByName(name)
+	to, hasTo := fieldOf(toStruct, name)
+	from, hasFrom := fieldOf(fromStruct, name)
 	if !hasTo || !hasFrom {
 		return nil
 	}
 	whole := step{placeOf(toStruct, to), placeOf(fromStruct, from)}
-	if whole.possible() {
+	if whole.possible() && (whole.to.kind != reflect.Map || to.Type == from.Type) {
 		return []step{whole}
 	}
 	if to.Type.Kind() != reflect.Struct || from.Type.Kind() != reflect.Struct {
@@ -81,6 +83,14 @@ func stepsFor(name string, toStruct, fromStruct reflect.Type) (steps []step) {
 		}
 	}
 	return steps
+}
+
+// fieldOf returns the field for an option. The generated messages spell an abbreviation like a word.
+func fieldOf(t reflect.Type, name string) (reflect.StructField, bool) {
+	if f, ok := t.FieldByName(name); ok {
+		return f, true
+	}
+	return t.FieldByName(name[:1] + strings.ToLower(name[1:]))
 }
 
 // Copy overwrites the options in to. Both structs share lists and maps afterwards.
@@ -101,7 +111,7 @@ func copyFields(toStruct, fromStruct unsafe.Pointer, steps []step) {
 		case kind == reflect.Slice:
 			*(*[]string)(to) = *(*[]string)(from)
 		case kind == reflect.Map:
-			*(*map[string]string)(to) = *(*map[string]string)(from)
+			*(*unsafe.Pointer)(to) = *(*unsafe.Pointer)(from) // a map of any type is one pointer
 		case kind == reflect.Struct && s.from.kind == reflect.Struct:
 			*(*time.Time)(to) = *(*time.Time)(from)
 		default:
@@ -193,11 +203,13 @@ func Of(task any) *Values {
 func (o *Values) Unshare() {
 	for i := range Table {
 		_, f := o.field(i)
-		switch f.Kind() {
-		case reflect.Slice:
+		switch f.Type() {
+		case reflect.TypeFor[[]string]():
 			*pointer[[]string](f) = slices.Clone(*pointer[[]string](f))
-		case reflect.Map:
+		case reflect.TypeFor[map[string]string]():
 			*pointer[map[string]string](f) = maps.Clone(*pointer[map[string]string](f))
+		case reflect.TypeFor[map[string]int]():
+			*pointer[map[string]int](f) = maps.Clone(*pointer[map[string]int](f))
 		}
 	}
 }
@@ -207,16 +219,20 @@ func (o *Values) Size() int {
 	n := len(o.Unique.Key) - len(o.AfterWhen)
 	for i := range Table {
 		_, f := o.field(i)
-		switch f.Kind() {
-		case reflect.String:
+		switch f.Type() {
+		case reflect.TypeFor[string]():
 			n += f.Len()
-		case reflect.Slice:
+		case reflect.TypeFor[[]string]():
 			for _, s := range *pointer[[]string](f) {
 				n += len(s)
 			}
-		case reflect.Map:
+		case reflect.TypeFor[map[string]string]():
 			for k, v := range *pointer[map[string]string](f) {
 				n += len(k) + len(v)
+			}
+		case reflect.TypeFor[map[string]int]():
+			for k := range *pointer[map[string]int](f) {
+				n += len(k)
 			}
 		}
 	}

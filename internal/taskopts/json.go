@@ -15,6 +15,10 @@ type JSON struct {
 	Unique      string            `json:"unique,omitempty" about:"unique key of the task"`
 	UniqueWhile string            `json:"unique_while,omitempty" about:"period in which the task holds this key: queued, running, or a time such as 1h0m0s"`
 	Labels      map[string]string `json:"labels,omitempty" about:"labels that the worker must have"`
+	CPUs        int               `json:"cpus,omitempty" about:"number of CPUs that each attempt needs"`
+	Memory      int64             `json:"memory,omitempty" about:"bytes of memory that each attempt needs"`
+	Resources   map[string]int    `json:"resources,omitempty" about:"counted resources that each attempt needs, by name"`
+	Duration    string            `json:"duration,omitempty" about:"expected time of an attempt for each input, such as 2h0m0s"`
 	After       []string          `json:"after,omitempty" about:"tasks on which the task depends"`
 	AfterWhen   string            `json:"after_when,omitempty" about:"condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"`
 	Deadline    string            `json:"deadline,omitempty" about:"time at which the task fails if it has not finished; for a schedule the same as within"`

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/internal/label"
+	"farm/internal/resources"
 )
 
 // Line is an option as people read it.
@@ -61,6 +62,10 @@ func textOf(f reflect.Value) string {
 		return strings.Join(v, ", ")
 	case map[string]string:
 		return strings.Join(label.Format(v), ",")
+	case map[string]int:
+		return strings.Join(resources.FormatCounted(Counts[uint32](v)), ",")
+	case int64:
+		return resources.FormatSize(v)
 	}
 	return fmt.Sprint(f)
 }

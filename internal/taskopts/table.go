@@ -3,6 +3,8 @@ package taskopts
 import (
 	"math"
 	"time"
+
+	"farm/internal/resources"
 )
 
 // Values are the options of one task. Zero values mean the defaults. Each field has a row in Table.
@@ -23,6 +25,10 @@ type Values struct {
 	AfterWhen  string   // "all", "any" or "finished"; empty: "all"
 	Keep       time.Duration
 	Labels     map[string]string // the worker must have them
+	CPUs       int
+	Memory     int64          // bytes
+	Resources  map[string]int // counted resources by name
+	Duration   time.Duration  // expected time of an attempt
 }
 
 // UniqueKey is a unique key: only one task can hold it at a time.
@@ -68,6 +74,14 @@ var Table = []Option{
 	{Name: "Unique", Noun: "unique key", About: "unique key of the task", NoMap: true, Flag: "unique"},
 	{Name: "Labels", Noun: "labels", About: "labels that the worker must have",
 		Flag: "label", Help: "run only on workers with the label `KEY=VALUE`; may be repeated"},
+	{Name: "CPUs", Noun: "CPUs", About: "number of CPUs that each attempt needs", Most: resources.MaxCPUs,
+		Flag: "cpus", Help: "run only when the worker has `N` CPUs free, and keep them for the task"},
+	{Name: "Memory", Noun: "memory", About: "bytes of memory that each attempt needs", Least: math.MinInt64, Most: math.MaxInt64,
+		Flag: "memory", Help: "run only when the worker has `SIZE` of memory free, such as 20GiB. This is also the memory limit of a cell"},
+	{Name: "Resources", Noun: "resources", About: "counted resources that each attempt needs, by name",
+		Flag: "resource", Help: "run only when the worker has a counted resource free, given as `NAME=COUNT` such as gpu=2; may be repeated"},
+	{Name: "Duration", Noun: "duration", About: "expected time of an attempt for each input, such as 2h0m0s", Most: ahead,
+		Flag: "duration", Help: "run only on workers that live for at least another `TIME`. Without --timeout, the timeout is at least twice this time"},
 	{Name: "After", Noun: "after", About: "tasks on which the task depends", NoMap: true, NoSchedule: true, Flag: "after"},
 	{Name: "AfterWhen", Noun: "after", About: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)",
 		NoMap: true, NoSchedule: true},

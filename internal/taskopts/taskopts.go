@@ -88,7 +88,7 @@ func (o *Values) checkLimits() error {
 			return optionError(row.Name, "%v is out of range: use %v to %v", as(f.Int()), as(row.Least), as(row.Most))
 		}
 	}
-	return nil
+	return o.checkResources()
 }
 
 // CheckSchedule returns an *Error if an option is set that the task of a schedule cannot have.
@@ -120,10 +120,10 @@ func (u *UniqueKey) check() error {
 	return nil
 }
 
-// A request has Unique and Labels in other forms.
+// A request has Unique, Labels and Resources in other forms.
 var (
-	toRequest   = NewCopier[api.Submit, Values]("Unique")
-	fromRequest = NewCopier[Values, api.Submit]("Unique")
+	toRequest   = NewCopier[api.Submit, Values]("Unique", "Resources")
+	fromRequest = NewCopier[Values, api.Submit]("Unique", "Resources")
 )
 
 // FillRequest checks the options and writes them to a request, with the defaults filled in.
@@ -135,7 +135,7 @@ func (o *Values) FillRequest(s *api.Submit) error {
 	toRequest.Copy(s, o)
 	first, most := o.backoffRange()
 	s.Backoff, s.BackoffMax = int64(first), int64(most)
-	s.Needs = label.Capabilities(o.Labels)
+	s.Timeout, s.Needs, s.Resources = int64(o.timeout()), label.Capabilities(o.Labels), Counts[uint32](o.Resources)
 	if u := o.Unique; u.Key != "" {
 		s.Unique = &api.Unique{Key: u.Key, While: u.While, Period: int64(u.For)}
 		if u.For == 0 {
@@ -163,6 +163,7 @@ func FromRequest(s *api.Submit) (o Values) {
 		return o
 	}
 	fromRequest.Copy(&o, s)
+	o.Resources = Counts[int](s.Resources)
 	if labels, _ := label.SplitCapabilities(s.Needs); len(labels) > 0 {
 		o.Labels = labels
 	}

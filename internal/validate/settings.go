@@ -62,6 +62,7 @@ func worker(c *scheduler.WorkerUp) *Refusal {
 	return cmp.Or(
 		name(names.Name, "worker name", c.Worker),
 		count("number of slots", c.Slots, 1, scheduler.MaxSlots),
+		amounts("the worker offers", c.Offer.Amounts),
 		capabilities("the worker has", c.Has, scheduler.MaxHas))
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"farm/internal/kinds"
 	"farm/internal/names"
+	"farm/internal/resources"
+	"farm/internal/taskopts"
 	"farm/scheduler"
 )
 
@@ -55,6 +57,7 @@ func options(c *scheduler.Submit, farm Farm) *Refusal {
 	}
 	return cmp.Or(
 		kind(o, farm),
+		requirements(o.Requires, c.Timeout, farm),
 		optionalName("queue name", o.Queue),
 		uniqueKey(o.Unique),
 		times(&o.Timing, farm),
@@ -70,6 +73,26 @@ func kind(o *scheduler.TaskOptions, farm Farm) *Refusal {
 	level, _ := farm()
 	if err := kinds.OfNeeds(o.Work, o.Needs).CheckLevel(level); err != nil {
 		return invalid("%v", err)
+	}
+	return nil
+}
+
+func requirements(r *scheduler.Requirements, timeout int64, farm Farm) *Refusal {
+	if r == nil {
+		return nil
+	}
+	if level, _ := farm(); level < scheduler.Resources {
+		return invalid("%v", taskopts.ErrResourcesLevel)
+	}
+	if timeout > 0 && r.Duration > timeout {
+		return invalid("the duration %v is longer than the timeout of %v: raise the timeout", time.Duration(r.Duration), time.Duration(timeout))
+	}
+	return cmp.Or(amounts("the task asks for", r.Amounts), duration("duration", r.Duration, 0, scheduler.MaxAhead))
+}
+
+func amounts(what string, a resources.Amounts) *Refusal {
+	if err := a.Check(); err != nil {
+		return invalid("%s invalid amounts: %v", what, err)
 	}
 	return nil
 }

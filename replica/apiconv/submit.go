@@ -70,13 +70,14 @@ func requestOf(o *scheduler.TaskOptions) *api.Submit {
 	if o != nil {
 		fromOptions.Copy(s, o)
 		s.Kind, s.Needs, s.Unique = o.Work, o.Needs, uniqueKey(o.Unique)
+		showRequirements(s, o.Requires)
 	}
 	return s
 }
 
 // optionsOf returns the options of a submission, or nil if it uses none.
 func optionsOf(s *api.Submit) *scheduler.TaskOptions {
-	o := &scheduler.TaskOptions{Needs: s.Needs}
+	o := &scheduler.TaskOptions{Needs: s.Needs, Requires: requirementsOf(s)}
 	toOptions.Copy(o, s)
 	o.AfterWhen = conditionOf(s)
 	addKind(o, s)

@@ -170,6 +170,7 @@ func Worker(w *scheduler.Worker, up bool, isolation string) *api.WorkerInfo {
 		state = "ready"
 	}
 	v := &api.WorkerInfo{Id: w.ID, Node: w.Node, Slots: w.Slots, Busy: uint32(w.Busy()), State: state, Assigned: uint32(w.Assigned()), Isolation: isolation, Has: w.Has}
+	v.Offers, v.Booked, v.Ends = amounts(w.Offer.Amounts), amounts(w.Booked()), w.Offer.Ends
 	if w.Silent() {
 		v.Awaited = v.Assigned
 	}

@@ -46,6 +46,10 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		for _, g := range x.Overview.Waiting {
 			move(&g.Oldest)
 		}
+	case *api.Reply_Status:
+		for _, w := range x.Status.Workers {
+			move(&w.Ends)
+		}
 	case *api.Reply_Attempts:
 		move(&x.Attempts.Time, &x.Attempts.Complete)
 		for _, a := range x.Attempts.Spans {

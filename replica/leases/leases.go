@@ -234,6 +234,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
 	x.sessionPatience = r.newPatience(s, h, now)
+	x.offer = newSessionOffer(w, h, now)
 	x.resync(s, h)
 	r.sessions[h.Worker] = x
 	return x, nil
@@ -273,6 +274,8 @@ type Session struct {
 	isolation      string
 	hasHandlers    bool // the worker runs handlers in its own process
 	revokedAtStart int  // number of attempts that the worker held without right when it connected
+
+	offer *sessionOffer // nil if the state is known to have it
 
 	sessionPatience
 }
@@ -473,6 +476,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	if t.Options != nil {
 		a.Kind = t.Options.Work
+		a.Resources, a.Duration = apiconv.Required(t.Options.Requires)
 	}
 	if d := t.Deadline(); d > 0 {
 		a.Left = max(d-s.Clock, 1)

@@ -97,6 +97,7 @@ func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []sche
 			switch x := r.sessionOf(w); {
 			case x != nil && x.lostReason(v.timesOf(w, x), now) == "":
 				v.connected(w, x)
+				v.stateOffer(w, x)
 			case w.Silent():
 				v.stillSilent(w, x)
 			}
@@ -125,6 +126,8 @@ func (r *Roster) Reviewed(command scheduler.Command, err error) {
 		if x := r.sessions[c.Worker]; x != nil && x.reportedLost {
 			r.HandleOutcome(&c.WorkerLost, err)
 		}
+	case *scheduler.WorkerOffers:
+		r.offerReviewed(c)
 	case *scheduler.WorkerHeard:
 		r.patience.contact(incarnation{c.Worker, c.Incarnation}).proposed = false
 	}

@@ -58,7 +58,8 @@ func (n *fakeNode) openSession(x *workerSession, h *api.Hello) (err error) {
 	if lost := n.roster.EndPreviousSession(h); lost != nil {
 		n.step(lost)
 	}
-	r := n.step(&scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has})
+	r := n.step(&scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has,
+		Offer: apiconv.Offer(h, n.state.Level, n.clock())})
 	switch {
 	case r.Code == scheduler.Stale:
 		return status.Error(codes.Aborted, r.Detail)

@@ -33,6 +33,10 @@ type Task struct {
 	After      []string
 	AfterWhen  string
 	Keep       time.Duration
+	CPUs       int
+	Memory     int64
+	Resources  map[string]int
+	Duration   time.Duration
 }
 
 // Unique is the type farm.Unique of cells.

@@ -100,6 +100,7 @@ func receiveHello(ctx context.Context, g api.Workers_AttachServer) (*api.Hello, 
 // incarnation of the worker, admitWorker first reports that incarnation as lost.
 func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
 	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}
+	up.Offer = apiconv.Offer(h, d.store.Level(), d.store.Clock.LogTime())
 	if denied := d.guard.CheckWorker(token, up); denied != nil { // it must not end the session of another worker
 		return denied
 	}

@@ -29,6 +29,25 @@ func (h *Heap[T]) Min() T { return h.items[0] }
 // Items returns the items in the order of their positions. The caller must not change the slice.
 func (h *Heap[T]) Items() []T { return h.items }
 
+// First returns the first item for which accept returns true. It does not examine all items after that one.
+func (h *Heap[T]) First(accept func(T) bool) (first T, found bool) {
+	if i := h.firstBelow(0, -1, accept); i >= 0 {
+		return h.items[i], true
+	}
+	return first, false
+}
+
+// firstBelow returns the index of the first accepted item among i and its descendants, or best if that is earlier.
+func (h *Heap[T]) firstBelow(i, best int, accept func(T) bool) int {
+	switch {
+	case i >= len(h.items) || best >= 0 && h.items[best].Before(h.items[i]):
+		return best
+	case accept(h.items[i]):
+		return i
+	}
+	return h.firstBelow(2*i+2, h.firstBelow(2*i+1, best, accept), accept)
+}
+
 // Push adds x, which must not be in the heap.
 func (h *Heap[T]) Push(x T) {
 	h.items = append(h.items, x)

@@ -34,9 +34,20 @@ func (c *NeedsChange) Set(t *Task, needs []string) {
 		return
 	}
 	if from != c.from || !slices.Equal(c.to.subqueue.needs.needs, needs) {
-		c.from, c.to = from, p.openBucket(from.subqueue.queue, p.openNeedsSet(needs), from.key)
+		c.from, c.to = from, p.openBucket(from.subqueue.queue, p.openNeedsSet(needs), from.subqueue.request, from.key)
 	}
-	to, candidate := c.to, t.IsCandidate()
+	p.move(t, c.to)
+}
+
+// SetRequest replaces the request of a task that has joined and is not booked.
+func (p *Placement) SetRequest(t *Task, r Request) {
+	sub := t.bucket.subqueue
+	p.move(t, p.openBucket(sub.queue, sub.needs, p.openRequest(&r), t.bucket.key))
+}
+
+// move moves a task to a bucket with the same queue and key.
+func (p *Placement) move(t *Task, to *bucket) {
+	from, candidate := t.bucket, t.IsCandidate()
 	p.Dequeue(t)
 	t.bucket = to
 	to.tasks++

@@ -23,7 +23,9 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 		p.changeRunning(k, func() { count(&k.limiter) })
 	}
 	if !b.Shared {
-		b.Worker.load++
+		b.Worker.count(b.Task.request(), 1)
+	}
+	if !b.Shared || p.exact { // Busy may have changed
 		b.Worker.updateMembers()
 	}
 }
@@ -42,10 +44,24 @@ func (p *Placement) Release(b Booking, served uint64) {
 		})
 	}
 	if !b.Shared {
-		b.Worker.load--
+		b.Worker.count(b.Task.request(), -1)
 	}
 	b.Worker.updateMembers()
+	p.noteGain(b.Worker)
 	if !b.Shared || p.exact { // the worker may have stopped being Exclusive
 		p.updateGroups(b.Worker)
+	}
+}
+
+// count adds a slot with a request to the bookings of the worker, or removes it if by is -1.
+func (w *Worker) count(r *request, by int) {
+	w.load += by
+	if r != nothing {
+		w.requests += by
+	}
+	if by > 0 {
+		w.sum.Add(r.Amounts)
+	} else {
+		w.sum.Remove(r.Amounts)
 	}
 }

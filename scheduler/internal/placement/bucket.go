@@ -6,18 +6,27 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// subqueue is the part of a queue whose tasks have the same needs.
+// subqueue is the part of a queue whose tasks have the same needs and the same request.
 type subqueue struct {
 	queue       *Queue
 	needs       *needsSet
-	bucketCount int // number of its buckets
+	request     *request // nil: none
+	bucketCount int      // number of its buckets
 	ready       heap.Heap[*bucket]
 	turns       heap.Heap[byTurn[*bucket]]
-	heapIndex   heap.Position // position in workerGroup.ready
-	turnIndex   heap.Position // position in workerGroup.turns
+	heapIndex   heap.Position // position in workerGroup.ready, or with a request in Placement.asking
+	turnIndex   heap.Position // position in workerGroup.turns or Placement.askingTurns
+
+	// Only with a request:
+	server      *Worker       // a worker that serves it, and that ends last; nil if there is none
+	servedUntil int64         // last time at which the server outlives its duration
+	endIndex    heap.Position // position in Placement.expiries
+	reserves    bool          // it has a reservation in this round
+	noRoom      bool          // no worker had room when gains.count was noRoomAt
+	noRoomAt    int
 }
 
-// bucket is a group of candidates with the same needs, queue and key.
+// bucket is a group of candidates with the same needs, request, queue and key.
 type bucket struct {
 	subqueue   *subqueue
 	key        *key // nil: tasks without a key
@@ -28,8 +37,9 @@ type bucket struct {
 }
 
 type subqueueKey struct {
-	queue *Queue
-	needs *needsSet
+	queue   *Queue
+	needs   *needsSet
+	request *request
 }
 
 type bucketKey struct {
@@ -59,8 +69,13 @@ func (p *Placement) updateBucket(b *bucket) {
 }
 
 func (p *Placement) updateSubqueue(sub *subqueue) {
-	g := sub.needs.group
-	g.ready.Update(sub, sub.ready.Len() > 0 && !sub.queue.limiter.blocked)
+	g, ready := sub.needs.group, sub.ready.Len() > 0 && !sub.queue.limiter.blocked
+	if sub.request != nil {
+		p.asking.Update(sub, ready)
+		p.updateSubqueueTurn(sub)
+		return
+	}
+	g.ready.Update(sub, ready)
 	p.updateSubqueueTurn(sub)
 	p.updateGroup(g)
 }
@@ -73,13 +88,17 @@ func (p *Placement) updateGroup(g *workerGroup) {
 // ---- buckets of live tasks ----
 
 // openBucket returns a bucket, and creates it if necessary.
-func (p *Placement) openBucket(q *Queue, set *needsSet, k *key) *bucket {
-	sub := p.subqueues[subqueueKey{q, set}]
+func (p *Placement) openBucket(q *Queue, set *needsSet, r *request, k *key) *bucket {
+	sub := p.subqueues[subqueueKey{q, set, r}]
 	if sub == nil {
-		sub = &subqueue{queue: q, needs: set}
-		p.subqueues[subqueueKey{q, set}] = sub
+		sub = &subqueue{queue: q, needs: set, request: r}
+		p.subqueues[subqueueKey{q, set, r}] = sub
 		set.subqueues = append(set.subqueues, sub)
 		q.subqueues = append(q.subqueues, sub)
+		if r != nil {
+			r.subqueues++
+			p.findServer(sub)
+		}
 	}
 	b := p.buckets[bucketKey{sub, k}]
 	if b == nil {
@@ -105,7 +124,13 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 		p.removeIdleKey(k)
 	}
 	if sub.bucketCount--; sub.bucketCount == 0 {
-		delete(p.subqueues, subqueueKey{sub.queue, sub.needs})
+		delete(p.subqueues, subqueueKey{sub.queue, sub.needs, sub.request})
+		if r := sub.request; r != nil {
+			p.expiries.Remove(byEnd{sub})
+			if r.subqueues--; r.subqueues == 0 {
+				delete(p.requests, r.key)
+			}
+		}
 		sub.needs.subqueues = without(sub.needs.subqueues, sub)
 		sub.queue.subqueues = without(sub.queue.subqueues, sub)
 		p.removeEmptyNeedsSet(sub.needs)

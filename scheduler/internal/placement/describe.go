@@ -1,9 +1,12 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"farm/internal/resources"
 )
 
 // Obstacle is the reason why a task that has joined cannot start.
@@ -30,22 +33,39 @@ func (t *Task) Obstacle() Obstacle {
 	return NoWorker
 }
 
-// NeedsID identifies a set of needs while a task has it.
-type NeedsID struct{ set *needsSet }
+// Describer explains why tasks wait. It remembers what it has found, so it is valid until the Placement changes.
+type Describer struct {
+	p       *Placement
+	texts   map[subqueueKey]string // without the queue
+	largest map[lack]*Worker
+}
 
-// NeedsID returns the same value for tasks with the same needs. With the obstacle NoWorker, WaitsFor
-// has the same text for them.
-func (t *Task) NeedsID() NeedsID { return NeedsID{t.bucket.subqueue.needs} }
+// Describer returns a Describer for the present state.
+func (p *Placement) Describer() Describer {
+	return Describer{p, map[subqueueKey]string{}, map[lack]*Worker{}}
+}
 
 // WaitsFor describes for people which limit or worker a task that has joined waits for.
-func (p *Placement) WaitsFor(t *Task) string {
+func (d Describer) WaitsFor(t *Task) string {
+	p, sub := d.p, t.bucket.subqueue
 	if k := t.bucket.key; k != nil && k.limiter.blocked {
 		return "key " + k.name + " of queue " + k.limiter.queue.name + k.limiter.reason(p.now)
 	}
 	if l := &t.bucket.subqueue.queue.limiter; l.blocked {
 		return "queue " + l.queue.name + l.reason(p.now)
 	}
-	return t.bucket.subqueue.needs.missing(p.workers)
+	at := subqueueKey{needs: sub.needs, request: sub.request}
+	text := d.texts[at]
+	switch {
+	case text != "":
+		return text
+	case sub.request == nil || len(sub.needs.group.workers) == 0:
+		text = sub.needs.missing(p.workers)
+	default:
+		text = d.missingFor(sub)
+	}
+	d.texts[at] = text
+	return text
 }
 
 // reason describes why the limiter is blocked.
@@ -87,4 +107,86 @@ func describeNeeds(needs []string) string {
 		out[i] = strings.Replace(n, ":", " ", 1)
 	}
 	return strings.Join(out, ", ")
+}
+
+// missingFor describes which worker the tasks of a subqueue with a request wait for. Its group has workers.
+func (d Describer) missingFor(sub *subqueue) string {
+	g, r := sub.needs.group, sub.request
+	worker, them := "a worker with ", "no worker"
+	if needs := describeNeeds(withoutBars(sub.needs.needs)); needs != "" {
+		worker, them = worker+needs+" and ", "none of these"
+	}
+	if sub.server != nil { // without the amounts, so that tasks of all sizes have the same reason
+		return worker + "enough room, all that are large enough are busy"
+	}
+	var asked []string
+	if !r.None() {
+		asked = append(asked, r.Amounts.String())
+	}
+	if r.Duration > 0 {
+		asked = append(asked, formatDuration(r.Duration)+" of its lifetime left")
+	}
+	what := worker + strings.Join(asked, ", ")
+	var largest *Worker
+	for _, l := range lacks(g, r.Amounts) {
+		w := d.largestIn(l)
+		if l.amount(w.offer.Amounts) < l.amount(r.Amounts) {
+			return what + ", " + them + " has that much: the largest offer is " + w.offer.String()
+		}
+		largest = cmp.Or(largest, w)
+	}
+	switch {
+	case slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.offer.Covers(r.Amounts) && w.outlives(r, d.p.now) }):
+		return what + ", all are draining"
+	case slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.offer.Covers(r.Amounts) }):
+		return what + ", all that are large enough end sooner"
+	}
+	return what + ", " + them + " has all of that: the largest offer is " + largest.offer.String()
+}
+
+// lack is a resource of which the workers of a group may have too little.
+type lack struct {
+	group *workerGroup
+	axis  int
+	name  string // of a counted resource
+}
+
+// lacks returns the resources that a request asks for, the usually scarce ones first.
+func lacks(g *workerGroup, asked resources.Amounts) (list []lack) {
+	for _, name := range asked.Names() {
+		list = append(list, lack{g, countedAxis, name})
+	}
+	list = append(list, lack{g, memoryAxis, ""}, lack{g, cpuAxis, ""})
+	return slices.DeleteFunc(list, func(l lack) bool { return l.amount(asked) == 0 })
+}
+
+func (l lack) amount(a resources.Amounts) int64 {
+	switch l.axis {
+	case cpuAxis:
+		return int64(a.CPUs)
+	case memoryAxis:
+		return a.Memory
+	}
+	return int64(a.Counted[l.name])
+}
+
+// largestIn returns the worker that offers the most of a resource, and among equals the most CPUs.
+func (d Describer) largestIn(l lack) *Worker {
+	if d.largest[l] == nil {
+		d.largest[l] = slices.MaxFunc(l.group.workers, func(a, b *Worker) int {
+			return cmp.Or(cmp.Compare(l.amount(a.offer.Amounts), l.amount(b.offer.Amounts)), cmp.Compare(a.offer.CPUs, b.offer.CPUs))
+		})
+	}
+	return d.largest[l]
+}
+
+// formatDuration returns nanoseconds in a form such as 1h30m, rounded up to seconds.
+func formatDuration(d int64) (text string) {
+	seconds := (d + 999_999_999) / 1e9
+	for i, n := range []int64{seconds / 3600, seconds / 60 % 60, seconds % 60} {
+		if n > 0 {
+			text += fmt.Sprintf("%d%c", n, "hms"[i])
+		}
+	}
+	return text
 }

@@ -1,5 +1,5 @@
-// Package placement finds the next task that can start, and its worker. It knows the capacity and
-// the labels of workers, the queues and keys with their limits, and the needs of tasks.
+// Package placement finds the next task that can start, and its worker. It knows the capacity, the
+// labels and the offers of workers, the queues and keys with their limits, and the needs and requests of tasks.
 //
 // It never reads a clock, depends on map order, encodes a record, refuses a request or knows a
 // feature level or a namespace. Package scheduler does the last four, and calls it in this order:
@@ -27,6 +27,14 @@
 // Each heap is ordered by its best candidate, so the best one that can start is at the top. A
 // part of the tree that cannot start leaves its heap, and costs the others nothing. turn.go
 // describes how the keys of a queue take turns.
+//
+// # Requests
+//
+// Tasks that ask for resources or state a duration have a subqueue for each request. A worker can have room for
+// one request and not for another, so these subqueues are not in the heap of their group, but in
+// Placement.asking. Next searches that heap for the best one that has a worker (request.go), with an index over
+// the workers of each group (index.go). The time for this grows at worst with the number of different
+// requests, but not with the number of tasks. reserve.go keeps large requests from starving.
 //
 // The tree is not stored. Only queues and keys have a durable part, which goes to a Store.
 package placement

@@ -11,7 +11,7 @@ import (
 type needsSet struct {
 	needs     []string
 	key       string      // see needsKey
-	subqueues []*subqueue // one for each queue with such tasks; none in a spare set
+	subqueues []*subqueue // one for each queue and request with such tasks; none in a spare set
 	group     *workerGroup
 	served    bool // a worker of the group takes work, see UpdateServed
 }
@@ -25,6 +25,8 @@ type workerGroup struct {
 	workers   []*Worker          // by ID
 	open      heap.Heap[*member] // see member.go
 	takers    int                // workers that accept tasks, now or when they have a free slot
+	reserved  [classes]int       // reserved workers
+	index     *index             // can be nil
 	sets      []*needsSet
 	ready     heap.Heap[*subqueue]
 	turns     heap.Heap[byTurn[*subqueue]]
@@ -109,8 +111,10 @@ func (p *Placement) moveSet(set *needsSet, to *workerGroup) {
 func (p *Placement) leaveGroup(set *needsSet) {
 	g := set.group
 	for _, sub := range set.subqueues {
-		g.ready.Remove(sub)
-		g.turns.Remove(byTurn[*subqueue]{sub})
+		if sub.request == nil {
+			g.ready.Remove(sub)
+			g.turns.Remove(byTurn[*subqueue]{sub})
+		}
 	}
 	p.updateGroup(g)
 	if g.sets = without(g.sets, set); len(g.sets) > 0 {
@@ -177,8 +181,9 @@ func (p *Placement) updateGroups(w *Worker) {
 }
 
 // UpdateServed updates the result of Task.Served after workers have changed. It reports whether
-// that has changed for a set of needs.
+// that has changed for a set of needs or a request.
 func (p *Placement) UpdateServed() (changed bool) {
+	changed = p.updateServers()
 	for _, set := range p.needsList {
 		was := set.served
 		set.served = set.group.takers > 0

@@ -41,6 +41,7 @@ type limiter struct {
 	queue   *Queue
 	key     *key // nil: limiter of the queue itself
 	running int  // booked attempts
+	kept    int  // candidates with a reservation, which count as if they had started
 	waiting int  // candidates in its buckets
 	// next is the time at which the next attempt would be due if all had started evenly (the
 	// theoretical arrival time of the GCRA algorithm). 0 means that none has started.
@@ -79,8 +80,10 @@ func (l *limiter) check(now int64) (blocked bool, until int64) {
 	switch {
 	case l.key == nil && l.queue.settings.Paused:
 		return true, 0
-	case b.Concurrency > 0 && l.running >= int(b.Concurrency):
+	case b.Concurrency > 0 && l.running+l.kept >= int(b.Concurrency):
 		return true, 0
+	case b.Rate.Count > 0 && l.kept > 0:
+		return max(l.next, now)+int64(l.kept)*b.Rate.Interval()-b.Rate.Slack() > now, 0
 	case b.Rate.Count > 0 && l.next-b.Rate.Slack() > now:
 		return true, l.next - b.Rate.Slack()
 	}

@@ -14,9 +14,11 @@ import (
 // member is the place of a worker in one group.
 type member struct {
 	*Worker
-	group     *workerGroup
-	takes     bool          // the worker counts in group.takers
-	heapIndex heap.Position // in group.open
+	group       *workerGroup
+	taker       bool          // the worker counts in group.takers
+	reservation *request      // the reservation that counts in group.reserved
+	position    int32         // in group.index
+	heapIndex   heap.Position // in group.open
 }
 
 // Before orders workers by their free slots, the most first, and then by ID.
@@ -30,18 +32,29 @@ func (m *member) Before(o *member) bool {
 func (m *member) Position() *heap.Position { return &m.heapIndex }
 
 // set updates the group of a member.
-func (m *member) set(takes, hasRoom bool) {
+func (m *member) set(takes, hasRoom bool, reserved *request) {
+	if m.reservation != nil {
+		m.group.reserved[m.reservation.class]--
+	}
+	if m.reservation = reserved; reserved != nil {
+		m.group.reserved[reserved.class]++
+	}
 	switch {
-	case takes && !m.takes:
+	case takes && !m.taker:
 		m.group.takers++
-	case m.takes && !takes:
+	case m.taker && !takes:
 		m.group.takers--
 	}
-	m.takes = takes
+	m.taker = takes
 	m.group.open.Update(m, hasRoom)
 }
 
-func (m *member) update() { m.set(!m.capacity.Drain && m.capacity.Slots > 0, m.hasRoom()) }
+func (m *member) update() {
+	m.set(m.takes(), m.hasRoom(), m.reserved)
+	if m.group.index != nil {
+		m.updateIndex()
+	}
+}
 
 // updateMembers must follow each change of a worker's load or capacity.
 func (w *Worker) updateMembers() {
@@ -67,7 +80,7 @@ func indexOf(list []*Worker, w *Worker) (int, bool) {
 
 func (g *workerGroup) add(w *Worker) {
 	i, _ := indexOf(g.workers, w)
-	g.workers = slices.Insert(g.workers, i, w)
+	g.workers, g.index = slices.Insert(g.workers, i, w), nil
 	m := &member{Worker: w, group: g}
 	w.members = append(w.members, m)
 	m.update()
@@ -75,10 +88,10 @@ func (g *workerGroup) add(w *Worker) {
 
 func (g *workerGroup) remove(w *Worker) {
 	i, _ := indexOf(g.workers, w)
-	g.workers = slices.Delete(g.workers, i, i+1)
+	g.workers, g.index = slices.Delete(g.workers, i, i+1), nil
 	m := w.memberOf(g)
 	w.members = without(w.members, m)
-	m.set(false, false)
+	m.set(false, false, nil)
 }
 
 // has reports whether a worker belongs to the group.

@@ -14,6 +14,15 @@ type Placement struct {
 	readyGroups heap.Heap[*workerGroup]
 	turns       heap.Heap[byTurn[*workerGroup]] // see turn.go
 
+	requests      map[RequestKey]*request
+	asking        heap.Heap[*subqueue]         // like workerGroup.ready, for all subqueues with a request
+	askingTurns   heap.Heap[byTurn[*subqueue]] // the same by turns
+	expiries      heap.Heap[byEnd]             // subqueues with a duration whose server has an end
+	changedOffers []*Worker                    // see noteOffer
+	gains         gains
+	reservations  []reservation // of this round, see reserve.go
+	reserved      [classes]int  // their number
+
 	queues []*Queue // by name
 	keys   int      // number of keys in all queues
 	idle   heap.Heap[*key]
@@ -32,8 +41,9 @@ type Placement struct {
 
 // New returns a Placement with no workers and only the default queue.
 func New(store Store) *Placement {
-	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{}}
-	p.defaultBucket = p.openBucket(p.openQueue(DefaultQueue), p.openNeedsSet(nil), nil)
+	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{},
+		requests: map[RequestKey]*request{}}
+	p.defaultBucket = p.openBucket(p.openQueue(DefaultQueue), p.openNeedsSet(nil), nil, nil)
 	return p
 }
 
@@ -42,37 +52,44 @@ func (p *Placement) SetTime(now int64) { p.now = now }
 
 // SetExact makes all further decisions independent of the groups that Take has found to be full. A
 // Placement that was just loaded does not know these, so only then it always decides like one that has
-// kept running.
+// kept running. Tasks can only have requests after it.
 func (p *Placement) SetExact() {
 	p.exact = true
 	for _, w := range p.workers {
-		w.updateMembers()
-		p.updateGroups(w)
+		p.updateWorker(w)
 	}
 }
 
 // Expire unblocks the queues and keys whose rates allow the next attempt. It also removes the keys
-// without tasks whose rates no longer matter.
-func (p *Placement) Expire() {
+// without tasks whose rates no longer matter. It reports whether time has changed a result of Task.Served.
+func (p *Placement) Expire() (unserved bool) {
 	for p.timers.Len() > 0 && p.timers.Min().until <= p.now {
 		p.updateLimiter(p.timers.Min())
 	}
 	for p.idle.Len() > 0 && p.idle.Min().limiter.next <= p.now {
 		p.removeIdleKey(p.idle.Min())
 	}
+	return p.expireServers()
 }
 
-// NextDeadline returns the next time at which a rate allows a candidate to start, or 0.
-func (p *Placement) NextDeadline() int64 {
-	if p.timers.Len() == 0 {
-		return 0
+// NextDeadline returns the next time at which a rate allows a candidate to start, or at which a duration
+// becomes too long for all workers. It returns 0 if there is none.
+func (p *Placement) NextDeadline() (at int64) {
+	if p.timers.Len() > 0 {
+		at = p.timers.Min().until
 	}
-	return p.timers.Min().until
+	if p.expiries.Len() > 0 && (at == 0 || p.expiries.Min().servedUntil < at) {
+		at = p.expiries.Min().servedUntil + 1
+	}
+	return at
 }
 
 // Next returns the best candidate that the limits allow and for which a worker may have room, or
-// nil. Keys take turns if fair is set. Pass the candidate to Take.
+// nil. Keys take turns if fair is set. Pass the candidate to Take, and continue until Next returns nil.
 func (p *Placement) Next(fair bool) *Task {
+	if p.asking.Len() > 0 || len(p.reservations) > 0 {
+		return p.nextOfAll(fair)
+	}
 	if p.readyGroups.Len() == 0 {
 		return nil
 	}
@@ -92,17 +109,25 @@ type Preference struct {
 }
 
 // Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no worker
-// has room. Next then skips the tasks for these workers until one of them gains room.
-func (p *Placement) Take(t *Task, prefer Preference) *Worker {
-	g := t.group()
-	w := g.chooseWorker(prefer)
-	if w == nil {
-		g.full = true
-		p.updateGroup(g)
+// has room. Next then skips the tasks for these workers until one of them gains room. A task with a
+// request reserves a worker instead.
+func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
+	if sub := t.bucket.subqueue; sub.request != nil {
+		if w = p.chooseFor(sub, prefer); w == nil {
+			p.reserve(t)
+			return nil
+		}
+	} else if w = t.group().chooseWorker(prefer); w == nil {
+		p.markFull(t.group())
 		return nil
 	}
 	p.Dequeue(t)
 	return w
+}
+
+func (p *Placement) markFull(g *workerGroup) {
+	g.full = true
+	p.updateGroup(g)
 }
 
 // chooseWorker returns the worker for a candidate, or nil if none has room. A task stays

@@ -146,7 +146,7 @@ func (d *driver) changeWorker(id string) {
 }
 
 func (d *driver) submit() {
-	t := &modelTask{Demand: Demand{d.labels(), pick(d, []string{"", DefaultQueue, "q1", "q2"}), pick(d, []string{"", "", "a", "b", "c"})},
+	t := &modelTask{Demand: Demand{Needs: d.labels(), Queue: pick(d, []string{"", DefaultQueue, "q1", "q2"}), Key: pick(d, []string{"", "", "a", "b", "c"})},
 		priority: d.rnd.Int32N(5) / 3, order: d.nextOrder(), alone: d.one(15)}
 	if d.one(2) {
 		t.holder = pick(d, d.workers)

@@ -17,7 +17,7 @@ func checkBuckets(p *Placement, live []*Task) error {
 	for at, b := range p.buckets {
 		sub, g := b.subqueue, b.subqueue.needs.group
 		open := b.key == nil || !b.key.limiter.blocked
-		if at.subqueue != sub || at.key != b.key || p.subqueues[subqueueKey{sub.queue, sub.needs}] != sub || tasks[b] != b.tasks || b.tasks == 0 && b != p.defaultBucket {
+		if at.subqueue != sub || at.key != b.key || p.subqueues[subqueueKey{sub.queue, sub.needs, sub.request}] != sub || tasks[b] != b.tasks || b.tasks == 0 && b != p.defaultBucket {
 			return fmt.Errorf("the bucket of %q has %d tasks, counted %d", sub.needs.needs, tasks[b], b.tasks)
 		}
 		subqueues[sub]++

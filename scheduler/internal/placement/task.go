@@ -15,9 +15,10 @@ type Task struct {
 
 // Demand describes where a task can run and which limits apply to it.
 type Demand struct {
-	Needs []string // labels and handlers that its worker must have, sorted
-	Queue string   // empty means DefaultQueue
-	Key   string   // empty: the limits of keys do not apply
+	Needs   []string // labels and handlers that its worker must have, sorted
+	Queue   string   // empty means DefaultQueue
+	Key     string   // empty: the limits of keys do not apply
+	Request Request
 }
 
 // Join counts a live task in its queue and key, and creates these if necessary.
@@ -33,7 +34,8 @@ func (p *Placement) Join(t *Task, d Demand) {
 }
 
 func (p *Placement) bucketFor(d Demand) *bucket {
-	if len(d.Needs) == 0 && d.Queue == "" && d.Key == "" {
+	r := p.openRequest(&d.Request)
+	if len(d.Needs) == 0 && d.Queue == "" && d.Key == "" && r == nil {
 		return p.defaultBucket
 	}
 	q := p.defaultBucket.subqueue.queue
@@ -44,7 +46,7 @@ func (p *Placement) bucketFor(d Demand) *bucket {
 	if d.Key != "" {
 		k = p.openKey(q, d.Key)
 	}
-	return p.openBucket(q, p.openNeedsSet(d.Needs), k)
+	return p.openBucket(q, p.openNeedsSet(d.Needs), r, k)
 }
 
 // Leave is the opposite of Join. The task must be neither a candidate nor booked. Leave does nothing
@@ -73,9 +75,12 @@ func (t *Task) CountDeferred(by int) {
 	}
 }
 
-// Served reports whether a worker with the needs of the task accepts tasks, now or when it has a
-// free slot. The task must have joined.
-func (t *Task) Served() bool { return t.bucket.subqueue.needs.served }
+// Served reports whether a worker with the needs of the task accepts tasks, and could run this one when it has
+// room. The task must have joined.
+func (t *Task) Served() bool {
+	sub := t.bucket.subqueue
+	return sub.needs.served && sub.request == nil || sub.server != nil
+}
 
 func (t *Task) group() *workerGroup { return t.bucket.subqueue.needs.group }
 

@@ -32,6 +32,9 @@ func (b *bucket) turnBefore(o *bucket) bool {
 	if mine.priority != other.priority {
 		return mine.priority > other.priority
 	}
+	if keeps := o.key.limiter.kept > 0; keeps != (b.key.limiter.kept > 0) { // see Placement.reserve
+		return keeps
+	}
 	if b.key.limiter.running != o.key.limiter.running {
 		return b.key.limiter.running < o.key.limiter.running
 	}
@@ -75,8 +78,12 @@ func (b *bucket) updateTurn() {
 }
 
 func (p *Placement) updateSubqueueTurn(sub *subqueue) {
-	g := sub.needs.group
-	g.turns.Update(byTurn[*subqueue]{sub}, sub.turns.Len() > 0 && !sub.queue.limiter.blocked)
+	g, ready := sub.needs.group, sub.turns.Len() > 0 && !sub.queue.limiter.blocked
+	if sub.request != nil {
+		p.askingTurns.Update(byTurn[*subqueue]{sub}, ready)
+		return
+	}
+	g.turns.Update(byTurn[*subqueue]{sub}, ready)
 	p.updateGroupTurn(g)
 }
 

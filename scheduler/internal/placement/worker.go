@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"farm/internal/kinds"
+	"farm/internal/resources"
 )
 
 // Worker is the part of a worker that a Placement keeps. The owner embeds it.
@@ -14,11 +15,18 @@ type Worker struct {
 	// Exclusive means that the worker has a task that runs alone, so it gets no other. A change to false
 	// takes effect when a slot is released or the capacity is set.
 	Exclusive bool
+	// Busy is for the choice of a worker to reserve. A change takes effect like one of Exclusive, or with Book.
+	Busy Busy
 
+	in          *Placement // set by AddWorkers
 	capacity    Capacity
-	load        int       // booked slots, including those in advance
-	members     []*member // one for each group to which it belongs
-	hasHandlers bool      // offers handlers, so it runs no cells
+	offer       Offer
+	sum         resources.Sum // of the booked slots, and of reserved
+	requests    int           // booked attempts with a request
+	reserved    *request      // see reserve.go
+	load        int           // booked slots, including those in advance
+	members     []*member     // one for each group to which it belongs
+	hasHandlers bool          // offers handlers, so it runs no cells
 }
 
 // Capacity is the amount of work that a worker takes.
@@ -30,6 +38,9 @@ type Capacity struct {
 
 // Load returns the number of booked slots. It exceeds Capacity.Slots if the worker has work in advance.
 func (w *Worker) Load() int { return w.load }
+
+// Booked returns what the booked attempts have asked for. The next change of the Placement modifies its map.
+func (w *Worker) Booked() resources.Amounts { return w.sum.Asked() }
 
 // HasHandlers reports whether the worker runs handlers instead of cells.
 func (w *Worker) HasHandlers() bool { return w.hasHandlers }
@@ -47,22 +58,30 @@ func (w *Worker) fits(needs []string) bool {
 	return !w.hasHandlers || kinds.Hosted(needs)
 }
 
+// takes reports whether the worker takes tasks, now or when it has room.
+func (w *Worker) takes() bool { return !w.capacity.Drain && w.capacity.Slots > 0 }
+
 // accepts reports whether the worker takes new tasks at all.
 func (w *Worker) accepts() bool { return !w.capacity.Drain && !w.Exclusive }
 
-// hasRoom reports whether one more slot of the worker can be booked, perhaps in advance.
+// hasRoom reports whether one more slot of the worker can be booked for a task without a request, perhaps in
+// advance. Any such tasks fit into the offer together. Beside a request they may not, so nothing is booked in advance then.
 func (w *Worker) hasRoom() bool {
+	if w.requests > 0 || w.reserved != nil {
+		return w.canStart(nothing, 0)
+	}
 	return w.accepts() && w.load < int(w.capacity.Slots)*(1+w.capacity.Ahead)
 }
 
 func (w *Worker) freeSlots() int { return int(w.capacity.Slots) - w.load }
 
 // CanFollow reports whether a task can share a slot that is booked on the worker, see Booking.Shared.
-// The task does not wait for its turn as a candidate, so no limit may apply to it.
+// The task does not wait for its turn as a candidate, so no limit may apply to it, and it must not keep the
+// slot from a candidate with a request. Neither it nor the others in the slot can have a request.
 func (w *Worker) CanFollow(t *Task) bool {
 	q := t.bucket.subqueue.queue
 	unlimited := !q.settings.Paused && q.settings.Limits.none() && (t.bucket.key == nil || q.settings.KeyLimits.none())
-	return unlimited && w.accepts() && t.group().has(w)
+	return unlimited && w.accepts() && t.group().has(w) && t.request() == nothing && !w.in.wanted(w)
 }
 
 // ---- changes ----
@@ -70,12 +89,14 @@ func (w *Worker) CanFollow(t *Task) bool {
 // AddWorkers adds workers with different IDs. For one that it already has, it applies a change of Has.
 func (p *Placement) AddWorkers(workers ...*Worker) {
 	for _, w := range workers {
-		w.hasHandlers = kinds.Hosted(w.Has)
+		w.in, w.hasHandlers = p, kinds.Hosted(w.Has)
 		if i, found := indexOf(p.workers, w); !found {
 			p.workers = slices.Insert(p.workers, i, w)
 		}
 		p.leaveGroups(w)
 		p.joinGroups(w)
+		p.noteGain(w)
+		p.noteOffer(w)
 	}
 	p.reopenGroups()
 }
@@ -86,14 +107,31 @@ func (p *Placement) RemoveWorker(w *Worker) {
 		p.workers = slices.Delete(p.workers, i, i+1)
 	}
 	p.leaveGroups(w)
+	p.noteOffer(w)
 	p.reopenGroups()
 }
 
 // SetCapacity changes the capacity of a worker, before or after AddWorkers. Its bookings remain.
 func (p *Placement) SetCapacity(w *Worker, c Capacity) {
-	w.capacity = c
+	took := w.takes()
+	if w.capacity = c; w.takes() != took {
+		p.noteOffer(w)
+	}
+	p.updateWorker(w)
+}
+
+// SetOffer is like SetCapacity for the offer of a worker.
+func (p *Placement) SetOffer(w *Worker, o Offer) {
+	w.offer = o
+	p.noteOffer(w)
+	p.updateWorker(w)
+}
+
+// updateWorker follows a change that may have given a worker room.
+func (p *Placement) updateWorker(w *Worker) {
 	w.updateMembers()
 	p.updateGroups(w)
+	p.noteGain(w)
 }
 
 // StopAhead sets Capacity.Ahead to 0.

@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/internal/label"
+	"farm/internal/resources"
 	"farm/internal/taskopts"
 )
 
@@ -45,11 +46,17 @@ func ListFlag(name, usage string, set func(all []string) error) cli.Flag {
 // LabelFlag returns --label, which takes KEY=VALUE and can be repeated.
 func LabelFlag(usage string, to *map[string]string) cli.Flag {
 	return ListFlag("label", usage, func(all []string) (err error) {
-		if *to, err = label.Parse(all); err != nil {
-			return fmt.Errorf("is not valid: %w", err)
-		}
-		return nil
+		*to, err = label.Parse(all)
+		return notValid(err)
 	})
+}
+
+// notValid returns the error of a Setter for the error of a parser, which can be nil.
+func notValid(err error) error {
+	if err != nil {
+		return fmt.Errorf("is not valid: %w", err)
+	}
+	return nil
 }
 
 // OptionFlags returns the flags of taskopts.Table for the options that a struct has. task points to
@@ -74,6 +81,17 @@ func OptionFlags(task any) (flags []cli.Flag) {
 			flags = append(flags, &cli.StringFlag{Name: o.Flag, Usage: o.Help, Destination: to})
 		case *map[string]string:
 			flags = append(flags, LabelFlag(o.Help, to))
+		case *int64:
+			flags = append(flags, &cli.GenericFlag{Name: o.Flag, Usage: o.Help, Value: Setter(func(text string) (err error) {
+				*to, err = resources.ParseSize(text)
+				return notValid(err)
+			})})
+		case *map[string]int:
+			flags = append(flags, ListFlag(o.Flag, o.Help, func(all []string) error {
+				counted, err := resources.ParseCounted(all)
+				*to = taskopts.Counts[int](counted)
+				return notValid(err)
+			}))
 		}
 	}
 	return flags

@@ -1,0 +1,79 @@
+package taskopts
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"farm/api"
+	"farm/internal/resources"
+)
+
+// ResourcesLevel is the feature level from which tasks can have the options CPUs, Memory, Resources and Duration.
+// Nodes of earlier releases would ignore them.
+const ResourcesLevel = 3
+
+// ErrResourcesLevel is the error for these options in a farm below ResourcesLevel.
+var ErrResourcesLevel = errors.New("CPUs, memory, resources and a duration need feature level 3: upgrade all nodes")
+
+// AsksForResources reports whether a request has one of the options that need ResourcesLevel. s can be nil.
+func AsksForResources(s *api.Submit) bool {
+	return s.GetCpus() != 0 || s.GetMemory() != 0 || len(s.GetResources()) > 0 || s.GetDuration() != 0
+}
+
+// CheckSubtasks returns ErrResourcesLevel if the leader that assigned an attempt may ignore options of the
+// tasks that it submits.
+func CheckSubtasks(a *api.Assign, submits ...*api.Submit) error {
+	if !a.GetMayCheckpoint() && slices.ContainsFunc(submits, AsksForResources) { // checkpoints have the same level
+		return ErrResourcesLevel
+	}
+	return nil
+}
+
+// defaultTimeout is the timeout that workers apply to a task without one, unless they are configured otherwise.
+const defaultTimeout = 10 * time.Minute
+
+// timeout returns the timeout of a request. The default must not end a task that keeps to its stated duration.
+func (o *Values) timeout() time.Duration {
+	if o.Timeout == 0 && 2*o.Duration > defaultTimeout {
+		return min(2*o.Duration, MaxAhead)
+	}
+	return o.Timeout
+}
+
+// checkResources checks what the limits in Table do not cover.
+func (o *Values) checkResources() error {
+	switch {
+	case o.Timeout > 0 && o.Duration > o.Timeout:
+		return optionError("Duration", "%v is longer than the timeout of %v, which would end each attempt too early: raise the timeout", o.Duration, o.Timeout)
+	case o.Memory != 0:
+		if err := (resources.Amounts{Memory: o.Memory}).Check(); err != nil {
+			return optionError("Memory", "%v", err)
+		}
+	}
+	if len(o.Resources) == 0 {
+		return nil
+	}
+	if len(o.Resources) > resources.MaxCounted {
+		return optionError("Resources", "there are %d counted resources; the limit is %d", len(o.Resources), resources.MaxCounted)
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Resources)) {
+		if err := resources.CheckCount(name, int64(o.Resources[name])); err != nil {
+			return optionError("Resources", "%v", err)
+		}
+	}
+	return nil
+}
+
+// Counts converts counted resources between the types of options and of messages. It returns nil for none.
+func Counts[To, From int | uint32](from map[string]From) map[string]To {
+	if len(from) == 0 {
+		return nil
+	}
+	to := make(map[string]To, len(from))
+	for name, n := range from {
+		to[name] = To(n)
+	}
+	return to
+}

@@ -1,0 +1,250 @@
+package placement
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"farm/internal/resources"
+	"farm/scheduler/internal/heap"
+)
+
+// Request is what a task asks of its worker, besides a slot and its needs.
+type Request struct {
+	resources.Amounts
+	Duration int64 // nanoseconds for which the worker must still live
+}
+
+// Offer is what a worker has for requests.
+type Offer struct {
+	resources.Amounts
+	Ends int64 // log time at which the worker ends; 0: never
+}
+
+// EndMargin is the time by which a worker must outlive the duration of a task. It covers the way of the task
+// to the worker, which would return a task that has become too long.
+const EndMargin = int64(1e9)
+
+// RequestKey is the same for equal requests. The empty request has the zero value.
+type RequestKey struct {
+	cpus             uint32
+	memory, duration int64
+	counted          string
+}
+
+// Key returns the key of the request.
+func (r *Request) Key() RequestKey {
+	return RequestKey{r.CPUs, r.Memory, r.Duration, strings.Join(resources.FormatCounted(r.Counted), ",")}
+}
+
+// request is a Request that live tasks have.
+type request struct {
+	Request
+	key       RequestKey
+	class     class
+	least     extent // see needs; without the end
+	subqueues int
+}
+
+// class divides the requests into those without and with counted resources.
+type class uint8
+
+const (
+	uncounted class = iota
+	counted
+	classes
+)
+
+// nothing is the request of tasks that have none.
+var nothing = &request{}
+
+// Requests returns the number of different requests of live tasks, without the empty one.
+func (p *Placement) Requests() int { return len(p.requests) }
+
+// HasRequest reports whether Requests counts a request.
+func (p *Placement) HasRequest(key RequestKey) bool { return p.requests[key] != nil }
+
+// openRequest returns the shared form of a request, or nil for the empty one.
+func (p *Placement) openRequest(r *Request) *request {
+	if r.Duration == 0 && r.None() {
+		return nil
+	}
+	key := r.Key()
+	x := p.requests[key]
+	if x == nil {
+		x = &request{Request: *r, key: key, least: extent{int64(r.CPUs) * resources.WholeCPU, r.Memory, 0, r.Units(), 0}}
+		if r.Memory > 0 {
+			x.least[spareMemoryAxis] = math.MinInt64
+		}
+		if len(r.Counted) > 0 {
+			x.class = counted
+		}
+		p.requests[key] = x
+	}
+	return x
+}
+
+// needs returns the extent that a worker must have at least.
+func (r *request) needs(now int64) extent {
+	e := r.least
+	if r.Duration > 0 {
+		e[endAxis] = now + r.Duration + EndMargin
+	}
+	return e
+}
+
+// request returns the request of a task that has joined.
+func (t *Task) request() *request {
+	if r := t.bucket.subqueue.request; r != nil {
+		return r
+	}
+	return nothing
+}
+
+// ---- which worker has room ----
+
+// end returns the time at which the worker ends.
+func (w *Worker) end() int64 {
+	if w.offer.Ends == 0 {
+		return math.MaxInt64
+	}
+	return w.offer.Ends
+}
+
+func (w *Worker) outlives(r *request, now int64) bool {
+	return r.Duration == 0 || now+r.Duration+EndMargin <= w.end()
+}
+
+// serves reports whether the worker could take a task with the request if it were empty.
+func (w *Worker) serves(r *request, now int64) bool {
+	return w.takes() && w.outlives(r, now) && w.offer.Covers(r.Amounts)
+}
+
+// hasSlot reports whether an attempt could start at once as far as slots and reservations go.
+func (w *Worker) hasSlot() bool {
+	if r := w.reserved; r != nil {
+		return w.accepts() && r.class == counted && w.freeSlots() > 1
+	}
+	return w.accepts() && w.freeSlots() > 0
+}
+
+// canStart reports whether a task with the request could start on the worker at once.
+func (w *Worker) canStart(r *request, now int64) bool {
+	return w.hasSlot() && (w.reserved == nil || r.class == uncounted) && w.outlives(r, now) && w.sum.Fits(w.offer.Amounts, int(w.capacity.Slots), r.Amounts)
+}
+
+// gains has the last workers that may have gained room. A subqueue for which no worker had room only needs
+// to examine those that have followed. That saves time, and influences no decision.
+type gains struct {
+	workers [64]*Worker
+	count   int
+}
+
+// noteGain must follow each change that can give a worker room for a request.
+func (p *Placement) noteGain(w *Worker) {
+	if g := &p.gains; len(p.requests) > 0 {
+		g.workers[g.count%len(g.workers)] = w
+		g.count++
+	}
+}
+
+// firstWithRoom returns the first worker by ID on which a task of a subqueue with a request can start, or nil.
+// Such tasks fill one worker after the other, so that others stay free for large ones.
+func (p *Placement) firstWithRoom(sub *subqueue) (w *Worker) {
+	g, r := sub.needs.group, sub.request
+	index, needs := g.openIndex(), r.needs(p.now)
+	if index.root().free.covers(&needs) && p.mayHaveRoom(sub) {
+		w = index.firstFree(1, &needs, r, p.now)
+	}
+	sub.noRoom, sub.noRoomAt = w == nil, p.gains.count
+	return w
+}
+
+func (p *Placement) mayHaveRoom(sub *subqueue) bool {
+	g := &p.gains
+	if !sub.noRoom || g.count-sub.noRoomAt > len(g.workers) {
+		return true
+	}
+	for i := sub.noRoomAt; i < g.count; i++ {
+		if w := g.workers[i%len(g.workers)]; w.canStart(sub.request, p.now) && sub.needs.group.has(w) {
+			return true
+		}
+	}
+	return false
+}
+
+// chooseFor is like workerGroup.chooseWorker for a subqueue with a request.
+func (p *Placement) chooseFor(sub *subqueue, prefer Preference) *Worker {
+	g, canStart := sub.needs.group, func(w *Worker) bool { return w.canStart(sub.request, p.now) }
+	if h := prefer.Holder; h != nil && g.has(h) && canStart(h) {
+		return h
+	}
+	best := p.firstWithRoom(sub)
+	if prefer.Alone && best != nil {
+		for _, w := range g.workers {
+			if w.load < best.load && canStart(w) {
+				best = w
+			}
+		}
+	}
+	return best
+}
+
+// ---- whether any worker is large enough ----
+
+// byEnd is a subqueue in Placement.expiries.
+type byEnd struct{ *subqueue }
+
+func (a byEnd) Before(b byEnd) bool      { return a.servedUntil < b.servedUntil }
+func (a byEnd) Position() *heap.Position { return &a.endIndex }
+
+// findServer updates subqueue.server, and reports whether the subqueue has gained or lost it.
+func (p *Placement) findServer(sub *subqueue) bool {
+	r, had := sub.request, sub.server != nil
+	s := search{needs: r.needs(p.now), accept: func(w *Worker) bool { return w.serves(r, p.now) },
+		extent: func(n *node) *extent { return &n.offered }, cost: func(n *node) int64 { return -max(n.offered[endAxis], 0) }}
+	sub.server = sub.needs.group.openIndex().cheapest(&s)
+	p.expiries.Remove(byEnd{sub})
+	if w := sub.server; w != nil && r.Duration > 0 && w.offer.Ends != 0 {
+		sub.servedUntil = w.offer.Ends - r.Duration - EndMargin
+		p.expiries.Push(byEnd{sub})
+	}
+	return had != (sub.server != nil)
+}
+
+// noteOffer must follow each change of a worker's groups, offer, or result of takes.
+func (p *Placement) noteOffer(w *Worker) {
+	if len(p.requests) > 0 && len(p.changedOffers) <= maxChangedOffers {
+		p.changedOffers = append(p.changedOffers, w)
+	}
+}
+
+// maxChangedOffers is the number of changed workers above which every subqueue searches its server again.
+const maxChangedOffers = 8
+
+// updateServers follows the calls of noteOffer, and reports whether a subqueue has gained or lost its server.
+func (p *Placement) updateServers() (changed bool) {
+	if len(p.changedOffers) == 0 {
+		return false
+	}
+	for _, set := range p.needsList {
+		for _, sub := range set.subqueues {
+			matters := func(w *Worker) bool {
+				return w == sub.server || (sub.server == nil || w.end() > sub.server.end()) && w.serves(sub.request, p.now)
+			}
+			if sub.request != nil && (len(p.changedOffers) > maxChangedOffers || slices.ContainsFunc(p.changedOffers, matters)) {
+				changed = p.findServer(sub) || changed
+			}
+		}
+	}
+	p.changedOffers = p.changedOffers[:0]
+	return changed
+}
+
+// expireServers takes the server from the subqueues whose duration no worker has left. It reports whether there was one.
+func (p *Placement) expireServers() (changed bool) {
+	for p.expiries.Len() > 0 && p.expiries.Min().servedUntil < p.now {
+		changed = p.findServer(p.expiries.Min().subqueue) || changed
+	}
+	return changed
+}

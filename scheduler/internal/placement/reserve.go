@@ -1,0 +1,137 @@
+package placement
+
+// A large request would never find room if smaller tasks took every gap. So a candidate with a request for
+// which no worker has room reserves a worker that is large enough, and the candidates after it cannot use that
+// worker. If the request has counted resources, they can still use the CPUs, memory and slots that it does not need.
+//
+// Reservations last for one round, which ends when Next returns nil. Each round derives them again from the
+// workers and candidates, so they are not stored. The choice is stable nevertheless. It is the worker that is
+// expected to be empty first, and that time cannot rise while the worker is reserved.
+
+// maxReservations is the number of reservations for each class of requests. Each subqueue makes at most one. A
+// class gets at most half of the workers of a group, unless there is only one.
+const maxReservations = 8
+
+// Busy has the log times by which a worker is expected to have ended attempts. 0 means that there are none.
+type Busy struct {
+	All     int64
+	Counted int64 // those with counted resources
+}
+
+// reservation is a worker that a candidate keeps for itself.
+type reservation struct {
+	worker *Worker
+	sub    *subqueue
+	key    *key // can be nil
+}
+
+// nextOfAll is Next while candidates have requests. The result can also be a candidate that will reserve a worker.
+func (p *Placement) nextOfAll(fair bool) *Task {
+	for p.readyGroups.Len() > 0 && p.readyGroups.Min().freest() == nil {
+		p.markFull(p.readyGroups.Min())
+	}
+	var best candidate
+	if p.readyGroups.Len() > 0 {
+		best = p.readyGroups.Min().best()
+	}
+	worse := func(sub *subqueue) bool { return best.Task != nil && best.Before(sub.best()) }
+	if sub, found := p.asking.First(func(sub *subqueue) bool { return worse(sub) || p.canAct(sub) }); found && !worse(sub) {
+		if best = sub.best(); p.firstWithRoom(sub) == nil { // it reserves even if it is not the turn of its key
+			return best.Task
+		}
+	}
+	switch {
+	case best.Task == nil:
+		p.endRound()
+	case fair && best.bucket.key != nil:
+		return p.nextTurn().best().Task
+	}
+	return best.Task
+}
+
+// nextTurn returns the bucket whose turn it is. There must be one that can start.
+func (p *Placement) nextTurn() (best *bucket) {
+	for p.turns.Len() > 0 && p.turns.Min().item.freest() == nil {
+		p.markFull(p.turns.Min().item)
+	}
+	if p.turns.Len() > 0 {
+		best = p.turns.Min().item.next()
+	}
+	worse := func(sub *subqueue) bool { return best != nil && best.turnBefore(sub.next()) }
+	if x, found := p.askingTurns.First(func(x byTurn[*subqueue]) bool { return worse(x.item) || p.canAct(x.item) }); found && !worse(x.item) {
+		return x.item.next()
+	}
+	return best
+}
+
+// canAct reports whether a candidate of a subqueue with a request can start or reserve a worker.
+func (p *Placement) canAct(sub *subqueue) bool {
+	return sub.server != nil && !sub.reserves && (p.firstWithRoom(sub) != nil || p.toReserve(sub) != nil)
+}
+
+// toReserve returns the worker that a subqueue would reserve, or nil.
+func (p *Placement) toReserve(sub *subqueue) *Worker {
+	g, r := sub.needs.group, sub.request
+	if p.reserved[r.class] == maxReservations || g.reserved[r.class] >= max(1, g.takers/2) {
+		return nil
+	}
+	s := search{needs: r.needs(p.now), accept: func(w *Worker) bool { return w.serves(r, p.now) },
+		extent: func(n *node) *extent { return &n.unreserved }, cost: func(n *node) int64 { return n.busyUntil[r.class] }}
+	return g.openIndex().cheapest(&s)
+}
+
+// reserve reserves a worker for a candidate that can act, but cannot start.
+//
+// The candidate also keeps a place within the limits of its queue and key, because a round in which a limit
+// holds it back would give its worker away. And its key takes the last turn, so that the turn is this
+// candidate's when the worker is empty.
+func (p *Placement) reserve(t *Task) {
+	sub, k := t.bucket.subqueue, t.bucket.key
+	w := p.toReserve(sub)
+	p.reservations = append(p.reservations, reservation{w, sub, k})
+	p.reserved[sub.request.class]++
+	sub.reserves, w.reserved = true, sub.request
+	w.sum.Add(sub.request.Amounts)
+	w.updateMembers()
+	p.keepPlaces(sub.queue, k, 1)
+}
+
+// endRound undoes all reservations.
+func (p *Placement) endRound() {
+	for _, r := range p.reservations {
+		w := r.worker
+		w.sum.Remove(w.reserved.Amounts)
+		r.sub.reserves, w.reserved = false, nil
+		p.updateWorker(w)
+		p.keepPlaces(r.sub.queue, r.key, -1)
+	}
+	clear(p.reservations)
+	p.reservations, p.reserved = p.reservations[:0], [classes]int{}
+}
+
+// keepPlaces adds by to limiter.kept of a queue and a key, which can be nil.
+func (p *Placement) keepPlaces(q *Queue, k *key, by int) {
+	keep := func(l *limiter) {
+		if l.kept += by; !l.limits().none() {
+			p.updateLimiter(l)
+		}
+	}
+	keep(&q.limiter)
+	switch {
+	case k == nil:
+	case p.keys == 1: // the order of the turns cannot change
+		keep(&k.limiter)
+	default:
+		p.changeRunning(k, func() { keep(&k.limiter) })
+	}
+}
+
+// wanted reports whether a worker is large enough for a candidate with a request, which may therefore reserve it.
+func (p *Placement) wanted(w *Worker) bool {
+	for _, sub := range p.asking.Items() {
+		if w.serves(sub.request, p.now) && sub.needs.group.has(w) {
+			return true
+		}
+	}
+	return w.reserved != nil
+}

@@ -1,0 +1,122 @@
+package scheduler
+
+import (
+	"cmp"
+
+	"farm/internal/resources"
+	"farm/internal/wire"
+	"farm/scheduler/internal/placement"
+)
+
+// MaxRequirements is the number of different combinations of resources and duration that live tasks can have.
+const MaxRequirements = 5_000
+
+// Requirements are what each attempt of a task needs of its worker. They need the level Resources. Tasks
+// share them, so they never change.
+type Requirements struct {
+	resources.Amounts
+	Duration int64  // nanoseconds that an attempt is expected to take for each input; 0: not stated
+	Inputs   uint64 // number of inputs if there are several and Duration is stated, and otherwise 0
+}
+
+// TotalDuration returns the nanoseconds for which the worker must still live when an attempt starts.
+func (r *Requirements) TotalDuration() int64 {
+	if r.Duration > 0 && r.Inputs > uint64(MaxAhead/r.Duration) {
+		return MaxAhead
+	}
+	return r.Duration * max(int64(r.Inputs), 1)
+}
+
+// ForInputs returns the requirements of a task with n inputs. r can be nil.
+func (r *Requirements) ForInputs(n uint64) *Requirements {
+	if r == nil || r.Duration == 0 || max(n, 1) == max(r.Inputs, 1) {
+		return r
+	}
+	if n == 1 {
+		n = 0
+	}
+	return &Requirements{r.Amounts, r.Duration, n}
+}
+
+// request returns the requirements for the placement. r can be nil.
+func (r *Requirements) request() placement.Request {
+	if r == nil {
+		return placement.Request{}
+	}
+	return placement.Request{Amounts: r.Amounts, Duration: r.TotalDuration()}
+}
+
+// requires returns the requirements of a task, or nil.
+func (t *TaskRecord) requires() *Requirements {
+	if t.Options == nil {
+		return nil
+	}
+	return t.Options.Requires
+}
+
+// setInputs adapts the requirements of a task that is not running to a new number of inputs.
+func (s *State) setInputs(t *TaskRecord, n uint64) {
+	if r := t.requires().ForInputs(n); r != t.requires() {
+		if t.Options.Requires = r; t.placing.Joined() {
+			s.placement.SetRequest(&t.placing, r.request())
+		}
+	}
+}
+
+// requirementsAllowed checks the requirements of a submission, also against the state. r can be nil.
+func (s *State) requirementsAllowed(r *Requirements) Result {
+	switch {
+	case r == nil:
+		return Result{Code: OK}
+	case s.Level < Resources:
+		return refuse(Invalid, "tasks can ask for resources and state a duration only from feature level %d on", Resources)
+	case r.Check() != nil || r.Duration < 0 || r.Duration > MaxAhead || r.Duration == 0 && r.None():
+		return refuse(Invalid, "the resources or the duration of the task are out of range")
+	case s.placement.Requests() >= MaxRequirements && !s.placement.HasRequest(r.key()):
+		return tooManyRequirements()
+	}
+	return Result{Code: OK}
+}
+
+func (r *Requirements) key() placement.RequestKey { return new(r.request()).Key() }
+
+func tooManyRequirements() Result {
+	return refuse(Limit, "waiting and running tasks have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxRequirements)
+}
+
+// usualTimeout is the timeout that most workers apply to a task without one, in nanoseconds.
+const usualTimeout = 600 * second
+
+// expectedEnd returns the log time by which a running task will probably have ended.
+func (t *TaskRecord) expectedEnd() int64 {
+	return t.Started + cmp.Or(t.requires().request().Duration, min(t.Timeout, MaxAhead), usualTimeout)
+}
+
+func (r *Requirements) append(b []byte) []byte {
+	return wire.AppendUint(wire.AppendInt(appendAmounts(b, r.Amounts), r.Duration), r.Inputs)
+}
+
+func readRequirements(r *wire.Reader) *Requirements {
+	return &Requirements{readAmounts(r), r.Int(), r.Uint()}
+}
+
+func appendAmounts(b []byte, a resources.Amounts) []byte {
+	b = wire.AppendInt(wire.AppendUint(b, uint64(a.CPUs)), a.Memory)
+	b = wire.AppendUint(b, uint64(len(a.Counted)))
+	for _, name := range a.Names() {
+		b = wire.AppendUint(wire.AppendString(b, name), uint64(a.Counted[name]))
+	}
+	return b
+}
+
+func readAmounts(r *wire.Reader) resources.Amounts {
+	a := resources.Amounts{CPUs: uint32(r.Uint()), Memory: r.Int()}
+	for range r.Count() {
+		if a.Counted == nil {
+			a.Counted = map[string]uint32{}
+		}
+		name := r.String()
+		a.Counted[name] = uint32(r.Uint())
+	}
+	return a
+}
