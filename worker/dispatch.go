@@ -126,8 +126,8 @@ func (c *child) Start(a *attempts.Attempt) {
 	c.process.meter.begin()
 	c.countedCPU = processorTime(c.process.cmd.Process.Pid)
 	cr := &childRequest{attempt: a, request: req, timeout: e.timeout(a), limit: c.limit, cpuBefore: c.countedCPU}
-	if req.mode != loadAll {
-		cr.heldBytes = 2 * a.Namespace.ItemBytes // the child has the items and their values
+	if a.Namespace != nil {
+		cr.namespaceBytes = a.Namespace.ItemBytes
 	}
 	c.requests <- cr
 }

@@ -21,8 +21,8 @@
 //
 // Starting a child takes milliseconds, but loading another namespace takes microseconds. So
 // the worker reuses children: preferably for the namespace that they hold, or for one with
-// the same declarations. It ends a child after an attempt that was stopped, timed out or left
-// goroutines behind.
+// the same declarations. It ends a child after an attempt that was stopped, timed out, or left
+// goroutines or much memory behind.
 //
 // The memory limit and the number of processors belong to the attempt, not to its child (memory.go). Each
 // report has the processor time and the peak memory of its attempt (usage.go).

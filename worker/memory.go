@@ -78,6 +78,12 @@ func (p *process) suits(memory int64) bool {
 	return memory == 0 || p.size().mapped-p.fresh.mapped <= min(slack(memory)/2, DefaultRecycleBytes)
 }
 
+// bloated reports whether the attempt that has just ended leaves so much behind that the next one could lack memory.
+func (p *process) bloated(cr *childRequest) bool {
+	const decoded = 8 // a loaded namespace can need this many times the size of its items
+	return p.meter.grown > DefaultRecycleBytes+decoded*cr.namespaceBytes || !p.suits(cr.request.allotment.memory)
+}
+
 // runtimeLimits are the limits of the Go runtime in a child.
 type runtimeLimits struct {
 	allotment

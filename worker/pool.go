@@ -159,7 +159,7 @@ func (e *cellExecutor) runAttempts(c *child) {
 		c.attempts++
 		switch {
 		case res.death != nil || res.response == nil:
-		case res.exceeded || !p.suits(cr.request.allotment.memory):
+		case res.exceeded || p.bloated(cr):
 			res.response.retireChild = true
 			p.kill() // its memory must be free before the next attempt books it
 		case c.attempts%memoryCheckInterval == 0 && p.size().resident > e.cfg.Limits.RecycleBytes:

@@ -158,6 +158,7 @@ func (p *process) awaitReady(l Limits) error {
 	err := p.readReady(l.StartTimeout)
 	if err == nil {
 		p.fresh = p.size()
+		p.meter.mapped = p.fresh.mapped
 		p.resetPeak(p.fresh.resident)
 		return nil
 	}

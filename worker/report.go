@@ -293,6 +293,6 @@ type childRequest struct {
 	timeout time.Duration
 	limit   processSize
 
-	cpuBefore time.Duration // processor time of the child before the attempt
-	heldBytes int64         // estimated memory of the namespace, if the child already has it
+	cpuBefore      time.Duration // processor time of the child before the attempt
+	namespaceBytes int64         // size of the namespace's items before the attempt
 }

@@ -68,8 +68,10 @@ func TestMemoryLimitBelongsToTheAttempt(t *testing.T) {
 				{2048 * mib, 2048 * mib, ""},
 				{2048 * mib, 1, ""},
 				{0, 1100 * mib, "1 GiB"},
-				{0, 300 * mib, ""},
-				{64 * mib, 250 * mib, "64 MiB"}, // the last child could reuse its heap for this
+				{0, 900 * mib, ""},
+				{0, 950 * mib, ""},
+				{0, 220 * mib, ""},
+				{64 * mib, 210 * mib, "64 MiB"}, // the last child could reuse its heap for this
 				{64 * mib, 64 * mib, ""},
 				{mib, 1, ""},
 				{0, 300 * mib, ""},
@@ -240,8 +242,9 @@ func BenchmarkMeasure(b *testing.B) {
 	defer p.close()
 	defer p.kill()
 	var allocations allocationCounter
+	req := &request{}
 	for b.Loop() {
-		cr := childRequest{cpuBefore: processorTime(p.cmd.Process.Pid)}
+		cr := childRequest{request: req, cpuBefore: processorTime(p.cmd.Process.Pid)}
 		allocations.take()
 		p.meter.allocated = 32 << 10
 		p.measure(&cr)

@@ -78,7 +78,9 @@ func (p *process) resetPeak(high int64) {
 // meter is what the worker remembers about the memory of a child, in bytes.
 type meter struct {
 	floor     int64        // the kernel's peak after the last reset
-	unread    int64        // allocated by ended attempts since then
+	mapped    int64        // at that time
+	grown     int64        // by how much the attempt that has just ended has raised mapped
+	unread    int64        // allocated by ended attempts since the last reset
 	allocated int64        // allocated by the current attempt, as far as the child has reported it
 	sampled   atomic.Int64 // the most resident memory that Tick has seen during the current attempt
 	exceeded  atomic.Bool  // the child has been beyond the limit of the current attempt
@@ -87,7 +89,7 @@ type meter struct {
 
 // begin prepares the meter for an attempt.
 func (m *meter) begin() {
-	m.allocated = 0
+	m.allocated, m.grown = 0, 0
 	m.sampled.Store(0)
 	m.exceeded.Store(false)
 }
@@ -118,7 +120,10 @@ func (p *process) reaped(high int64) {
 // measure returns the usage of the attempt that has just ended in the child, and notes whether it has exceeded its limit.
 func (p *process) measure(cr *childRequest) *api.Usage {
 	m := &p.meter
-	allocated, sampled, base := m.allocated, m.sampled.Load(), p.fresh.resident+cr.heldBytes
+	allocated, sampled, base := m.allocated, m.sampled.Load(), p.fresh.resident
+	if cr.request.mode != loadAll {
+		base += 2 * cr.namespaceBytes // the child already has the items and their values
+	}
 	if p.fresh.resident == 0 {
 		return &api.Usage{} // the system does not show it
 	}
@@ -136,7 +141,9 @@ func (p *process) measure(cr *childRequest) *api.Usage {
 	}
 	high := p.peakResident()
 	peak := min(high, base+max(allocated, high-m.resident()))
-	if (processSize{peak, p.size().mapped}).exceeds(cr.limit) {
+	mapped := p.size().mapped
+	m.mapped, m.grown = mapped, mapped-m.mapped
+	if (processSize{peak, mapped}).exceeds(cr.limit) {
 		m.exceeded.Store(true)
 	}
 	p.resetPeak(high)
