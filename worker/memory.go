@@ -47,13 +47,21 @@ func memoryCeiling(offered int64) int64 { return mappable(offered) + DefaultMemo
 // processors returns the number of threads that run Go code in a child. usual applies if the task does not say.
 func (a allotment) processors(usual int) int { return cmp.Or(min(a.cpus, runtime.NumCPU()), usual) }
 
-// sizeLimit returns the greatest size of the child during an attempt.
-func (p *process) sizeLimit(a allotment, l Limits) processSize {
-	resident, mapped := l.MemoryBytes, l.MemoryBytes
+// kernelLimit returns the bytes that the kernel lets the child map during an attempt.
+func (p *process) kernelLimit(a allotment, l Limits) int64 {
+	memory := l.MemoryBytes
 	if a.memory > 0 {
-		resident, mapped = a.memory+slack(a.memory), p.fresh.mapped+mappable(a.memory)
+		memory = p.fresh.mapped + mappable(a.memory)
 	}
-	return processSize{p.fresh.resident + resident, int64(confine.DataLimit(mapped, a.processors(p.processors)))}
+	return int64(confine.DataLimit(memory, a.processors(p.processors)))
+}
+
+// sizeLimit returns the size of the child beyond which the worker lets an attempt fail. The engine does not count.
+func (p *process) sizeLimit(a allotment, l Limits) processSize {
+	if a.memory > 0 {
+		return processSize{p.fresh.resident + a.memory + slack(a.memory), p.kernelLimit(a, l)}
+	}
+	return processSize{p.fresh.resident + l.MemoryBytes, p.fresh.mapped + p.kernelLimit(a, l)}
 }
 
 // exceeds reports whether a size is beyond a limit.
@@ -81,7 +89,7 @@ func (p *process) suits(memory int64) bool {
 // bloated reports whether the attempt that has just ended leaves so much behind that the next one could lack memory.
 func (p *process) bloated(cr *childRequest) bool {
 	const decoded = 8 // a loaded namespace can need this many times the size of its items
-	return p.meter.grown > DefaultRecycleBytes+decoded*cr.namespaceBytes || !p.suits(cr.request.allotment.memory)
+	return p.meter.mapped > p.mappable || p.meter.grown > DefaultRecycleBytes+decoded*cr.namespaceBytes || !p.suits(cr.request.allotment.memory)
 }
 
 // runtimeLimits are the limits of the Go runtime in a child.

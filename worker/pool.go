@@ -174,7 +174,7 @@ func (e *cellExecutor) runAttempts(c *child) {
 // runAttempt sets the limits of a child, fetches what the attempt lacks, and runs it.
 func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
 	a := cr.attempt
-	if f := p.limit(cr.limit.mapped); f != nil {
+	if f := p.limit(p.kernelLimit(cr.request.allotment, e.cfg.Limits)); f != nil {
 		return result{response: &response{failure: f, retireChild: true}}
 	}
 	exchange := func() result {

@@ -68,8 +68,8 @@ func TestMemoryLimitBelongsToTheAttempt(t *testing.T) {
 				{2048 * mib, 2048 * mib, ""},
 				{2048 * mib, 1, ""},
 				{0, 1100 * mib, "1 GiB"},
-				{0, 900 * mib, ""},
-				{0, 950 * mib, ""},
+				{0, 700 * mib, ""},
+				{0, 800 * mib, ""},
 				{0, 220 * mib, ""},
 				{64 * mib, 210 * mib, "64 MiB"}, // the last child could reuse its heap for this
 				{64 * mib, 64 * mib, ""},
