@@ -92,9 +92,6 @@ func readAccess(r *wire.Reader) *Access {
 // decodeAccessed decodes an Access and the Complete to which it belongs.
 func decodeAccessed(r *wire.Reader) (Command, error) {
 	a, t := readAccess(r), r.Byte()
-	if !slices.Contains([]byte{cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits}, t) {
-		return nil, wire.ErrCorrupt
-	}
 	c, err := readComplete(t, r)
 	if err != nil {
 		return nil, err

@@ -155,7 +155,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	t.State = Running
 	t.Attempt++
 	t.Worker, t.Incarnation = w.ID, w.Incarnation
-	t.Started = s.Clock
+	t.Started, t.Usage = s.Clock, AttemptUsage{}
 	if t.Home() != "" {
 		t.Epoch = s.namespaces[t.Namespace].Epoch
 	}

@@ -31,6 +31,7 @@ func (s *State) complete(c *Complete) Result {
 	if r.Code == Missing {
 		return r // the attempt stays current, and the worker reports it again
 	}
+	s.recordUsage(t, c.Usage)
 	if r.Code != OK {
 		c = &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
 	}

@@ -62,7 +62,8 @@ const (
 	cmdWorkerSilent    = 73
 	cmdWorkerHeard     = 74
 	cmdSaveCheckpoint  = 75
-	cmdNewest          = cmdSaveCheckpoint
+	cmdUsed            = 78 // AttemptUsage, then a Complete of the type 3, 15, 30 or 35
+	cmdNewest          = cmdUsed
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -140,6 +141,8 @@ type Complete struct {
 	Parts []Part
 	// Condition needs the level Conditions, unless it is zero.
 	Condition Condition
+	// Usage needs the level RecordedUsage, unless it is zero.
+	Usage AttemptUsage
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -282,6 +285,9 @@ func (c *Complete) AppendTo(b []byte) []byte {
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
+	if c.Usage.known() {
+		b = c.Usage.append(append(b, cmdUsed))
+	}
 	submits := len(c.Submits) > 0
 	inParts := submits || c.Delta.HasChunks()
 	putOff := c.Status == Snoozed && c.Delta.Empty() && !submits
@@ -405,8 +411,17 @@ func (c *Tick) AppendTo(b []byte) []byte { return append(b, cmdTick) }
 
 // readComplete reads a Complete of any type after its type byte.
 func readComplete(t byte, r *wire.Reader) (*Complete, error) {
+	var usage AttemptUsage
+	if t == cmdUsed {
+		if usage, t = readUsage(r), r.Byte(); !usage.known() {
+			return nil, wire.ErrCorrupt
+		}
+	}
+	if t != cmdComplete && t != cmdCompleteIn && t != cmdCompleteTo && t != cmdCompleteSubmits {
+		return nil, wire.ErrCorrupt
+	}
 	x := &Complete{Task: r.String(), Attempt: uint32(r.Uint()), Worker: r.String(), Incarnation: r.Uint(), Epoch: r.Uint(), BaseVersion: r.Uint(),
-		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r)}
+		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage}
 	if t == cmdCompleteIn || t == cmdCompleteSubmits {
 		x.Delta.readParts(r)
 	}
@@ -443,7 +458,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 			}
 		}
 		c = x
-	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits:
+	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed:
 		x, err := readComplete(t, r)
 		if err != nil {
 			return nil, err

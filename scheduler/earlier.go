@@ -14,6 +14,7 @@ const MaxEarlierBytes = 256 << 10
 type EarlierAttempt struct {
 	Attempt uint32
 	Outcome []byte
+	Usage   AttemptUsage
 }
 
 // keepOutcome stores the outcome of the current attempt before the next one.
@@ -28,20 +29,27 @@ func (s *State) keepOutcome(t *TaskRecord, outcome []byte) {
 			break
 		}
 	}
-	t.Earlier = append(t.Earlier[:len(t.Earlier):len(t.Earlier)], EarlierAttempt{t.Attempt, bytes.Clone(outcome)})
+	t.Earlier = append(t.Earlier[:len(t.Earlier):len(t.Earlier)], EarlierAttempt{t.Attempt, bytes.Clone(outcome), t.Usage})
 }
 
-func appendEarlier(b []byte, list []EarlierAttempt) []byte {
+func appendEarlier(b []byte, list []EarlierAttempt, used bool) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
 	for _, e := range list {
 		b = wire.AppendBytes(wire.AppendUint(b, uint64(e.Attempt)), e.Outcome)
+		if used {
+			b = e.Usage.append(b)
+		}
 	}
 	return b
 }
 
-func readEarlier(r *wire.Reader) (list []EarlierAttempt) {
+func readEarlier(r *wire.Reader, used bool) (list []EarlierAttempt) {
 	for range r.Count() {
-		list = append(list, EarlierAttempt{uint32(r.Uint()), r.Bytes()})
+		e := EarlierAttempt{Attempt: uint32(r.Uint()), Outcome: r.Bytes()}
+		if used {
+			e.Usage = readUsage(r)
+		}
+		list = append(list, e)
 	}
 	return list
 }

@@ -43,6 +43,10 @@ type Job struct {
 	// Resuming is set while a retry brings back the tasks of a cancelled job, see resume.go.
 	Resuming bool
 
+	// CPUMicros is the processor time of all reported attempts, in microseconds. PeakKiB is their greatest
+	// peak memory, see recordUsage.
+	CPUMicros, PeakKiB uint64
+
 	dirty, stored bool
 }
 
@@ -57,12 +61,13 @@ func (s *State) loadJob(b []byte) error {
 
 func decodeJob(b []byte) (*Job, error) {
 	r := wire.NewReader(b)
-	by, v := readOwner(r)
+	by, usage, _, v := readRecordHead(r)
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
 	j := &Job{By: by, ID: r.String(), Body: r.Bytes(), Fold: r.String(), Sealed: r.Bool(), Cancelled: r.Bool(), Total: r.Uint(), Succeeded: r.Uint(),
 		Failed: r.Uint(), Folds: r.Uint(), Folded: r.Uint(), FoldFailed: r.Uint(), LastFold: r.String(), FirstError: r.String(), Created: r.Int(), Finished: r.Int()}
+	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
 	}
@@ -115,7 +120,11 @@ func (j *Job) format() byte {
 
 func (j *Job) append(b []byte) []byte {
 	format := j.format()
-	b = append(appendOwner(b, j.By), format)
+	b = appendOwner(b, j.By)
+	if u := (AttemptUsage{j.CPUMicros, j.PeakKiB}); u.known() {
+		b = u.append(append(b, usedVersion))
+	}
+	b = append(b, format)
 	b = wire.AppendString(b, j.ID)
 	b = wire.AppendBytes(b, j.Body)
 	b = wire.AppendString(b, j.Fold)

@@ -85,6 +85,7 @@ type TaskRecord struct {
 	Outcome     []byte
 	LargeResult *chunk.Manifest  // manifest of the result if it is too large for Outcome, see largeresult.go
 	Earlier     []EarlierAttempt // earlier attempts that have an outcome, oldest first
+	Usage       AttemptUsage     // of the last attempt, after its report
 
 	seq        uint64             // number of its assignment; orders the tasks of a worker
 	ready      int64              // log time at which it began to wait, or 0; only for WaitingSince
@@ -152,6 +153,10 @@ const (
 
 func (t *TaskRecord) append(b []byte) []byte {
 	b = appendOwner(b, t.By)
+	used := t.hasUsage()
+	if used {
+		b = t.Usage.append(append(b, usedVersion))
+	}
 	large := t.LargeResult != nil
 	earlier := len(t.Earlier) > 0 || large
 	child, with := t.Parent != "" || t.Depth > 0 || earlier, !t.Options.None()
@@ -204,7 +209,7 @@ func (t *TaskRecord) append(b []byte) []byte {
 		b = wire.AppendUint(wire.AppendString(b, t.Parent), uint64(t.Depth))
 	}
 	if earlier {
-		b = appendEarlier(b, t.Earlier)
+		b = appendEarlier(b, t.Earlier, used)
 	}
 	if large {
 		b = t.LargeResult.AppendTo(b)
@@ -214,11 +219,11 @@ func (t *TaskRecord) append(b []byte) []byte {
 
 func decodeTask(b []byte) (*TaskRecord, error) {
 	r := wire.NewReader(b)
-	by, v := readOwner(r)
+	by, usage, used, v := readRecordHead(r)
 	if v < recordVersion || v > largeVersion {
 		return nil, &VersionError{What: "task record", Got: v, Want: largeVersion}
 	}
-	t := &TaskRecord{By: by}
+	t := &TaskRecord{By: by, Usage: usage}
 	t.ID, t.Namespace, t.Job, t.FoldOf = r.String(), r.String(), r.String(), r.String()
 	t.Kind, t.State = Kind(r.Byte()), TaskState(r.Byte())
 	t.Body = r.Bytes()
@@ -250,7 +255,7 @@ func decodeTask(b []byte) (*TaskRecord, error) {
 		t.Parent, t.Depth = r.String(), uint32(r.Uint())
 	}
 	if v >= earlierVersion {
-		t.Earlier = readEarlier(r)
+		t.Earlier = readEarlier(r, used)
 	}
 	if v == largeVersion {
 		m := chunk.ReadManifest(r)

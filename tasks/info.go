@@ -260,6 +260,8 @@ type Info struct {
 	// CheckpointSaved is the time of the newest one. Only Get sets them.
 	CheckpointBytes int64
 	CheckpointSaved time.Time
+
+	Usage Usage // of the last attempt, after its end
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -268,6 +270,7 @@ type EarlierAttempt struct {
 	Stdout string
 	Stderr string
 	Error  *TaskError
+	Usage  Usage
 }
 
 // Err returns the error of a failed or cancelled task, and nil for any other one.
@@ -311,6 +314,7 @@ func newInfo(t *api.Task) *Info {
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.readTimes(t)
+	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
 	if i.Handler = kinds.HandlerIn(t.GetNeeds()); i.Queue != "" {
@@ -339,7 +343,7 @@ func newInfo(t *api.Task) *Info {
 	}
 	i.Error = newTaskError(i.ID, t.GetError())
 	for _, e := range t.GetEarlier() {
-		i.Earlier = append(i.Earlier, EarlierAttempt{int(e.GetAttempt()), string(e.GetStdout()), string(e.GetStderr()), newTaskError(i.ID, e.GetError())})
+		i.Earlier = append(i.Earlier, EarlierAttempt{int(e.GetAttempt()), string(e.GetStdout()), string(e.GetStderr()), newTaskError(i.ID, e.GetError()), newUsage(e.GetUsage())})
 	}
 	return i
 }
@@ -381,6 +385,10 @@ type Job struct {
 	// Incomplete is empty if the job has received the end of its input. Otherwise it is a sentence
 	// that says so, and how to continue the job. Such a job does not succeed.
 	Incomplete string
+	// CPUSeconds is the processor time of all attempts of its tasks. It can exceed the range of time.Duration.
+	// PeakMemory is the greatest peak of these attempts in bytes, without those of the fold. See Usage.
+	CPUSeconds float64
+	PeakMemory int64
 
 	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
@@ -389,7 +397,7 @@ func newJob(j *api.Job) *Job {
 	return &Job{ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
 		Folds: j.GetFolds(), Folded: j.GetFolded(), FoldFailed: j.GetFoldFailed(), LastFold: j.GetLastFold(), FirstError: j.GetFirstError(),
 		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(), Incomplete: incompleteText(j), cancelling: j.GetCancelling(),
-		Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
+		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
 }
 
 // Status describes the cluster.
@@ -457,6 +465,15 @@ type WorkerStatus struct {
 	Labels    map[string]string
 	Handlers  []string // handlers that it offers; a worker with handlers executes no cells
 	By        string   // ID of its token, unless it belongs to a node
+
+	// Offers is what the worker has; zero if it does not say. Booked is the part for which its attempts have asked.
+	Offers, Booked WorkerResources
+	// UsedCPUs and UsedMemory are what its running attempts use at present, in busy processors and in bytes. They are
+	// 0 if the worker is away or does not measure them.
+	UsedCPUs   float64
+	UsedMemory int64
+	Ends       time.Time // end of its lifetime; zero if it has no limit
+	Awaited    int       // number of attempts for which the farm waits, although the worker is silent
 }
 
 // TaskCounts counts tasks by state: unfinished tasks at present, and all tasks that ever ended.
@@ -511,5 +528,6 @@ func heldBackBy(s *Status) (ids []string) {
 func newWorker(w *api.WorkerInfo) WorkerStatus {
 	labels, handlers := label.SplitCapabilities(w.Has)
 	return WorkerStatus{ID: w.Id, Node: w.Node, Slots: int(w.Slots), Busy: int(w.Busy), State: w.State, Assigned: int(w.Assigned), Isolation: w.Isolation, By: w.By,
-		Labels: labels, Handlers: handlers}
+		Labels: labels, Handlers: handlers, Offers: newWorkerResources(w.Offers), Booked: newWorkerResources(w.Booked),
+		UsedCPUs: float64(w.UsedMillicpus) / 1000, UsedMemory: w.UsedMemory, Ends: unixTime(w.Ends), Awaited: int(w.Awaited)}
 }

@@ -39,6 +39,7 @@ type AttemptSpan struct {
 	// (to the queue, without blame), blocked (in farm.Wait) or rerun (because of a namespace).
 	Outcome string
 	Cause   string // reason why it failed, was lost or needed a rerun
+	Usage   Usage
 }
 
 // Attempts returns running and recent attempts. Each node remembers, since its start, the last
@@ -57,7 +58,7 @@ func (c *Client) Attempts(ctx context.Context, f AttemptFilter) (*Timeline, erro
 	for _, a := range v.GetSpans() {
 		out.Attempts = append(out.Attempts, AttemptSpan{Task: a.Task, Number: int(a.Number), Worker: a.Worker,
 			Job: a.Job, Queue: a.Queue, Namespace: a.Namespace, Handler: a.Handler,
-			Assigned: unixTime(a.Assigned), Started: unixTime(a.Started), Ended: unixTime(a.Ended), Outcome: a.Outcome, Cause: a.Cause})
+			Assigned: unixTime(a.Assigned), Started: unixTime(a.Started), Ended: unixTime(a.Ended), Outcome: a.Outcome, Cause: a.Cause, Usage: newUsage(a.Usage)})
 	}
 	return out, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
+	"farm/internal/resources"
 	"farm/scheduler"
 )
 
@@ -16,6 +17,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	v := &api.Task{Id: t.ID, Namespace: t.Namespace, Job: t.Job, State: t.State.String(), Attempt: t.Attempt, Worker: t.Worker,
 		Submitted: t.Submitted, Started: t.Started, Finished: t.Finished, Causes: causes(t), Order: t.Order, Parent: t.Parent, By: t.By}
 	showOptions(v, t)
+	v.Cpu, v.PeakMemory = usageFigures(t.Usage)
 	var o api.Outcome
 	if err := proto.Unmarshal(t.Outcome, &o); err != nil {
 		v.Error = &api.TaskError{Kind: "internal", Message: "cannot read the stored outcome"}
@@ -93,12 +95,12 @@ func schedulerError(t *scheduler.TaskRecord) *api.TaskError {
 	return &api.TaskError{Kind: kind, Message: detail}
 }
 
-// earlier returns the output and errors of a task's attempts before the last.
+// earlier returns the output, errors and usage of a task's attempts before the last.
 func earlier(t *scheduler.TaskRecord) (out []*api.AttemptLog) {
 	for _, e := range t.Earlier {
 		var o api.Outcome
 		if proto.Unmarshal(e.Outcome, &o) == nil {
-			out = append(out, &api.AttemptLog{Attempt: e.Attempt, Stdout: o.Stdout, Stderr: o.Stderr, Error: o.Error})
+			out = append(out, &api.AttemptLog{Attempt: e.Attempt, Stdout: o.Stdout, Stderr: o.Stderr, Error: o.Error, Usage: Usage(e.Usage)})
 		}
 	}
 	return out
@@ -143,7 +145,7 @@ func Job(j *scheduler.Job) *api.Job {
 	v := &api.Job{Id: j.ID, Total: j.Total, Succeeded: j.Succeeded, Failed: j.Failed, Folds: j.Folds, Folded: j.Folded,
 		FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError, Created: j.Created, Finished: j.Finished,
 		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By,
-		Incomplete: incomplete(j), Cancelling: j.Cancelled && j.Finished == 0}
+		Incomplete: incomplete(j), Cancelling: j.Cancelled && j.Finished == 0, CpuMicros: int64(j.CPUMicros), PeakMemory: int64(j.PeakKiB) * resources.KiB}
 	switch {
 	case j.Finished != 0 && j.Cancelled:
 		v.State = "cancelled"

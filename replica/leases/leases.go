@@ -244,13 +244,16 @@ type Connection struct {
 	Up        bool   // the worker's stream is open
 	Isolation string // how the worker confines its child processes, in its own words
 	Link      Link
+	// What its attempts use at present, as in api.Use.
+	MilliCPUs uint32
+	Memory    int64
 }
 
 // Connections returns the workers that have a session, by ID.
 func (r *Roster) Connections() map[string]Connection {
 	out := map[string]Connection{}
 	for id, x := range r.sessions {
-		out[id] = Connection{x.brokenSince.IsZero(), x.isolation, x.link}
+		out[id] = Connection{x.brokenSince.IsZero(), x.isolation, x.link, x.usedMilliCPUs, x.usedMemory}
 	}
 	return out
 }
@@ -271,6 +274,8 @@ type Session struct {
 	brokenSince    time.Time         // time when the stream ended; zero while it is open
 	reportedLost   bool              // LostWorkers has returned the command that reports the worker as lost
 	isolation      string
+	usedMilliCPUs  uint32
+	usedMemory     int64
 	hasHandlers    bool // the worker runs handlers in its own process
 	revokedAtStart int  // number of attempts that the worker held without right when it connected
 
@@ -300,6 +305,9 @@ func (x *Session) RecordMessage(m *api.FromWorker, now time.Time) {
 	}
 	if m.Isolation != "" && len(m.Isolation) <= maxIsolation {
 		x.isolation = m.Isolation
+	}
+	if m.Use != nil {
+		x.recordUse(m.Use)
 	}
 }
 
@@ -358,7 +366,8 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 		outcome = nil
 	}
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
-		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, InputsDone: c.Done}
+		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, InputsDone: c.Done,
+		Usage: apiconv.ReportedUsage(c.Usage)}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}
@@ -394,7 +403,7 @@ func FailedReport(c *api.Complete, kind string, why error) *api.Complete {
 	o := &api.Outcome{Stdout: c.GetOutcome().GetStdout(), Stderr: c.GetOutcome().GetStderr(), StdoutCut: c.GetOutcome().GetStdoutCut(),
 		StderrCut: c.GetOutcome().GetStderrCut(), Error: &api.TaskError{Kind: kind, Message: why.Error()}}
 	return &api.Complete{Task: c.Task, Attempt: c.Attempt, Epoch: c.Epoch, Base: c.Base, Ending: api.Ending_PERMANENT, Cause: kind + ": " + why.Error(),
-		Outcome: o, Took: c.Took}
+		Outcome: o, Took: c.Took, Usage: c.Usage}
 }
 
 // RefuseReport tells the worker that its report belongs to a superseded attempt.

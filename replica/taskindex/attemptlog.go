@@ -30,11 +30,12 @@ type span struct {
 	assigned, started, ended int64
 	outcome, cause           string
 	rerunBy                  string // namespace that is the reason for the outcome rerun
+	usage                    scheduler.AttemptUsage
 }
 
 // spanOf returns the current or last attempt of a task, without its end.
 func spanOf(t *scheduler.TaskRecord) span {
-	return span{task: t.ID, job: t.Job, worker: t.Worker, scope: scopeOf(t), number: t.Attempt, assigned: t.Started, started: t.Started}
+	return span{task: t.ID, job: t.Job, worker: t.Worker, scope: scopeOf(t), number: t.Attempt, assigned: t.Started, started: t.Started, usage: t.Usage}
 }
 
 // findCause sets the cause that the task has stored for the attempt, if there is one.

@@ -145,6 +145,12 @@ func storedSpans(t *scheduler.TaskRecord) map[uint32]span {
 		a.findCause(t)
 		out[a.number] = a
 	}
+	for _, e := range t.Earlier {
+		if a, ok := out[e.Attempt]; ok {
+			a.usage = e.Usage
+			out[e.Attempt] = a
+		}
+	}
 	out[last.number] = last
 	delete(out, 0) // the time before the first attempt
 	return out
@@ -152,7 +158,8 @@ func storedSpans(t *scheduler.TaskRecord) map[uint32]span {
 
 func (a *span) view() *api.AttemptSpan {
 	v := &api.AttemptSpan{Task: a.task, Number: a.number, Worker: a.worker, Job: a.job, Queue: a.scope.Queue, Namespace: a.scope.Namespace,
-		Assigned: a.assigned, Started: a.started, Ended: a.ended, Outcome: a.outcome, Cause: a.cause, Handler: kinds.HandlerIn(a.scope.Needs)}
+		Assigned: a.assigned, Started: a.started, Ended: a.ended, Outcome: a.outcome, Cause: a.cause, Handler: kinds.HandlerIn(a.scope.Needs),
+		Usage: apiconv.Usage(a.usage)}
 	if a.rerunBy != "" && a.cause == "" {
 		v.Cause = "namespace " + a.rerunBy + " had changed, or the attempt lacked it"
 	}

@@ -52,6 +52,7 @@ type Dispatcher struct {
 	proposedSchedules atomic.Int32    // number of proposed schedule commands without a result
 	calendarMoved     atomic.Bool     // the calendar may have changed, so rewindSchedules must run
 	full              atomic.Bool     // the farm refuses new work because disks are full
+	recordsUsage      atomic.Bool     // the farm has the level RecordedUsage
 	loggedRevisions   map[uint64]bool // revisions of unreadable schedules that were logged; only run uses it
 
 	mu           sync.Mutex
@@ -103,6 +104,7 @@ func (d *Dispatcher) Applied(a fsm.Applied) {
 	d.nextDeadline.Store(a.State.NextDeadline())
 	d.nextSchedule.Store(a.State.NextSchedule())
 	d.full.Store(a.State.Full() != "")
+	d.recordsUsage.Store(a.State.Level >= scheduler.RecordedUsage)
 	for i, c := range a.Commands {
 		if _, report := scheduler.WithoutToken(c).(*scheduler.Complete); report && a.Results[i].Code == scheduler.Stale {
 			d.refused.Add(1)
@@ -196,6 +198,9 @@ func (d *Dispatcher) Attached() map[string]leases.Connection {
 // WorkerView describes a worker and its connection.
 func WorkerView(w *scheduler.Worker, a leases.Connection) *api.WorkerInfo {
 	v := apiconv.Worker(w, a.Up, a.Isolation)
+	if a.Up {
+		v.UsedMillicpus, v.UsedMemory = a.MilliCPUs, a.Memory
+	}
 	if x, ok := a.Link.(*session); ok {
 		v.By = x.token
 	}

@@ -18,6 +18,9 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	if c.Condition != nil && (x.HasHandlers() || x.d.store.Level() < scheduler.Conditions) {
 		c.Condition = nil
 	}
+	if !x.d.recordsUsage.Load() { // older nodes could not read the command
+		c.Usage = nil
+	}
 	if !apiconv.ReportCommunicates(c) {
 		return c, nil
 	}

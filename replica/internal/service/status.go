@@ -73,19 +73,28 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	return v
 }
 
-// maxStatusLabels limits the labels and handlers in one status, in bytes, because clients of
+// maxStatusLabels limits the labels, handlers and counted resources in one status, in bytes, because clients of
 // earlier releases request the status once a second.
 const maxStatusLabels = 2 << 20
 
-// limitLabels removes labels and handlers when they exceed maxStatusLabels.
+// limitLabels removes labels, handlers and counted resources when they exceed maxStatusLabels.
 func limitLabels(workers []*api.WorkerInfo) {
 	size := 0
 	for _, w := range workers {
 		for _, thing := range w.Has {
 			size += len(thing) + 4
 		}
-		if size > maxStatusLabels {
-			w.Has = nil
+		for name := range w.Offers.GetCounted() {
+			size += 2 * (len(name) + 9) // it can be booked too
+		}
+		if size <= maxStatusLabels {
+			continue
+		}
+		w.Has = nil
+		for _, r := range []*api.Resources{w.Offers, w.Booked} {
+			if r != nil {
+				r.Counted = nil
+			}
 		}
 	}
 }

@@ -67,13 +67,14 @@ func (a *actions) showStatus(s *tasks.Status) {
 	a.nodeTable(s).Print()
 	fmt.Fprintln(a.io.Out)
 	workers := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "HAS")
-	shown, omitted := statusWorkers(s.Workers)
+	shown, omitted := statusWorkers(s.Workers, a.io.OutTerm)
 	for _, w := range shown {
 		workers.Row(w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, view.LabelsAndHandlers(w.Labels, w.Handlers))
 	}
 	workers.Print()
 	if omitted > 0 {
 		fmt.Fprintf(a.io.Out, "and %d more: farm worker list\n", omitted)
+		fmt.Fprintln(a.io.Out, workerSummary(s.Workers))
 	}
 	if len(s.Queues) > 0 {
 		fmt.Fprintln(a.io.Out)

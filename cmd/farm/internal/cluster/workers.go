@@ -2,7 +2,11 @@ package cluster
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -10,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
+	"farm/internal/resources"
 	"farm/tasks"
 )
 
@@ -23,16 +28,20 @@ func WorkerCommands(streams *console.Streams, farm *connect.Connector) []*cli.Co
 func (a *actions) workerListCommand() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list the workers", UsageText: "farm worker list [flags]", Flags: cmdline.ClientFlags(),
-		Description: "The list has the workers of nodes, worker machines, and programs that serve handlers. A worker leaves it when it ends or is lost.",
+		Description: "The list has the workers of nodes, worker machines, and programs that serve handlers. A worker leaves it when it ends or is lost. " +
+			"CPUS, MEMORY and RESOURCES show for how much its attempts have asked, and how much it offers. USED is what they use at present. " +
+			"AWAITED counts the attempts of a silent worker for which the farm still waits. A narrow terminal leaves out some columns.",
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
 			s, err := conn.Status(ctx)
 			if err != nil {
 				return err
 			}
-			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS")
+			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS", "CPUS", "MEMORY", "RESOURCES", "USED", "ENDS IN", "AWAITED").
+				KeepReadable("USED", "NODE", "TOKEN", "ISOLATION", "AWAITED", "HAS", "RESOURCES", "ENDS IN", "MEMORY", "CPUS")
 			for _, w := range s.Workers {
 				if err := a.io.PrintObject(c, view.Worker(w), func() {
-					table.Row(w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, w.By, view.LabelsAndHandlers(w.Labels, w.Handlers))
+					table.Row(append([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, w.By, view.LabelsAndHandlers(w.Labels, w.Handlers)},
+						resourceCells(w, time.Now())...)...)
 				}); err != nil {
 					return err
 				}
@@ -45,18 +54,58 @@ func (a *actions) workerListCommand() *cli.Command {
 	}
 }
 
-// maxStatusMachines is the largest number of worker machines that "farm status" prints as text.
-const maxStatusMachines = 20
+// resourceCells returns the cells of a worker from the column CPUS on. Unknown figures are empty.
+func resourceCells(w tasks.WorkerStatus, now time.Time) []any {
+	var cpus, memory, used, ends, awaited string
+	if w.Offers.CPUs > 0 {
+		cpus = fmt.Sprintf("%d/%d", w.Booked.CPUs, w.Offers.CPUs)
+	}
+	if w.Offers.Memory > 0 {
+		memory = resources.FormatSize(w.Booked.Memory) + "/" + resources.FormatSize(w.Offers.Memory)
+	}
+	var counted []string
+	for _, name := range slices.Sorted(maps.Keys(w.Offers.Counted)) {
+		counted = append(counted, fmt.Sprintf("%s=%d/%d", name, w.Booked.Counted[name], w.Offers.Counted[name]))
+	}
+	if w.UsedCPUs > 0 || w.UsedMemory > 0 {
+		used = fmt.Sprintf("%.1f CPUs, %s", w.UsedCPUs, resources.FormatSize(w.UsedMemory))
+	}
+	if !w.Ends.IsZero() {
+		ends = max(w.Ends.Sub(now), 0).Round(time.Second).String()
+	}
+	if w.Awaited > 0 {
+		awaited = fmt.Sprint(w.Awaited)
+	}
+	return []any{cpus, memory, strings.Join(counted, ","), used, ends, awaited}
+}
 
-// statusWorkers returns the workers that "farm status" prints, and the number of the others.
-func statusWorkers(all []tasks.WorkerStatus) (shown []tasks.WorkerStatus, omitted int) {
-	machines := 0
-	shown = slices.DeleteFunc(slices.Clone(all), func(w tasks.WorkerStatus) bool {
-		if w.Node != "" || len(w.Handlers) > 0 {
-			return false
+// maxStatusWorkers is the largest number of workers that "farm status" prints as text, besides those of nodes.
+const maxStatusWorkers = 20
+
+// statusWorkers returns the workers that "farm status" prints, and the number of the others. It prefers
+// those that are not ready. Scripts get all workers with handlers, because they may look for one.
+func statusWorkers(all []tasks.WorkerStatus, terminal bool) (shown []tasks.WorkerStatus, omitted int) {
+	always := func(w tasks.WorkerStatus) bool { return w.Node != "" || len(w.Handlers) > 0 && !terminal }
+	chosen := map[string]bool{}
+	for _, ready := range []bool{false, true} {
+		for _, w := range all {
+			if len(chosen) < maxStatusWorkers && !always(w) && ready == (w.State == "ready") {
+				chosen[w.ID] = true
+			}
 		}
-		machines++
-		return machines > maxStatusMachines
-	})
+	}
+	shown = slices.DeleteFunc(slices.Clone(all), func(w tasks.WorkerStatus) bool { return !always(w) && !chosen[w.ID] })
 	return shown, len(all) - len(shown)
+}
+
+// workerSummary describes all workers in one line. It counts no slots of those that are away.
+func workerSummary(all []tasks.WorkerStatus) string {
+	states := map[string]int{}
+	var busy, slots int
+	for _, w := range all {
+		if states[w.State]++; w.State != "away" {
+			busy, slots = busy+w.Busy, slots+w.Slots
+		}
+	}
+	return fmt.Sprintf("%d workers: %d ready, %d draining, %d away; %d of %d slots are busy", len(all), states["ready"], states["draining"], states["away"], busy, slots)
 }

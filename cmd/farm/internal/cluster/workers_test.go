@@ -1,14 +1,43 @@
 package cluster
 
 import (
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"farm/tasks"
 )
 
-func TestStatusOmitsOnlyMachines(t *testing.T) {
-	all := append(make([]tasks.WorkerStatus, maxStatusMachines+3), tasks.WorkerStatus{Node: "n1"}, tasks.WorkerStatus{Handlers: []string{"h"}})
-	if shown, omitted := statusWorkers(all); omitted != 3 || len(shown) != maxStatusMachines+2 || shown[maxStatusMachines].Node != "n1" {
-		t.Errorf("%d workers are omitted, and these are shown: %+v", omitted, shown)
+func TestStatusOfManyWorkers(t *testing.T) {
+	all := make([]tasks.WorkerStatus, 6000)
+	for i := range all {
+		all[i] = tasks.WorkerStatus{ID: fmt.Sprint(i), State: "ready", Slots: 2, Busy: 1}
+	}
+	all[3000].State, all[4000].State, all[5000].Node, all[5999].Handlers = "away", "draining", "n1", []string{"h"}
+	for terminal, want := range map[bool][]string{true: {"17", "3000", "4000", "5000"}, false: {"17", "3000", "4000", "5000", "5999"}} {
+		shown, omitted := statusWorkers(all, terminal)
+		var last []string
+		for _, w := range shown[maxStatusWorkers-3:] {
+			last = append(last, w.ID)
+		}
+		if !slices.Equal(last, want) || omitted+len(shown) != len(all) {
+			t.Errorf("terminal %v: %d workers are omitted, and the list ends with %v", terminal, omitted, last)
+		}
+	}
+	if got := workerSummary(all); got != "6000 workers: 5998 ready, 1 draining, 1 away; 5999 of 11998 slots are busy" {
+		t.Error(got)
+	}
+}
+
+func TestResourcesOfAWorker(t *testing.T) {
+	now := time.Unix(1000, 0)
+	w := tasks.WorkerStatus{Offers: tasks.WorkerResources{CPUs: 16, Memory: 64 << 30, Counted: map[string]int{"gpu": 4, "fpga": 1}},
+		Booked: tasks.WorkerResources{CPUs: 8, Memory: 20 << 30, Counted: map[string]int{"gpu": 2}}, UsedCPUs: 7.86, UsedMemory: 3 << 30, Ends: now.Add(90 * time.Minute), Awaited: 2}
+	if got := fmt.Sprintf("%q", resourceCells(w, now)); got != `["8/16" "20GiB/64GiB" "fpga=0/1,gpu=2/4" "7.9 CPUs, 3GiB" "1h30m0s" "2"]` {
+		t.Error(got)
+	}
+	if got := fmt.Sprintf("%q", resourceCells(tasks.WorkerStatus{}, now)); got != `["" "" "" "" "" ""]` {
+		t.Errorf("a worker that states nothing: %s", got)
 	}
 }

@@ -127,7 +127,8 @@ func jobDuration(j *tasks.Job) string {
 func (a *actions) jobShowCommand() *cli.Command {
 	return &cli.Command{
 		Name: "show", Usage: "show a job", UsageText: "farm job show [flags] ID", Flags: cmdline.ClientFlags(),
-		Description: "A task of a job runs many inputs. \"Done\" counts the inputs with a result.",
+		Description: "A task of a job runs many inputs. \"Done\" counts the inputs with a result. \"Used\" has the processor time of all attempts " +
+			"together, and the greatest memory of one of them.",
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			j, err := conn.Job(ctx, args[0])
 			if err != nil {
@@ -169,6 +170,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task) {
 	line("created", view.Time(j.Created))
 	line("finished", view.Time(j.Finished))
 	line("took", jobDuration(j))
+	line("used", view.UsageText(j.CPUSeconds, j.PeakMemory))
 	if first != nil {
 		line("options of", "task "+first.ID)
 	}

@@ -151,6 +151,10 @@ func (a *actions) showTask(i *tasks.Info) {
 	line("started", view.Time(i.Started))
 	line("finished", view.Time(i.Finished))
 	line("took", taskDuration(i))
+	line("used", view.UsageText(i.Usage.CPU.Seconds(), i.Usage.PeakMemory))
+	for _, e := range view.EarlierUsage(i) {
+		line("earlier", fmt.Sprintf("attempt %d: %s", e.Number, view.UsageText(e.Usage.CPU.Seconds(), e.Usage.PeakMemory)))
+	}
 	line("type", i.Type)
 	line("value", a.io.ValueText(i.Value, i.Shown))
 	for _, r := range i.Results {

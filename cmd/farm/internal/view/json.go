@@ -53,6 +53,9 @@ type TaskJSON struct {
 
 	CheckpointBytes int64  `json:"checkpoint_bytes,omitempty" about:"size of its checkpoint, or of those of all its inputs; only in task show"`
 	CheckpointSaved string `json:"checkpoint_saved,omitempty" about:"time of its newest checkpoint; only in task show"`
+
+	UsageJSON
+	Earlier []EarlierJSON `json:"earlier,omitempty" about:"failed attempts before the last one whose usage is known; only in task show"`
 }
 
 // ProgressJSON is the progress of an attempt.
@@ -78,6 +81,10 @@ func Task(i *tasks.Info) TaskJSON {
 		Results: i.Results, Causes: i.Causes, Submitted: Time(i.Submitted), Started: Time(i.Started), Finished: Time(i.Finished),
 		Waiting: i.Waiting, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
+	t.UsageJSON = usageJSON(i.Usage)
+	for _, e := range EarlierUsage(i) {
+		t.Earlier = append(t.Earlier, EarlierJSON{e.Number, usageJSON(e.Usage)})
+	}
 	options := taskopts.Of(i.Options)
 	optionsOfInfo.Copy(options, i)
 	options.Unique.Key = i.UniqueKey
@@ -257,6 +264,13 @@ type WorkerJSON struct {
 	Labels    map[string]string `json:"labels,omitempty" about:"its labels"`
 	Handlers  []string          `json:"handlers,omitempty" about:"its handlers; a worker with handlers runs no cells"`
 	By        string            `json:"by,omitempty" about:"its token, unless it belongs to a node"`
+
+	Offers     *ResourcesJSON `json:"offers,omitempty" about:"what it has; none if it does not say"`
+	Booked     *ResourcesJSON `json:"booked,omitempty" about:"the part of its offer for which its attempts have asked"`
+	UsedCPUs   float64        `json:"used_cpus,omitempty" about:"number of processors that its attempts keep busy at present"`
+	UsedMemory int64          `json:"used_memory,omitempty" about:"bytes of memory that its attempts use at present"`
+	Ends       string         `json:"ends,omitempty" about:"end of its lifetime; none if it has no limit"`
+	Awaited    int            `json:"awaited,omitempty" about:"number of attempts for which the farm waits, although the worker is silent"`
 }
 
 // CountsJSON has the numbers of tasks in each state.
@@ -296,7 +310,12 @@ func Node(n tasks.NodeStatus, labels map[string]string) NodeJSON {
 
 // Worker returns the object for a worker.
 func Worker(w tasks.WorkerStatus) WorkerJSON {
-	return WorkerJSON{w.ID, w.Node, w.Slots, w.Busy, w.Assigned, w.State, w.Isolation, nilIfEmpty(w.Labels), w.Handlers, w.By}
+	out := WorkerJSON{ID: w.ID, Node: w.Node, Slots: w.Slots, Busy: w.Busy, Assigned: w.Assigned, State: w.State, Isolation: w.Isolation, Labels: nilIfEmpty(w.Labels),
+		Handlers: w.Handlers, By: w.By, UsedCPUs: w.UsedCPUs, UsedMemory: w.UsedMemory, Ends: Time(w.Ends), Awaited: w.Awaited}
+	if w.Offers.CPUs > 0 || w.Offers.Memory > 0 || len(w.Offers.Counted) > 0 {
+		out.Offers, out.Booked = new(ResourcesJSON(w.Offers)), new(ResourcesJSON(w.Booked))
+	}
+	return out
 }
 
 // JobJSON is a job.
@@ -319,6 +338,9 @@ type JobJSON struct {
 	Created    string `json:"created" about:"time of its creation"`
 	Finished   string `json:"finished,omitempty" about:"end of its last task"`
 	Incomplete string `json:"incomplete,omitempty" about:"if it has not received the end of its input: a sentence that says so, and how to continue it"`
+
+	CPUSeconds float64 `json:"cpu_seconds,omitempty" about:"processor time of all attempts of its tasks"`
+	PeakMemory int64   `json:"peak_memory,omitempty" about:"greatest peak memory of these attempts in bytes, without those of the fold"`
 
 	Options *taskopts.JSON `json:"options,omitempty" about:"options of the first task of a map, while farm keeps that task; only in job show"`
 }
@@ -344,7 +366,7 @@ func Failure(f *tasks.InputError) FailureJSON {
 // Job returns the object for a job.
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
-		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, nil}
+		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.CPUSeconds, j.PeakMemory, nil}
 }
 
 // IDJSON is the ID of a task.

@@ -1,0 +1,31 @@
+package apiconv
+
+import (
+	"time"
+
+	"farm/api"
+	"farm/internal/resources"
+	"farm/scheduler"
+)
+
+// ReportedUsage converts the usage in a report, which can be nil. It rounds up, so that a small figure
+// does not count as unknown, and ignores negative figures.
+func ReportedUsage(u *api.Usage) scheduler.AttemptUsage {
+	inUnits := func(n int64, unit uint64) uint64 { return (uint64(max(n, 0)) + unit - 1) / unit }
+	return scheduler.AttemptUsage{CPUMicros: inUnits(u.GetCpu(), uint64(time.Microsecond)), PeakKiB: inUnits(u.GetPeakMemory(), resources.KiB)}
+}
+
+// Usage describes a recorded usage for clients. It returns nil if nothing is known.
+func Usage(u scheduler.AttemptUsage) *api.Usage {
+	if u == (scheduler.AttemptUsage{}) {
+		return nil
+	}
+	v := &api.Usage{}
+	v.Cpu, v.PeakMemory = usageFigures(u)
+	return v
+}
+
+// usageFigures returns a recorded usage in nanoseconds and bytes.
+func usageFigures(u scheduler.AttemptUsage) (cpu, peak int64) {
+	return int64(u.CPUMicros) * int64(time.Microsecond), int64(u.PeakKiB) * resources.KiB
+}

@@ -1,0 +1,18 @@
+package leases
+
+import (
+	"farm/api"
+	"farm/internal/resources"
+)
+
+// recordUse remembers what the worker uses at present. A figure beyond the limits of an offer counts as
+// unknown, so that sums over all workers cannot overflow.
+func (x *Session) recordUse(u *api.Use) {
+	x.usedMilliCPUs, x.usedMemory = u.Millicpus, u.Memory
+	if u.Millicpus > resources.MaxCPUs*1000 {
+		x.usedMilliCPUs = 0
+	}
+	if u.Memory < 0 || u.Memory > resources.MaxMemory {
+		x.usedMemory = 0
+	}
+}
