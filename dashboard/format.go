@@ -65,7 +65,7 @@ func plural(n any, noun string) string {
 }
 
 func byteSize(n int64) string {
-	size, units := float64(n), []string{"B", "KiB", "MiB", "GiB"}
+	size, units := float64(n), []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
 	for size >= 1024 && len(units) > 1 {
 		size, units = size/1024, units[1:]
 	}
@@ -89,6 +89,22 @@ func duration(d time.Duration) string {
 		return fmt.Sprintf("%d h", d/time.Hour)
 	}
 	return fmt.Sprintf("%d days", d/day)
+}
+
+// processorTime formats seconds, which can exceed the range of time.Duration.
+func processorTime(seconds float64) string {
+	if hours := seconds / time.Hour.Seconds(); hours >= 10 {
+		return count(int64(hours)) + " h"
+	}
+	return duration(time.Duration(seconds * float64(time.Second)))
+}
+
+// cpuCount formats a number of busy processors.
+func cpuCount(n float64) string {
+	if n >= 100 {
+		return count(int64(n))
+	}
+	return fmt.Sprintf("%.1f", n)
 }
 
 // ago describes a time in the past or future by its distance from now.

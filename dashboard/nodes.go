@@ -14,10 +14,10 @@ const leaderTimeout = 4 * time.Second
 // clusterHealth is the status of a farm with the figures of its pages.
 type clusterHealth struct {
 	*tasks.Status
-	Members     []memberRow
-	Answering   int // number of nodes
-	Slots, Busy int
-	Leaderless  bool
+	Members    []memberRow
+	Answering  int // number of nodes
+	Leaderless bool
+	workerTotals
 }
 
 // FarmProblems returns the problems of nodes, disks and limits, which concern all work.
@@ -64,11 +64,7 @@ func newClusterHealth(s *tasks.Status, leaderless bool) *clusterHealth {
 			h.Answering++
 		}
 	}
-	for _, w := range h.Workers {
-		if w.State != "away" {
-			h.Slots, h.Busy = h.Slots+w.Slots, h.Busy+w.Busy
-		}
-	}
+	h.workerTotals = totalsOf(h.Workers)
 	return h
 }
 
@@ -77,11 +73,13 @@ func nodesPage(ctx context.Context, v *visit) (*screen, error) {
 	if err != nil {
 		return nil, err
 	}
-	workers, err := pageOf(v, "nodes", h.Workers)
+	filter := workerFilter{State: v.arg("state"), Find: v.arg("find")}
+	workers, err := pageOf(v, filter.At(filter.State), filter.apply(h.Workers))
 	return &screen{Title: "Nodes", Command: "farm status", Every: normalPace, Data: struct {
 		Health  *clusterHealth
-		Workers paged[tasks.WorkerStatus]
-	}{h, workers}}, err
+		Filter  workerFilter
+		Workers paged[workerRow]
+	}{h, filter, workers}}, err
 }
 
 func drainWorker(ctx context.Context, v *visit) (next, done string, err error) {

@@ -57,7 +57,7 @@ func overviewPage(ctx context.Context, v *visit) (*screen, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &overviewData{Health: h, Workers: h.Workers[:min(len(h.Workers), overviewWorkers)]}
+	d := &overviewData{Health: h, Workers: notableWorkers(h.Workers, overviewWorkers)}
 	s := &screen{Title: "Overview", Command: "farm status", Every: normalPace, Data: d}
 	if h.Leaderless {
 		return s, nil

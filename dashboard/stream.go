@@ -16,6 +16,7 @@ const (
 	MaxBars = 500
 
 	maxIdleLanes   = 16 // rows of a worker up to which the task stream shows unused slots
+	maxIdleWorkers = 20 // workers up to which it shows them
 	slowestBars    = 10 // rows of the table below it
 	barColours     = 5  // colours for kinds of work; the stylesheet defines them
 	laneHeight     = 22 // pixels
@@ -121,7 +122,7 @@ func layOutStream(line *tasks.Timeline, window time.Duration, workers []tasks.Wo
 		slots[w.ID] = w.Slots
 	}
 	for _, id := range slices.Sorted(maps.Keys(byWorker)) {
-		d.Workers = append(d.Workers, packLanes(id, slots[id], byWorker[id]))
+		d.Workers = append(d.Workers, packLanes(id, slots[id], byWorker[id], len(byWorker) <= maxIdleWorkers))
 	}
 	slices.SortStableFunc(bars, func(a, b streamBar) int { return cmp.Compare(b.Took, a.Took) })
 	d.Slowest = bars[:min(len(bars), slowestBars)]
@@ -169,8 +170,8 @@ func colourBars(bars []streamBar) (legend []streamBar) {
 }
 
 // packLanes puts each bar into the first free row, because farm does not record the slot of an
-// attempt. bars are sorted by start. slots is 0 for a worker that has left.
-func packLanes(id string, slots int, bars []streamBar) workerLanes {
+// attempt. bars are sorted by start. slots is 0 for a worker that has left. idle adds rows for unused slots.
+func packLanes(id string, slots int, bars []streamBar, idle bool) workerLanes {
 	var ends []time.Time
 	for i, b := range bars {
 		lane := slices.IndexFunc(ends, func(end time.Time) bool { return !end.After(b.Started) })
@@ -185,6 +186,9 @@ func packLanes(id string, slots int, bars []streamBar) workerLanes {
 			ends[lane] = b.Ended
 		}
 		bars[i].Y = lane * laneHeight
+	}
+	if !idle {
+		return workerLanes{id, laneHeight * len(ends), bars}
 	}
 	return workerLanes{id, laneHeight * max(len(ends), min(slots, maxIdleLanes)), bars}
 }

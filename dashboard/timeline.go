@@ -15,6 +15,7 @@ type milestone struct {
 	State        string // selects the colour
 	Text, Detail string
 	Worker       string
+	Usage        tasks.Usage
 	Time         time.Time // zero if it is not known
 }
 
@@ -30,7 +31,7 @@ func timelineOf(t *tasks.Info, attempts *tasks.Timeline) []milestone {
 		if wait := a.Started.Sub(idle); !idle.IsZero() && wait >= time.Second && attempts.Omitted == 0 {
 			line = append(line, milestone{State: "queued", Text: "Waited " + duration(wait), Detail: pastWait(t, a, blocked)})
 		}
-		m := milestone{State: a.Outcome, Text: fmt.Sprintf("Attempt %d: %s", a.Number, a.Outcome), Detail: clip(a.Cause, maxMessage), Worker: a.Worker, Time: a.Started}
+		m := milestone{State: a.Outcome, Text: fmt.Sprintf("Attempt %d: %s", a.Number, a.Outcome), Detail: clip(a.Cause, maxMessage), Worker: a.Worker, Time: a.Started, Usage: a.Usage}
 		if !a.Started.IsZero() {
 			m.Text += ", " + duration(cmp.Or(a.Ended, attempts.Time).Sub(a.Started))
 		}

@@ -1,0 +1,101 @@
+package dashboard
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/tasks"
+)
+
+var workerStates = []string{"ready", "draining", "away"}
+
+// workerTotals has the sums over the workers that are not away, and the number of workers in each state.
+type workerTotals struct {
+	Slots, Busy    int
+	Offers, Booked tasks.WorkerResources // without counted resources
+	UsedCPUs       float64
+	UsedMemory     int64
+	ByState        map[string]int
+}
+
+func totalsOf(workers []tasks.WorkerStatus) workerTotals {
+	t := workerTotals{ByState: map[string]int{}}
+	for i := range workers {
+		w := &workers[i]
+		if t.ByState[w.State]++; w.State == "away" {
+			continue
+		}
+		t.Slots, t.Busy = t.Slots+w.Slots, t.Busy+w.Busy
+		t.Offers.CPUs, t.Offers.Memory = t.Offers.CPUs+w.Offers.CPUs, t.Offers.Memory+w.Offers.Memory
+		t.Booked.CPUs, t.Booked.Memory = t.Booked.CPUs+w.Booked.CPUs, t.Booked.Memory+w.Booked.Memory
+		t.UsedCPUs, t.UsedMemory = t.UsedCPUs+w.UsedCPUs, t.UsedMemory+w.UsedMemory
+	}
+	return t
+}
+
+// workerFilter selects workers. Empty fields select all.
+type workerFilter struct {
+	State string
+	Find  string // part of the ID, the token, a label, a handler or a counted resource
+}
+
+// States returns the states by which the page can filter.
+func (workerFilter) States() []string { return workerStates }
+
+// At returns the address of the list for a state, with the same text.
+func (f workerFilter) At(state string) string {
+	return address("nodes", "state", state, "find", f.Find)
+}
+
+func (f workerFilter) apply(workers []tasks.WorkerStatus) (out []workerRow) {
+	for i := range workers {
+		if w := (workerRow{&workers[i]}); (f.State == "" || f.State == w.State) && (f.Find == "" || w.mentions(f.Find)) {
+			out = append(out, w)
+		}
+	}
+	return out
+}
+
+type workerRow struct{ *tasks.WorkerStatus }
+
+// Counted describes each counted resource of the worker.
+func (w workerRow) Counted() (texts []string) {
+	for _, name := range slices.Sorted(maps.Keys(w.Offers.Counted)) {
+		texts = append(texts, fmt.Sprintf("%s: %d of %d booked", name, w.Booked.Counted[name], w.Offers.Counted[name]))
+	}
+	return texts
+}
+
+func (w workerRow) mentions(text string) bool {
+	words := slices.Concat([]string{w.ID, w.By}, w.Handlers, labelTexts(w.Labels), slices.Collect(maps.Keys(w.Offers.Counted)))
+	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(word, text) })
+}
+
+// notableWorkers returns up to limit workers. If there are more, those that are not ready come first.
+func notableWorkers(all []tasks.WorkerStatus, limit int) (out []tasks.WorkerStatus) {
+	if len(all) <= limit {
+		return all
+	}
+	for _, ready := range []bool{false, true} {
+		for i := 0; i < len(all) && len(out) < limit; i++ {
+			if ready == (all[i].State == "ready") {
+				out = append(out, all[i])
+			}
+		}
+	}
+	return out
+}
+
+// usageText describes what an attempt has used, or returns "" if that is not known.
+func usageText(u tasks.Usage) string {
+	var parts []string
+	if u.CPU > 0 {
+		parts = append(parts, duration(u.CPU)+" of processor time")
+	}
+	if u.PeakMemory > 0 {
+		parts = append(parts, byteSize(u.PeakMemory)+" of memory at the peak")
+	}
+	return strings.Join(parts, ", ")
+}
