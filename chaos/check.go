@@ -63,6 +63,9 @@ func (x *run) check(ctx context.Context) error {
 	if err := x.checkLinearizable(ops, ends); err != nil {
 		return err
 	}
+	if err := x.checkMachines(ctx, ends); err != nil {
+		return err
+	}
 	if err := x.checkReplicas(ctx); err != nil {
 		return err
 	}

@@ -51,6 +51,7 @@ type clusterOptions struct {
 	dir, binary, logStore string
 	nodes                 int
 	workers               int      // number of processes that serve handlers
+	machines              int      // number of processes of "farm worker"; if there are any, the nodes run no work
 	args                  []string // additional arguments of farm node
 	smallDisk             bool     // put the folder of the last node on a small file system, if the system permits it
 	fixture               string   // name of an archive with the data of the first node
@@ -67,9 +68,10 @@ type cluster struct {
 	mu        sync.Mutex
 	nodes     []*node    // members
 	workers   []*process // processes that serve handlers
+	machines  []*machine
 	founders  []string
 	nextHost  int
-	nodeByPID map[int]string // node IDs by process ID, also of ended processes
+	nodeByPID map[int]string // names of nodes and machines by process ID, also of ended processes
 }
 
 func startCluster(ctx context.Context, o clusterOptions) (c *cluster, err error) {
@@ -107,7 +109,10 @@ func startCluster(ctx context.Context, o clusterOptions) (c *cluster, err error)
 	if err := c.startWorkers(); err != nil {
 		return c, err
 	}
-	return c, c.awaitHealthy(ctx)
+	if err := c.awaitHealthy(ctx); err != nil || o.machines == 0 {
+		return c, err
+	}
+	return c, c.startMachines(ctx)
 }
 
 // fillFolders fills the folders of nodes before their first start.
@@ -154,9 +159,14 @@ func (c *cluster) spawn(n *node, env ...string) error {
 		return err
 	}
 	defer log.Close()
-	args := []string{"node", "--data", n.dir, "--id", n.id, "--slots", strconv.Itoa(nodeSlots),
+	args := []string{"node", "--data", n.dir, "--id", n.id,
 		"--listen", c.net.nodeAddr(n.host, apiPort), "--raft", c.net.nodeAddr(n.host, raftPort),
 		"--advertise", c.net.proxyAddr(n.host, apiPort), "--advertise-raft", c.net.proxyAddr(n.host, raftPort)}
+	if c.options.machines > 0 {
+		args = append(args, "--no-work")
+	} else {
+		args = append(args, "--slots", strconv.Itoa(nodeSlots))
+	}
 	if c.token != nil {
 		args = append(args, "--secret", credential.SecretPath(c.options.dir))
 	}
@@ -213,6 +223,9 @@ func (c *cluster) pids() []int {
 	var out []int
 	for _, n := range c.running() {
 		out = append(out, n.proc.pid())
+	}
+	for _, m := range c.runningMachines() {
+		out = append(out, m.proc.pid())
 	}
 	return out
 }
@@ -332,7 +345,7 @@ func (c *cluster) problem(ctx context.Context) error {
 			return fmt.Errorf("%s is unreachable, or its leader is %q", n.id, i.Leader)
 		case !i.Voter:
 			return fmt.Errorf("%s does not vote yet", n.id)
-		case !ready[n.id]:
+		case !ready[n.id] && c.options.machines == 0:
 			return fmt.Errorf("the worker of %s is not ready", n.id)
 		case i.Applied+1000 < s.Nodes[0].Applied:
 			return fmt.Errorf("%s is far behind, at entry %d", n.id, i.Applied)
@@ -346,7 +359,7 @@ func (c *cluster) problem(ctx context.Context) error {
 	if len(s.Nodes) != len(members) {
 		return fmt.Errorf("the cluster has %d members, want %d", len(s.Nodes), len(members))
 	}
-	return nil
+	return c.machineProblem(named)
 }
 
 // awaitHealthy waits until the cluster is healthy. It fails at once if the process of a node
@@ -461,6 +474,9 @@ func (c *cluster) stop() error {
 	var wg sync.WaitGroup
 	c.mu.Lock()
 	workers := slices.Clone(c.workers)
+	for _, m := range c.machines {
+		workers = append(workers, m.proc)
+	}
 	c.mu.Unlock()
 	for _, p := range workers { // workers have no data to check, so they need no orderly stop
 		if err := p.terminate(syscall.SIGKILL, stopLimit); err != nil {

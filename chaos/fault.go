@@ -80,6 +80,17 @@ var faults = map[string]fault{
 	"crash-parts":         {"kill a node between the upload of a large value and its commit", crashUpload},
 	"crash-snapshot":      {"kill a node before it deletes old log entries", crashAt("snapshot.write")},
 	"leave-oldest-format": {"add nodes to a node with data of the oldest format, then remove that node", leaveOldest},
+
+	"kill-machine":             {"kill a worker machine during a long task, and replace it", onMachine(endBy(syscall.SIGKILL), false)},
+	"stop-machine":             {"stop a worker machine with SIGTERM during a long task, and replace it", onMachine(endBy(syscall.SIGTERM), false)},
+	"freeze-machine":           {"stop the process of a worker machine until its long task runs elsewhere", onMachine(freezeMachine, false)},
+	"cut-machine":              {"disconnect a worker machine until its long task runs elsewhere", onMachine(cutMachine, false)},
+	"interrupt-machine":        {"disconnect a worker machine until the farm waits for its long task", onMachine(interruptMachine, false)},
+	"kill-machine-leader":      {"like kill-machine, while the leader dies", onMachine(endBy(syscall.SIGKILL), true)},
+	"stop-machine-leader":      {"like stop-machine, while the leader dies", onMachine(endBy(syscall.SIGTERM), true)},
+	"freeze-machine-leader":    {"like freeze-machine, while the leader dies", onMachine(freezeMachine, true)},
+	"cut-machine-leader":       {"like cut-machine, while the leader dies", onMachine(cutMachine, true)},
+	"interrupt-machine-leader": {"like interrupt-machine, while the leader dies", onMachine(interruptMachine, true)},
 }
 
 // ---- processes ----

@@ -63,7 +63,7 @@ func (x *run) checkLedgers(ctx context.Context, cl *tasks.Client, ops []*Op, end
 		return nil
 	}
 	for kind := range banking {
-		if kinds[kind] == 0 && kind != opAbort {
+		if kinds[kind] == 0 && kind != opAbort && x.scenario.Traffic.Mix[kind] > 0 {
 			x.violate(promiseLive, "no call of the kind %s succeeded", kind)
 		}
 	}

@@ -30,6 +30,7 @@ const (
 	promiseUnique      = "only one task holds a unique key"
 	promiseTimes       = "times and dependencies hold"
 	promiseWaits       = "a task waits until its condition holds, and no longer"
+	promiseWork        = "long tasks keep their work"
 	promiseTicks       = "a schedule submits once for each of its times"
 )
 

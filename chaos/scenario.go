@@ -17,6 +17,7 @@ type Scenario struct {
 
 	args          []string // additional arguments of the nodes
 	workers       int      // number of handler workers
+	machines      int      // number of worker machines
 	smallDisk     bool     // put one node's folder on a small file system
 	fixture       string   // name of an archive with the initial data
 	fromRelease   bool     // the nodes begin with the last release
@@ -73,6 +74,11 @@ func Scenarios() []Scenario {
 			Traffic: Traffic{Clients: 24, Mix: map[string]int{opHandler: 10, opQueued: 40, opUnique: 20, opAfter: 10, opAdd: 5, opRead: 10, opAgain: 10}, Pause: 20 * time.Millisecond}, workers: 2},
 		{Name: "transfers", About: "nodes and workers fail during transactions, waits and messages", Faults: []string{"kill-leader", "kill-node", "kill-all", "pause-leader", "partition-leader", "lossy-links", "kill-handler-worker"},
 			Traffic: Traffic{Clients: 12, Mix: mixWith(banking, map[string]int{opAdd: 4, opRead: 4}), Pause: 30 * time.Millisecond}, workers: 2},
+		{Name: "workers", About: "worker machines die, stand still, lose their network and are replaced, also while the leader dies",
+			Faults: []string{"kill-machine", "stop-machine", "freeze-machine", "cut-machine", "interrupt-machine", "kill-machine-leader", "stop-machine-leader", "freeze-machine-leader",
+				"cut-machine-leader", "interrupt-machine-leader"},
+			Traffic: Traffic{Clients: 10, Mix: mixWith(banking, map[string]int{opHandlerTx: 0, opAdd: 15, opLong: 2, opTwice: 3, opRead: 15, opPay: 4, opFail: 1, opBig: 2, opBigGet: 1}),
+				Pause: 30 * time.Millisecond}, machines: 3},
 		{Name: "oldest", About: "a farm starts with data of the oldest supported format", Faults: []string{"leave-oldest-format"}, Traffic: busy, Nodes: 1, fixture: "format-1"},
 		{Name: "failover", About: "measures how long farm pauses when nodes die, stop or are silent", Faults: append([]string{"kill-leader", "stop-leader", "kill-node"}, silences...),
 			Traffic: Traffic{Clients: 16, Mix: map[string]int{opAdd: 10, opRead: 10, opSet: 10}, Pause: 10 * time.Millisecond}, args: spareSlots, measuresGaps: true},

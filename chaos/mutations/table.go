@@ -56,6 +56,18 @@ var mutations = append([]mutation{
 		edits: []edit{{"scheduler/worker.go", "guess && i < int(w.Slots) {", "i >= 0 {"}},
 	},
 	{
+		name: "restart", what: "a task on another worker does not get its checkpoint", promise: "keep their work", scenario: "workers",
+		edits: []edit{{"replica/leases/leases.go", "s.HasCheckpoint(t.ID)", "false"}},
+	},
+	{
+		name: "old-save", what: "a replaced attempt can still save checkpoints", promise: "keep their work", scenario: "workers",
+		edits: []edit{
+			{"scheduler/checkpoint.go", "t.State != Running || t.Attempt != a.Attempt || t.Worker != a.Worker || t.Incarnation != a.Incarnation:", "t.State != Running:"},
+			{"scheduler/checkpoint.go", "n.Epoch != a.Epoch || n.Version != a.BaseVersion:", "n.Version != a.BaseVersion:"},
+			{"replica/leases/leases.go", "		x.revoke(id, held[id], \"\")\n	}\n	x.recordBegun", "		_ = id\n	}\n	x.recordBegun"},
+		},
+	},
+	{
 		name: "dropped", what: "a new leader does not send earlier assignments", promise: "goes on", scenario: "upgrades",
 		edits: []edit{{"replica/leases/leases.go", "		if held[t.ID] != t.Attempt {\n			x.assign(s, t)\n", "		if held[t.ID] != t.Attempt {\n"}},
 	},
