@@ -64,7 +64,7 @@ var mutations = append([]mutation{
 		edits: []edit{
 			{"scheduler/checkpoint.go", "t.State != Running || t.Attempt != a.Attempt || t.Worker != a.Worker || t.Incarnation != a.Incarnation:", "t.State != Running:"},
 			{"scheduler/checkpoint.go", "n.Epoch != a.Epoch || n.Version != a.BaseVersion:", "n.Version != a.BaseVersion:"},
-			{"replica/leases/leases.go", "		x.revoke(id, held[id], \"\")\n	}\n	x.recordBegun", "		_ = id\n	}\n	x.recordBegun"},
+			{"replica/leases/leases.go", "x.revokedAtStart = len(held)", "clear(held)"},
 		},
 	},
 	{
