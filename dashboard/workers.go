@@ -60,6 +60,12 @@ func (f workerFilter) apply(workers []tasks.WorkerStatus) (out []workerRow) {
 
 type workerRow struct{ *tasks.WorkerStatus }
 
+// Measured reports whether the use of the worker is known. A worker with handlers does not measure it, and
+// neither does one of an earlier release, which offers nothing.
+func (w workerRow) Measured() bool {
+	return w.State != "away" && len(w.Handlers) == 0 && w.Offers.CPUs > 0
+}
+
 // Counted describes each counted resource of the worker.
 func (w workerRow) Counted() (texts []string) {
 	for _, name := range slices.Sorted(maps.Keys(w.Offers.Counted)) {

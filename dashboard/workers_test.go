@@ -86,7 +86,7 @@ func TestManyWorkers(t *testing.T) {
 	b.fill("[name=find]", "gpu")
 	b.press("#choices", "Find workers")
 	b.until("$$('#workers tbody tr').length == 1")
-	for _, text := range []string{"gpu: 3 of 4 booked", "of 16\n8 booked", "of 64 GiB\n20 GiB booked"} {
+	for _, text := range []string{"gpu: 3 of 4 booked", "– of 16\n8 booked", "of 64 GiB\n20 GiB booked"} {
 		b.see("#workers", text)
 	}
 	if *screenshots != "" {

@@ -82,10 +82,15 @@ func resourceCells(w tasks.WorkerStatus, now time.Time) []any {
 // maxStatusWorkers is the largest number of workers that "farm status" prints as text, besides those of nodes.
 const maxStatusWorkers = 20
 
+// maxScriptWorkers is the number of workers up to which a script gets all that have handlers. Scripts for
+// earlier releases, which had at most so many, may look for one of them.
+const maxScriptWorkers = 1000
+
 // statusWorkers returns the workers that "farm status" prints, and the number of the others. It prefers
-// those that are not ready. Scripts get all workers with handlers, because they may look for one.
+// those that are not ready.
 func statusWorkers(all []tasks.WorkerStatus, terminal bool) (shown []tasks.WorkerStatus, omitted int) {
-	always := func(w tasks.WorkerStatus) bool { return w.Node != "" || len(w.Handlers) > 0 && !terminal }
+	allHandlers := !terminal && len(all) <= maxScriptWorkers
+	always := func(w tasks.WorkerStatus) bool { return w.Node != "" || len(w.Handlers) > 0 && allHandlers }
 	chosen := map[string]bool{}
 	for _, ready := range []bool{false, true} {
 		for _, w := range all {
