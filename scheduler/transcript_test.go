@@ -21,6 +21,8 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //
 //	at SECONDS                          set the clock
 //	up WORKER [inc=N] [slots=N] [has=THING,THING]   add a worker, or a new incarnation of it
+//	       [cpus=N] [gib=N] [gpu=N] [ends=SECONDS]
+//	offer WORKER [inc=N] [cpus=N] [gib=N] [gpu=N] [ends=SECONDS]
 //	lost WORKER [inc=N] [began=ID,ID] [guess]
 //	drain WORKER / undrain WORKER
 //	slots WORKER [inc=N] [slots=N]
@@ -31,7 +33,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	upload PART,PART [owner=W]          upload chunks; the name of a chunk is its content
 //	submit ID [ns=N] [patch|drop] [put=K:V,K:V] [parts=K:PART+PART,K:PART] [del=K] [require=K:V,K] [when=VERSION]
 //	       [job=J] [retries=N] [inputs=N] [prio=N] [delay=SECONDS] [body=BYTES] [restore=VERSION] [fork=NS] [needs=THING,THING] [queue=Q] [key=K] [unique=KEY,queued|running|SECONDS]
-//	       [reads=NS,NS] [writes=NS,NS] [backoff=SECONDS] [within=SECONDS] [input=POSITION]
+//	       [reads=NS,NS] [writes=NS,NS] [backoff=SECONDS] [within=SECONDS] [input=POSITION] [cpus=N] [gib=N] [gpu=N] [duration=SECONDS]
 //	read ID NS ...                      a client or handler reads namespaces; transactions read when they are assigned
 //	commit ID [writes=NS,NS]            submit the reads of ID with these writes
 //	reserve ID NS ...                   reserve namespaces for a commit, or renew the reservation
@@ -231,7 +233,9 @@ func (p *player) command() Command {
 	inc = uint64(f.number("inc", int64(inc)))
 	switch f.words[0] {
 	case "up":
-		return &WorkerUp{Worker: name, Incarnation: inc, Slots: uint32(f.number("slots", 1)), Has: f.list("has")}
+		return &WorkerUp{Worker: name, Incarnation: inc, Slots: uint32(f.number("slots", 1)), Has: f.list("has"), Offer: f.offer()}
+	case "offer":
+		return &WorkerOffers{Worker: name, Incarnation: inc, Offer: f.offer()}
 	case "lost":
 		return &WorkerLost{Worker: name, Incarnation: inc, Began: p.attempts(f.list("began")), Guess: f.has("guess"), Cause: "no heartbeat"}
 	case "drain", "undrain":
@@ -319,6 +323,7 @@ func (p *player) submit(id string) Command {
 		Inputs: uint64(f.number("inputs", 0)), Priority: int32(f.number("prio", 0)), Delay: f.number("delay", 0) * second, Body: make([]byte, f.number("body", 0)),
 		Options: &TaskOptions{Needs: f.list("needs"), Queue: f.text("queue", ""), Key: f.text("key", ""), Unique: f.unique()}}
 	o := c.Options
+	o.Requires = f.requirements()
 	o.Sharing = importing(f.list("reads"), f.list("writes"))
 	o.Backoff, o.BackoffMax, o.Within = f.number("backoff", 0)*second, f.number("backoff", 0)*second, f.number("within", 0)*second
 	if first := f.number("input", -1); first >= 0 {

@@ -41,6 +41,7 @@ type checker struct {
 	bank            bank
 	waits           expectedWaits
 	checkpoints     expectedCheckpoints
+	asking          []*expectedTask    // tasks with requirements
 	oldAttempts     map[attemptID]bool // attempts that were assigned before the feature level rose
 }
 
@@ -71,9 +72,11 @@ type expectedTask struct {
 	started   bool       // the task has been assigned since its submission or retry
 	retries   int        // number of retries of the final task
 	needs     []string
+	requires  scheduler.Requirements
 	unique    *scheduler.UniqueKey
 	number    int // position in the order of submissions and retries
 	timing
+	waitingAfter uint32 // 1 + its last attempt if it could start after the last step but for room, see checkPassing
 	expectedSharing
 	final  scheduler.TaskState
 	result string // outcome and causes after the end
@@ -367,7 +370,7 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 	switch x := cmd.(type) {
 	case *scheduler.FireSchedule:
 		c.addScheduled(x)
-	case *scheduler.WorkerSlots, *scheduler.DrainWorker:
+	case *scheduler.WorkerSlots, *scheduler.WorkerOffers, *scheduler.DrainWorker:
 		c.updateWorker(cmd)
 	case *scheduler.WorkerLost:
 		delete(c.workers, x.Worker)
@@ -477,6 +480,9 @@ func (c *checker) addSubmitted(x *scheduler.Submit) {
 	k := &expectedTask{id: x.ID, namespace: x.Namespace, kind: x.Kind, body: x.Body, job: x.Job, work: readWork(x.Body), queue: scheduler.DefaultQueue}
 	if o := x.Options; o != nil {
 		k.queue, k.key, k.needs, k.unique = cmp.Or(o.Queue, k.queue), o.Key, o.Needs, o.Unique
+		if o.Requires != nil {
+			k.requires = *o.Requires
+		}
 	}
 	c.addImports(k, x)
 	ready := c.addTiming(k, x)
@@ -528,6 +534,9 @@ func (c *checker) addTask(k *expectedTask) {
 	c.lastNumber++
 	k.number = c.lastNumber
 	c.unfinishedTasks++
+	if k.asks() {
+		c.asking = append(c.asking, k)
+	}
 	if k.work.shares() {
 		c.bank.sharers = append(c.bank.sharers, k)
 	}
@@ -559,6 +568,7 @@ func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effec
 			c.jobEnded(e.Job)
 		}
 	}
+	c.checkPassing(effects)
 	c.checkMoney()
 	for _, x := range c.changes { // at the end, because tasks without a worker can follow in the same step
 		c.compareNamespace(x.task, x.namespace)

@@ -150,8 +150,9 @@ func (n *node) admitWorker(l *link, h *api.Hello) {
 		return
 	}
 	n.links = append(n.links, l)
+	offer := n.offerIn(h)
 	up := func() {
-		n.propose(&scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}, func(r scheduler.Result, err error) {
+		n.propose(&scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has, Offer: offer}, func(r scheduler.Result, err error) {
 			if err != nil || r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
 				l.End(err)
 				return

@@ -125,13 +125,16 @@ type expectedWorker struct {
 	slots uint32
 	has   []string
 	drain bool
+	offer scheduler.Offer
 }
 
 // updateWorker updates the expected state of a worker after an accepted command.
 func (c *checker) updateWorker(cmd scheduler.Command) {
 	switch x := cmd.(type) {
 	case *scheduler.WorkerUp:
-		c.expectedWorkers[x.Worker] = &expectedWorker{slots: x.Slots, has: x.Has}
+		c.expectedWorkers[x.Worker] = &expectedWorker{slots: x.Slots, has: x.Has, offer: x.Offer}
+	case *scheduler.WorkerOffers:
+		c.expectedWorkers[x.Worker].offer = x.Offer
 	case *scheduler.WorkerSlots:
 		c.expectedWorkers[x.Worker].slots = x.Slots
 		c.w.stats.Resized++
@@ -159,6 +162,7 @@ func (c *checker) checkWorker(k *expectedTask, worker string) {
 	const most, long, mostLong = 600, 100e6, 50 // attempts per slot if they are very short; ns of a long attempt; attempts per slot if they are long
 	average := c.state.Worker(worker).Average
 	units, more := c.candidatesOf(worker, k)
+	c.checkBooking(k, worker, units, more)
 	if more && (units > int(s.slots)*most || average > long && units > int(s.slots)*mostLong) {
 		c.w.fail("slots", "task %s was assigned to %s, which has %d slots and already %d candidates, each taking %d ns", k.id, worker, s.slots, units, average)
 	}

@@ -20,6 +20,7 @@ type Plan struct {
 	Nodes  int
 	Slots  []int         // number of slots of each worker
 	Has    []string      // comma-separated labels and handlers of each worker; empty if no worker has any
+	Offers bool          // workers have resources and lifetimes, see worker.offer
 	Task   time.Duration // typical duration of an attempt
 	Calm   bool          // without random delays, and with one command in each entry
 	Events []Event       // sorted by At
@@ -46,6 +47,7 @@ type Event struct {
 	Queue, Key string // of a task
 	Unique     string // unique key with its period: u1/queued, u1/running, u1/2s
 	Needs      string // comma-separated labels and handlers that a task needs
+	Asks       string // what a task asks for: CPUs/GiB/GPUs/seconds of its duration
 
 	Reads, Writes string // imports of a task, one letter for each namespace
 	Omits         string // what the submission does not declare: omitImports or omitWrites
@@ -129,6 +131,7 @@ func Draw(seed uint64) *Plan {
 	d.addLevel()
 	d.addSharing()
 	d.addLongTasks()
+	d.addResources()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }
@@ -323,6 +326,9 @@ func (p *Plan) String() string {
 		}
 		b.WriteString("\n")
 	}
+	if p.Offers {
+		b.WriteString("offers\n")
+	}
 	if p.Calm {
 		b.WriteString("calm\n")
 	}
@@ -358,7 +364,7 @@ func (e *Event) fields() []planField {
 	}
 	return []planField{
 		text("who", &e.Who), text("id", &e.ID), text("ns", &e.NS), text("op", &e.Op), text("job", &e.Job), text("arg", &e.Arg), text("after", &e.After), length("within", &e.Within), length("backoff", &e.Backoff),
-		text("queue", &e.Queue), text("key", &e.Key), text("unique", &e.Unique), text("needs", &e.Needs),
+		text("queue", &e.Queue), text("key", &e.Key), text("unique", &e.Unique), text("needs", &e.Needs), text("asks", &e.Asks),
 		text("reads", &e.Reads), text("writes", &e.Writes), text("omits", &e.Omits),
 		{"n", func() string { return nonzero(e.N, e.N) }, func(s string) (err error) { e.N, err = strconv.ParseInt(s, 10, 64); return err }},
 		{"try", func() string { return nonzero(e.Try, e.Try) }, func(s string) (err error) { e.Try, err = strconv.Atoi(s); return err }},
@@ -399,6 +405,10 @@ func Parse(text string) (*Plan, error) {
 func (p *Plan) parseLine(words []string) (err error) {
 	if words[0] == "calm" {
 		p.Calm = true
+		return nil
+	}
+	if words[0] == "offers" {
+		p.Offers = true
 		return nil
 	}
 	if len(words) < 2 {

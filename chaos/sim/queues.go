@@ -59,7 +59,7 @@ func (d *planner) addQueues() {
 // submitOptions returns the task options of a submit event.
 func (e *Event) submitOptions() *scheduler.TaskOptions {
 	o := &scheduler.TaskOptions{Queue: e.Queue, Key: e.Key, Timing: e.timingOf(), Sharing: e.sharing()}
-	o.Needs = splitList(e.Needs)
+	o.Needs, o.Requires = splitList(e.Needs), e.requirements()
 	if o.None() && e.Unique == "" {
 		return nil
 	}

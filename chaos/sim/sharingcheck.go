@@ -132,10 +132,7 @@ func (c *checker) isStranded(t *scheduler.TaskRecord) bool {
 	if c.state.Level < strandingLevel || !t.IsTransaction() || t.State != scheduler.Queued || t.Kind != scheduler.Run {
 		return false
 	}
-	return !slices.ContainsFunc(c.state.Workers(), func(w *scheduler.Worker) bool {
-		lacks := slices.ContainsFunc(t.Options.Needs, func(need string) bool { return !slices.Contains(w.Has, need) })
-		return !w.Drain && !w.Silent() && w.Slots > 0 && !lacks && slices.ContainsFunc(w.Has, isHandler) == slices.ContainsFunc(t.Options.Needs, isHandler)
-	})
+	return !slices.ContainsFunc(c.state.Workers(), func(w *scheduler.Worker) bool { return c.couldRun(w, t) })
 }
 
 func isHandler(name string) bool { return strings.HasPrefix(name, scheduler.NeedHandler) }

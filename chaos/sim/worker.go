@@ -28,6 +28,7 @@ type worker struct {
 	wasPaused   bool // it has ever been stopped
 	inbox       []func()
 	cutUntil    time.Duration
+	ends        time.Duration // end of this life; 0: none is planned
 
 	link    *link
 	ready   bool // the leader has accepted the worker on this stream
@@ -103,6 +104,7 @@ func (k *worker) start() {
 	k.after(k.w.randomDuration(k.rnd, time.Millisecond, 50*time.Millisecond), k.dial)
 	k.after(tickTime, k.returnLate)
 	k.after(beatTime, k.beat)
+	k.planEnd()
 }
 
 // die ends the worker. A new incarnation starts after the duration back.
@@ -169,6 +171,7 @@ func (k *worker) dial() {
 	k.link, k.ready, k.out = l, false, &api.FromWorker{}
 	h := &api.Hello{Worker: k.id, Incarnation: k.incarnation, Slots: uint32(k.initialSlots), Has: k.has, Patience: int64(k.patience())}
 	k.tracker.FillHello(h)
+	k.offer(h)
 	l.sendToNode(&api.FromWorker{Hello: h})
 }
 

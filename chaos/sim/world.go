@@ -51,6 +51,8 @@ type EventCounts struct {
 	Woken     int // wake-ups of blocked tasks
 	Awaited   int // attempts of silent workers for which farm waited
 	Saved     int // those whose worker returned in time
+	Booked    int // attempts with requirements
+	Passed    int // steps in which tasks passed a large request
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -73,6 +75,8 @@ func (s *EventCounts) add(o EventCounts) {
 	s.Woken += o.Woken
 	s.Awaited += o.Awaited
 	s.Saved += o.Saved
+	s.Booked += o.Booked
+	s.Passed += o.Passed
 	s.Snapshots += o.Snapshots
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,6 +35,7 @@ type sampleOption struct {
 	value any      // as in taskopts.Values
 	text  string   // part of each output that shows the option
 	flags []string // arguments that set it
+	json  string   // part of its JSON field, if that is not text
 }
 
 // optionSample returns a sample for row i. Samples with different names have different unique keys.
@@ -44,6 +46,10 @@ func optionSample(t *testing.T, i int, name string) sampleOption {
 		s.value = min(time.Duration(i+1)*(time.Hour+time.Minute), time.Duration(s.Most))
 	case int:
 		s.value = min(700+i, int(s.Most))
+	case int64:
+		s.value, s.text, s.json = int64(3<<20), "3MiB", "3145728"
+	case map[string]int:
+		s.value, s.text, s.json = map[string]int{"gpu": 77}, "gpu=77", "77"
 	case string:
 		s.value = fmt.Sprint("text", i)
 	case time.Time:
@@ -62,6 +68,9 @@ func optionSample(t *testing.T, i int, name string) sampleOption {
 	}
 	if s.Name == "AfterWhen" {
 		s.value, s.text, s.flags = "any", "any", []string{"--after-any"}
+	}
+	if s.Name == "Duration" { // it must not exceed the timeout
+		s.value = 4 * time.Minute
 	}
 	if s.text == "" {
 		s.text = fmt.Sprint(s.value)
@@ -144,7 +153,7 @@ func (set sampleSet) checkFields(t *testing.T, task *tasks.Task) {
 func (set sampleSet) checkText(t *testing.T, what, text string) {
 	t.Helper()
 	for _, s := range set {
-		if !regexp.MustCompile(`[ >="]` + regexp.QuoteMeta(s.text) + `[\s,<"]`).MatchString(text) {
+		if !regexp.MustCompile(`[ >=":]` + regexp.QuoteMeta(s.text) + `[\s,<"}]`).MatchString(text) {
 			t.Errorf("%s lacks %s (%s):\n%s", what, s.Name, s.text, text)
 		}
 	}
@@ -211,7 +220,9 @@ func (f *optionFarm) checkShown(t *testing.T, noun, id, inner, page string, set 
 	set.checkText(t, "the page "+page, strings.ReplaceAll(html, ".000Z", "Z"))
 
 	var object map[string]any
-	if err := json.Unmarshal([]byte(f.run(t, noun, "show", "--json", id)), &object); err != nil {
+	d := json.NewDecoder(strings.NewReader(f.run(t, noun, "show", "--json", id)))
+	d.UseNumber()
+	if err := d.Decode(&object); err != nil {
 		t.Fatal(err)
 	}
 	template, path := "", "."
@@ -219,7 +230,10 @@ func (f *optionFarm) checkShown(t *testing.T, noun, id, inner, page string, set 
 		object, _ = object[inner].(map[string]any)
 		path += inner + "."
 	}
-	for _, s := range set {
+	set = slices.Clone(set)
+	for i, s := range set {
+		s.text = cmp.Or(s.json, s.text)
+		set[i] = s
 		key := strings.ToLower(regexp.MustCompile(`([a-z])([A-Z])`).ReplaceAllString(s.Name, "${1}_$2"))
 		if s.Name == "At" {
 			key = "not_before"

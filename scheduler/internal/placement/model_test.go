@@ -8,11 +8,12 @@ import (
 
 // model makes the decisions of a Placement by searching plain lists. It keeps no counters.
 type model struct {
-	now     int64
-	workers []*modelWorker // by ID
-	tasks   []*modelTask
-	queues  map[string]*QueueRecord // also those without settings
-	keys    map[keyName]*KeyRecord
+	now      int64
+	workers  []*modelWorker // by ID
+	tasks    []*modelTask
+	queues   map[string]*QueueRecord // also those without settings
+	keys     map[keyName]*KeyRecord
+	reserved map[*modelWorker]*modelTask // in this round
 }
 
 type keyName struct{ queue, key string }
@@ -20,6 +21,7 @@ type keyName struct{ queue, key string }
 type modelWorker struct {
 	Worker   // the model reads only ID, Has and Exclusive
 	capacity Capacity
+	offers   Offer
 }
 
 type modelTask struct {
@@ -32,6 +34,7 @@ type modelTask struct {
 
 	candidate, deferred bool
 	worker              *modelWorker // nil unless it is booked
+	until               int64        // expected end of its attempt
 	slot                uint64       // the same for tasks that share a slot
 }
 
@@ -73,7 +76,7 @@ func suits(w *modelWorker, t *modelTask) bool {
 func (m *model) workerFor(t *modelTask) *modelWorker {
 	var open []*modelWorker
 	for _, w := range m.workers {
-		if c := w.capacity; suits(w, t) && !c.Drain && !w.Exclusive && m.load(w) < int(c.Slots)*(1+c.Ahead) {
+		if c := w.capacity; suits(w, t) && !c.Drain && !w.Exclusive && m.load(w) < int(c.Slots)*(1+c.Ahead) && m.fits(w, t) {
 			open = append(open, w)
 		}
 	}
@@ -83,6 +86,9 @@ func (m *model) workerFor(t *modelTask) *modelWorker {
 	best := slices.MinFunc(open, func(a, b *modelWorker) int {
 		if t.alone {
 			return m.load(a) - m.load(b)
+		}
+		if t.asks() {
+			return 0
 		}
 		return m.free(b) - m.free(a)
 	})
@@ -104,9 +110,12 @@ func (m *model) limits(of keyName) (Limits, *int64) {
 // held reports whether a queue or key is at a limit, and until when if only its rate is the reason.
 func (m *model) held(of keyName) (held bool, until int64) {
 	l, next := m.limits(of)
+	kept := m.count(of, m.reserves)
 	switch {
-	case of.key == "" && m.queues[of.queue].Paused, l.Concurrency > 0 && m.count(of, (*modelTask).booked) >= int(l.Concurrency):
+	case of.key == "" && m.queues[of.queue].Paused, l.Concurrency > 0 && m.count(of, (*modelTask).booked)+kept >= int(l.Concurrency):
 		return true, 0
+	case l.Rate.Count > 0 && kept > 0:
+		return max(*next, m.now)+int64(kept)*l.Rate.Interval() > m.now+l.Rate.Slack(), 0
 	case l.Rate.Count > 0 && *next > m.now+l.Rate.Slack():
 		return true, *next - l.Rate.Slack()
 	}
@@ -136,6 +145,7 @@ func byRank(a, b *modelTask) int {
 
 func (m *model) byTurn(a, b *modelTask) int {
 	return cmp.Or(cmp.Compare(b.priority, a.priority),
+		cmp.Compare(min(m.count(a.key(), m.reserves), 1), min(m.count(b.key(), m.reserves), 1)),
 		cmp.Compare(m.count(a.key(), (*modelTask).booked), m.count(b.key(), (*modelTask).booked)),
 		cmp.Compare(max(m.keys[a.key()].Served, a.order), max(m.keys[b.key()].Served, b.order)),
 		cmp.Compare(a.order, b.order))
@@ -146,11 +156,14 @@ func (m *model) byTurn(a, b *modelTask) int {
 func (m *model) next(fair, exact bool) (list []*modelTask) {
 	allowed := m.where(func(t *modelTask) bool { return t.candidate && m.obstacle(t) == NoWorker })
 	slices.SortFunc(allowed, byRank)
-	startable := slices.DeleteFunc(slices.Clone(allowed), func(t *modelTask) bool { return m.workerFor(t) == nil })
+	startable := slices.DeleteFunc(slices.Clone(allowed), func(t *modelTask) bool { return m.workerFor(t) == nil && m.toReserve(t) == nil })
 	if len(startable) == 0 {
 		return nil
 	}
 	best := startable[0]
+	if m.workerFor(best) == nil {
+		return startable[:1]
+	}
 	hasKey := func(t *modelTask) bool { return t.Key != "" }
 	if !fair || !hasKey(best) {
 		list = append(list, best)
@@ -203,6 +216,7 @@ func (m *model) forgetKeys() {
 }
 
 func (m *model) nextDeadline() (at int64) {
+	at = m.nextUnserved()
 	for _, t := range m.where(func(t *modelTask) bool { return t.candidate }) {
 		for _, name := range t.limiters() {
 			if _, until := m.held(name); until > 0 && (at == 0 || until < at) {

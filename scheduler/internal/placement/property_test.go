@@ -23,6 +23,7 @@ func TestAgainstModel(t *testing.T) {
 		d := &driver{store: newMemoryStore(), rnd: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1)), fair: rapid.Bool().Draw(t, "fair"),
 			exact: rapid.Bool().Draw(t, "exact")}
 		d.p = New(d.store)
+		d.asking = d.exact && rapid.Bool().Draw(t, "requests")
 		d.queues, d.keys = map[string]*QueueRecord{}, map[keyName]*KeyRecord{}
 		for _, name := range queueNames {
 			d.queues[name] = &QueueRecord{Name: name}
@@ -42,12 +43,13 @@ func TestAgainstModel(t *testing.T) {
 // driver changes a Placement and the model in the same way.
 type driver struct {
 	model
-	p     *Placement
-	store *memoryStore
-	rnd   *rand.Rand
-	fair  bool
-	exact bool
-	last  uint64 // newest order
+	p      *Placement
+	store  *memoryStore
+	rnd    *rand.Rand
+	fair   bool
+	exact  bool
+	asking bool   // tasks can have requests
+	last   uint64 // newest order
 }
 
 func (d *driver) one(in int) bool { return d.rnd.IntN(in) == 0 }
@@ -115,6 +117,8 @@ func (d *driver) change() {
 	case n < 36 && w != nil:
 		w.capacity = d.drawCapacity()
 		d.p.SetCapacity(&w.Worker, w.capacity)
+	case n < 37 && w != nil && d.one(2):
+		d.drawOffer(w)
 	case n < 37 && w != nil:
 		w.capacity.Ahead = 0
 		w.StopAhead()
@@ -142,12 +146,16 @@ func (d *driver) changeWorker(id string) {
 	}
 	w.Owner, w.Has, w.capacity = w, d.labels(), d.drawCapacity()
 	d.p.SetCapacity(&w.Worker, w.capacity)
+	d.drawOffer(w)
 	d.p.AddWorkers(&w.Worker)
 }
 
 func (d *driver) submit() {
 	t := &modelTask{Demand: Demand{Needs: d.labels(), Queue: pick(d, []string{"", DefaultQueue, "q1", "q2"}), Key: pick(d, []string{"", "", "a", "b", "c"})},
 		priority: d.rnd.Int32N(5) / 3, order: d.nextOrder(), alone: d.one(15)}
+	if d.asking && d.one(2) {
+		t.Request = d.drawRequest()
+	}
 	if d.one(2) {
 		t.holder = pick(d, d.workers)
 	}
@@ -197,6 +205,7 @@ func (d *driver) release(t *modelTask) {
 	w, load := t.worker, d.load(t.worker)
 	t.worker = nil
 	w.Exclusive = w.Exclusive && !t.alone
+	w.Busy = d.busy(w)
 	served := uint64(0)
 	if d.fair && t.Key != "" {
 		served = d.nextOrder()
@@ -208,17 +217,19 @@ func (d *driver) release(t *modelTask) {
 // follow books a deferred task in the slot of another task, if that is allowed.
 func (d *driver) follow() error {
 	t, first := pick(d, d.where(func(t *modelTask) bool { return t.deferred && !t.alone })), pick(d, d.where((*modelTask).booked))
-	if t == nil || first == nil {
+	if t == nil || first == nil || first.asks() {
 		return nil
 	}
 	w, q := first.worker, d.queues[t.queue()]
 	want := suits(w, t) && !w.capacity.Drain && !w.Exclusive && !q.Paused && q.Limits == Limits{} && (t.Key == "" || q.KeyLimits == Limits{})
+	want = want && !t.asks() && !d.wanted(w)
 	if w.CanFollow(&t.task) != want {
 		return fmt.Errorf("task %d can follow on %s: %v", t.order, w.ID, !want)
 	}
 	if want {
 		d.setDeferred(t, false)
 		d.book(t, w, first.slot)
+		d.drawEnd(t)
 		d.p.Book(Booking{&t.task, &w.Worker, true})
 	}
 	return nil
@@ -237,6 +248,11 @@ func (d *driver) assign() error {
 		}
 		got, want := d.p.Take(next, prefer), d.workerFor(t)
 		switch {
+		case got == nil && want == nil && t.asks():
+			if err := d.followReservation(t); err != nil {
+				return err
+			}
+			continue
 		case got == nil && want == nil:
 			continue
 		case got == nil || want == nil || got.Owner != want:
@@ -245,12 +261,14 @@ func (d *driver) assign() error {
 			return fmt.Errorf("task %d starts out of turn", t.order)
 		}
 		d.book(t, want, d.nextOrder())
+		d.drawEnd(t)
 		got.Exclusive = t.alone
 		d.p.Book(Booking{Task: next, Worker: got})
 	}
 	if left := d.next(d.fair, d.exact); len(left) > 0 {
 		return fmt.Errorf("task %d can start and waits", left[0].order)
 	}
+	d.reserved = nil
 	return nil
 }
 
@@ -260,7 +278,7 @@ func (d *driver) compare() error {
 	var live []*Task
 	for _, t := range d.tasks {
 		needs[fmt.Sprint(t.Needs)], live = true, append(live, &t.task)
-		served := slices.ContainsFunc(d.workers, func(w *modelWorker) bool { return suits(w, t) && !w.capacity.Drain && w.capacity.Slots > 0 })
+		served := slices.ContainsFunc(d.workers, func(w *modelWorker) bool { return d.serves(w, t) })
 		if x := &t.task; x.IsCandidate() != t.candidate || x.Served() != served || x.HasKey() != (t.Key != "") || !d.p.HasNeeds(t.Needs) ||
 			t.candidate && x.Obstacle() != d.obstacle(t) {
 			return fmt.Errorf("task %+v has obstacle %d and is served: %v", t, x.Obstacle(), x.Served())
@@ -284,7 +302,7 @@ func (d *driver) compare() error {
 	if d.p.NeedsSets() != len(needs) || d.p.Keys() != len(d.keys) || d.p.NextDeadline() != d.nextDeadline() {
 		return fmt.Errorf("%d sets of needs, %d keys and deadline %d, want %d, %d and %d", d.p.NeedsSets(), d.p.Keys(), d.p.NextDeadline(), len(needs), len(d.keys), d.nextDeadline())
 	}
-	return errors.Join(checkBuckets(d.p, live), checkGroups(d.p), checkLimiters(d.p))
+	return errors.Join(checkBuckets(d.p, live), checkGroups(d.p), checkLimiters(d.p), checkRequests(d.p))
 }
 
 // settle sometimes checks the Store, and sometimes continues with a Placement that is loaded from it.
@@ -312,7 +330,8 @@ func (d *driver) reload() {
 		d.p.LoadKey(k)
 	}
 	for _, w := range d.workers {
-		w.Worker = Worker{Owner: w, ID: w.ID, Has: w.Has, Exclusive: w.Exclusive}
+		w.Worker = Worker{Owner: w, ID: w.ID, Has: w.Has, Exclusive: w.Exclusive, Busy: w.Busy}
+		d.p.SetOffer(&w.Worker, w.offers)
 		d.p.SetCapacity(&w.Worker, w.capacity)
 		d.p.AddWorkers(&w.Worker)
 	}
