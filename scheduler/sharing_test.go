@@ -204,7 +204,9 @@ func checkLines(s *State) error {
 }
 
 func hasLivingWorker(s *State, t *TaskRecord) bool {
-	return slices.ContainsFunc(s.workers.list, func(w *Worker) bool { return !w.Drain && !w.Silent() && w.Slots > 0 && fitting(w, t) })
+	return slices.ContainsFunc(s.workers.list, func(w *Worker) bool {
+		return !w.Drain && !w.Silent() && w.Slots > 0 && fitting(w, t) && largeEnough(s, w, t)
+	})
 }
 
 func checkLineMembers(s *State) error {

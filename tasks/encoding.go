@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"farm/api"
 	"farm/internal/kinds"
 	"farm/internal/taskopts"
 	"farm/namespace/value"

@@ -61,6 +61,9 @@ func (d Describer) WaitsFor(t *Task) string {
 		return text
 	case sub.request == nil || len(sub.needs.group.workers) == 0:
 		text = sub.needs.missing(p.workers)
+		if sub.needs.served && slices.ContainsFunc(p.asking.Items(), func(o *subqueue) bool { return o.server != nil && sub.needs.group.has(o.server) }) {
+			text += ", or reserved for larger tasks"
+		}
 	default:
 		text = d.missingFor(sub)
 	}

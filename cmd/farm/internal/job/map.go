@@ -66,7 +66,7 @@ func (a *actions) mapCommand() *cli.Command {
 			"The first failed input ends the job. With --max-failures N the job continues until more than N inputs have failed: " +
 			"the output has null for each of them, and the exit code is 1. \"farm job failures\" lists them, and \"farm job retry\" " +
 			"runs them again.\n\n" +
-			"--timeout and --retries apply to each input. An input that hangs, crashes or exhausts memory fails alone. Each task " +
+			"--timeout, --duration and --retries apply to each input. An input that hangs, crashes or exhausts memory fails alone. Each task " +
 			"starts with fresh package variables, so the command warns if FUNC changes one.\n\n" +
 			"Ctrl-C cancels the job. If the command is killed, the job continues with the inputs that it has, but it succeeds only " +
 			"after it has received all of them. In both cases the same command with --id continues the job. With --detach the " +
