@@ -78,7 +78,7 @@ func (c *conn) atLevel(ctx context.Context, level uint64) (bool, error) {
 	if c.level.Load() >= level {
 		return true, nil
 	}
-	r, err := c.do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
+	r, err := c.do(ctx, membersQuestion(), false)
 	if err != nil {
 		return false, err
 	}
