@@ -30,8 +30,8 @@ type allotment struct {
 const (
 	// engineHeap is about the heap of a child before its first attempt, in bytes.
 	engineHeap = 24 << 20
-	// idleBytes is the resident memory that an idle child can have without any booking.
-	idleBytes = 64 << 20
+	// idleBytes is the resident memory that an idle child can hold for free, beyond that of an unused one.
+	idleBytes = 48 << 20
 )
 
 // slack returns the bytes that a child can hold beyond the memory of its attempt. Half of them are for the
@@ -131,14 +131,14 @@ func (e *cellExecutor) makeRoom() {
 func (e *cellExecutor) freeBookedMemory() {
 	for e.withMemory > 0 {
 		var largest *child
-		var held int64
+		var held, most int64
 		for _, c := range e.children {
-			if c.busy || c.process.meter.resident() <= idleBytes {
+			if c.busy {
 				continue
 			}
-			held += c.process.meter.resident() - idleBytes
-			if largest == nil || c.process.meter.resident() > largest.process.meter.resident() {
-				largest = c
+			n := max(c.process.meter.resident()-c.process.fresh.resident-idleBytes, 0)
+			if held += n; n > most {
+				largest, most = c, n
 			}
 		}
 		if largest == nil || held <= e.agent.FreeMemory() {
