@@ -149,7 +149,7 @@ var limitTables = []struct {
 	}},
 	{"Workers and nodes", []limit{
 		{"file with the settings of a node", "cmd/farm/internal/node.maxSettingsBytes", "bytes"},
-		{"memory of a process that runs cells", "worker.DefaultMemoryBytes", "bytes"},
+		{"memory of a cell whose task does not ask for memory", "worker.DefaultMemoryBytes", "bytes"},
 		{"stack of a goroutine in a cell", "worker.DefaultStackBytes", "bytes"},
 		{"workers", "scheduler.MaxWorkers", "number"},
 		{"slots of a worker", "scheduler.MaxSlots", "number"},

@@ -39,6 +39,8 @@ func (g *Agent) tickPause() time.Duration {
 	switch held := g.tracker.Len(); {
 	case held > g.running: // an attempt may wait for a slot
 		return pause
+	case g.bookings.sum.Asked().Memory > 0: // an executor may watch that memory
+		return pause
 	case g.running == 0:
 		pause *= idleTicks
 	}
