@@ -7,8 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -40,7 +38,11 @@ type process struct {
 	responses      *pipe         // responses and progress of the child
 	reader         *bufio.Reader // reads from responses
 	output         *outputReader
-	memoryFile     *os.File // file with the memory of the child; nil if the system has none
+	memoryFile     *os.File    // file with the memory of the child; nil if the system has none
+	fresh          processSize // memory of the child before its first attempt
+	meter          meter
+	processors     int   // of an attempt that asks for none
+	mappable       int64 // the kernel's limit of the child, in bytes
 	grace          time.Duration
 	maxResponse    uint32        // maximum size of a response in bytes
 	responseMemory *memoryBudget // memory for large responses
@@ -64,6 +66,8 @@ var memoryKills = confine.MemoryKills
 // would inherit the descriptors up to last, so they are closed in it.
 func startProcess(command []string, l Limits, last int) (*process, error) {
 	p := &process{grace: l.Grace, maxResponse: uint32(maxResponse + l.DeltaBytes)}
+	p.processors = runtime.GOMAXPROCS(0)
+	p.mappable = p.kernelLimit(allotment{}, l)
 	p.cmd = exec.Command(command[0], command[1:]...)
 	p.cmd.Env = childEnvironment(l)
 	p.cmd.ExtraFiles = make([]*os.File, last-requestFD+1) // nil entries are closed in the child
@@ -77,6 +81,7 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 	if err := p.startWithPipes(max(l.waiterOutputBytes, l.OutputBytes)); err != nil {
 		return nil, err
 	}
+	p.meter.inherited = ownPeak()
 	p.reader = bufio.NewReaderSize(p.responses, readAhead)
 	return p, nil
 }
@@ -88,7 +93,7 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 // reserves no memory for each thread.
 func childEnvironment(l Limits) []string {
 	return []string{
-		fmt.Sprintf("%s=%d,%d,%d,%d", childEnv, l.MemoryBytes, l.StackBytes, l.ValueBytes, l.DeltaBytes),
+		fmt.Sprintf("%s=%d,%d,%d,%d,%d", childEnv, l.MemoryBytes, l.StackBytes, l.ValueBytes, l.DeltaBytes, l.memoryCeiling),
 		"TZ=UTC", "GOTRACEBACK=none", fmt.Sprint("GOMAXPROCS=", runtime.GOMAXPROCS(0)),
 		"MALLOC_ARENA_MAX=1", threadstack.Setting, gcpace.Setting,
 	}
@@ -149,9 +154,12 @@ func (p *process) setDeadline(t time.Time) {
 func (p *process) awaitReady(l Limits) error {
 	p.killsBefore = memoryKills()
 	confine.LowerPriority(p.cmd.Process)
-	p.memoryFile, _ = os.Open("/proc/" + strconv.Itoa(p.cmd.Process.Pid) + "/statm")
+	p.memoryFile, _ = os.Open(p.procFile("statm"))
 	err := p.readReady(l.StartTimeout)
 	if err == nil {
+		p.fresh = p.size()
+		p.meter.mapped = p.fresh.mapped
+		p.resetPeak(p.fresh.resident)
 		return nil
 	}
 	d := p.connectionLost(err)
@@ -179,6 +187,7 @@ type result struct {
 	response     *response
 	death        *death
 	unsent       bool
+	exceeded     bool // the attempt has used too much memory
 	interruption interruption
 }
 
@@ -211,6 +220,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(do
 		resp, err := p.awaitResponse(progress)
 		switch {
 		case err == nil:
+			p.meter.allocated += resp.allocated
 			resp.retireChild = resp.retireChild || asked // the child may still receive the cancellation
 			return result{response: resp, interruption: p.endExchange()}
 		case !errors.Is(err, os.ErrDeadlineExceeded):
@@ -377,6 +387,7 @@ func (p *process) kill() *death {
 	if p.death != nil {
 		return p.death
 	}
+	peak := p.peakResident()
 	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
 	_ = p.cmd.Process.Kill()
 	err := p.cmd.Wait()
@@ -388,6 +399,7 @@ func (p *process) kill() *death {
 	case err != nil && !errors.As(err, &exit):
 		p.death.statusError = err
 	}
+	p.reaped(peak)
 	p.death.crashMessage = p.output.crashMessage()
 	return p.death
 }
@@ -398,22 +410,4 @@ func (p *process) close() {
 	_ = p.responses.Close()
 	_ = p.memoryFile.Close()
 	p.output.close()
-}
-
-// residentBytes returns the resident memory of the child, or 0 if it is unknown.
-func (p *process) residentBytes() int64 {
-	if p.memoryFile == nil {
-		return 0
-	}
-	var b [128]byte
-	n, _ := readStart(int(p.memoryFile.Fd()), b[:])
-	fields := strings.Fields(string(b[:n]))
-	if len(fields) < 2 {
-		return 0
-	}
-	pages, err := strconv.ParseInt(fields[1], 10, 64)
-	if err != nil {
-		return 0
-	}
-	return pages * int64(os.Getpagesize())
 }

@@ -63,6 +63,16 @@ func SaveCheckpoint(v any) error
 // changed since it was saved.
 func LoadCheckpoint(v any) (found bool, err error)
 
+// CPUs returns the number of CPUs that the task has asked for, or 0.
+func CPUs() int
+
+// Memory returns the bytes of memory that the task has asked for, or 0.
+func Memory() int64
+
+// Resource returns the attempt's units of a counted resource, such as the numbers of its GPUs. No other attempt
+// on the worker has them at the same time. It returns nil if the task has not asked for the resource.
+func Resource(name string) []string
+
 // Logf writes a line to the log of the task.
 func Logf(format string, args ...any)
 
@@ -130,6 +140,13 @@ type Task struct {
 	AfterWhen string
 	// Keep is the time for which farm keeps the finished task. 0 selects farm's default.
 	Keep time.Duration
+	// CPUs, Memory in bytes, and counted Resources such as {"gpu": 2} are what each attempt needs of its worker.
+	CPUs      int
+	Memory    int64
+	Resources map[string]int
+	// Duration is the expected time of an attempt, with Inputs for each of them. A worker that ends sooner
+	// does not get the task.
+	Duration time.Duration
 }
 
 // Unique is a unique key, which only one task can hold at a time. With While "queued", a task holds it while it

@@ -11,7 +11,7 @@ import (
 func ChildAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
 // Self reports the measures of the Linux version as denied.
-func Self(int64) (denied []string) {
+func Self(_, _ int64) (denied []string) {
 	const why = ": not on this system"
 	return []string{"rlimits" + why, "no_new_privs" + why, "landlock" + why, "seccomp" + why}
 }
@@ -30,3 +30,9 @@ func (s *Thread) LastInherited(last int) int { return last }
 
 // LowerPriority does nothing on this system.
 func LowerPriority(*os.Process) {}
+
+// SetDataLimit does nothing on this system.
+func SetDataLimit(*os.Process, uint64) error { return nil }
+
+// DataLimit returns memory, which this system does not enforce.
+func DataLimit(memory int64, _ int) uint64 { return uint64(memory) }

@@ -234,6 +234,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
 	x.sessionPatience = r.newPatience(s, h, now)
+	x.offer = newSessionOffer(w, h, now)
 	x.resync(s, h)
 	r.sessions[h.Worker] = x
 	return x, nil
@@ -244,13 +245,16 @@ type Connection struct {
 	Up        bool   // the worker's stream is open
 	Isolation string // how the worker confines its child processes, in its own words
 	Link      Link
+	// What its attempts use at present, as in api.Use.
+	MilliCPUs uint32
+	Memory    int64
 }
 
 // Connections returns the workers that have a session, by ID.
 func (r *Roster) Connections() map[string]Connection {
 	out := map[string]Connection{}
 	for id, x := range r.sessions {
-		out[id] = Connection{x.brokenSince.IsZero(), x.isolation, x.link}
+		out[id] = Connection{x.brokenSince.IsZero(), x.isolation, x.link, x.usedMilliCPUs, x.usedMemory}
 	}
 	return out
 }
@@ -271,8 +275,12 @@ type Session struct {
 	brokenSince    time.Time         // time when the stream ended; zero while it is open
 	reportedLost   bool              // LostWorkers has returned the command that reports the worker as lost
 	isolation      string
+	usedMilliCPUs  uint32
+	usedMemory     int64
 	hasHandlers    bool // the worker runs handlers in its own process
 	revokedAtStart int  // number of attempts that the worker held without right when it connected
+
+	offer *sessionOffer // nil if the state is known to have it
 
 	sessionPatience
 }
@@ -300,6 +308,9 @@ func (x *Session) RecordMessage(m *api.FromWorker, now time.Time) {
 	}
 	if m.Isolation != "" && len(m.Isolation) <= maxIsolation {
 		x.isolation = m.Isolation
+	}
+	if m.Use != nil {
+		x.recordUse(m.Use)
 	}
 }
 
@@ -358,7 +369,8 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 		outcome = nil
 	}
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
-		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, InputsDone: c.Done}
+		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, InputsDone: c.Done,
+		Usage: apiconv.ReportedUsage(c.Usage)}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}
@@ -394,7 +406,7 @@ func FailedReport(c *api.Complete, kind string, why error) *api.Complete {
 	o := &api.Outcome{Stdout: c.GetOutcome().GetStdout(), Stderr: c.GetOutcome().GetStderr(), StdoutCut: c.GetOutcome().GetStdoutCut(),
 		StderrCut: c.GetOutcome().GetStderrCut(), Error: &api.TaskError{Kind: kind, Message: why.Error()}}
 	return &api.Complete{Task: c.Task, Attempt: c.Attempt, Epoch: c.Epoch, Base: c.Base, Ending: api.Ending_PERMANENT, Cause: kind + ": " + why.Error(),
-		Outcome: o, Took: c.Took}
+		Outcome: o, Took: c.Took, Usage: c.Usage}
 }
 
 // RefuseReport tells the worker that its report belongs to a superseded attempt.
@@ -473,6 +485,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	if t.Options != nil {
 		a.Kind = t.Options.Work
+		a.Resources, a.Duration = apiconv.Required(t.Options.Requires)
 	}
 	if d := t.Deadline(); d > 0 {
 		a.Left = max(d-s.Clock, 1)
