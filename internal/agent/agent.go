@@ -34,6 +34,10 @@ type Config struct {
 	// silent, as in api.Hello. See Awaited.
 	Patience time.Duration
 
+	// Ends is the time at which draining is over at the latest. The agent takes no attempt whose stated
+	// duration reaches beyond it. The context of Run must end before. Zero means never.
+	Ends time.Time
+
 	ReturnAfter  time.Duration   // time that an attempt waits for a slot before the agent returns it
 	DrainTimeout time.Duration   // time that running attempts have when Run ends, and then uploads
 	Grace        time.Duration   // time that Run waits for attempts after it has interrupted them
@@ -112,7 +116,7 @@ const (
 	finalSendTimeout = time.Second
 )
 
-// Run receives and runs attempts until ctx ends. Then it drains, discards the attempts that still run,
+// Run receives and runs attempts until ctx ends. Then it drains, gives up the attempts that still run,
 // stops the services and returns nil. If a stream fails with a fatal error before, Run interrupts the
 // attempts at once and returns that error. Call it only once.
 func (g *Agent) Run(ctx context.Context) error {
