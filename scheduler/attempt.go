@@ -154,6 +154,7 @@ func (s *State) returnAttempts(c *Return) Result {
 		case t.Cancelling:
 			s.finish(t, Cancelled, nil)
 		default:
+			s.countReturn(w, t)
 			s.requeueWithSuccessors(t)
 		}
 	}

@@ -148,7 +148,7 @@ type AttemptRef struct {
 	Number uint32
 }
 
-// Return gives back attempts that a worker has not started, so that other workers can run them.
+// Return gives back attempts that a worker has not started or will not finish, so that other workers can run them.
 // It does not count against the tasks.
 type Return struct {
 	Worker         string

@@ -44,6 +44,9 @@ func (s *State) retry(c *Retry) Result {
 	s.keepOutcome(t, t.Outcome)
 	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished, t.NotBefore = 0, 0, false, nil, 0, 0
 	t.LargeResult = nil
+	if t.Options != nil {
+		t.Options.cutShort = cutShort{}
+	}
 	s.renewDeadline(t)
 	if t.Kind == PatchChunks {
 		s.chunks.pinBody(t.Body)

@@ -31,6 +31,7 @@ type Timing struct {
 
 	endStates []byte // state of each task in After when it ended, see dependency.go
 	request   string // ID of the last request that retried the task
+	cutShort  cutShort
 }
 
 // Tags of the options in Timing. They must differ from the other tags of Options.
@@ -43,6 +44,7 @@ const (
 	optAfter    = 25
 	optEnded    = 30
 	optRequest  = 31
+	optCutShort = 32
 )
 
 // Limits of times.
@@ -56,7 +58,7 @@ const (
 // none reports whether no option is set.
 func (o *Timing) none() bool {
 	return o.Backoff == 0 && o.BackoffMax == 0 && o.Deadline == 0 && o.Within == 0 && o.At == 0 && o.Keep == 0 &&
-		len(o.After) == 0 && len(o.endStates) == 0 && o.request == ""
+		len(o.After) == 0 && len(o.endStates) == 0 && o.request == "" && o.cutShort.all == 0
 }
 
 func (o *Timing) write(w *optionWriter) {
@@ -81,6 +83,9 @@ func (o *Timing) write(w *optionWriter) {
 	if o.request != "" {
 		w.put(optRequest, append(w.room[:0], o.request...))
 	}
+	if o.cutShort.all > 0 {
+		w.put(optCutShort, append(w.room[:0], o.cutShort.all, o.cutShort.inVain))
+	}
 }
 
 // set decodes the option with a tag. It returns false if the option is not in Timing.
@@ -102,6 +107,8 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 		o.endStates = r.Fixed(len(r.Rest()))
 	case optRequest:
 		o.request = string(r.Fixed(len(r.Rest())))
+	case optCutShort:
+		o.cutShort = cutShort{r.Byte(), r.Byte()}
 	default:
 		return false
 	}
@@ -111,7 +118,7 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 // clone copies the options of a command.
 func (o *Timing) clone() Timing {
 	c := *o
-	c.After = slices.Clone(o.After)
+	c.After, c.cutShort = slices.Clone(o.After), cutShort{}
 	return c
 }
 
@@ -126,7 +133,7 @@ func (o *Timing) allowed() Result {
 		return refuse(Invalid, "the time at which a task is to start is out of range")
 	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
 		return refuse(Invalid, "a finished task is kept for %d seconds to %d days", MinKeep/second, MaxKeep/second/24/3600)
-	case o.endStates != nil || o.request != "":
+	case o.endStates != nil || o.request != "" || o.cutShort != cutShort{}:
 		return refuse(Invalid, "the task comes with options that are not its client's")
 	}
 	return o.checkAfter()

@@ -3,6 +3,7 @@ package trouble
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -91,9 +92,15 @@ func (f *finder) jobs() {
 
 func (f *finder) failures() {
 	o := f.Overview
-	if n := o.GetRetryingTasks(); n > 0 {
+	n, groups := o.GetRetryingTasks(), o.GetRetrying()
+	if i := slices.IndexFunc(groups, func(g *api.FailureGroup) bool { return strings.HasPrefix(g.Cause, "returned:") }); i >= 0 {
+		f.add(Stuck, "returned tasks", "start a worker that lives longer, and give such tasks a --duration or checkpoints",
+			"%s again and again, because workers stop too early", tasksThat(groups[i].Count, "starts", "start")).Task = groups[i].Task
+		n, groups = n-groups[i].Count, slices.Concat(groups[:i], groups[i+1:])
+	}
+	if n > 0 {
 		p := f.add(Retrying, "tasks", `"farm task list --state retrying" lists them`, "%s again after a failed attempt", tasksThat(n, "tries", "try"))
-		addExample(p, o.Retrying)
+		addExample(p, groups)
 	}
 	if n := o.GetTasks()["failed"]; n > 0 {
 		p := f.add(Failed, "tasks", `"farm task list --state failed" lists them: retry or remove them`, "%s failed", tasksThat(n, "has", "have"))

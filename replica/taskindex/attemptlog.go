@@ -44,6 +44,8 @@ func (a *span) findCause(t *scheduler.TaskRecord) {
 			a.outcome, a.cause = scheduler.Failed.String(), cause
 			if m := lossCause.FindStringSubmatch(cause); m != nil {
 				a.outcome, a.worker = lost, m[1]
+			} else if kindOf(cause) == returned {
+				a.outcome = returned
 			}
 			return
 		}
@@ -126,7 +128,7 @@ func (d *contents) settleAttempts() {
 		if o := a.record.Options; a.outcome == rerun && o != nil && o.Sharing != nil {
 			a.rerunBy, a.scope = o.Sharing.RerunBy, scopeOf(a.record) // the attempt may have revealed an import
 		}
-		if a.findCause(a.record); a.cause != "" && !a.record.State.Final() {
+		if a.findCause(a.record); a.cause != "" && a.outcome != returned && !a.record.State.Final() {
 			d.activity.add(a.ended, &a.scope, seriesRetried)
 		}
 		d.attempts.add(&a.span)

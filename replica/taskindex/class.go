@@ -14,7 +14,7 @@ type traits struct {
 	state    scheduler.TaskState
 	troubled bool   // the task has an error or a cause, in which a search can find text
 	cause    string // of a failed or retrying task, see generalize
-	retrying bool   // the task is unfinished, and an attempt has failed
+	retrying bool   // the task is unfinished, and an attempt has failed or it is circling
 	wait     scheduler.WaitReason
 }
 
@@ -34,7 +34,7 @@ func scopeOf(t *scheduler.TaskRecord) scheduler.Scope {
 
 func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 	x := traits{scope: scopeOf(t), state: t.State, troubled: len(t.Causes) > 0, wait: wait}
-	x.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= scheduler.SuspectLosses)
+	x.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= scheduler.SuspectLosses || t.Circling())
 	if t.State == scheduler.Failed || x.retrying {
 		x.troubled, x.cause = true, generalize(lastCause(t))
 	}
