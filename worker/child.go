@@ -100,7 +100,7 @@ func runChild(start func(host) engine) int {
 		fmt.Fprintln(os.Stderr, err)
 		return exitProtocol
 	}
-	signal.Ignore(syscall.SIGHUP) // "systemctl kill" sends it to all processes of a service
+	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // systemd and Slurm can signal all processes of a worker
 	limitRuntime(l.memory, l.stack)
 	syscall.CloseOnExec(requestFD)
 	syscall.CloseOnExec(responseFD)

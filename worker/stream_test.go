@@ -184,7 +184,7 @@ func TestDrain(t *testing.T) {
 }
 
 // TestDrainTimeout checks that the worker kills attempts that run longer than the drain
-// timeout, and does not report them. The leader then treats them as lost.
+// timeout, and returns them instead of a report.
 func TestDrainTimeout(t *testing.T) {
 	l := start(t, func(c *Setup) { c.Limits.DrainTimeout = 50 * time.Millisecond })
 	l.send(l.inPrivate("a", "sleep 1m"))
@@ -196,6 +196,9 @@ func TestDrainTimeout(t *testing.T) {
 	}
 	if got := l.soFar().completes; len(got) > 0 {
 		t.Errorf("reported: %v", got)
+	}
+	if got := fmt.Sprint(refNames(l.soFar().returns)); got != "[a.1]" {
+		t.Errorf("returned: %s", got)
 	}
 	if kids := children(); len(kids) > 0 {
 		t.Errorf("children left: %v", kids)

@@ -41,8 +41,8 @@ func New(cfg Setup) (*Worker, error) {
 }
 
 // Run receives and runs attempts until ctx ends. Then it returns the attempts that have not
-// started, waits up to Limits.DrainTimeout for the running ones, kills the children and
-// returns nil. It ends earlier with an error that Setup.Fatal reports. Call it only once.
+// started, waits up to Limits.DrainTimeout for the running ones, returns the rest, kills the children
+// and returns nil. It ends earlier with an error that Setup.Fatal reports. Call it only once.
 func (w *Worker) Run(ctx context.Context) error { return w.agent.Run(ctx) }
 
 // Stats returns the current figures. It is safe for concurrent use.

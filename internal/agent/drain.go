@@ -5,17 +5,50 @@ import (
 
 	"farm/api"
 	"farm/internal/attempts"
+	"farm/internal/kinds"
 )
 
-// drain returns the waiting attempts, lets the running ones finish within the timeout, and waits until
-// the leader has their reports.
+// leaderTimeout limits the time that an agent with attempts waits for a leader and for uploads, after the time
+// for draining is over. It covers an election.
+const leaderTimeout = 2 * time.Second
+
+// HandOverTime is the longest time that Run needs after Config.DrainTimeout and Config.Grace.
+const HandOverTime = leaderTimeout + settleTimeout + finalSendTimeout
+
+// drain returns the waiting attempts, and lets the running ones and their uploads finish within the timeout.
+// Then it returns the rest, and waits until the leader has the reports. Each tick checks Config.Ends.
 func (g *Agent) drain(timeout time.Duration) {
+	over := time.Now().Add(timeout)
 	g.beginDrain()
-	if !g.waitUntil(timeout, g.idle) {
+	g.waitUntil(timeout, func() bool { return g.idle() || g.expired() })
+	if !g.waitUntil(0, g.idle) {
 		g.interrupt(DrainOver)
 	}
-	g.waitUntil(timeout, func() bool { return g.tracker.CountUploads() == 0 || !g.connected })
+	g.waitUntil(time.Until(over), func() bool { return g.tracker.CountUploads() == 0 || !g.connected || g.expired() })
+	g.waitUntil(min(timeout, leaderTimeout), g.canHandOver)
+	g.returnUnfinished()
 	g.waitUntil(settleTimeout, func() bool { return g.tracker.Count(attempts.Reported) == 0 || !g.connected })
+}
+
+// canHandOver reports whether a leader can hear all that the agent has to say. Without that, the attempts of the
+// agent count as lost. The caller must hold the lock.
+func (g *Agent) canHandOver() bool {
+	if g.connected && g.awaySince.IsZero() {
+		return g.tracker.CountUploads() == 0
+	}
+	return g.tracker.Count(attempts.Running)+g.tracker.Count(attempts.Reported) == 0
+}
+
+// returnUnfinished ends the running attempts and gives them back, which counts as neither a failure nor a loss. It
+// leaves those of an Interrupter: they have ignored the interruption, and may still have effects.
+func (g *Agent) returnUnfinished() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.ReturnWaiting()
+	g.tracker.ReturnUnfinished(func(a *attempts.Attempt) bool {
+		_, interrupted := g.executors[kinds.Of(a.Assign.Kind, a.Work.GetHandler()).Name].(Interrupter)
+		return !interrupted
+	})
 }
 
 // beginDrain returns the waiting attempts, and makes the agent return those that arrive later.

@@ -39,7 +39,8 @@ type Service interface {
 }
 
 // Interrupter is an executor that can give up running attempts, so that other workers repeat them.
-// The attempts of other executors continue until they end or the agent discards them.
+// The attempts of other executors continue until they end or the agent discards them. At the end of
+// draining the agent also returns those, so their Discard must end them at once.
 type Interrupter interface {
 	// Interrupt asks all running attempts to end within Config.Grace. The agent holds the lock.
 	Interrupt(Reason)

@@ -35,6 +35,8 @@ func (g *Agent) startAttempts() {
 		}
 		kind := kinds.Of(a.Assign.Kind, a.Work.GetHandler()).Name
 		switch e := g.executors[kind]; {
+		case g.outlasts(a):
+			g.tracker.Decline(a)
 		case a.Work == nil:
 			g.refuse(a, "the worker cannot decode the task")
 		case e == nil: // the leader sends attempts only to workers that have their capabilities

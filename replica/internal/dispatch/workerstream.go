@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -289,13 +290,20 @@ func (d *Dispatcher) streamBroke(x *session) {
 	x.StreamBroke(time.Now())
 }
 
-// receiveMessages handles the messages of the worker until the stream ends.
+// receiveMessages handles the messages of the worker until the stream ends. Returns get no answer, so a worker
+// that stops waits for the end of its stream. They must be committed by then: the worker can be that of this
+// node, which hands over the leadership next.
 func (x *session) receiveMessages(g api.Workers_AttachServer) error {
-	for {
+	for returned := false; ; {
 		m, err := g.Recv()
+		if returned && errors.Is(err, io.EOF) {
+			_, err := x.d.store.ProposeWait(g.Context(), &scheduler.Tick{})
+			x.endIfFailed(err)
+		}
 		if err != nil {
 			return err
 		}
+		returned = returned || len(m.Returns) > 0
 		x.handling.Store(true)
 		err = x.handleMessage(m)
 		x.handling.Store(false)

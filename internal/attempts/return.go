@@ -1,0 +1,21 @@
+package attempts
+
+// Decline returns an attempt from Next. The later attempts of its namespace build on it, so they follow.
+func (t *Tracker) Decline(a *Attempt) {
+	if ns := a.Namespace; ns != nil {
+		t.returnQueue(ns)
+		return
+	}
+	t.Return(a)
+}
+
+// ReturnUnfinished returns the attempts whose reports still wait for an upload. It also discards and returns
+// the running attempts for which endsAtOnce is true.
+func (t *Tracker) ReturnUnfinished(endsAtOnce func(*Attempt) bool) {
+	for _, a := range t.Attempts() {
+		if a.State == Reported && !a.sent || a.State == Running && endsAtOnce(a) {
+			t.void(a) // with the later attempts of its namespace, which the leader revokes
+			t.Return(a)
+		}
+	}
+}
