@@ -52,6 +52,7 @@ func (m manPage) write(c *cli.App) {
 	m.item(".farm", "data of the local farm of a folder")
 	m.item("~/.config/farm", "tokens that farm login has stored")
 	m.item("/etc/farm/node.toml", "settings of farm.service")
+	m.item("/etc/farm/worker.toml", "settings of farm-worker.service")
 	m.item("/var/lib/farm", "data of farm.service")
 	m.item("/usr/share/doc/farm", "the documentation")
 }

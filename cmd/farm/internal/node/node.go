@@ -34,8 +34,8 @@ func Commands(streams *console.Streams, version string, nodeVerbs, workerVerbs [
 }
 
 // stopTimeout limits the time in which a stopping node hands over its tasks and the
-// leadership.
-const stopTimeout = 10 * time.Second
+// leadership. Running attempts have the first ten seconds.
+const stopTimeout = 14 * time.Second
 
 type nodeOptions struct {
 	replica.Config

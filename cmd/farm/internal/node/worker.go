@@ -36,6 +36,7 @@ const maxWorkerLabels = 64
 
 type workerOptions struct {
 	logOptions
+	lifeOptions
 	name         string
 	slots        int
 	labels       map[string]string
@@ -56,7 +57,8 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 		Subcommands: verbs,
 		Description: "A worker runs the cells of a farm. It stores nothing, opens no port and needs no root. It waits until the farm can be " +
 			"reached, and finds the leader through any node. One token from \"farm token create --worker\" serves any number of workers.\n\n" +
-			"After SIGTERM or Ctrl-C the worker takes no new tasks, and ends when its running attempts have finished.\n\n" +
+			"After SIGTERM or Ctrl-C the worker takes no new tasks, and ends when its running attempts have finished. It returns those " +
+			"that outlast --drain-timeout, which costs no retry. It does the same before the end of its --lifetime.\n\n" +
 			"Each flag is also an environment variable, such as FARM_WORKER_TOKEN, and a line in the file of --config, " +
 			"such as slots = 8. Flags override variables, and variables override the file.",
 		Flags: slices.Concat([]cli.Flag{
@@ -69,7 +71,7 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 			cmdline.LabelFlag("give the worker the label `KEY=VALUE`, which tasks can require; may be repeated", &o.labels),
 			&cli.StringFlag{Name: "name", Usage: "call the worker `NAME` (default: the name of the host with a random part)", Destination: &o.name},
 			&cli.DurationFlag{Name: "drain-timeout", Usage: "after SIGTERM, give running attempts this `TIME`", Value: worker.DefaultDrainTimeout, Destination: &o.drainTimeout},
-		}, o.logFlags()),
+		}, o.lifeFlags(), o.logFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}
 			if c.NArg() > 0 && !c.IsSet("join") {
@@ -117,7 +119,7 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 	case o.drainTimeout <= 0:
 		limitErr = cmdline.UsageErrorf("--drain-timeout must be more than 0, not %v", o.drainTimeout)
 	}
-	return errors.Join(tokenErr, joinErr, logErr, limitErr, names.Name.Check("worker name", o.name))
+	return errors.Join(tokenErr, joinErr, logErr, limitErr, o.validateLife(c), names.Name.Check("worker name", o.name))
 }
 
 // uniqueName returns a name that no other process has, also on a host of the same name.
@@ -156,12 +158,5 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 	defer stop()
 	go gcpace.Adjust(tend, gcpace.NodeGarbage)
 	service.send(daemon.SdNotifyReady + "\nSTATUS=looking for the leader")
-	defer context.AfterFunc(ctx, func() {
-		o.log.Info("this worker takes no new tasks, and ends after its running attempts", "timeout", o.drainTimeout)
-		service.stopping()
-	})()
-	if err := w.Run(ctx); err != nil {
-		return fmt.Errorf("worker: %w: %w", tasks.ErrDenied, uplink.Refusal(err))
-	}
-	return nil
+	return o.serveUntilEnd(ctx, w, a.io, service)
 }

@@ -1,0 +1,200 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/agent"
+	"farm/internal/uplink"
+	"farm/tasks"
+	"farm/worker"
+)
+
+// Limits of --lifetime and --idle-exit.
+const (
+	minWorkerTime = time.Second
+	maxWorkerTime = 366 * 24 * time.Hour
+)
+
+// outageTimeout is the least time for which a worker with --idle-exit waits for a leader.
+const outageTimeout = 15 * time.Minute
+
+// endReserve is the time in which a worker ends after its --drain-timeout.
+const endReserve = agent.HandOverTime + time.Second
+
+// slurmEnd is the variable in which Slurm names the end of an allocation, in Unix seconds.
+const slurmEnd = "SLURM_JOB_END_TIME"
+
+// lifeOptions decide when a worker ends by itself.
+type lifeOptions struct {
+	lifetime time.Duration // 0: no limit
+	idleExit time.Duration // 0: never
+	born     time.Time     // from which lifetime counts; validateLife sets it
+}
+
+func (o *lifeOptions) lifeFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.DurationFlag{Name: "lifetime", Usage: "end within `TIME`, and take no task whose --duration is longer than the rest; 0 means no limit (default: until the end of a Slurm allocation)", Destination: &o.lifetime},
+		&cli.DurationFlag{Name: "idle-exit", Usage: "end after this `TIME` without a task (default: never)", Destination: &o.idleExit},
+	}
+}
+
+// validateLife completes the options, and returns the mistakes in them.
+func (o *lifeOptions) validateLife(c *cli.Context) error {
+	o.born = time.Now()
+	err := errors.Join(checkWorkerTime("lifetime", o.lifetime), checkWorkerTime("idle-exit", o.idleExit))
+	text := os.Getenv(slurmEnd)
+	if err != nil || c.IsSet("lifetime") || text == "" {
+		return err
+	}
+	seconds, err := strconv.ParseUint(text, 10, 40)
+	if err != nil {
+		return cmdline.UsageErrorf("%s is %.40q, but must be a time in seconds since 1970: remove it, or set --lifetime", slurmEnd, text)
+	}
+	end := time.Unix(int64(seconds), 0)
+	if o.lifetime = min(end.Sub(o.born), maxWorkerTime); o.lifetime < minWorkerTime {
+		return cmdline.UsageErrorf("%s says that the allocation is over at %s: if it lasts longer, set --lifetime", slurmEnd, end.UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+func checkWorkerTime(flag string, d time.Duration) error {
+	if d != 0 && (d < minWorkerTime || d > maxWorkerTime) {
+		return cmdline.UsageErrorf("--%s must be between %v and %d days, or 0 for no limit, not %v", flag, minWorkerTime, maxWorkerTime/(24*time.Hour), d)
+	}
+	return nil
+}
+
+// lastSteps are the times since the start of a worker at which it prepares the end of its lifetime.
+type lastSteps struct {
+	drain    time.Duration // it takes no more tasks
+	handOver time.Duration // it returns the running attempts
+	exit     time.Duration // it ends, whatever it still waits for
+}
+
+// planEnd divides a lifetime. A short one has shorter steps, so that the worker takes tasks for some time.
+func planEnd(lifetime, drainTimeout time.Duration) lastSteps {
+	reserve := min(endReserve, lifetime/4)
+	handOver := lifetime - reserve
+	return lastSteps{drain: handOver - min(drainTimeout, handOver/2), handOver: handOver, exit: lifetime - reserve/5}
+}
+
+// Reasons for which a worker ends by itself.
+var (
+	errLifetime = errors.New("the end of its lifetime is near")
+	errIdle     = errors.New("it has had no task for the time of --idle-exit")
+)
+
+// serveUntilEnd runs a worker until a signal, its lifetime or its idleness ends it, or the farm refuses it.
+func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, streams *console.Streams, service *serviceNotifier) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	defer streams.OnInterrupt(func() {
+		if ctx.Err() != nil {
+			w.EndBy(time.Now())
+		}
+		stop(cmdline.ErrInterrupted)
+	})()
+	var exit <-chan time.Time
+	if o.lifetime > 0 {
+		steps, age := planEnd(o.lifetime, o.drainTimeout), time.Since(o.born)
+		w.EndBy(o.born.Add(steps.handOver))
+		defer time.AfterFunc(steps.drain-age, func() { stop(errLifetime) }).Stop()
+		exit = time.After(steps.exit - age)
+		o.log.Info("this worker has a lifetime", "lifetime", o.lifetime.Round(time.Second), "ends", o.born.Add(o.lifetime).Format(time.RFC3339))
+	} else if os.Getenv("SLURM_JOB_ID") != "" && os.Getenv(slurmEnd) == "" {
+		o.log.Warn("this worker does not know the end of its allocation: set --lifetime, or " + slurmEnd)
+	}
+	if o.idleExit > 0 {
+		go func() { stop(awaitIdleness(ctx, w, o.idleExit)) }()
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- w.Run(ctx) }()
+	for stopping := ctx.Done(); ; {
+		select {
+		case <-stopping:
+			stopping = nil
+			o.log.Info("this worker takes no new tasks, and ends after its running attempts", "reason", endReason(ctx), "timeout", o.drainTimeout)
+			service.stopping()
+			service.send(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (o.drainTimeout + endReserve).Microseconds()))
+			continue
+		case <-exit:
+		case err := <-ended:
+			if err != nil {
+				return fmt.Errorf("worker: %w: %w", tasks.ErrDenied, uplink.Refusal(err))
+			}
+		}
+		if cause := context.Cause(ctx); errors.Is(cause, tasks.ErrUnavailable) {
+			return cause
+		}
+		o.log.Info("this worker has ended", "reason", endReason(ctx))
+		return nil
+	}
+}
+
+// endReason describes why the context of a worker has ended.
+func endReason(ctx context.Context) string {
+	cause := context.Cause(ctx)
+	switch {
+	case cause == nil: // the process stood still beyond the last steps
+		cause = errLifetime
+	case errors.Is(cause, cmdline.ErrInterrupted):
+		return "it was asked to stop"
+	}
+	return cause.Error()
+}
+
+// awaitIdleness returns the reason when a worker has been idle for too long, or nil when ctx ends.
+func awaitIdleness(ctx context.Context, w *worker.Worker, limit time.Duration) error {
+	step := min(limit/10, time.Second)
+	ticks := time.NewTicker(step)
+	defer ticks.Stop()
+	for clock := (idleClock{limit: limit}); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticks.C:
+			if why := clock.advance(w.Stats(), step); why != nil {
+				return why
+			}
+		}
+	}
+}
+
+// idleClock measures for how long a worker has had no task. Time without a leader counts separately, because
+// tasks may be waiting then.
+type idleClock struct {
+	limit    time.Duration
+	idle     time.Duration // with a leader, since the last attempt
+	away     time.Duration // since the last attempt or leader
+	finished uint64        // attempts at the last step
+}
+
+// advance adds a step at whose end the worker has the given figures. It returns a reason if the worker must end.
+func (c *idleClock) advance(s worker.Stats, step time.Duration) error {
+	before := c.finished
+	c.finished = s.Succeeded + s.Failed
+	switch {
+	case s.Running > 0 || c.finished != before || s.Connected && s.Waiting+s.Unsettled > 0:
+		c.idle, c.away = 0, 0
+	case s.Connected:
+		c.idle, c.away = c.idle+step, 0
+	default:
+		c.away += step
+	}
+	switch timeout := max(c.limit, outageTimeout); {
+	case c.idle > c.limit:
+		return errIdle
+	case c.away > timeout:
+		return fmt.Errorf("worker: %w: no leader has answered for %v, so --idle-exit ends this worker", tasks.ErrUnavailable, timeout)
+	}
+	return nil
+}
