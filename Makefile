@@ -61,6 +61,10 @@ packages: ## build packages, archives and images into dist: PLATFORMS=host VERSI
 test-packages: ## test the packages of this platform, the unit, the manifests and the Go module: FULL=1
 	$(GO) -C tools/dist test -count=1 -vet=off -timeout 30m ./packages ./modulepath $(if $(FULL),-full)
 
+.PHONY: test-slurm
+test-slurm: ## run the sbatch script on a private Slurm, for three minutes; needs root and slurm-wlm
+	$(GO) test -count=1 -vet=off -v ./packaging/slurm -slurm
+
 # The descriptor in api/farm.pb.go contains the module path and its length.
 .PHONY: module-path
 module-path: ## rename the Go module: MODULE=example.com/team/farm

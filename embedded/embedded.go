@@ -50,8 +50,8 @@ const (
 	// silent leader lost. A single replica elects itself after this time.
 	singleHeartbeat  = 20 * time.Millisecond
 	clusterHeartbeat = 300 * time.Millisecond
-	// stopTimeout is the maximum time that Close waits for running tasks.
-	stopTimeout = 10 * time.Second
+	// stopTimeout is the maximum time that Close waits for running tasks, and for the return of the rest.
+	stopTimeout = 14 * time.Second
 )
 
 // Errors of Open.

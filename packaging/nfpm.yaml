@@ -14,8 +14,10 @@ description: |-
 contents:
   - {src: farm, dst: /usr/bin/farm}
   - {src: packaging/farm.service, dst: /usr/lib/systemd/system/farm.service}
+  - {src: packaging/farm-worker.service, dst: /usr/lib/systemd/system/farm-worker.service}
   - {dst: /etc/farm, type: dir}
   - {src: packaging/node.toml, dst: /etc/farm/node.toml, type: config|noreplace}
+  - {src: packaging/worker.toml, dst: /etc/farm/worker.toml, type: config|noreplace}
   - {src: farm.1.gz, dst: /usr/share/man/man1/farm.1.gz}
   - {src: completion/farm.bash, dst: /usr/share/bash-completion/completions/farm}
   - {src: completion/farm.fish, dst: /usr/share/fish/vendor_completions.d/farm.fish}
@@ -24,6 +26,7 @@ contents:
   - {dst: /usr/share/farm, type: dir}
   - {src: packaging/monitoring, dst: /usr/share/farm/monitoring, type: tree}
   - {src: packaging/kubernetes, dst: /usr/share/farm/kubernetes, type: tree}
+  - {src: packaging/slurm, dst: /usr/share/farm/slurm, type: tree}
   - {src: docs, dst: /usr/share/doc/farm, type: tree}
 scripts:
   postinstall: packaging/scripts/postinstall.sh

@@ -11,11 +11,15 @@ getent passwd farm >/dev/null ||
 if [ ! -d /var/lib/farm ] || { [ -O /var/lib/farm ] && [ -z "$(ls -A -I lost+found /var/lib/farm/ || echo unreadable)" ]; }; then
 	install -d -o farm -g farm -m 700 /var/lib/farm
 	echo "To run a node, edit /etc/farm/node.toml, and then: systemctl enable --now farm"
+	echo "To run a worker, edit /etc/farm/worker.toml, and then: systemctl enable --now farm-worker"
 fi
 
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || :
 	if systemctl is-active --quiet farm.service; then
 		echo "The node still runs the previous version. On one machine at a time: systemctl restart farm"
+	fi
+	if systemctl is-active --quiet farm-worker.service; then
+		echo "The worker still runs the previous version: systemctl restart farm-worker"
 	fi
 fi

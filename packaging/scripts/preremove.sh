@@ -5,8 +5,9 @@ set -e
 case "$1" in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
+		systemctl stop farm-worker.service || :
 		systemctl stop farm.service || :
 	fi
-	rm -f /etc/systemd/system/multi-user.target.wants/farm.service
+	rm -f /etc/systemd/system/multi-user.target.wants/farm.service /etc/systemd/system/multi-user.target.wants/farm-worker.service
 	;;
 esac

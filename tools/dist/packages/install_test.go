@@ -62,9 +62,11 @@ func (r rootFolder) wantFiles(exist bool, patterns ...string) {
 func (r rootFolder) lifecycle(install func(*release), remove func()) {
 	t := r.t
 	const settingsFile, enabled = "/etc/farm/node.toml", "/etc/systemd/system/multi-user.target.wants/farm.service"
+	const workerUnit, workerEnabled = "/usr/lib/systemd/system/farm-worker.service", "/etc/systemd/system/multi-user.target.wants/farm-worker.service"
 	packaged := []string{"/usr/bin/farm", "/usr/lib/systemd/system/farm.service", "/usr/share/man/man1/farm.1.gz",
 		"/usr/share/bash-completion/completions/farm", "/usr/share/zsh/*/_farm", "/usr/share/fish/*/farm.fish", "/usr/share/doc/farm/install.md",
-		"/usr/share/farm", "/usr/share/farm/monitoring/alerts.yml", "/usr/share/farm/monitoring/grafana.json", "/usr/share/farm/kubernetes/farm.yaml"}
+		"/usr/share/farm", "/usr/share/farm/monitoring/alerts.yml", "/usr/share/farm/monitoring/grafana.json", "/usr/share/farm/kubernetes/farm.yaml",
+		workerUnit, "/usr/share/farm/kubernetes/worker.yaml", "/usr/share/farm/slurm/worker.sh", "/usr/share/doc/farm/clusters.md"}
 
 	install(earlierRelease(t))
 	testcmd.Contains(t, r.shell("root", "farm; stat -c '%n %U:%G %a' /var/lib/farm /usr/bin/farm "+settingsFile),
@@ -82,13 +84,17 @@ func (r rootFolder) lifecycle(install func(*release), remove func()) {
 	r.shell("root", "farm secret create farm.secret; install -m 640 -g farm farm.secret /etc/farm/")
 	command := unitValues(r.read("/usr/lib/systemd/system/farm.service"), "ExecStart")[0]
 	testcmd.Contains(t, r.shell("farm", "farm version; "+command+" --check"), "farm v1.2.0 ", "ok data=/var/lib/farm api="+a[0])
+	r.write("/etc/farm/worker.toml", regexp.MustCompile(`(?m)^#(\w)`).ReplaceAllString(r.read("/etc/farm/worker.toml"), "$1"))
+	r.write(workerEnabled, "")
+	r.shell("root", "install -m 640 -g farm farm.secret /etc/farm/worker.token")
+	testcmd.Contains(t, r.shell("farm", unitValues(r.read(workerUnit), "ExecStart")[0]+" --check"), "ok join=10.0.0.1:7401,")
 	if calls := r.read("/systemctl.log"); regexp.MustCompile("start|stop|enable").MatchString(calls) || !strings.Contains(calls, "daemon-reload") {
 		t.Errorf("installation and upgrade must only reload the unit:\n%s", calls)
 	}
 
 	remove()
-	testcmd.Contains(t, r.read("/systemctl.log"), "stop farm.service")
-	r.wantFiles(false, append(packaged, enabled)...)
+	testcmd.Contains(t, r.read("/systemctl.log"), "stop farm.service", "stop farm-worker.service")
+	r.wantFiles(false, append(packaged, enabled, workerEnabled)...)
 	r.wantFiles(true, settingsFile+"*", "/etc/farm/farm.secret", "/var/lib/farm/state.db")
 }
 

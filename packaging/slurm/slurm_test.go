@@ -1,0 +1,254 @@
+package slurm
+
+import (
+	"crypto/rand"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/localfarm"
+	"farm/tasks"
+)
+
+var (
+	enabled = flag.Bool("slurm", false, "run the test, which needs root and Slurm")
+	inside  = flag.String("inside", "", "the folder of the test, once it runs in its namespaces")
+)
+
+// enter prepares the namespaces. Slurm resolves names only if the machine has an address besides 127.0.0.1. The shell
+// stays as process 1, whose end is the end of all other processes.
+const enter = `hostname localhost && ip link set lo up && ip address add 127.0.0.2/8 dev lo && "$@"; exit $?`
+
+const config = `ClusterName=test
+SlurmctldHost=localhost
+SlurmUser=root
+AuthInfo=socket=DIR/munge.socket
+StateSaveLocation=DIR/state
+SlurmdSpoolDir=DIR/spool
+SlurmctldPidFile=DIR/slurmctld.pid
+SlurmdPidFile=DIR/slurmd.pid
+MailProg=/bin/true
+ProctrackType=proctrack/linuxproc
+TaskPlugin=task/none
+SelectType=select/cons_tres
+SelectTypeParameters=CR_CPU_Memory
+SlurmdParameters=config_overrides
+NodeName=localhost CPUs=8 RealMemory=32000
+PartitionName=all Nodes=ALL Default=YES
+`
+
+// program needs 20 seconds for each input, which is more than the workers drain.
+const program = `import ("farm"; "time")
+func Slow(n int) (int, error) {
+	steps := 0
+	if _, err := farm.LoadCheckpoint(&steps); err != nil { return 0, err }
+	for steps < 10 {
+		time.Sleep(2 * time.Second)
+		steps++
+		if err := farm.SaveCheckpoint(steps); err != nil { return 0, err }
+	}
+	return n * n, nil
+}
+var total int
+func Add(n int) int { total += n; return total }`
+
+const inputs = 28
+
+// cluster is a Slurm with one machine.
+type cluster struct {
+	*testing.T
+	dir string
+}
+
+func (c cluster) must(err error) {
+	c.Helper()
+	if err != nil {
+		c.Fatal(err)
+	}
+}
+
+func (c cluster) run(program string, args ...string) string {
+	c.Helper()
+	cmd := exec.CommandContext(c.Context(), program, args...)
+	cmd.Dir, cmd.Stderr = c.dir, os.Stderr
+	out, err := cmd.Output()
+	c.must(err)
+	return strings.TrimSpace(string(out))
+}
+
+func (c cluster) await(what string, ok func() bool) {
+	c.Helper()
+	for end := time.Now().Add(4 * time.Minute); !ok(); time.Sleep(200 * time.Millisecond) {
+		if time.Now().After(end) {
+			c.Fatalf("not in time: %s", what)
+		}
+	}
+	c.Log(time.Now().Format(time.TimeOnly), what)
+}
+
+func (c cluster) daemon(program string, args ...string) {
+	log, err := os.Create(filepath.Join(c.dir, program+".log"))
+	c.must(err)
+	defer log.Close()
+	cmd := exec.Command(program, args...)
+	cmd.Stdout, cmd.Stderr = log, log
+	c.must(cmd.Start())
+}
+
+func (c cluster) start() {
+	c.Cleanup(func() {
+		if logs, _ := filepath.Glob(c.dir + "/*.log"); c.Failed() {
+			for _, name := range logs {
+				text, _ := os.ReadFile(name)
+				c.Logf("%s:\n%s", name, text)
+			}
+		}
+	})
+	c.Setenv("SLURM_CONF", c.dir+"/slurm.conf")
+	c.must(os.WriteFile(c.dir+"/slurm.conf", []byte(strings.ReplaceAll(config, "DIR", c.dir)), 0o644))
+	c.must(os.WriteFile(c.dir+"/munge.key", []byte(rand.Text()+rand.Text()), 0o600))
+	c.daemon("munged", "--foreground", "--key-file", c.dir+"/munge.key", "--socket", c.dir+"/munge.socket", "--pid-file", c.dir+"/munge.pid", "--seed-file", c.dir+"/munge.seed")
+	c.await("munged listens", func() bool { _, err := os.Stat(c.dir + "/munge.socket"); return err == nil })
+	c.daemon("slurmctld", "-D")
+	c.daemon("slurmd", "-D")
+	c.await("Slurm is ready", func() bool { return c.run("sinfo", "--noheader", "--format", "%T") == "idle" })
+}
+
+// awaitEnd waits until an allocation has ended, and checks its state and why its worker has ended.
+func (c cluster) awaitEnd(job, state, reason string) {
+	c.Helper()
+	var got string
+	c.await("allocation "+job+" has ended", func() bool {
+		for line := range strings.Lines(c.run("squeue", "--noheader", "--states", "all", "--format", "%A %T")) {
+			if rest, ok := strings.CutPrefix(line, job+" "); ok {
+				got = strings.TrimSpace(rest)
+			}
+		}
+		return got != "RUNNING" && got != "COMPLETING"
+	})
+	log, err := os.ReadFile(c.dir + "/farm-worker-" + job + ".log")
+	if c.must(err); got != state || !strings.Contains(string(log), `msg="this worker has ended" reason="`+reason) {
+		c.Errorf("allocation %s is %s, want %s because %s", job, got, state, reason)
+	}
+	if state != "TIMEOUT" && !strings.Contains(string(log), "this worker has a lifetime") {
+		c.Errorf("the worker of allocation %s has no lifetime", job)
+	}
+}
+
+func TestSlurm(t *testing.T) {
+	if *inside != "" {
+		testAllocations(cluster{t, *inside})
+		return
+	}
+	if !*enabled {
+		t.Skip("make test-slurm runs this test")
+	}
+	for _, program := range []string{"slurmctld", "slurmd", "sbatch", "munged", "unshare", "ip"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Fatalf("%v: install slurm-wlm and iproute2, and run the test as root", err)
+		}
+	}
+	c := cluster{t, t.TempDir()}
+	c.must(os.Chmod(filepath.Dir(c.dir), 0o711)) // munged insists that all users reach its socket
+	c.must(os.Chmod(c.dir, 0o711))
+	_, err := localfarm.Build(c.dir)
+	c.must(err)
+	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, "sh", os.Args[0], "-test.v", "-test.timeout=8m", "-inside", c.dir)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	c.must(cmd.Run())
+}
+
+func testAllocations(c cluster) {
+	ctx, binary := c.Context(), c.dir+"/farm"
+	c.start()
+	nodes, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: c.dir + "/nodes", Binary: binary, Args: []string{"--no-work"}})
+	c.must(err)
+	defer func() { c.must(nodes.Stop()) }()
+	farm, err := tasks.Options{Token: nodes.Token()}.Dial(ctx, nodes.Addrs()...)
+	c.must(err)
+	defer farm.Close()
+	token, _, err := farm.CreateToken(ctx, tasks.TokenOptions{Role: tasks.RoleWorker})
+	c.must(err)
+	c.must(os.WriteFile(c.dir+"/worker.token", []byte(token), 0o600))
+
+	c.Setenv("FARM", binary)
+	script, err := filepath.Abs("worker.sh")
+	c.must(err)
+	sbatch := func(options string, args ...string) string {
+		return c.run("sbatch", slices.Concat(strings.Fields("--parsable --cpus-per-task=2 "+options),
+			[]string{script, "--join", strings.Join(nodes.Addrs(), ","), "--token-file", "worker.token", "--slots", "2", "--idle-exit", "15s", "--drain-timeout", "2s"}, args)...)
+	}
+	job := make([]int, inputs)
+	for i := range job {
+		job[i] = i
+	}
+	m := farm.Map(tasks.Map{ID: "squares", Source: program, Call: "Slow", Chunk: 1, FoldNamespace: "total", FoldCall: "Add"}, tasks.Values(job))
+	results := make(chan []string, 1)
+	go func() {
+		var list []string
+		for value, err := range m.Results(ctx) {
+			list = append(list, fmt.Sprint(string(value), " ", err))
+		}
+		results <- list
+	}()
+	array, short, unaware := sbatch("--array=1-2"), sbatch("--time=1"), sbatch("--time=1", "--lifetime", "0")
+	c.await("each allocation has saved a checkpoint", func() bool {
+		running, err := farm.List(ctx, tasks.Filter{Job: "squares", State: tasks.Running})
+		c.must(err)
+		workers := map[string]bool{}
+		for _, i := range running {
+			if i, err := farm.Get(ctx, i.ID); err == nil && i.CheckpointBytes > 0 {
+				workers[i.Worker] = true
+			}
+		}
+		return len(workers) == 4
+	})
+	for _, list := range []string{c.run("squeue", "--Format", "Command:500"), c.run("sh", "-c", "cat /proc/[0-9]*/cmdline; true")} {
+		if strings.Contains(list, token) {
+			c.Error("a command line has the token")
+		}
+	}
+	cancelled := c.run("squeue", "--noheader", "--jobs", array+"_1", "--format", "%A")
+	c.run("scancel", array+"_1")
+	c.awaitEnd(cancelled, "CANCELLED", "it was asked to stop")
+	c.awaitEnd(short, "COMPLETED", "the end of its lifetime")
+	c.awaitEnd(unaware, "TIMEOUT", "it was asked to stop")
+	c.awaitEnd(array, "COMPLETED", "it has had no task") // the last job of an array has its ID
+
+	got, sum := <-results, 0
+	for i := range inputs {
+		if sum += i * i; len(got) != inputs || got[i] != fmt.Sprint(i*i, " <nil>") {
+			c.Fatalf("the results are %q", got)
+		}
+	}
+	folded, err := m.Fold(ctx)
+	if c.must(err); string(folded.Value) != fmt.Sprint(sum) {
+		c.Errorf("the sum is %s, want %d", folded.Value, sum)
+	}
+	checkAttempts(c, farm, "localhost-"+cancelled)
+}
+
+// checkAttempts checks that no attempt has failed or was lost, and that a worker has returned some.
+func checkAttempts(c cluster, farm *tasks.Client, worker string) {
+	list, err := farm.List(c.Context(), tasks.Filter{Job: "squares", Limit: 1000})
+	c.must(err)
+	outcomes := map[string]int{}
+	for _, i := range list {
+		attempts, err := farm.Attempts(c.Context(), tasks.AttemptFilter{Task: i.ID})
+		c.must(err)
+		for _, a := range attempts.Attempts {
+			if outcomes[a.Worker+" "+a.Outcome]++; a.Cause != "" {
+				c.Errorf("task %s: %+v", i.ID, a)
+			}
+		}
+	}
+	if c.Log(outcomes); outcomes[worker+" returned"] == 0 {
+		c.Errorf("worker %s has returned no attempt", worker)
+	}
+}
