@@ -39,6 +39,8 @@ var limitTables = []struct {
 		{"time until a delay or deadline ends", "scheduler.MaxAhead", "time"},
 		{"default time of one attempt", "worker.DefaultTimeout", "time"},
 		{"workers that a task may lose while it runs, before farm parks it", "scheduler.MaxLosses", "number"},
+		{"attempts in a row that stopping workers return without a checkpoint, before the task is a problem", "scheduler.circlingInVain", "number"},
+		{"the same with checkpoints", "scheduler.circlingAtAll", "number"},
 		{"tasks that one task waits for", "scheduler.MaxAfter", "number"},
 		{"tasks that wait for the same task", "scheduler.MaxDependents", "number"},
 		{"tasks that one task submits", "scheduler.MaxSubmits", "number"},

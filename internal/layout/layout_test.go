@@ -73,6 +73,7 @@ var places = []place{
 	{pkg: "backup", uses: []string{"replica", "fsm", "scheduler", "tasks", "leaf"}, tests: []string{"worker", "localfarm"}},
 	{pkg: "dashboard", uses: []string{"tasks", "internal/taskopts"}, tests: []string{"localfarm"}},
 	{pkg: "packaging/monitoring", tests: []string{"localfarm", "tasks", "leaf"}},
+	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},
 	{pkg: "embedded", uses: []string{"replica", "worker", "tasks", "leaf"}},
 	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest"}},
 	{pkg: "cmd/...", uses: []string{"cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "leaf", "replica", "replica/monitor", "worker", "namespace", "tasks", "api"}, tests: []string{"tasks/taskstest/conform"}},
