@@ -7,9 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"farm/api"
 	"farm/internal/attempts"
 	"farm/internal/kinds"
 	"farm/internal/leaderstream"
+	"farm/internal/offer"
 )
 
 // Config configures an Agent. It has no defaults.
@@ -20,6 +22,9 @@ type Config struct {
 	Slots       int      // attempts that run at the same time, in all executors together
 	Has         []string // capabilities in addition to those of the executors, such as labels
 	Log         *slog.Logger
+
+	// Offers is what attempts can ask for. It must be valid.
+	Offers offer.Offer
 
 	Dial leaderstream.Dialer
 	// Echo makes the leader answer heartbeats, so that the agent replaces a silent stream.
@@ -63,9 +68,12 @@ type Agent struct {
 
 	mu        sync.Mutex // guards the fields below, and the state of the executors
 	tracker   *attempts.Tracker
-	running   int  // slots with an attempt
-	withheld  int  // slots that executors occupy without an attempt
-	resized   bool // the leader has been told another number of slots
+	bookings  *bookings
+	blocked   bool     // an attempt waits for resources, although a slot is free
+	use       *api.Use // as the leader knows it; nil before the first change
+	running   int      // slots with an attempt
+	withheld  int      // slots that executors occupy without an attempt
+	resized   bool     // the leader has been told another number of slots
 	isolation string
 	connected bool
 	awaySince time.Time // when the agent lost the leader; zero while it has one
@@ -73,6 +81,7 @@ type Agent struct {
 	heardAt   time.Time     // arrival of the leader's last message
 	warnedAt  time.Time     // see warnUnanswered
 	patience  time.Duration // Config.Patience, after the leader has confirmed it
+	ticker    ticker
 }
 
 // New returns an agent without executors. It does nothing before Run.
@@ -80,7 +89,9 @@ func New(cfg Config) *Agent {
 	g := &Agent{cfg: cfg, executors: map[kinds.Name]Executor{}, outbox: leaderstream.NewOutbox(),
 		drainSignal: make(chan struct{}, 1), uploadSignal: make(chan struct{}, 1)}
 	g.tracker = attempts.New(g.outbox, cfg.Slots)
+	g.bookings = newBookings(cfg.Offers, cfg.Slots)
 	g.tracker.NoChunks = cfg.Chunks == nil
+	g.ticker.sooner = make(chan struct{}, 1)
 	return g
 }
 
@@ -107,7 +118,7 @@ func (g *Agent) Unlock() { g.mu.Unlock() }
 
 // Times of an agent.
 const (
-	// TickInterval is the longest time between two checks of the timeouts.
+	// TickInterval is the time between two checks of the timeouts while attempts run in a farm with few workers.
 	TickInterval = 50 * time.Millisecond
 	// settleTimeout limits the time that Run waits for the leader's answers to the last reports. With
 	// these answers, the leader does not have to ask anybody about the attempts.
@@ -159,20 +170,6 @@ func (g *Agent) Run(ctx context.Context) error {
 	return nil
 }
 
-// runTicks calls tick regularly.
-func (g *Agent) runTicks(ctx context.Context) {
-	t := time.NewTicker(min(TickInterval, g.cfg.ReturnAfter/2+1))
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-			g.tick(time.Now())
-		}
-	}
-}
-
 // tick gives up the attempts if the leader has been away for too long, returns attempts that have
 // waited too long, and tries again to start the others.
 func (g *Agent) tick(now time.Time) {
@@ -183,6 +180,8 @@ func (g *Agent) tick(now time.Time) {
 	g.warnUnanswered(now)
 	if g.full() || g.tracker.Draining {
 		g.tracker.ReturnWaiting(now.Add(-g.cfg.ReturnAfter))
+	} else if g.blocked {
+		g.tracker.ReturnWaiting(now.Add(-max(g.cfg.ReturnAfter, ResourceWait)))
 	}
 	g.Dispatch()
 	g.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/leaderstream"
 )
 
 // session implements leaderstream.Endpoint.
@@ -20,6 +21,7 @@ func (g session) Connected() *api.Hello {
 	g.connected = true
 	g.outbox.BeginHello()
 	h := &api.Hello{Worker: g.cfg.ID, Incarnation: g.cfg.Incarnation, Node: g.cfg.Node, Slots: uint32(g.cfg.Slots), Has: g.cfg.Has, Echo: g.cfg.Echo}
+	h.Offers = g.bookings.message()
 	g.tracker.FillHello(h)
 	h.Patience = int64(g.cfg.Patience)
 	h.Paced = true
@@ -52,7 +54,7 @@ func (g session) Handle(m *api.ToWorker) (ok bool) {
 		if w := i.GetWelcome(); w != nil {
 			g.resume(w)
 		} else if p := i.GetPace(); p != nil {
-			g.lease = time.Duration(p.Lease)
+			g.setPace(p)
 		} else if !g.tracker.Handle(i, now) {
 			ok = false
 		}
@@ -68,10 +70,14 @@ func (g session) Handle(m *api.ToWorker) (ok bool) {
 // repeats everything that the previous leader may not have received. The caller must hold
 // the lock.
 func (g *Agent) resume(w *api.Welcome) {
-	g.lease, g.awaySince = time.Duration(w.Lease), time.Time{}
+	g.setPace(w)
+	g.awaySince = time.Time{}
 	g.outbox.Open()
 	if g.isolation != "" {
 		g.SetIsolation(g.isolation)
+	}
+	if g.use != nil {
+		g.outbox.Use(g.use)
 	}
 	if g.resized {
 		g.sendSlots()
@@ -80,6 +86,10 @@ func (g *Agent) resume(w *api.Welcome) {
 		g.sendDraining()
 	}
 	g.tracker.Resume()
+}
+
+func (g *Agent) setPace(w *api.Welcome) {
+	g.lease, g.ticker.slowness = time.Duration(w.Lease), leaderstream.Slowness(time.Duration(w.Beat))
 }
 
 // SetIsolation tells this leader and all later ones how well the processes of attempts are confined.
