@@ -144,6 +144,20 @@ func TestWorkerEndsByItself(t *testing.T) {
 	newUser(t, "FARM_WORKER_LIFETIME=1s").want(0, `msg="this worker has ended" reason="the end of its lifetime`, "worker", "--join", portstest.Reserve(t, 1)[0])
 }
 
+func TestLongTaskNeedsALongLifetime(t *testing.T) {
+	t.Parallel()
+	f, addr := startBareFarm(t)
+	endIn := func(d time.Duration) string { return fmt.Sprint("SLURM_JOB_END_TIME=", time.Now().Add(d).Unix()) }
+	startWorker(t, endIn(time.Hour), "--join", addr, "--name", "short")
+	f.start(tasks.Task{ID: "long", Source: "1", Duration: 2 * time.Hour})
+	f.start(tasks.Task{ID: "quick", Source: "2", Duration: time.Minute})
+	f.wantValue("quick", "2")
+	startWorker(t, endIn(3*time.Hour), "--join", addr, "--name", "long")
+	if i, err := f.Wait(t.Context(), "long"); err != nil || i.Worker != "long" || i.Attempt != 1 {
+		t.Errorf("%+v, %v", i, err)
+	}
+}
+
 func TestTaskOutlivesLifetimes(t *testing.T) {
 	t.Parallel()
 	f, addr := startBareFarm(t)

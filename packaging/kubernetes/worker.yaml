@@ -37,9 +37,11 @@ spec:
             - {name: FARM_WORKER_TOKEN_FILE, value: /etc/farm/worker.token}
             - {name: FARM_WORKER_DRAIN_TIMEOUT, value: 1m}
             - {name: FARM_WORKER_LOG_FORMAT, value: json}
-            # The default would be the number of CPUs of the whole machine.
+            # The defaults would be the CPUs and the memory of the whole machine.
             - {name: FARM_WORKER_SLOTS, value: "4"}
-          # 1 GiB for the worker, and 1 GiB for each slot. If the kernel kills one cell for memory,
+            - {name: FARM_WORKER_CPUS, value: "4"}
+            - {name: FARM_WORKER_MEMORY, value: 4GiB}
+          # 1 GiB for the worker, and the memory that it offers. If the kernel kills one cell for memory,
           # Kubernetes kills the whole container, so there is no limit.
           resources:
             requests: {cpu: "4", memory: 5Gi}

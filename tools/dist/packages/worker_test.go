@@ -42,8 +42,8 @@ func TestKubernetesWorkerJoins(t *testing.T) {
 		}
 	}
 	timeout, timeoutErr := time.ParseDuration(env["FARM_WORKER_DRAIN_TIMEOUT"])
-	slots, slotsErr := strconv.ParseInt(env["FARM_WORKER_SLOTS"], 10, 64)
-	if err := errors.Join(timeoutErr, slotsErr); err != nil {
+	offered, offerErr := strconv.ParseInt(strings.TrimSuffix(env["FARM_WORKER_MEMORY"], "GiB"), 10, 64)
+	if err := errors.Join(timeoutErr, offerErr); err != nil {
 		t.Fatal(err)
 	}
 	selects := func(selector labels.Set) bool { return selector.AsSelector().Matches(labels.Set(pod.Labels)) }
@@ -52,7 +52,7 @@ func TestKubernetesWorkerJoins(t *testing.T) {
 		"workers do not count as nodes":   !selects(nodes.clients.Spec.Selector) && !selects(nodes.peers.Spec.Selector) && !selects(nodes.budget.Spec.Selector.MatchLabels),
 		"workers join through a service":  env["FARM_WORKER_JOIN"] == nodes.clients.Name+":"+strconv.Itoa(int(nodes.clients.Spec.Ports[0].Port)),
 		"workers have time to drain":      time.Duration(*pod.Spec.TerminationGracePeriodSeconds)*time.Second >= timeout+endReserve,
-		"all slots have memory":           container.Resources.Requests.Memory().Value() >= (1+slots)<<30 && container.Resources.Limits.Memory().IsZero(),
+		"pods request their offer":        container.Resources.Requests.Cpu().String() == env["FARM_WORKER_CPUS"] && container.Resources.Requests.Memory().Value() >= (1+offered)<<30 && container.Resources.Limits.Memory().IsZero(),
 		"the token comes from a secret":   filepath.Dir(env["FARM_WORKER_TOKEN_FILE"]) == container.VolumeMounts[0].MountPath && container.VolumeMounts[0].Name == pod.Spec.Volumes[0].Name && pod.Spec.Volumes[0].Secret != nil,
 		"pods have the image's user":      *pod.Spec.SecurityContext.RunAsUser == imageUser,
 	} {
