@@ -29,11 +29,13 @@ func TestUpgradeKeepsWork(t *testing.T) {
 	for _, leader := range []int{newNode, oldNode} {
 		m.lead(leader)
 		m.checkNoCheckpoints()
+		m.checkNoResources()
 		m.checkUsage(false)
 	}
 
 	m.upgradeAll()
 	m.checkCheckpoints()
+	m.checkResources()
 	m.checkUsage(true)
 	m.expect("shop", "stock += 4; stock", "6")
 	_, err = order.Wait(m.ctx)
