@@ -264,7 +264,8 @@ func BenchmarkRequirements(b *testing.B) {
 	for _, c := range []struct {
 		name        string
 		sizes, keys int
-	}{{"none", 0, 0}, {"1 size", 1, 0}, {"50 sizes", 50, 0}, {"5000 sizes", MaxRequirements, 0}, {"50 sizes and 1000 keys", 50, 1000}, {"5000 sizes and 2 keys", MaxRequirements, 2}} {
+	}{{"no sizes", 0, 0}, {"1 size", 1, 0}, {"50 sizes", 50, 0}, {"5000 sizes", MaxRequirements, 0},
+		{"1000 keys with 50 sizes", 50, 1000}, {"2 keys with 5000 sizes", MaxRequirements, 2}} {
 		b.Run(c.name, func(b *testing.B) {
 			f, random := newBusyFarm(), rand.New(rand.NewPCG(1, 2))
 			next := func() Submit {
@@ -285,7 +286,10 @@ func BenchmarkRequirements(b *testing.B) {
 				f.Worker(fmt.Sprint("w", i)).Average = second
 				f.step(&WorkerSlots{fmt.Sprint("w", i), 1, offer.CPUs})
 			}
-			for i := range MaxLive - 1 { // without a round for each, which would take long
+			for f.Queue(DefaultQueue).Waiting < 20 {
+				f.submit(next())
+			}
+			for i := range MaxLive - len(f.tasks) - 1 { // without a round for each, which would take long
 				c := next()
 				c.ID, c.Kind = fmt.Sprint("w", i), Run
 				f.State.submit(&c, "")

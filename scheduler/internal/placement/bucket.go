@@ -15,7 +15,7 @@ type subqueue struct {
 	ready       heap.Heap[*bucket]
 	turns       heap.Heap[byTurn[*bucket]]
 	heapIndex   heap.Position // position in workerGroup.ready, or with a request in Placement.asking
-	turnIndex   heap.Position // position in workerGroup.turns or Placement.askingTurns
+	turnIndex   heap.Position // position in workerGroup.turns
 
 	// Only with a request:
 	server      *Worker       // a worker that serves it, and that ends last; nil if there is none
@@ -69,13 +69,12 @@ func (p *Placement) updateBucket(b *bucket) {
 }
 
 func (p *Placement) updateSubqueue(sub *subqueue) {
-	g, ready := sub.needs.group, sub.ready.Len() > 0 && !sub.queue.limiter.blocked
 	if sub.request != nil {
-		p.asking.Update(sub, ready)
-		p.updateSubqueueTurn(sub)
+		p.asking.Update(sub, sub.ready.Len() > 0)
 		return
 	}
-	g.ready.Update(sub, ready)
+	g := sub.needs.group
+	g.ready.Update(sub, sub.ready.Len() > 0 && !sub.queue.limiter.blocked)
 	p.updateSubqueueTurn(sub)
 	p.updateGroup(g)
 }
@@ -106,7 +105,7 @@ func (p *Placement) openBucket(q *Queue, set *needsSet, r *request, k *key) *buc
 		p.buckets[bucketKey{sub, k}] = b
 		sub.bucketCount++
 		if k != nil {
-			k.buckets = append(k.buckets, b)
+			*k.listFor(sub) = append(*k.listFor(sub), b)
 		}
 	}
 	return b
@@ -120,7 +119,7 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 	}
 	delete(p.buckets, bucketKey{sub, b.key})
 	if k := b.key; k != nil {
-		k.buckets = without(k.buckets, b)
+		*k.listFor(sub) = without(*k.listFor(sub), b)
 		p.removeIdleKey(k)
 	}
 	if sub.bucketCount--; sub.bucketCount == 0 {

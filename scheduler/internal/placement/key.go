@@ -12,8 +12,9 @@ import (
 type key struct {
 	name      string
 	limiter   limiter
-	tasks     int // live tasks
-	buckets   []*bucket
+	tasks     int           // live tasks
+	buckets   []*bucket     // those without a request
+	asking    []*bucket     // the others
 	heapIndex heap.Position // position in Placement.idle
 	// served is the order that Release gave when the last attempt of the key ended. 0 means that
 	// none has ended.
@@ -46,6 +47,14 @@ func (p *Placement) openKey(q *Queue, name string) *key {
 		p.keys++
 	}
 	return k
+}
+
+// listFor returns the list of the key for its bucket in a subqueue.
+func (k *key) listFor(sub *subqueue) *[]*bucket {
+	if sub.request != nil {
+		return &k.asking
+	}
+	return &k.buckets
 }
 
 // removeIdleKey removes a key without tasks, at once or when its rate no longer matters.

@@ -130,11 +130,16 @@ func (p *Placement) updateLimiter(l *limiter) {
 	l.countKeyHeld(l.waiting)
 	if l.key == nil {
 		for _, sub := range l.queue.subqueues {
-			p.updateSubqueue(sub)
+			if sub.request == nil {
+				p.updateSubqueue(sub)
+			}
 		}
 		return
 	}
 	for _, b := range l.key.buckets {
+		p.updateBucket(b)
+	}
+	for _, b := range l.key.asking {
 		p.updateBucket(b)
 	}
 }

@@ -15,10 +15,9 @@ type Placement struct {
 	turns       heap.Heap[byTurn[*workerGroup]] // see turn.go
 
 	requests      map[RequestKey]*request
-	asking        heap.Heap[*subqueue]         // like workerGroup.ready, for all subqueues with a request
-	askingTurns   heap.Heap[byTurn[*subqueue]] // the same by turns
-	expiries      heap.Heap[byEnd]             // subqueues with a duration whose server has an end
-	changedOffers []*Worker                    // see noteOffer
+	asking        heap.Heap[*subqueue] // subqueues with a request and a ready bucket, also while their queue is blocked
+	expiries      heap.Heap[byEnd]     // subqueues with a duration whose server has an end
+	changedOffers []*Worker            // see noteOffer
 	gains         gains
 	reservations  []reservation // of this round, see reserve.go
 	reserved      [classes]int  // their number

@@ -57,16 +57,29 @@ func (p *Placement) nextTurn() (best *bucket) {
 	if p.turns.Len() > 0 {
 		best = p.turns.Min().item.next()
 	}
-	worse := func(sub *subqueue) bool { return best != nil && best.turnBefore(sub.next()) }
-	if x, found := p.askingTurns.First(func(x byTurn[*subqueue]) bool { return worse(x.item) || p.canAct(x.item) }); found && !worse(x.item) {
-		return x.item.next()
+	for _, sub := range p.asking.Items() {
+		if sub.turns.Len() == 0 {
+			continue
+		}
+		if b := sub.nextAsking(); (best == nil || b.before(best, true)) && p.canAct(sub) {
+			best = b
+		}
 	}
 	return best
 }
 
+// nextAsking is like next for a subqueue with a request, whose heap ignores reservations.
+func (sub *subqueue) nextAsking() *bucket {
+	other, found := sub.turns.First(func(b byTurn[*bucket]) bool { return b.item.key.limiter.kept == 0 })
+	if found && other.item.before(sub.next(), true) {
+		return other.item
+	}
+	return sub.next()
+}
+
 // canAct reports whether a candidate of a subqueue with a request can start or reserve a worker.
 func (p *Placement) canAct(sub *subqueue) bool {
-	return sub.server != nil && !sub.reserves && (p.firstWithRoom(sub) != nil || p.toReserve(sub) != nil)
+	return sub.server != nil && !sub.reserves && !sub.queue.limiter.blocked && (p.firstWithRoom(sub) != nil || p.toReserve(sub) != nil)
 }
 
 // toReserve returns the worker that a subqueue would reserve, or nil.
@@ -117,19 +130,15 @@ func (p *Placement) keepPlaces(q *Queue, k *key, by int) {
 		}
 	}
 	keep(&q.limiter)
-	switch {
-	case k == nil:
-	case p.keys == 1: // the order of the turns cannot change
-		keep(&k.limiter)
-	default:
-		p.changeRunning(k, func() { keep(&k.limiter) })
+	if k != nil {
+		p.changeTurn(k, func() { keep(&k.limiter) })
 	}
 }
 
 // wanted reports whether a worker is large enough for a candidate with a request, which may therefore reserve it.
 func (p *Placement) wanted(w *Worker) bool {
 	for _, sub := range p.asking.Items() {
-		if w.serves(sub.request, p.now) && sub.needs.group.has(w) {
+		if !sub.queue.limiter.blocked && w.serves(sub.request, p.now) && sub.needs.group.has(w) {
 			return true
 		}
 	}

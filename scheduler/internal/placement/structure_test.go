@@ -16,28 +16,28 @@ func checkBuckets(p *Placement, live []*Task) error {
 	}
 	for at, b := range p.buckets {
 		sub, g := b.subqueue, b.subqueue.needs.group
-		ready, turns := &g.ready, &g.turns
-		if sub.request != nil {
-			ready, turns = &p.asking, &p.askingTurns
+		inGroup := sub.request == nil && !sub.queue.limiter.blocked
+		if (sub.request != nil && sub.ready.Len() > 0) != slices.Contains(p.asking.Items(), sub) || !ordered(p.asking) {
+			return fmt.Errorf("the subqueues with requests are incomplete or out of order at %q", sub.needs.needs)
 		}
 		open := b.key == nil || !b.key.limiter.blocked
 		if at.subqueue != sub || at.key != b.key || p.subqueues[subqueueKey{sub.queue, sub.needs, sub.request}] != sub || tasks[b] != b.tasks || b.tasks == 0 && b != p.defaultBucket {
 			return fmt.Errorf("the bucket of %q has %d tasks, counted %d", sub.needs.needs, tasks[b], b.tasks)
 		}
 		subqueues[sub]++
-		if (b.candidates.Len() > 0 && open) != slices.Contains(sub.ready.Items(), b) || (sub.ready.Len() > 0 && !sub.queue.limiter.blocked) != slices.Contains(ready.Items(), sub) ||
+		if (b.candidates.Len() > 0 && open) != slices.Contains(sub.ready.Items(), b) || (sub.ready.Len() > 0 && inGroup) != slices.Contains(g.ready.Items(), sub) ||
 			(g.ready.Len() > 0 && !g.full) != slices.Contains(p.readyGroups.Items(), g) {
 			return fmt.Errorf("the bucket of %q is in the wrong heaps", sub.needs.needs)
 		}
 		if (b.key != nil && b.candidates.Len() > 0 && open) != slices.Contains(sub.turns.Items(), byTurn[*bucket]{b}) ||
-			(sub.turns.Len() > 0 && !sub.queue.limiter.blocked) != slices.Contains(turns.Items(), byTurn[*subqueue]{sub}) ||
+			(sub.turns.Len() > 0 && inGroup) != slices.Contains(g.turns.Items(), byTurn[*subqueue]{sub}) ||
 			(g.turns.Len() > 0 && !g.full) != slices.Contains(p.turns.Items(), byTurn[*workerGroup]{g}) {
 			return fmt.Errorf("the bucket of %q is in the wrong heaps by turn", sub.needs.needs)
 		}
-		if !ordered(sub.turns) || !ordered(*turns) || !ordered(p.turns) {
+		if !ordered(sub.turns) || !ordered(g.turns) || !ordered(p.turns) {
 			return fmt.Errorf("the turns of %q are out of order", sub.needs.needs)
 		}
-		if !ordered(b.candidates) || !ordered(sub.ready) || !ordered(*ready) || !ordered(p.readyGroups) {
+		if !ordered(b.candidates) || !ordered(sub.ready) || !ordered(g.ready) || !ordered(p.readyGroups) {
 			return fmt.Errorf("the heaps of %q are out of order", sub.needs.needs)
 		}
 		if slices.ContainsFunc(b.candidates.Items(), func(c candidate) bool { return c.bucket != b }) {
@@ -118,7 +118,7 @@ func checkLimiters(p *Placement) error {
 		held := 0
 		for name, k := range q.keys {
 			tasks := 0
-			for _, b := range k.buckets {
+			for _, b := range slices.Concat(k.buckets, k.asking) {
 				tasks += b.tasks
 			}
 			if k.tasks != tasks || (tasks == 0) != slices.Contains(p.idle.Items(), k) || tasks == 0 && k.limiter.next <= p.now {

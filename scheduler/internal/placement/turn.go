@@ -13,6 +13,9 @@ import "farm/scheduler/internal/heap"
 //	Placement.turns        worker groups
 //	  workerGroup.turns    subqueues
 //	    subqueue.turns     buckets with keys
+//
+// A key can have thousands of buckets with requests, so a change of the key must be cheap for each. Subqueues with
+// a request are therefore in no heap by turns, and their own heaps ignore reservations. See nextTurn.
 
 // byTurn is an item in a heap that is ordered by the turns of keys.
 type byTurn[T ranked[T]] struct{ item T }
@@ -27,12 +30,15 @@ type ranked[T any] interface {
 func (b byTurn[T]) Before(o byTurn[T]) bool  { return b.item.turnBefore(o.item) }
 func (b byTurn[T]) Position() *heap.Position { return b.item.turnPosition() }
 
-func (b *bucket) turnBefore(o *bucket) bool {
+func (b *bucket) turnBefore(o *bucket) bool { return b.before(o, b.subqueue.request == nil) }
+
+// before compares the turns of two buckets. With reservations, a key that has one comes last, see Placement.reserve.
+func (b *bucket) before(o *bucket, reservations bool) bool {
 	mine, other := b.best(), o.best()
 	if mine.priority != other.priority {
 		return mine.priority > other.priority
 	}
-	if keeps := o.key.limiter.kept > 0; keeps != (b.key.limiter.kept > 0) { // see Placement.reserve
+	if keeps := o.key.limiter.kept > 0; reservations && keeps != (b.key.limiter.kept > 0) {
 		return keeps
 	}
 	if b.key.limiter.running != o.key.limiter.running {
@@ -57,6 +63,14 @@ func (g *workerGroup) turnPosition() *heap.Position   { return &g.turnIndex }
 // changeRunning changes the number of running attempts of a key. The heaps by turns compare
 // this number, so the buckets of the key leave them during the change.
 func (p *Placement) changeRunning(k *key, change func()) {
+	p.changeTurn(k, change)
+	for _, b := range k.asking { // each is the only changed item of its heap
+		b.updateTurn()
+	}
+}
+
+// changeTurn is changeRunning without the buckets that have a request.
+func (p *Placement) changeTurn(k *key, change func()) {
 	k.counting = true
 	for _, b := range k.buckets {
 		b.updateTurn()
@@ -73,17 +87,13 @@ func (p *Placement) changeRunning(k *key, change func()) {
 // updateTurn puts a bucket into the heap by turns of its subqueue, or removes it.
 func (b *bucket) updateTurn() {
 	if b.key != nil {
-		b.subqueue.turns.Update(byTurn[*bucket]{b}, b.candidates.Len() > 0 && !b.key.limiter.blocked && !b.key.counting)
+		b.subqueue.turns.Update(byTurn[*bucket]{b}, b.candidates.Len() > 0 && !b.key.limiter.blocked && (!b.key.counting || b.subqueue.request != nil))
 	}
 }
 
 func (p *Placement) updateSubqueueTurn(sub *subqueue) {
-	g, ready := sub.needs.group, sub.turns.Len() > 0 && !sub.queue.limiter.blocked
-	if sub.request != nil {
-		p.askingTurns.Update(byTurn[*subqueue]{sub}, ready)
-		return
-	}
-	g.turns.Update(byTurn[*subqueue]{sub}, ready)
+	g := sub.needs.group
+	g.turns.Update(byTurn[*subqueue]{sub}, sub.turns.Len() > 0 && !sub.queue.limiter.blocked)
 	p.updateGroupTurn(g)
 }
 
