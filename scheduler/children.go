@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"farm/internal/wire"
-	"farm/scheduler/internal/placement"
 )
 
 // Tasks can submit tasks. The submissions are part of the report of an attempt, and Step
@@ -154,20 +153,19 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 type batch struct {
 	s                *State
 	live, namespaces int
-	queued           map[string]int                // number of new tasks by namespace
-	taken            map[string]*Submit            // new tasks by ID
-	needs            map[string]bool               // new sets of needs
-	requests         map[placement.RequestKey]bool // new requirements
-	queues, keys     map[string]bool               // new queues and new keys
-	holders          map[string]string             // new tasks by their unique key
-	dependents       map[string]int                // number of new tasks that depend on a task, by the ID of that task
-	duplicates       map[string]string             // task that holds the unique key of a submission, by the ID of the submission
+	queued           map[string]int     // number of new tasks by namespace
+	taken            map[string]*Submit // new tasks by ID
+	needs            map[string]bool    // new sets of needs
+	requirements     newRequirements
+	queues, keys     map[string]bool   // new queues and new keys
+	holders          map[string]string // new tasks by their unique key
+	dependents       map[string]int    // number of new tasks that depend on a task, by the ID of that task
+	duplicates       map[string]string // task that holds the unique key of a submission, by the ID of the submission
 }
 
 func newBatch(s *State) *batch {
 	return &batch{s: s, live: len(s.tasks), namespaces: len(s.namespaces), queued: map[string]int{}, taken: map[string]*Submit{}, needs: map[string]bool{},
-		queues: map[string]bool{}, keys: map[string]bool{}, holders: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{},
-		requests: map[placement.RequestKey]bool{}}
+		queues: map[string]bool{}, keys: map[string]bool{}, holders: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{}}
 }
 
 // has reports whether the batch contains a task. b can be nil.
@@ -236,10 +234,8 @@ func (b *batch) addOptions(c *Submit) Result {
 			return refuse(Limit, "waiting and running tasks have %d different sets of needs, which is the limit", MaxNeedsSets)
 		}
 	}
-	if r := o.Requires; r != nil && !p.HasRequest(r.key()) {
-		if b.requests[r.key()] = true; p.Requests()+len(b.requests) > MaxRequirements {
-			return tooManyRequirements()
-		}
+	if r := b.s.addRequirements(&b.requirements, o); r.Code != OK {
+		return r
 	}
 	q := p.Queue(name)
 	if q == nil {

@@ -2,14 +2,18 @@ package scheduler
 
 import (
 	"cmp"
+	"slices"
 
 	"farm/internal/resources"
 	"farm/internal/wire"
 	"farm/scheduler/internal/placement"
 )
 
-// MaxRequirements is the number of different combinations of resources and duration that live tasks can have.
-const MaxRequirements = 5_000
+// Limits of the different combinations of resources and duration that live tasks can have.
+const (
+	MaxRequirements      = 5_000
+	MaxKeyedRequirements = 500 // of tasks with keys, because each start and end of such a task examines all of them
+)
 
 // Requirements are what each attempt of a task needs of its worker. They need the level Resources. Tasks
 // share them, so they never change.
@@ -63,25 +67,42 @@ func (s *State) setInputs(t *TaskRecord, n uint64) {
 	}
 }
 
-// requirementsAllowed checks the requirements of a submission, also against the state. r can be nil.
-func (s *State) requirementsAllowed(r *Requirements) Result {
-	switch {
+// requirementsAllowed checks the requirements of a submission, also against the state.
+func (s *State) requirementsAllowed(o *TaskOptions) Result {
+	switch r := o.Requires; {
 	case r == nil:
 		return Result{Code: OK}
 	case s.Level < Resources:
 		return refuse(Invalid, "tasks can ask for resources and state a duration only from feature level %d on", Resources)
 	case r.Check() != nil || r.Duration < 0 || r.Duration > MaxAhead || r.Duration == 0 && r.None():
 		return refuse(Invalid, "the resources or the duration of the task are out of range")
-	case s.placement.Requests() >= MaxRequirements && !s.placement.HasRequest(r.key()):
-		return tooManyRequirements()
 	}
-	return Result{Code: OK}
+	return s.addRequirements(&newRequirements{}, o)
 }
 
-func (r *Requirements) key() placement.RequestKey { return new(r.request()).Key() }
+// newRequirements has the requirements of submissions that no live task has, and those that no task with a key has.
+type newRequirements struct{ all, keyed []placement.RequestKey }
 
-func tooManyRequirements() Result {
-	return refuse(Limit, "waiting and running tasks have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxRequirements)
+// addRequirements adds the requirements in o, and checks the limits.
+func (s *State) addRequirements(to *newRequirements, o *TaskOptions) Result {
+	if o.Requires == nil {
+		return Result{Code: OK}
+	}
+	key := new(o.Requires.request()).Key()
+	add := func(list *[]placement.RequestKey, keyed bool) int {
+		if s.placement.HasRequest(key, keyed) || slices.Contains(*list, key) {
+			return 0
+		}
+		*list = append(*list, key)
+		return s.placement.Requests(keyed) + len(*list)
+	}
+	switch {
+	case add(&to.all, false) > MaxRequirements:
+		return refuse(Limit, "waiting and running tasks have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxRequirements)
+	case o.Key != "" && add(&to.keyed, true) > MaxKeyedRequirements:
+		return refuse(Limit, "waiting and running tasks with keys have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxKeyedRequirements)
+	}
+	return Result{Code: OK}
 }
 
 // usualTimeout is the timeout that most workers apply to a task without one, in nanoseconds.

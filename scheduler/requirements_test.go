@@ -258,6 +258,26 @@ func TestLimitOfRequirements(t *testing.T) {
 	}
 }
 
+func TestLimitOfKeyedRequirements(t *testing.T) {
+	f := newBusyFarm()
+	submit := func(mib int64, key string, want Code) {
+		t.Helper()
+		o := sized(mib)
+		o.Key = key
+		if r := f.submit(Submit{Options: o}); r.Code != want {
+			t.Fatalf("%d MiB with the key %q: %+v", mib, key, r)
+		}
+	}
+	for i := range int64(MaxKeyedRequirements) {
+		submit(1+i, "a", OK)
+	}
+	submit(1, "b", OK)
+	submit(9001, "", OK)
+	submit(9001, "a", Limit)
+	f.step(&Cancel{ID: "t2"})
+	submit(9001, "a", OK)
+}
+
 // BenchmarkRequirements measures the end of one task and the submission of another, each in an entry of its own.
 // The farm has MaxWorkers full workers of different sizes, and nearly MaxLive waiting tasks.
 func BenchmarkRequirements(b *testing.B) {
@@ -265,7 +285,7 @@ func BenchmarkRequirements(b *testing.B) {
 		name        string
 		sizes, keys int
 	}{{"no sizes", 0, 0}, {"1 size", 1, 0}, {"50 sizes", 50, 0}, {"5000 sizes", MaxRequirements, 0},
-		{"1000 keys with 50 sizes", 50, 1000}, {"2 keys with 5000 sizes", MaxRequirements, 2}} {
+		{"1000 keys with 50 sizes", 50, 1000}, {"2 keys with 500 sizes", MaxKeyedRequirements, 2}} {
 		b.Run(c.name, func(b *testing.B) {
 			f, random := newBusyFarm(), rand.New(rand.NewPCG(1, 2))
 			next := func() Submit {

@@ -106,6 +106,7 @@ func (p *Placement) openBucket(q *Queue, set *needsSet, r *request, k *key) *buc
 		sub.bucketCount++
 		if k != nil {
 			*k.listFor(sub) = append(*k.listFor(sub), b)
+			p.countKeyed(r, 1)
 		}
 	}
 	return b
@@ -120,6 +121,7 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 	delete(p.buckets, bucketKey{sub, b.key})
 	if k := b.key; k != nil {
 		*k.listFor(sub) = without(*k.listFor(sub), b)
+		p.countKeyed(sub.request, -1)
 		p.removeIdleKey(k)
 	}
 	if sub.bucketCount--; sub.bucketCount == 0 {

@@ -15,6 +15,7 @@ type Placement struct {
 	turns       heap.Heap[byTurn[*workerGroup]] // see turn.go
 
 	requests      map[RequestKey]*request
+	keyedRequests int                  // see Requests
 	asking        heap.Heap[*subqueue] // subqueues with a request and a ready bucket, also while their queue is blocked
 	expiries      heap.Heap[byEnd]     // subqueues with a duration whose server has an end
 	changedOffers []*Worker            // see noteOffer

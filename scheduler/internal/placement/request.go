@@ -44,6 +44,7 @@ type request struct {
 	class     class
 	least     extent // see needs; without the end
 	subqueues int
+	keyed     int // buckets with a key
 }
 
 // class divides the requests into those without and with counted resources.
@@ -58,11 +59,28 @@ const (
 // nothing is the request of tasks that have none.
 var nothing = &request{}
 
-// Requests returns the number of different requests of live tasks, without the empty one.
-func (p *Placement) Requests() int { return len(p.requests) }
+// Requests returns the number of different requests of live tasks, without the empty one. With keyed, only tasks
+// with a key count.
+func (p *Placement) Requests(keyed bool) int {
+	if keyed {
+		return p.keyedRequests
+	}
+	return len(p.requests)
+}
 
 // HasRequest reports whether Requests counts a request.
-func (p *Placement) HasRequest(key RequestKey) bool { return p.requests[key] != nil }
+func (p *Placement) HasRequest(key RequestKey, keyed bool) bool {
+	r := p.requests[key]
+	return r != nil && (!keyed || r.keyed > 0)
+}
+
+// countKeyed adds by to the buckets with a key that have a request, which can be nil.
+func (p *Placement) countKeyed(r *request, by int) {
+	if r != nil {
+		p.keyedRequests += min(r.keyed+by, 1) - min(r.keyed, 1)
+		r.keyed += by
+	}
+}
 
 // openRequest returns the shared form of a request, or nil for the empty one.
 func (p *Placement) openRequest(r *Request) *request {

@@ -163,6 +163,15 @@ func checkRequests(p *Placement) error {
 	for at := range p.subqueues {
 		subqueues[at.request]++
 	}
+	keyed := map[*request]bool{}
+	for at := range p.buckets {
+		if at.key != nil && at.subqueue.request != nil {
+			keyed[at.subqueue.request] = true
+		}
+	}
+	if p.Requests(true) != len(keyed) {
+		return fmt.Errorf("tasks with keys have %d requests, counted %d", len(keyed), p.Requests(true))
+	}
 	for _, r := range p.requests {
 		if r.subqueues == 0 || r.subqueues != subqueues[r] {
 			return fmt.Errorf("the request %v has %d subqueues, counted %d", r.Request, subqueues[r], r.subqueues)

@@ -14,7 +14,7 @@ import "farm/scheduler/internal/heap"
 //	  workerGroup.turns    subqueues
 //	    subqueue.turns     buckets with keys
 //
-// A key can have thousands of buckets with requests, so a change of the key must be cheap for each. Subqueues with
+// A key can have hundreds of buckets with requests, so a change of the key must be cheap for each. Subqueues with
 // a request are therefore in no heap by turns, and their own heaps ignore reservations. See nextTurn.
 
 // byTurn is an item in a heap that is ordered by the turns of keys.
