@@ -21,7 +21,7 @@ func TestCausesOfDeath(t *testing.T) {
 	l.onReport = settleReport
 	for _, tc := range []struct{ name, source, kind, message string }{
 		{"exit", "exit 3", kindExit, "the cell ended its process with exit status 3"},
-		{"signal", "signal 15", kindCrash, "signal 15"},
+		{"signal", "signal 34", kindCrash, "signal 34"}, // children ignore SIGTERM, and Go has no handler for this one
 		{"sigkill", "signal 9", kindCrash, "signal 9"},
 		{"panic", "panic boom", kindCrash, "panic: boom"},
 		{"stack", "stack", kindCrash, "stack overflow: a goroutine's stack exceeded 64 MiB"},
