@@ -156,6 +156,8 @@ var limitTables = []struct {
 		{"workers", "scheduler.MaxWorkers", "number"},
 		{"slots of a worker", "scheduler.MaxSlots", "number"},
 		{"labels of a worker machine", "cmd/farm/internal/node.maxWorkerLabels", "number"},
+		{"longest lifetime and idle time of a worker machine", "cmd/farm/internal/node.maxWorkerTime", "time"},
+		{"least time that a worker with an idle time waits for a leader", "cmd/farm/internal/node.outageTimeout", "time"},
 		{"tokens for worker machines that have patterns", "scheduler.maxLimitedWorkerTokens", "number"},
 		{"handlers of a worker", "tasks.MaxHandlers", "number"},
 		{"silence after which a worker loses its short attempts", "replica.LeaseTime", "time"},
