@@ -60,10 +60,10 @@ func (f workerFilter) apply(workers []tasks.WorkerStatus) (out []workerRow) {
 
 type workerRow struct{ *tasks.WorkerStatus }
 
-// Measured reports whether the use of the worker is known. A worker with handlers does not measure it, and
-// neither does one of an earlier release, which offers nothing.
+// Measured reports whether the use of the worker is known. A worker with handlers does not measure it. One that
+// offers nothing may be of an earlier release, which does not either.
 func (w workerRow) Measured() bool {
-	return w.State != "away" && len(w.Handlers) == 0 && w.Offers.CPUs > 0
+	return w.UsedCPUs > 0 || w.UsedMemory > 0 || w.State != "away" && len(w.Handlers) == 0 && w.Offers.CPUs > 0
 }
 
 // Counted describes each counted resource of the worker.

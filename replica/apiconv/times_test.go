@@ -16,13 +16,16 @@ var shifted = []string{
 	"Namespace.created", "Namespace.changed", "Version.made",
 	"Overview.time", "Overview.start", "QueueActivity.oldest", "FailureGroup.newest", "WaitingGroup.oldest",
 	"AttemptSpans.time", "AttemptSpans.complete", "AttemptSpan.assigned", "AttemptSpan.started", "AttemptSpan.ended",
+	"Task.checkpoint_saved", "WorkerInfo.ends",
 }
 
 // notShifted lists all other signed numbers in answers: durations, counts and calendar times.
 var notShifted = []string{
 	"Overview.interval", "Reply.age", "Task.keep", "Progress.done", "Progress.total", "Token.created", "Token.expires", "AuditEvent.time", "Schedule.next", "Schedule.last", "Schedule.token_expires",
 	"Submit.timeout", "Submit.delay", "Submit.backoff", "Submit.backoff_max", "Submit.deadline", "Submit.within", "Submit.at", "Submit.keep", "Submit.room_wait", "Submit.room_waited", "Unique.period",
-	"Rate.period", "NodeInfo.pid", "NodeInfo.clock", "NodeInfo.clock_ahead", "Status.restored_from",
+	"Rate.period", "NodeInfo.pid", "NodeInfo.clock", "NodeInfo.clock_ahead", "Status.restored_from", "Status.ask_after",
+	"Submit.memory", "Submit.duration", "Resources.memory", "WorkerInfo.used_memory",
+	"Task.cpu", "Task.peak_memory", "Usage.cpu", "Usage.peak_memory", "Job.cpu_micros", "Job.peak_memory",
 }
 
 // TestShiftTimes sets every signed number in every answer, and checks that ShiftTimes changes
