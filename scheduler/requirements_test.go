@@ -258,13 +258,34 @@ func TestLimitOfRequirements(t *testing.T) {
 	}
 }
 
+func TestLimitOfKeyedRequirements(t *testing.T) {
+	f := newBusyFarm()
+	submit := func(mib int64, key string, want Code) {
+		t.Helper()
+		o := sized(mib)
+		o.Key = key
+		if r := f.submit(Submit{Options: o}); r.Code != want {
+			t.Fatalf("%d MiB with the key %q: %+v", mib, key, r)
+		}
+	}
+	for i := range int64(MaxKeyedRequirements) {
+		submit(1+i, "a", OK)
+	}
+	submit(1, "b", OK)
+	submit(9001, "", OK)
+	submit(9001, "a", Limit)
+	f.step(&Cancel{ID: "t2"})
+	submit(9001, "a", OK)
+}
+
 // BenchmarkRequirements measures the end of one task and the submission of another, each in an entry of its own.
 // The farm has MaxWorkers full workers of different sizes, and nearly MaxLive waiting tasks.
 func BenchmarkRequirements(b *testing.B) {
 	for _, c := range []struct {
 		name        string
 		sizes, keys int
-	}{{"none", 0, 0}, {"1 size", 1, 0}, {"50 sizes", 50, 0}, {"5000 sizes", MaxRequirements, 0}, {"50 sizes and 1000 keys", 50, 1000}, {"5000 sizes and 2 keys", MaxRequirements, 2}} {
+	}{{"no sizes", 0, 0}, {"1 size", 1, 0}, {"50 sizes", 50, 0}, {"5000 sizes", MaxRequirements, 0},
+		{"1000 keys with 50 sizes", 50, 1000}, {"2 keys with 500 sizes", MaxKeyedRequirements, 2}} {
 		b.Run(c.name, func(b *testing.B) {
 			f, random := newBusyFarm(), rand.New(rand.NewPCG(1, 2))
 			next := func() Submit {
@@ -285,7 +306,10 @@ func BenchmarkRequirements(b *testing.B) {
 				f.Worker(fmt.Sprint("w", i)).Average = second
 				f.step(&WorkerSlots{fmt.Sprint("w", i), 1, offer.CPUs})
 			}
-			for i := range MaxLive - 1 { // without a round for each, which would take long
+			for f.Queue(DefaultQueue).Waiting < 20 {
+				f.submit(next())
+			}
+			for i := range MaxLive - len(f.tasks) - 1 { // without a round for each, which would take long
 				c := next()
 				c.ID, c.Kind = fmt.Sprint("w", i), Run
 				f.State.submit(&c, "")
