@@ -16,15 +16,14 @@ const leaderTimeout = 2 * time.Second
 const HandOverTime = leaderTimeout + settleTimeout + finalSendTimeout
 
 // drain returns the waiting attempts, and lets the running ones and their uploads finish within the timeout.
-// Then it returns the rest, and waits until the leader has the reports. Each tick checks Config.Ends.
+// Then it returns the rest, and waits until the leader has the reports.
 func (g *Agent) drain(timeout time.Duration) {
 	over := time.Now().Add(timeout)
 	g.beginDrain()
-	g.waitUntil(timeout, func() bool { return g.idle() || g.expired() })
-	if !g.waitUntil(0, g.idle) {
+	if !g.waitWithinLifetime(over, g.idle) {
 		g.interrupt(DrainOver)
 	}
-	g.waitUntil(time.Until(over), func() bool { return g.tracker.CountUploads() == 0 || !g.connected || g.expired() })
+	g.waitWithinLifetime(over, func() bool { return g.tracker.CountUploads() == 0 || !g.connected })
 	g.waitUntil(min(timeout, leaderTimeout), g.canHandOver)
 	g.returnUnfinished()
 	g.waitUntil(settleTimeout, func() bool { return g.tracker.Count(attempts.Reported) == 0 || !g.connected })

@@ -29,5 +29,19 @@ func (g *Agent) outlasts(a *attempts.Attempt) bool {
 	return a.Assign.Duration > 0 && !g.cfg.Ends.IsZero() && a.Assign.Duration > g.lifetime()
 }
 
-// expired reports whether Config.Ends has come. The caller must hold the lock.
-func (g *Agent) expired() bool { return !g.cfg.Ends.IsZero() && !time.Now().Before(g.cfg.Ends) }
+// waitWithinLifetime is like waitUntil, but gives up at the earlier one of a deadline and Config.Ends, which can
+// change meanwhile.
+func (g *Agent) waitWithinLifetime(deadline time.Time, done func() bool) (ok bool) {
+	var ends time.Time // as the last check has seen it
+	for changed := true; changed && !ok; {
+		limit := deadline
+		if !ends.IsZero() && ends.Before(limit) {
+			limit = ends
+		}
+		g.waitUntil(time.Until(limit), func() bool {
+			ok, changed, ends = done(), !g.cfg.Ends.Equal(ends), g.cfg.Ends
+			return ok || changed
+		})
+	}
+	return ok
+}
