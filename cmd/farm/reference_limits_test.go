@@ -48,6 +48,15 @@ var limitTables = []struct {
 		{"length of a chain in which each task submits the next one", "scheduler.MaxDepth", "number"},
 		{"the same for messages and other tasks in namespaces", "scheduler.MaxMessageDepth", "number"},
 	}},
+	{"Resources", []limit{
+		{"CPUs of a task or worker", "internal/resources.MaxCPUs", "number"},
+		{"least memory that a task can ask for", "internal/resources.MinMemory", "bytes"},
+		{"memory of a task or worker", "internal/resources.MaxMemory", "bytes"},
+		{"counted resources of a task or worker", "internal/resources.MaxCounted", "number"},
+		{"units of one of them", "internal/resources.MaxCount", "number"},
+		{"different combinations of resources and duration among waiting and running tasks", "scheduler.MaxRequirements", "number"},
+		{"the same among tasks with keys", "scheduler.MaxKeyedRequirements", "number"},
+	}},
 	{"Checkpoints", []limit{
 		{"size of a checkpoint", "scheduler.MaxCheckpointBytes", "bytes"},
 		{"checkpoints that an attempt can save at once", "scheduler.CheckpointBurst", "number"},
