@@ -8997,7 +8997,7 @@ type FromWorker struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Completes     []*Complete            `protobuf:"bytes,2,rep,name=completes,proto3" json:"completes,omitempty"`
-	Returns       []*AttemptRef          `protobuf:"bytes,3,rep,name=returns,proto3" json:"returns,omitempty"` // attempts that the worker returns without having started them
+	Returns       []*AttemptRef          `protobuf:"bytes,3,rep,name=returns,proto3" json:"returns,omitempty"` // attempts that the worker has not started, or gives up because it stops
 	Began         []*AttemptRef          `protobuf:"bytes,4,rep,name=began,proto3" json:"began,omitempty"`     // attempts that the worker has started
 	Forgot        []string               `protobuf:"bytes,5,rep,name=forgot,proto3" json:"forgot,omitempty"`   // namespaces that the worker no longer has in memory
 	Outputs       []*Output              `protobuf:"bytes,6,rep,name=outputs,proto3" json:"outputs,omitempty"`
