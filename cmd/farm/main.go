@@ -45,9 +45,7 @@ func main() {
 		for s := range signals {
 			switch {
 			case a.io.PassInterrupt(s):
-			case ctx.Err() != nil && s == os.Interrupt:
-				// A second Ctrl-C. Nodes that this process started end with it. SIGTERM can arrive twice
-				// without such an intent: from a batch system, and from a script that passes it on.
+			case ctx.Err() != nil: // a second Ctrl-C. Nodes that this process started end with it
 				os.Exit(cmdline.ExitInterrupted)
 			default:
 				cancel(cmdline.ErrInterrupted)

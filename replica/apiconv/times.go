@@ -50,6 +50,8 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		for _, w := range x.Status.Workers {
 			move(&w.Ends)
 		}
+	case *api.Reply_Worker:
+		move(&x.Worker.Ends)
 	case *api.Reply_Attempts:
 		move(&x.Attempts.Time, &x.Attempts.Complete)
 		for _, a := range x.Attempts.Spans {

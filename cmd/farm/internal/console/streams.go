@@ -28,9 +28,8 @@ type Streams struct {
 
 	// Template is the parsed template of -o, or nil if objects are printed as JSON.
 	Template *template.Template
-	// interrupts is the function that receives Ctrl-C instead of the command. See
-	// OnInterrupt.
-	interrupts atomic.Pointer[func()]
+	// interrupts is the function that receives signals instead of the command. See OnSignal.
+	interrupts atomic.Pointer[func(os.Signal) bool]
 }
 
 // Standard returns the streams of the process.
@@ -213,16 +212,22 @@ func (s *Streams) Editable() (in, out *os.File, ok bool) {
 // OnInterrupt makes f receive Ctrl-C instead of the whole command. The caller must call
 // release.
 func (s *Streams) OnInterrupt(f func()) (release func()) {
+	return s.OnSignal(func(signal os.Signal) bool {
+		if signal == os.Interrupt {
+			f()
+		}
+		return signal == os.Interrupt
+	})
+}
+
+// OnSignal is like OnInterrupt for all signals that end a command. f reports whether it has handled one.
+func (s *Streams) OnSignal(f func(os.Signal) bool) (release func()) {
 	s.interrupts.Store(&f)
 	return func() { s.interrupts.CompareAndSwap(&f, nil) }
 }
 
-// PassInterrupt passes Ctrl-C to the function of OnInterrupt. It reports whether there was one.
+// PassInterrupt passes a signal to the function of OnSignal. It reports whether that has handled it.
 func (s *Streams) PassInterrupt(signal os.Signal) bool {
 	f := s.interrupts.Load()
-	if signal != os.Interrupt || f == nil {
-		return false
-	}
-	(*f)()
-	return true
+	return f != nil && (*f)(signal)
 }

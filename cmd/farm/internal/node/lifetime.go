@@ -97,11 +97,13 @@ var (
 func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, streams *console.Streams, service *serviceNotifier) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	defer streams.OnInterrupt(func() {
-		if ctx.Err() != nil {
+	defer streams.OnSignal(func(s os.Signal) bool {
+		// SIGTERM can arrive twice without haste: from a batch system, and from a script that passes it on.
+		if ctx.Err() != nil && s == os.Interrupt {
 			w.EndBy(time.Now())
 		}
 		stop(cmdline.ErrInterrupted)
+		return true
 	})()
 	var exit <-chan time.Time
 	if o.lifetime > 0 {
