@@ -36,14 +36,14 @@ const (
 var paths = []path{
 	// Client, node and worker, without the child process of the cell.
 	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 296, bytes: 19800},
-	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 274, bytes: 18550},
+	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 270, bytes: 19450},
 	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 189, bytes: 11400},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
-	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 28, bytes: 3850},
-	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 27, bytes: 2184, exact: true},
-	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 15, bytes: 1248, exact: true},
+	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 3850},
+	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2136, exact: true},
+	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 10, bytes: 1136, exact: true},
 	// Reading a finished task from disk.
-	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1024, exact: true},
+	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1088, exact: true},
 }
 
 func TestBudgets(t *testing.T) {

@@ -62,13 +62,10 @@ const OwnViewTimeout = 500 * time.Millisecond
 // addresses. If own is true, this node asks the members, but not for their hashes, and waits for less time.
 func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
 	ask := func(s consensus.Server) *api.NodeInfo { return n.askMember(ctx, s, true) }
-	switch {
-	case own:
+	if own {
 		limited, cancel := context.WithTimeout(ctx, OwnViewTimeout)
 		defer cancel()
 		ask = func(s consensus.Server) *api.NodeInfo { return n.describeMember(limited, s) }
-	case stale:
-		ask = func(consensus.Server) *api.NodeInfo { return nil }
 	}
 	servers := n.store.Raft.Servers()
 	nodes := make([]*api.NodeInfo, len(servers))
@@ -76,6 +73,9 @@ func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
 	for i, s := range servers {
 		raft, addr, _ := consensus.SplitAddress(s.Address)
 		nodes[i] = &api.NodeInfo{Id: s.ID, Raft: raft, Api: addr, Role: "unknown", Voter: s.Voter}
+		if stale && !own {
+			continue
+		}
 		wg.Go(func() {
 			if info := ask(s); info != nil {
 				info.Voter, info.ClockAhead = s.Voter, n.clockErrors.wrong(s.ID)

@@ -40,6 +40,10 @@ func (n *Service) Read(c *route.Call) {
 	case *api.Call_ListJobs:
 		n.life.Go(func() { n.listJobs(c, op.ListJobs) })
 	case *api.Call_Status:
+		if c.Stale && op.Status.GetMembers() {
+			n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: n.memberStatus()}})
+			return
+		}
 		n.life.Go(func() { n.answerStatus(c) })
 	default:
 		n.show(c, apiconv.OperationOf(c.Call).Reply)

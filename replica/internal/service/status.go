@@ -14,10 +14,6 @@ import (
 )
 
 func (n *Service) answerStatus(c *route.Call) {
-	if c.Stale && c.GetStatus().GetMembers() {
-		n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: n.memberStatus()}})
-		return
-	}
 	v := n.statusFor(n.life.Ctx, c.Stale, c.GetStatus().GetOwn())
 	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
 	var err error
