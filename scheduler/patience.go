@@ -159,7 +159,7 @@ func (s *State) workerHeard(c *WorkerHeard) Result {
 	w.Patience, w.awaited = c.Patience, nil
 	s.workers.changed(w)
 	for _, a := range c.Resent {
-		if t := s.attemptOn(w, a); t != nil {
+		if t := s.attemptOn(w, a); t != nil && !t.placing.HasRate() { // a start keeps the time at which it counted for a rate
 			s.restartAge(t)
 		}
 	}

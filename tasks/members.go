@@ -55,6 +55,9 @@ func (c *conn) askInterval() time.Duration {
 	return memberInterval
 }
 
+// slowness returns the factor by which askInterval is longer than usual. The caller must hold mu.
+func (c *conn) slowness() int { return int(c.askInterval() / memberInterval) }
+
 // answerTimeout returns the time that a node has to answer that question. It grows with the interval,
 // so that many idle clients do not leave a busy node together. For an idle client it also doubles with each
 // node that was too slow, because further handshakes would make a busy farm slower. The caller must hold mu.

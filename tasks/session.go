@@ -66,11 +66,11 @@ func (c *conn) run() {
 		if c.downSince.IsZero() {
 			c.downSince = time.Now()
 		}
-		slower := c.askInterval() / memberInterval // the idle clients of many workers have failed together
+		slower := c.slowness() // the idle clients of many workers have failed together
 		c.mu.Unlock()
 		// Try each address once before the first pause.
 		if failures++; failures >= round && !errors.Is(err, errMove) {
-			c.pause(c.ctx, slower*backoffFor(failures-round))
+			c.pause(c.ctx, time.Duration(slower)*backoffFor(failures-round))
 		}
 	}
 }
@@ -135,7 +135,7 @@ func (c *conn) openAny() (s *session, round int, err error) {
 	defer awaitDialTurn(c.ctx, first)()
 	next(first, known)
 	c.mu.Lock()
-	patience := time.NewTicker(parallelDialDelay * (c.askInterval() / memberInterval))
+	patience := time.NewTicker(parallelDialDelay * time.Duration(c.slowness()))
 	c.mu.Unlock()
 	defer patience.Stop()
 	for pending := 1; pending > 0; {

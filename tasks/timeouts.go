@@ -41,7 +41,7 @@ func (c *conn) checkTimeouts() {
 func (c *conn) nextCheck(now time.Time) time.Duration {
 	switch c.resting = c.idle(); {
 	case len(c.pending) > 0:
-		return checkInterval * (c.askInterval() / memberInterval)
+		return checkInterval * time.Duration(c.slowness())
 	case c.session == nil || c.membersCall == nil:
 		return c.askInterval()
 	}

@@ -103,8 +103,10 @@ func (r *checkpointRelay) add(p *process, body []byte) error {
 func (r *checkpointRelay) run(ctx context.Context, p *process) error {
 	for body := range r.frames {
 		data, err := r.call(ctx, body)
-		if ctx.Err() != nil {
-			break
+		select {
+		case <-ctx.Done(): // the attempt has ended, so nobody waits for the reply
+			return nil
+		default:
 		}
 		message := ""
 		if err != nil {

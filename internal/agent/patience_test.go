@@ -19,11 +19,11 @@ func TestAwaited(t *testing.T) {
 	r.expect("start a as x")
 	first.broken <- io.EOF
 	second, _ := r.accept()
-	check := func(age, away time.Duration, want bool) {
+	check := func(age, away int, want bool) {
 		t.Helper()
 		r.do(func() {
-			r.awaySince = time.Now().Add(-away * time.Hour)
-			r.started["a"].Started = r.awaySince.Add(-age * time.Hour)
+			r.awaySince = time.Now().Add(-time.Duration(away) * time.Hour)
+			r.started["a"].Started = r.awaySince.Add(-time.Duration(age) * time.Hour)
 			if got := r.Awaited(r.started["a"]); got != want {
 				t.Errorf("after %d hours of work and %d without a leader: %t", age, away, got)
 			}

@@ -10,7 +10,7 @@ const idleTicks = 10
 
 // ticker holds the timing of Agent.tick. The agent's lock guards its times.
 type ticker struct {
-	slowness time.Duration // factor by which the leader has slowed down heartbeats; 0 before the first Welcome
+	slowness int           // factor by which the leader has slowed down heartbeats; 0 before the first Welcome
 	pause    time.Duration // before the next tick
 	sooner   chan struct{} // contains a token if pause has become shorter
 }
@@ -44,7 +44,7 @@ func (g *Agent) tickPause() time.Duration {
 	case g.running == 0:
 		pause *= idleTicks
 	}
-	return pause * max(g.ticker.slowness, 1)
+	return pause * time.Duration(max(g.ticker.slowness, 1))
 }
 
 // hastenTick ends a pause that is too long for the present attempts. The caller must hold the lock.

@@ -176,7 +176,7 @@ func (g *Gate) awaitRoom() {
 func (g *Gate) examine(ctx context.Context, s *socket) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(g.config.strangerTime, StrangerTime))
 	defer cancel()
-	keep := context.AfterFunc(ctx, func() { s.Close() })
+	keep := context.AfterFunc(ctx, func() { _ = s.Close() })
 	c, err := g.handshake(s)
 	if err != nil {
 		return

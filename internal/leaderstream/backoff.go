@@ -20,7 +20,7 @@ const (
 )
 
 // Slowness returns the factor by which an interval of heartbeats is longer than in a farm with few workers.
-func Slowness(beat time.Duration) time.Duration { return min(max(beat/usualBeat, 1), pace.MaxFactor) }
+func Slowness(beat time.Duration) int { return int(min(max(beat/usualBeat, 1), pace.MaxFactor)) }
 
 // backoff chooses the delays between attempts to reach the leader. Each attempt costs a node a
 // handshake. Slow heartbeats mean that many workers try at the same time, so they make the delays longer too.
@@ -47,8 +47,8 @@ func (b *backoff) next(now time.Time) time.Duration {
 		return jitter(dialDelayMin)
 	}
 	factor := Slowness(b.beat)
-	limit := max(factor*dialDelayMax, min(now.Sub(b.since)/10, outageDelayMax))
-	return jitter(min(factor*dialDelayMin<<min(b.failures-1, 8), limit))
+	limit := max(time.Duration(factor)*dialDelayMax, min(now.Sub(b.since)/10, outageDelayMax))
+	return jitter(min(time.Duration(factor)*dialDelayMin<<min(b.failures-1, 8), limit))
 }
 
 // jitter returns a random time between d/2 and d, so that workers which failed together do not return together.

@@ -80,21 +80,21 @@ func TestHeartbeatsFollowTheNumberOfWorkers(t *testing.T) {
 	many := l.joinMany(900)
 	late := l.join(&api.Hello{})
 	others := append([]*pacedWorker{ofNode, early, late}, many...)
-	want := func(factors map[*pacedWorker]time.Duration) {
+	want := func(factors map[*pacedWorker]int) {
 		t.Helper()
 		for w, factor := range factors {
-			if w.beat != factor*times.Beat || w.lease != factor*times.Lease {
+			if w.beat != time.Duration(factor)*times.Beat || w.lease != time.Duration(factor)*times.Lease {
 				t.Fatalf("%s has the beat %v and the lease %v, want the factor %d", w.id, w.beat, w.lease, factor)
 			}
 		}
 	}
 	l.wantList("within the longer lease", l.pass(3*times.Lease, others))
-	want(map[*pacedWorker]time.Duration{first: 4, many[0]: 4, many[899]: 4, late: 4, ofNode: 1, early: 1})
+	want(map[*pacedWorker]int{first: 4, many[0]: 4, many[899]: 4, late: 4, ofNode: 1, early: 1})
 
 	l.remove(many)
 	others = append(others[:3], first)
 	l.wantList("while the lease becomes shorter", l.pass(10*times.Lease, others))
-	want(map[*pacedWorker]time.Duration{first: 1, late: 4})
+	want(map[*pacedWorker]int{first: 1, late: 4})
 	l.wantList("after the usual lease", l.pass(times.Lease+times.Beat, others[:3]), "w0/1 [] false")
 }
 

@@ -11,7 +11,7 @@ func TestCheckpointPace(t *testing.T) {
 	const workers, size = 400, 1 << 20
 	var p checkpointPace
 	start := time.Unix(1, 0)
-	due, requests, admitted := make([]time.Duration, workers), 0, 0
+	due, requests, admitted := slices.Repeat([]time.Duration{0}, workers), 0, 0
 	var now time.Duration
 	for ; len(due) > 0; requests++ {
 		now, due = due[0], due[1:]

@@ -107,9 +107,6 @@ func (a *actions) checkOrRunNode(c *cli.Context, o *nodeOptions) error {
 		return a.checkNode(o, ignored)
 	}
 	logStart(c.Context, "node", o.Logger, unprepared, ignored)
-	if o.offer.CPUs > 0 {
-		logOffer(o.Logger, "node", offer.Detect(), o.offer)
-	}
 	return o.logFailure(o.Logger, "this node ends", a.runNode(c.Context, o))
 }
 
@@ -138,6 +135,9 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	n, err := replica.Start(ctx, o.Config)
 	if err != nil {
 		return err
+	}
+	if o.offer.CPUs > 0 {
+		logOffer(o.Logger, "node", offer.Detect(), o.offer)
 	}
 	tend, stop := context.WithCancel(ctx)
 	defer stop()
