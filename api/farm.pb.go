@@ -4503,10 +4503,14 @@ func (x *ListFailures) GetFrom() uint64 {
 // RetryJob retries the failed inputs of a job. round must be the number of earlier retries of the
 // job plus 1. A repeated call must use the same round.
 type RetryJob struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Round         uint64                 `protobuf:"varint,2,opt,name=round,proto3" json:"round,omitempty"`
-	Resume        bool                   `protobuf:"varint,320,opt,name=resume,proto3" json:"resume,omitempty"` // a cancelled job that lacks the end of its input accepts tasks again; otherwise it is refused
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Round  uint64                 `protobuf:"varint,2,opt,name=round,proto3" json:"round,omitempty"`
+	Resume bool                   `protobuf:"varint,320,opt,name=resume,proto3" json:"resume,omitempty"` // a cancelled job that lacks the end of its input accepts tasks again; otherwise it is refused
+	// If not 0, the retried tasks ask for this instead of what they asked for before. Nodes ignore these fields
+	// below feature level 3.
+	Cpus          uint32 `protobuf:"varint,460,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	Memory        int64  `protobuf:"varint,461,opt,name=memory,proto3" json:"memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4560,6 +4564,20 @@ func (x *RetryJob) GetResume() bool {
 		return x.Resume
 	}
 	return false
+}
+
+func (x *RetryJob) GetCpus() uint32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *RetryJob) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
 }
 
 // ListJobs returns the open jobs, and the finished ones that the farm still keeps.
@@ -13395,11 +13413,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"4\n" +
 	"\fListFailures\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
-	"\x04from\x18\x02 \x01(\x04R\x04from\"I\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from\"w\n" +
 	"\bRetryJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x17\n" +
-	"\x06resume\x18\xc0\x02 \x01(\bR\x06resume\"6\n" +
+	"\x06resume\x18\xc0\x02 \x01(\bR\x06resume\x12\x13\n" +
+	"\x04cpus\x18\xcc\x03 \x01(\rR\x04cpus\x12\x17\n" +
+	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\"6\n" +
 	"\bListJobs\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"8\n" +

@@ -9,7 +9,7 @@ import (
 	"farm/tasks"
 )
 
-const askingCell = `import "farm"; farm.Submit(farm.Task{Source: "1", CPUs: 1})`
+const askingCell = `import "farm"; farm.SubmitWith(farm.Task{Source: "1"}, farm.Needs{CPUs: 1})`
 
 // checkNoResources checks that each way to ask for resources fails clearly in a farm with a node of a release,
 // which would ignore the request.
@@ -19,6 +19,7 @@ func (m *mixed) checkNoResources() {
 	_, errs["a task"] = m.Submit(m.ctx, tasks.Task{Source: "1", CPUs: 1})
 	_, errs["a schedule"] = m.Schedule(m.ctx, tasks.Schedule{Name: "asking", Spec: "@yearly", Task: tasks.Task{Source: "1", Duration: time.Minute}})
 	_, errs["a map"] = m.Map(tasks.Map{ID: "asking", Source: "func F(n int) int { return n }", Call: "F", Memory: 1 << 30}, tasks.Values([]int{1})).Submit(m.ctx)
+	_, errs["a retry"] = m.RetryJobWith(m.ctx, "any", tasks.RetryOptions{Memory: 1 << 30})
 	m.on(newNode, func() { _, errs["a cell"] = m.Run(m.ctx, tasks.Task{Source: askingCell}) })
 
 	mux, name := tasks.NewMux(), "h-"+tasks.NewID()
@@ -33,7 +34,7 @@ func (m *mixed) checkNoResources() {
 	m.must(<-served)
 
 	for what, err := range errs {
-		if err == nil || !strings.Contains(err.Error(), "need feature level 3") {
+		if err == nil || !strings.Contains(err.Error(), "feature level 3") {
 			m.t.Fatalf("%s that asks for resources: %v", what, err)
 		}
 	}

@@ -241,7 +241,7 @@ func TestTokensForCheckpoints(t *testing.T) {
 	s := newSecuredState(t)
 	s.want(OK, "", &RaiseLevel{Level: Checkpoints})
 	all := []string{"*"}
-	worker := s.create(Grant{Name: "w", Role: RoleWork, Handlers: []string{"h"}}, hour)
+	worker := s.create(Grant{Name: "w", Role: RoleWork, Queues: all, Handlers: []string{"h"}}, hour)
 	submitter := s.create(Grant{Name: "s", Role: RoleRun, Namespaces: all, Queues: all, Handlers: all}, 0)
 	s.want(OK, worker, &WorkerUp{Worker: "v", Incarnation: 1, Slots: 1, Has: []string{"handler:h"}})
 	s.want(OK, submitter, &Submit{ID: "a", Kind: Run, Options: &TaskOptions{Needs: []string{"handler:h"}}})

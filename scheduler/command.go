@@ -65,7 +65,8 @@ const (
 	cmdWorkerOffers    = 76
 	cmdOffering        = 77 // Offer, then the WorkerUp to which it belongs
 	cmdUsed            = 78 // AttemptUsage, then a Complete of the type 3, 15, 30 or 35
-	cmdNewest          = cmdUsed
+	cmdResized         = 79 // CPUs and memory, then the Replace to which they belong
+	cmdNewest          = cmdResized
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -489,6 +490,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeCounted(r)
 	case cmdParts:
 		return decodeParts(r)
+	case cmdResized:
+		return decodeResized(r)
 	case cmdOffering:
 		return decodeOffering(r)
 	case cmdLargeResult:

@@ -24,6 +24,10 @@ type Replace struct {
 	Task  string
 	Items []Replacement
 	Last  bool
+	// CPUs and Memory, unless they are 0, replace the requirements of the task in its Items. They need the
+	// level Resources.
+	CPUs   uint32
+	Memory int64
 }
 
 // Replacement is a task that replaces another one. It has the same options.
@@ -37,6 +41,9 @@ const MaxReplacements = 1024
 
 // AppendTo implements Command.
 func (c *Replace) AppendTo(b []byte) []byte {
+	if c.resizes() {
+		b = wire.AppendInt(wire.AppendUint(append(b, cmdResized), uint64(c.CPUs)), c.Memory)
+	}
 	b = wire.AppendString(append(b, cmdReplace), c.Job)
 	b = wire.AppendUint(b, c.Round)
 	b = wire.AppendString(b, c.Task)
@@ -206,6 +213,10 @@ func (s *State) replace(c *Replace) Result {
 	if r := s.replaceAllowed(c, t); r.Code != OK {
 		return r
 	}
+	requires, r := s.resized(c, t)
+	if r.Code != OK {
+		return r
+	}
 	if c.Round != j.Round {
 		s.beginRound(j, c.Round)
 	}
@@ -213,7 +224,7 @@ func (s *State) replace(c *Replace) Result {
 	sealed := j.Sealed
 	j.Sealed = false // so that the job cannot finish before all new tasks are counted
 	for i := range c.Items {
-		s.createReplacement(j, t, &c.Items[i])
+		s.createReplacement(j, t, &c.Items[i], requires)
 	}
 	if c.Last {
 		s.uncountReplaced(j, t)
@@ -300,8 +311,9 @@ func (s *State) reopenJob(j *Job) {
 	s.jobs[j.ID] = j
 }
 
-// createReplacement creates a task that replaces t, unless it exists.
-func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement) {
+// createReplacement creates a task that replaces t, unless it exists. If requires is nil, it has the
+// requirements of t.
+func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement, requires *Requirements) {
 	if s.Task(it.ID) != nil {
 		return
 	}
@@ -315,6 +327,9 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement) {
 		j.Total++
 	}
 	n := s.copyTask(t, it.ID, it.Body)
+	if requires != nil {
+		n.options().Requires = requires
+	}
 	s.setInputs(n, 1) // each input is tried again in a task of its own
 	s.addTask(n)
 }

@@ -144,3 +144,17 @@ func TestPatienceRefusals(t *testing.T) {
 		t.Error("a silent worker without attempts remains")
 	}
 }
+
+func TestResentAttemptKeepsItsPlaceInARate(t *testing.T) {
+	for _, rate := range []Rate{{}, {Count: 1, Period: second}} {
+		s := newPatientScene(t, 1)
+		s.do(&SetQueue{Name: DefaultQueue, Rate: &rate})
+		s.submit("a", "", Timing{})
+		assigned := s.wantState("a", Running).Started
+		s.Advance(s.Clock + 5*second)
+		s.do(&WorkerHeard{Worker: "w", Incarnation: 1, Resent: []AttemptRef{{"a", 1}}})
+		if kept := s.Task("a").Started == assigned; kept != (rate.Count > 0) {
+			t.Errorf("with the rate %+v, the task keeps its start: %t", rate, kept)
+		}
+	}
+}

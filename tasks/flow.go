@@ -12,7 +12,8 @@ type flow struct {
 	maxAwaited int // number of tasks whose results the client may await at once
 
 	mu    sync.Mutex
-	limit int // greatest number of tasks
+	limit int  // greatest number of tasks
+	known bool // setLimit was called, so the limit considers the size of results
 	tasks int
 	bytes int
 	wake  chan struct{} // holds a token after remove or setLimit
@@ -62,8 +63,18 @@ func (f *flow) remove(bytes int) {
 func (f *flow) setLimit(tasks int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.limit = min(tasks, maxAhead)
+	f.limit, f.known = min(tasks, maxAhead), true
 	f.signal()
+}
+
+// widen raises the limit to a number of tasks, unless setLimit has chosen one.
+func (f *flow) widen(tasks int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.known {
+		f.limit = max(f.limit, min(tasks, maxAhead))
+		f.signal()
+	}
 }
 
 func (f *flow) signal() {

@@ -13,6 +13,7 @@ import (
 	"farm/api"
 	"farm/internal/kinds"
 	"farm/internal/plainjson"
+	"farm/internal/taskopts"
 	"farm/internal/text"
 )
 
@@ -245,17 +246,41 @@ func newInputError(f *api.Failure) *InputError {
 // It returns ErrConflict while the job's tasks are being cancelled. If the job lacks the end of its
 // input, the error also matches ErrIncomplete: continue such a job with Map or ResumeJob.
 func (c *Client) RetryJob(ctx context.Context, id string) (*Job, error) {
+	return c.RetryJobWith(ctx, id, RetryOptions{})
+}
+
+// RetryOptions change what the retried inputs of a job ask for. A field that is 0 changes nothing. Other
+// values need feature level 3.
+type RetryOptions struct {
+	CPUs   int
+	Memory int64 // bytes
+}
+
+// RetryJobWith is RetryJob with other resources, for example for inputs that ran out of memory.
+func (c *Client) RetryJobWith(ctx context.Context, id string, o RetryOptions) (*Job, error) {
+	if o != (RetryOptions{}) {
+		if err := (&taskopts.Values{CPUs: o.CPUs, Memory: o.Memory}).Check(); err != nil {
+			return nil, fmt.Errorf("retry job %s: %w: %w", id, ErrInvalid, err)
+		}
+		if err := c.conn.checkResources(ctx); err != nil {
+			return nil, fmt.Errorf("retry job %s: %w", id, err)
+		}
+	}
 	job, err := c.Job(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return c.retryJob(ctx, job, false)
+	return c.retryJob(ctx, job, false, o)
 }
 
 // ResumeJob continues a cancelled job, and leaves any other job unchanged. It retries the inputs
 // without a result, like RetryJob. If the job lacks the end of its input, it becomes open: submit the
 // other tasks, and call SealJob. A Map with the ID of a cancelled job does all this itself.
 func (c *Client) ResumeJob(ctx context.Context, id string) (*Job, error) {
+	return c.resumeJob(ctx, id, RetryOptions{})
+}
+
+func (c *Client) resumeJob(ctx context.Context, id string, o RetryOptions) (*Job, error) {
 	job, err := c.Job(ctx, id)
 	if err == nil && job.cancelling {
 		job, err = c.WaitJob(ctx, id)
@@ -263,7 +288,7 @@ func (c *Client) ResumeJob(ctx context.Context, id string) (*Job, error) {
 	if err != nil || !job.resumable() {
 		return job, err
 	}
-	return c.retryJob(ctx, job, true)
+	return c.retryJob(ctx, job, true, o)
 }
 
 // resumable reports whether a job is cancelled, or was resumed by a request that may have been
@@ -275,7 +300,7 @@ func (j *Job) resumable() bool {
 // resumeLevel is the feature level from which a farm knows whether a cancelled job has all its inputs.
 const resumeLevel = 3
 
-func (c *Client) retryJob(ctx context.Context, job *Job, resume bool) (*Job, error) {
+func (c *Client) retryJob(ctx context.Context, job *Job, resume bool, o RetryOptions) (*Job, error) {
 	if job.State == "cancelled" {
 		known, err := c.conn.atLevel(ctx, resumeLevel)
 		if err == nil && !known {
@@ -288,7 +313,8 @@ func (c *Client) retryJob(ctx context.Context, job *Job, resume bool) (*Job, err
 	if err := job.checkEnd(); err != nil && !resume {
 		return nil, fmt.Errorf("retry job %s: %w", job.ID, err)
 	}
-	return c.job(ctx, "retry", job.ID, false, &api.Call{Op: &api.Call_RetryJob{RetryJob: &api.RetryJob{Id: job.ID, Round: job.Retries + 1, Resume: resume}}})
+	q := &api.RetryJob{Id: job.ID, Round: job.Retries + 1, Resume: resume, Cpus: uint32(o.CPUs), Memory: o.Memory}
+	return c.job(ctx, "retry", job.ID, false, &api.Call{Op: &api.Call_RetryJob{RetryJob: q}})
 }
 
 // watchJobEvery is the interval at which WatchJob asks for the job.

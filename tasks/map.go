@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -197,11 +198,11 @@ func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] 
 // mapper is the state of one call of Results or Submit.
 type mapper struct {
 	*MapRun
-	job        *Job // the job when it was opened, nil before; it has tasks if this map continues an earlier one
-	resumed    bool // the job was cancelled, and this map has resumed it
-	slots      int
-	chunk      int // fixed number of inputs in a batch, or 0
-	maxAwaited int // number of tasks whose results may be awaited at once
+	job        *Job         // the job when it was opened, nil before; it has tasks if this map continues an earlier one
+	resumed    bool         // the job was cancelled, and this map has resumed it
+	slots      atomic.Int64 // of the farm, see countSlots
+	chunk      int          // fixed number of inputs in a batch, or 0
+	maxAwaited int          // number of tasks whose results may be awaited at once
 
 	batchSize atomic.Int64 // intended number of inputs in a batch
 
@@ -310,6 +311,8 @@ func (m *mapper) run(ctx context.Context, yield func(json.RawMessage, error) boo
 	ctx, cancel := context.WithCancel(ctx)
 	var sender sync.WaitGroup
 	var sendErr error
+	var counter sync.WaitGroup
+	counter.Go(func() { m.followSlots(ctx) })
 	sender.Go(func() {
 		sendErr = m.submitAll(ctx)
 		close(m.sent)
@@ -319,6 +322,7 @@ func (m *mapper) run(ctx context.Context, yield func(json.RawMessage, error) boo
 	})
 	defer func() {
 		cancel()
+		counter.Wait()
 		for _, task := range m.awaited {
 			if task.call != nil {
 				m.c.conn.abandon(task.call)
@@ -449,15 +453,10 @@ func (m *mapper) openJob(ctx context.Context) error {
 		return err
 	}
 	m.job = job
-	r, err := m.c.conn.do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
-	if err != nil {
+	if _, err := m.countSlots(ctx); err != nil {
 		return err
 	}
-	for _, w := range r.GetStatus().GetWorkers() {
-		m.slots += int(w.Slots)
-	}
-	m.slots = max(m.slots, 1)
-	m.maxAwaited = min(max(windowPerSlot*m.slots, minWindow), maxWindow)
+	m.maxAwaited = min(max(windowPerSlot*int(m.slots.Load()), minWindow), maxWindow)
 	m.adaptedAt = time.Now()
 	return nil
 }
@@ -472,7 +471,7 @@ func (m *mapper) openOrResume(ctx context.Context) error {
 		return err
 	}
 	m.resumed = true
-	job, err := m.c.ResumeJob(ctx, m.ID)
+	job, err := m.c.resumeJob(ctx, m.ID, RetryOptions{m.spec.CPUs, m.spec.Memory})
 	if err == nil {
 		m.job = job
 	}
@@ -906,17 +905,14 @@ func (m *mapper) adaptBatchSize() {
 		return
 	}
 	done := m.completed.Load()
-	perSlot := float64(done-m.adaptedCount) / float64(m.slots) / passed.Seconds()
+	perSlot := float64(done-m.adaptedCount) / float64(max(m.slots.Load(), 1)) / passed.Seconds()
 	m.adaptedAt, m.adaptedCount, m.consumerTime = time.Now(), done, 0
 	aim := int(perSlot * taskTimeAim.Seconds())
 	if m.yieldedResults > 0 && m.yieldedBytes > 0 {
 		aim = min(aim, int(MaxChunkBytes/2*m.yieldedResults/m.yieldedBytes))
 	}
-	if d := m.spec.Duration; d > 0 { // a larger batch could outlast every worker
-		aim = min(aim, int(taskTimeAim/d))
-	}
 	old := int(m.batchSize.Load())
-	target := min(max(aim, 1), 2*old, MaxChunk)
+	target := min(max(aim, 1), 2*old, m.largestBatch())
 	m.batchSize.Store(int64(target))
 	if target > old {
 		m.rightRounds = 0
@@ -1050,8 +1046,8 @@ func (m *mapper) handOverBatch(ctx context.Context, tokens chan error) error {
 		return err
 	}
 	m.nextBatch()
-	if m.chunk == 0 && m.tasks%(growEvery*m.slots) == 0 {
-		m.batchSize.Store(min(2*m.batchSize.Load(), MaxChunk))
+	if m.chunk == 0 && m.tasks%(growEvery*int(cmp.Or(m.slots.Load(), comingSlots))) == 0 {
+		m.batchSize.Store(min(2*m.batchSize.Load(), int64(m.largestBatch())))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"farm/internal/taskopts"
 	"farm/api"
 	"farm/internal/text"
 )
@@ -60,6 +61,7 @@ func TestInvalidTextInCalls(t *testing.T) {
 	if _, err := c.Run(testContext(t), Task{Source: "1"}); err != nil {
 		t.Fatal(err)
 	}
+	c.conn.level.Store(taskopts.ResourcesLevel) // otherwise the client refuses resources before it looks at their names
 	calls := 0
 	root := &api.Call{}
 	withInvalidText(root, root.ProtoReflect(), 5, func(field string, m proto.Message) {

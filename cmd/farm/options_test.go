@@ -399,11 +399,17 @@ func (f *optionFarm) testChildOfHandler(t *testing.T) {
 // The name of the test is the engine.
 func (f *optionFarm) testChildOfCell(t *testing.T) {
 	eachSet(t, func(id string, set sampleSet) {
-		source := "import (\"farm\"; \"time\")\nvar unused time.Time\nfarm.Submit(farm.Task{Source: \"1\""
+		var ofTask, needs string
 		for _, s := range set {
-			source += strings.Replace(fmt.Sprintf(", %s: %#v", s.Name, s.value), "taskopts.UniqueKey", "farm.Unique", 1)
+			field := strings.Replace(fmt.Sprintf("%s: %#v, ", s.Name, s.value), "taskopts.UniqueKey", "farm.Unique", 1)
+			if slices.Contains([]string{"CPUs", "Memory", "Resources", "Duration"}, s.Name) {
+				needs += field
+			} else {
+				ofTask += field
+			}
 		}
-		succeeds(f.Run(t.Context(), tasks.Task{ID: id, Source: source + "})", Engine: filepath.Base(t.Name())}))(t)
+		source := fmt.Sprintf("import (\"farm\"; \"time\")\nvar unused time.Time\nfarm.SubmitWith(farm.Task{Source: \"1\", %s}, farm.Needs{%s})", ofTask, needs)
+		succeeds(f.Run(t.Context(), tasks.Task{ID: id, Source: source, Engine: filepath.Base(t.Name())}))(t)
 		f.checkTask(t, id+"/1", set)
 	})
 }

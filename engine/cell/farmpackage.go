@@ -140,7 +140,11 @@ type Task struct {
 	AfterWhen string
 	// Keep is the time for which farm keeps the finished task. 0 selects farm's default.
 	Keep time.Duration
-	// CPUs, Memory in bytes, and counted Resources such as {"gpu": 2} are what each attempt needs of its worker.
+}
+
+// Needs are what each attempt of a task needs of its worker.
+type Needs struct {
+	// CPUs, Memory in bytes, and counted Resources such as {"gpu": 2} must be free on the worker.
 	CPUs      int
 	Memory    int64
 	Resources map[string]int
@@ -162,6 +166,9 @@ type Unique struct {
 // changes of the current task. If the current task fails, farm does not submit it. An invalid task makes the
 // current task fail.
 func Submit(t Task) string
+
+// SubmitWith is Submit for a task with needs.
+func SubmitWith(t Task, n Needs) string
 
 // Send calls a function of a namespace when the current task succeeds, and returns the ID of the task that
 // makes the call. The arguments are copied. Messages from one namespace to another start in the order of sending.

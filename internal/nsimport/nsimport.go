@@ -144,9 +144,9 @@ func UsesCheckpoints(src string) bool {
 	return strings.Contains(src, "Checkpoint") && usesFarm(src, "SaveCheckpoint", "LoadCheckpoint")
 }
 
-// UsesResources reports whether a cell uses farm.CPUs, farm.Memory or farm.Resource.
+// UsesResources reports whether a cell uses a member of package farm that is about resources.
 func UsesResources(src string) bool {
-	members := []string{"CPUs", "Memory", "Resource"}
+	members := []string{"CPUs", "Memory", "Resource", "Needs", "SubmitWith"}
 	return slices.ContainsFunc(members, func(m string) bool { return strings.Contains(src, m) }) && usesFarm(src, members...)
 }
 

@@ -166,5 +166,5 @@ func (f *finder) silentWorkers() {
 	if workers > 1 {
 		who, whom = fmt.Sprintf("%d workers, such as %s, are", workers, first), "them"
 	}
-	f.add(Silent, "workers", `restore the connection, or stop waiting with "farm node drain `+first+`"`, "%s silent, and %s for %s", who, tasksThat(attempts, "waits", "wait"), whom)
+	f.add(Silent, "workers", `restore the connection, or stop waiting with "farm worker drain `+first+`"`, "%s silent, and %s for %s", who, tasksThat(attempts, "waits", "wait"), whom)
 }

@@ -25,6 +25,7 @@ const (
 	pauseMax  = 600 * time.Millisecond
 	slowAfter = time.Minute
 	pauseSlow = 2 * time.Second
+	warnFirst = 3 * time.Second
 	warnEvery = 10 * time.Second
 	// refreshEvery is the longest time between two questions to a leader for the members.
 	refreshEvery = time.Minute
@@ -58,7 +59,7 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 	defer cancel()
 	s := &search{Link: l, ctx: ctx, answers: make(chan answer), asked: map[string]bool{}}
 	s.cluster, s.waiting = l.known()
-	next, warn := time.NewTicker(askNextAfter), time.NewTicker(warnEvery)
+	next, warn := time.NewTicker(askNextAfter), time.NewTicker(warnFirst)
 	defer next.Stop()
 	defer warn.Stop()
 	reason := errors.New("no node answers")
@@ -69,6 +70,7 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 		case <-next.C:
 			s.askNext()
 		case <-warn.C:
+			warn.Reset(warnEvery)
 			l.cfg.Log.Warn("this worker cannot reach the leader, and keeps trying", "reason", reason)
 		case a := <-s.answers:
 			if a.channel != nil {
@@ -80,6 +82,9 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 			}
 			if a.err != nil {
 				reason = fmt.Errorf("%s: %s", a.addr, status.Convert(a.err).Message())
+				if s.cluster == "" {
+					reason = fmt.Errorf("%w; --join needs the --listen or --advertise address of a node", reason)
+				}
 				s.askNext()
 			} else if s.follow(a.location); a.location.Leader == "" {
 				reason = fmt.Errorf("%s knows no leader", a.addr)

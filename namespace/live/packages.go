@@ -90,11 +90,15 @@ func (s *hostPackages) farmMembers() map[string]any {
 		"Source":    func() string { return s.submissions.Load().source },
 		"Task":      (*farm.Task)(nil),
 		"Unique":    (*farm.Unique)(nil),
+		"Needs":     (*farm.Needs)(nil),
 		"Submit":    func(t farm.Task) string { return s.submissions.Load().submit(t) },
-		"Send":      s.send,
-		"Wait":      s.wait,
-		"Input":     encodeInput,
-		"Result":    s.result,
+		"SubmitWith": func(t farm.Task, n farm.Needs) string {
+			return s.submissions.Load().submitWith("farm.SubmitWith", t, n, nil)
+		},
+		"Send":   s.send,
+		"Wait":   s.wait,
+		"Input":  encodeInput,
+		"Result": s.result,
 		"ScheduledFor": func() time.Time {
 			return taskopts.ScheduledFor(s.ownTask().ID)
 		},

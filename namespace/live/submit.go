@@ -32,17 +32,19 @@ type submissions struct {
 }
 
 // submit implements farm.Submit. If the task is invalid, submit panics, and the run fails.
-func (s *submissions) submit(t farm.Task) string { return s.submitWith("farm.Submit", t, nil) }
+func (s *submissions) submit(t farm.Task) string {
+	return s.submitWith("farm.Submit", t, farm.Needs{}, nil)
+}
 
 // submitWith is submit for the named function of package farm. encoded is as in ns.Submission.
-func (s *submissions) submitWith(function string, t farm.Task, encoded [][]byte) string {
+func (s *submissions) submitWith(function string, t farm.Task, n farm.Needs, encoded [][]byte) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.closed:
 		panic(function + ": the task has already ended")
 	case s.err == nil:
-		id, err := s.add(t, encoded)
+		id, err := s.add(t, n, encoded)
 		if err == nil {
 			return id
 		}
@@ -51,11 +53,11 @@ func (s *submissions) submitWith(function string, t farm.Task, encoded [][]byte)
 	panic(function + ": " + s.err.Error())
 }
 
-func (s *submissions) add(t farm.Task, encoded [][]byte) (string, error) {
+func (s *submissions) add(t farm.Task, needs farm.Needs, encoded [][]byte) (string, error) {
 	if len(s.list) == ns.MaxSubmissions {
 		return "", &ns.LimitError{What: "tasks that a task submits", Limit: ns.MaxSubmissions, Got: int64(len(s.list) + 1)}
 	}
-	x, err := s.convert(t)
+	x, err := s.convert(t, needs)
 	if err != nil {
 		return "", err
 	}
@@ -78,7 +80,7 @@ func (s *submissions) add(t farm.Task, encoded [][]byte) (string, error) {
 	return x.ID, nil
 }
 
-func (s *submissions) convert(t farm.Task) (x ns.Submission, err error) {
+func (s *submissions) convert(t farm.Task, n farm.Needs) (x ns.Submission, err error) {
 	bad := func(f string, a ...any) error { return fmt.Errorf("%w: %s", ns.ErrBadSubmission, fmt.Sprintf(f, a...)) }
 	switch {
 	case t.InJob && s.task.Job == "":
@@ -103,6 +105,7 @@ func (s *submissions) convert(t farm.Task) (x ns.Submission, err error) {
 	x = ns.Submission{ID: t.ID, Namespace: t.Namespace, Source: t.Source, Call: t.Call, Args: maps.Clone(t.Args), Files: maps.Clone(t.Files),
 		Engine: ns.ParseEngine(t.Engine), Handler: t.Handler}
 	optionsOfTask.Copy(&x.Options, &t)
+	optionsOfNeeds.Copy(&x.Options, &n)
 	x.Options.Unshare() // the cell can change its lists and maps afterwards
 	if err := x.Options.Check(); err != nil {
 		return x, bad("%v", err)
@@ -136,8 +139,12 @@ func checkHandlerTask(t *farm.Task) error {
 	return nil
 }
 
-// optionsOfTask converts the options of a task to the form that clients use too.
-var optionsOfTask = taskopts.NewCopier[taskopts.Values, farm.Task]()
+// These copiers convert the options of a task to the form that clients use too. Needs are a type of their own,
+// because namespaces keep values of farm.Task, and a release cannot read one that has further fields.
+var (
+	optionsOfTask  = taskopts.NewCopier[taskopts.Values, farm.Task]()
+	optionsOfNeeds = taskopts.NewCopier[taskopts.Values, farm.Needs]()
+)
 
 // checkSource checks the source of a submitted task. For a private namespace, it compiles
 // the source completely. For a named namespace, it checks only the syntax, because the

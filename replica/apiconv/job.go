@@ -9,6 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/resources"
+	"farm/internal/taskopts"
 	"farm/internal/text"
 	"farm/scheduler"
 )
@@ -188,7 +190,7 @@ func ReplaceCommands(q *api.RetryJob, t *scheduler.TaskRecord) (out []*scheduler
 		return nil, err
 	}
 	for {
-		cmd := &scheduler.Replace{Job: q.Id, Round: q.Round, Task: t.ID}
+		cmd := &scheduler.Replace{Job: q.Id, Round: q.Round, Task: t.ID, CPUs: q.Cpus, Memory: q.Memory}
 		size := 0
 		for len(items) > 0 && len(cmd.Items) < scheduler.MaxReplacements && (size == 0 || size+len(items[0].Body) <= replaceBytes) {
 			size += len(items[0].Body)
@@ -208,6 +210,10 @@ func NextRetrySteps(s *scheduler.State, q *api.RetryJob) (steps []*scheduler.Rep
 	switch {
 	case j == nil:
 		return nil, true, Failure(api.Code_NOT_FOUND, "there is no job %s", q.Id).Error
+	case (q.Cpus != 0 || q.Memory != 0) && s.Level < scheduler.Resources:
+		return nil, true, Failure(api.Code_INVALID, "%v", taskopts.ErrResourcesLevel).Error
+	case (resources.Amounts{CPUs: q.Cpus, Memory: q.Memory}).Check() != nil:
+		return nil, true, Failure(api.Code_INVALID, "%v", resources.Amounts{CPUs: q.Cpus, Memory: q.Memory}.Check()).Error
 	case q.Round <= j.Round: // the request repeats or continues a round
 	case j.Cancelled && s.Level < scheduler.WholeJobs:
 		return nil, true, Failure(api.Code_CONFLICT, "%s", text.JobNeedsLevel(j.ID)).Error
@@ -225,7 +231,7 @@ func NextRetrySteps(s *scheduler.State, q *api.RetryJob) (steps []*scheduler.Rep
 	list, over, _ := NextToReplace(s, q)
 	for _, t := range list {
 		// A task with dependencies is replaced, because it cannot always wait for them again.
-		asItIs := j.Resuming && t.State == scheduler.Cancelled && (t.Options == nil || len(t.Options.After) == 0)
+		asItIs := j.Resuming && t.State == scheduler.Cancelled && (t.Options == nil || len(t.Options.After) == 0) && !resizes(q, t)
 		if asItIs || s.OnlyUnfolded(t) {
 			steps = append(steps, withoutItems(q, t))
 			continue
@@ -237,6 +243,15 @@ func NextRetrySteps(s *scheduler.State, q *api.RetryJob) (steps []*scheduler.Rep
 		steps = append(steps, commands...)
 	}
 	return steps, over, nil
+}
+
+// resizes reports whether a retry asks for other CPUs or memory than a task has.
+func resizes(q *api.RetryJob, t *scheduler.TaskRecord) bool {
+	var has resources.Amounts
+	if t.Options != nil && t.Options.Requires != nil {
+		has = t.Options.Requires.Amounts
+	}
+	return t.FoldOf == "" && t.Kind == scheduler.Run && (q.Cpus != 0 && q.Cpus != has.CPUs || q.Memory != 0 && q.Memory != has.Memory)
 }
 
 // withoutItems returns the step of a retry that creates no task in place of t.

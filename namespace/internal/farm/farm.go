@@ -4,6 +4,14 @@ package farm
 
 import "time"
 
+// Needs is the type farm.Needs of cells.
+type Needs struct {
+	CPUs      int
+	Memory    int64
+	Resources map[string]int
+	Duration  time.Duration
+}
+
 // Task is the type farm.Task of cells.
 type Task struct {
 	ID         string
@@ -33,10 +41,6 @@ type Task struct {
 	After      []string
 	AfterWhen  string
 	Keep       time.Duration
-	CPUs       int
-	Memory     int64
-	Resources  map[string]int
-	Duration   time.Duration
 }
 
 // Unique is the type farm.Unique of cells.

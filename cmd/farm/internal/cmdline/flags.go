@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -153,12 +154,18 @@ func FlagText(f cli.Flag) string {
 
 var wrongValue = regexp.MustCompile(`(?s)^invalid value (".*") for flag -(\S+): (.*)$`)
 
+// otherSpellings has flags that users know from other commands and programs, with the flag that they mean.
+var otherSpellings = map[string]string{"gpu": "--resource gpu=N", "gpus": "--resource gpu=N", "mem": "--memory", "cores": "--cpus", "addr": "--join"}
+
 // FlagError returns the error for wrong flags of a verb. err is the error of the flag parser.
 func FlagError(path string, flags []cli.Flag, err error) error {
 	if m := wrongValue.FindStringSubmatch(err.Error()); m != nil {
 		value, name, reason := m[1], m[2], m[3]
 		if reason == "parse error" {
 			reason = "is not a number"
+			if _, err := strconv.ParseFloat(strings.Trim(value, `"`), 64); err == nil {
+				reason = "is not a whole number in the permitted range"
+			}
 			if slices.ContainsFunc(flags, func(f cli.Flag) bool { _, ok := f.(*cli.DurationFlag); return ok && f.Names()[0] == name }) {
 				reason = "is not a duration such as 90s or 1h30m"
 			}
@@ -171,7 +178,10 @@ func FlagError(path string, flags []cli.Flag, err error) error {
 	}
 	name = strings.TrimLeft(name, "-")
 	hint := ""
-	if s := cli.SuggestFlag(flags, name, true); s != "" {
+	meant, _, _ := strings.Cut(otherSpellings[name], " ")
+	if slices.ContainsFunc(flags, func(f cli.Flag) bool { return Dashed(f.Names()[0]) == meant }) {
+		hint = fmt.Sprintf("; did you mean %s?", otherSpellings[name])
+	} else if s := cli.SuggestFlag(flags, name, true); s != "" {
 		hint = fmt.Sprintf("; did you mean %s?", s)
 	}
 	return UsageErrorf("%s has no flag %s%s", path, Dashed(name), hint)

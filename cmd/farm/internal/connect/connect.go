@@ -184,7 +184,7 @@ func SplitAddrs(s string) ([]string, error) {
 		if a = strings.TrimSpace(a); a == "" {
 			continue
 		}
-		if !strings.Contains(a, ":") {
+		if !strings.Contains(a, ":") || strings.HasPrefix(a, "http://") || strings.HasPrefix(a, "https://") {
 			return nil, cmdline.UsageErrorf("%q must have the form HOST:PORT", a)
 		}
 		out = append(out, a)

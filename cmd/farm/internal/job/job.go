@@ -142,8 +142,27 @@ func (a *actions) jobShowCommand() *cli.Command {
 			if first != nil {
 				object.Options = new(taskopts.Of(first).JSON())
 			}
-			return a.io.PrintObject(c, object, func() { a.showJob(j, first) })
+			return a.io.PrintObject(c, object, func() {
+				a.showJob(j, first)
+				explainWaiting(ctx, a.io, conn, j.ID)
+			})
 		}),
+	}
+}
+
+// explainWaiting tells why the tasks of a job wait, if none of them runs.
+func explainWaiting(ctx context.Context, streams *console.Streams, conn *connect.Connection, job string) {
+	first := func(state tasks.State) *tasks.Info {
+		list, err := conn.List(ctx, tasks.Filter{Job: job, State: state, Limit: 1})
+		if err != nil || len(list) == 0 { // the explanation is only an addition
+			return nil
+		}
+		return list[0]
+	}
+	if t := first(tasks.Queued); t != nil && first(tasks.Running) == nil {
+		if i, err := conn.Get(ctx, t.ID); err == nil && i.State == tasks.Queued && i.Waiting != "" {
+			streams.Message("no task of job %s runs; task %s waits for: %s", job, i.ID, i.Waiting)
+		}
 	}
 }
 
@@ -426,14 +445,15 @@ func shortenText(s string) string {
 }
 
 func (a *actions) jobRetryCommand() *cli.Command {
+	var o tasks.RetryOptions
 	return &cli.Command{
-		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(),
+		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(cmdline.OptionFlags(&o)...),
 		Description: "Run each input without a result again, and fold the result if the job has a fold. Existing results stay, and " +
-			"each input counts once. \"farm job wait\" waits for the end. A job that has not received the end of its input is " +
+			"each input counts once. The inputs keep their options, except for --cpus and --memory. \"farm job wait\" waits for the end. A job that has not received the end of its input is " +
 			"refused: repeat its \"farm map\" with --id instead.",
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
-				j, err := conn.RetryJob(ctx, id)
+				j, err := conn.RetryJobWith(ctx, id, o)
 				if err != nil {
 					return nil, err
 				}

@@ -1,0 +1,62 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"farm/api"
+	"farm/internal/pace"
+)
+
+// A map must keep all slots of the farm busy, also if its first results take hours, and if workers join
+// after its start.
+
+const (
+	// tasksPerSlot is the number of tasks for each slot that a map submits before it has results.
+	tasksPerSlot = 2
+	// recountEvery is the time between two counts of the slots in a farm with few workers.
+	recountEvery = 2 * time.Second
+	// comingSlots is the number of slots for which MapRun.Submit divides its inputs if the farm has no worker yet.
+	comingSlots = 1024
+)
+
+// countSlots updates the number of slots in the farm, and returns that of the workers.
+func (m *mapper) countSlots(ctx context.Context) (workers int, err error) {
+	r, err := m.c.conn.do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
+	if err != nil {
+		return 0, err
+	}
+	var slots int64
+	for _, w := range r.GetStatus().GetWorkers() {
+		slots += int64(w.Slots)
+	}
+	m.slots.Store(slots)
+	return len(r.GetStatus().GetWorkers()), nil
+}
+
+// followSlots lets the map submit enough tasks for all slots, until ctx ends.
+func (m *mapper) followSlots(ctx context.Context) {
+	for workers := 0; ctx.Err() == nil; {
+		m.flow.widen(tasksPerSlot * int(m.slots.Load()))
+		m.c.conn.pause(ctx, recountEvery*time.Duration(pace.Factor(workers)))
+		if ctx.Err() != nil {
+			return
+		}
+		switch n, err := m.countSlots(ctx); {
+		case err == nil:
+			workers = n
+		case errors.Is(err, ErrClosed): // other calls of the map report the errors
+			return
+		}
+	}
+}
+
+// largestBatch returns the greatest number of inputs in a batch whose size the map chooses. A batch of inputs
+// with a stated duration must not outlast the workers.
+func (m *mapper) largestBatch() int {
+	if d := m.spec.Duration; d > 0 {
+		return int(min(max(taskTimeAim/d, 1), MaxChunk))
+	}
+	return MaxChunk
+}
