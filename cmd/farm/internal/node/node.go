@@ -137,7 +137,7 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 		return err
 	}
 	if o.offer.CPUs > 0 {
-		logOffer(o.Logger, "node", offer.Detect(), o.offer)
+		logOffer(o.Logger.With("node", n.ID()), "node", offer.Detect(), o.offer)
 	}
 	tend, stop := context.WithCancel(ctx)
 	defer stop()
