@@ -4,7 +4,7 @@ import "fmt"
 
 // A worker that stops returns its running attempts, which costs their tasks nothing. So a task that needs more
 // time than any worker lives would start again for ever. From the level Resources on, a task counts such
-// attempts, and states a cause when there are too many. It still does not fail, because the next worker can
+// attempts, and its cause says when there are too many. It still does not fail, because the next worker can
 // live longer.
 
 // Numbers of attempts that stopping workers must have cut short before a task is circling.
@@ -42,7 +42,9 @@ func (s *State) countReturn(w *Worker, t *TaskRecord) {
 			c.inVain = 0
 		}
 	}
-	if t.Circling() {
-		t.addCause(fmt.Sprintf("returned: workers keep stopping before the task ends, this time after %d s", (ran+second/2)/second))
+	if seconds := (ran + second/2) / second; t.Circling() {
+		t.addCause(fmt.Sprintf("returned: workers keep stopping before the task ends, this time after %d s", seconds))
+	} else {
+		t.addCause(fmt.Sprintf("returned: its worker stopped when it had run for %d s", seconds))
 	}
 }

@@ -93,7 +93,7 @@ func (f *finder) jobs() {
 func (f *finder) failures() {
 	o := f.Overview
 	n, groups := o.GetRetryingTasks(), o.GetRetrying()
-	if i := slices.IndexFunc(groups, func(g *api.FailureGroup) bool { return strings.HasPrefix(g.Cause, "returned:") }); i >= 0 {
+	if i := slices.IndexFunc(groups, func(g *api.FailureGroup) bool { return strings.HasPrefix(g.Cause, "returned: workers keep") }); i >= 0 {
 		f.add(Stuck, "returned tasks", "start a worker that lives longer, and give such tasks a --duration or checkpoints",
 			"%s again and again, because workers stop too early", tasksThat(groups[i].Count, "starts", "start")).Task = groups[i].Task
 		n, groups = n-groups[i].Count, slices.Concat(groups[:i], groups[i+1:])
