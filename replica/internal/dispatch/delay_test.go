@@ -26,6 +26,8 @@ func TestHelloDelaysUntilTheLogAnswers(t *testing.T) {
 			t.Helper()
 			time.Sleep(wait)
 			synctest.Wait()
+			d.mu.Lock()
+			defer d.mu.Unlock()
 			if d.delays("w", nil) != want || (len(d.arriving) > 0) != want {
 				t.Fatalf("arriving: %v", d.arriving)
 			}

@@ -244,15 +244,21 @@ func (n *Guard) FollowTrust(ctx context.Context) {
 	failing := background.NewReminder(n.log, "cannot store the keys of the farm")
 	tick := time.NewTicker(recheckEvery)
 	defer tick.Stop()
+	var settled uint64 // log index of the last successful check; 0 if one is due
 	for {
-		n.keys.Learn(n.store.Trust())
-		if err := n.keys.Settle(); err != nil {
-			failing.Say(err)
+		if applied := n.store.FSM.Applied(); settled == 0 || applied != settled { // only log entries end rights, and an idle leader may have thousands of connections
+			n.keys.Learn(n.store.Trust())
+			settled = applied
+			if err := n.keys.Settle(); err != nil {
+				failing.Say(err)
+				settled = 0
+			}
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-n.keys.changed:
+			settled = 0
 		case <-tick.C:
 		}
 	}
