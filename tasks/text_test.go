@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"farm/internal/taskopts"
 	"farm/api"
+	"farm/internal/taskopts"
 	"farm/internal/text"
 )
 

@@ -1,8 +1,8 @@
 package taskstest_test
 
 import (
-	"encoding/json"
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"sync/atomic"
