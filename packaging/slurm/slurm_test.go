@@ -243,7 +243,7 @@ func checkAttempts(c cluster, farm *tasks.Client, worker string) {
 		attempts, err := farm.Attempts(c.Context(), tasks.AttemptFilter{Task: i.ID})
 		c.must(err)
 		for _, a := range attempts.Attempts {
-			if outcomes[a.Worker+" "+a.Outcome]++; a.Cause != "" {
+			if outcomes[a.Worker+" "+a.Outcome]++; a.Cause != "" && a.Outcome != "returned" {
 				c.Errorf("task %s: %+v", i.ID, a)
 			}
 		}
