@@ -19,7 +19,7 @@ import (
 const workersCase = "workers"
 
 // WorkersResult is the result of the case "workers" with one number of workers. Each worker has one slot, a
-// client and connections of its own, and a handler that sleeps. Processor times are those of the leader.
+// client and connections of its own, and a handler that sleeps. Processor times refer to the leader.
 type WorkersResult struct {
 	Workers int     `json:"workers"`
 	Task    float64 `json:"task_seconds"`    // time for which each task sleeps

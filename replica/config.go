@@ -138,7 +138,7 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// completeOffer checks the offer of the node, and fills in its defaults and that of Slots.
+// completeOffer checks the offer of the node. It sets the defaults of the offer and of Slots.
 func (c *Config) completeOffer() error {
 	stated := offer.Offer{CPUs: c.CPUs, Memory: c.Memory, Units: c.Resources}
 	if err := stated.Check(); err != nil {

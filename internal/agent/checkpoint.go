@@ -19,7 +19,7 @@ func (e *CheckpointError) Error() string { return e.Message }
 
 // SaveCheckpoint replaces the checkpoint of an input of a running attempt, and returns when the new one is
 // durable. data must not be empty, and must not change afterwards. Without a leader, SaveCheckpoint waits
-// for one. The error is a *CheckpointError or that of ctx. The caller must not hold the lock.
+// for one. The error is a *CheckpointError or ctx.Err(). The caller must not hold the lock.
 func (g *Agent) SaveCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte) error {
 	_, err := g.checkpoint(ctx, a, input, data)
 	return err

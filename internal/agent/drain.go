@@ -39,7 +39,7 @@ func (g *Agent) canHandOver() bool {
 }
 
 // returnUnfinished ends the running attempts and gives them back, which counts as neither a failure nor a loss. It
-// leaves those of an Interrupter: they have ignored the interruption, and may still have effects.
+// skips the attempts of an Interrupter: they have ignored the interruption, and may still have effects.
 func (g *Agent) returnUnfinished() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

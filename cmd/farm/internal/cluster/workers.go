@@ -79,7 +79,7 @@ func resourceCells(w tasks.WorkerStatus, now time.Time) []any {
 	return []any{cpus, memory, strings.Join(counted, ","), used, ends, awaited}
 }
 
-// maxStatusWorkers is the largest number of workers that "farm status" prints as text, besides those of nodes.
+// maxStatusWorkers is the largest number of workers that "farm status" prints as text, not counting the nodes.
 const maxStatusWorkers = 20
 
 // maxScriptWorkers is the number of workers up to which a script gets all that have handlers. Scripts for
