@@ -1662,7 +1662,12 @@ type Work struct {
 	DividedAfter uint32 `protobuf:"varint,321,opt,name=divided_after,json=dividedAfter,proto3" json:"divided_after,omitempty"` // number of the attempt after which the farm divided the task; 0 if it did not
 	// Log index that the leader has pinned (see ReadVariables). The cell gets its imports as they were
 	// there, and changes nothing. 0: the present. From feature level 3.
-	ReadAt        uint64 `protobuf:"varint,262,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
+	ReadAt uint64 `protobuf:"varint,262,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
+	// For a program without call: the arguments of its function main. For a command: its name and its
+	// arguments, which the worker uses as they are.
+	Argv          []string `protobuf:"bytes,500,rep,name=argv,proto3" json:"argv,omitempty"`
+	Env           []string `protobuf:"bytes,501,rep,name=env,proto3" json:"env,omitempty"`                               // further variables of a command, as NAME=VALUE and sorted
+	KeepFiles     bool     `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // the files that the attempt creates belong to its result; the task has at most one input
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1802,6 +1807,27 @@ func (x *Work) GetReadAt() uint64 {
 	return 0
 }
 
+func (x *Work) GetArgv() []string {
+	if x != nil {
+		return x.Argv
+	}
+	return nil
+}
+
+func (x *Work) GetEnv() []string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+func (x *Work) GetKeepFiles() bool {
+	if x != nil {
+		return x.KeepFiles
+	}
+	return false
+}
+
 type Submit struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1837,10 +1863,12 @@ type Submit struct {
 	// field below feature level 3, so state other kinds only from that level on.
 	Kind string `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
 	// What each attempt needs of its worker. Nodes ignore these fields below feature level 3.
-	Cpus          uint32            `protobuf:"varint,460,opt,name=cpus,proto3" json:"cpus,omitempty"`
-	Memory        int64             `protobuf:"varint,461,opt,name=memory,proto3" json:"memory,omitempty"`                                                                                 // bytes
-	Resources     map[string]uint32 `protobuf:"bytes,462,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // counted resources, such as "gpu"
-	Duration      int64             `protobuf:"varint,463,opt,name=duration,proto3" json:"duration,omitempty"`                                                                             // time for which the worker must still live when the attempt starts
+	Cpus      uint32            `protobuf:"varint,460,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	Memory    int64             `protobuf:"varint,461,opt,name=memory,proto3" json:"memory,omitempty"`                                                                                 // bytes
+	Resources map[string]uint32 `protobuf:"bytes,462,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // counted resources, such as "gpu"
+	Duration  int64             `protobuf:"varint,463,opt,name=duration,proto3" json:"duration,omitempty"`                                                                             // time for which the worker must still live when the attempt starts
+	// The task's own attachments. A task of a job also gets those of the job that it lacks.
+	Attached      *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2076,6 +2104,13 @@ func (x *Submit) GetDuration() int64 {
 		return x.Duration
 	}
 	return 0
+}
+
+func (x *Submit) GetAttached() *Attachments {
+	if x != nil {
+		return x.Attached
+	}
+	return nil
 }
 
 // RetryTask makes a failed or cancelled task run again.
@@ -4184,8 +4219,11 @@ type JobSpec struct {
 	Engine string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work; for a fold it matters only if the namespace is empty
 	// Kind and handler of the job's tasks, as in Submit and Work; from feature level 3. If that kind has
 	// no code, source and files are only for the fold.
-	Kind          string `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
-	Handler       string `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
+	Kind          string       `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
+	Handler       string       `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
+	Attached      *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                     // for each task of the job except its folds; without input
+	Argv          []string     `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                             // for commands: the line from which those of the tasks are made
+	KeepFiles     bool         `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // as in the Work of each task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4288,6 +4326,27 @@ func (x *JobSpec) GetHandler() string {
 		return x.Handler
 	}
 	return ""
+}
+
+func (x *JobSpec) GetAttached() *Attachments {
+	if x != nil {
+		return x.Attached
+	}
+	return nil
+}
+
+func (x *JobSpec) GetArgv() []string {
+	if x != nil {
+		return x.Argv
+	}
+	return nil
+}
+
+func (x *JobSpec) GetKeepFiles() bool {
+	if x != nil {
+		return x.KeepFiles
+	}
+	return false
 }
 
 type SealJob struct {
@@ -4802,8 +4861,9 @@ type Task struct {
 	CheckpointBytes uint64 `protobuf:"varint,440,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"`
 	CheckpointSaved int64  `protobuf:"varint,441,opt,name=checkpoint_saved,json=checkpointSaved,proto3" json:"checkpoint_saved,omitempty"`
 	// As in Usage, for the last attempt after its end. A message would cost each task two allocations.
-	Cpu           int64 `protobuf:"varint,470,opt,name=cpu,proto3" json:"cpu,omitempty"`
-	PeakMemory    int64 `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
+	Cpu           int64     `protobuf:"varint,470,opt,name=cpu,proto3" json:"cpu,omitempty"`
+	PeakMemory    int64     `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
+	Files         *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"` // as in Complete. The farm keeps the chunks as long as the task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5207,6 +5267,13 @@ func (x *Task) GetPeakMemory() int64 {
 		return x.PeakMemory
 	}
 	return 0
+}
+
+func (x *Task) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
 }
 
 // AttemptLog is the output of one attempt.
@@ -7832,7 +7899,8 @@ type Status struct {
 	Examined     bool                   `protobuf:"varint,211,opt,name=examined,proto3" json:"examined,omitempty"`                             // the leader has looked for problems; older nodes do not
 	Problems     []*Problem             `protobuf:"bytes,212,rep,name=problems,proto3" json:"problems,omitempty"`
 	// If GetStatus.members is set: nanoseconds after which an idle client should ask again. Older nodes send 0.
-	AskAfter      int64 `protobuf:"varint,423,opt,name=ask_after,json=askAfter,proto3" json:"ask_after,omitempty"`
+	AskAfter      int64  `protobuf:"varint,423,opt,name=ask_after,json=askAfter,proto3" json:"ask_after,omitempty"`
+	FileRoom      uint64 `protobuf:"varint,500,opt,name=file_room,json=fileRoom,proto3" json:"file_room,omitempty"` // bytes of attachments and created files that the farm can still store
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7996,6 +8064,13 @@ func (x *Status) GetProblems() []*Problem {
 func (x *Status) GetAskAfter() int64 {
 	if x != nil {
 		return x.AskAfter
+	}
+	return 0
+}
+
+func (x *Status) GetFileRoom() uint64 {
+	if x != nil {
+		return x.FileRoom
 	}
 	return 0
 }
@@ -9877,6 +9952,7 @@ type Complete struct {
 	Condition     *Condition `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
 	LargeResult   *Manifest  `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
 	Usage         *Usage     `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`                                // ignored below feature level 3
+	Files         *Manifest  `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files: bundle of the created files; nil if there are none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10026,6 +10102,13 @@ func (x *Complete) GetLargeResult() *Manifest {
 func (x *Complete) GetUsage() *Usage {
 	if x != nil {
 		return x.Usage
+	}
+	return nil
+}
+
+func (x *Complete) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
 	}
 	return nil
 }
@@ -10236,6 +10319,122 @@ func (x *Manifest) GetHashes() []byte {
 	return nil
 }
 
+// Attachments are the stored values that a program or a command needs on its worker. The farm keeps
+// their chunks as long as a task, a job or a schedule needs them. A bundle is a value that contains
+// files (docs/develop/format.md). From feature level 3.
+type Attachments struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Program       []*Executable          `protobuf:"bytes,1,rep,name=program,proto3" json:"program,omitempty"` // sorted by architecture
+	Shared        *Manifest              `protobuf:"bytes,2,opt,name=shared,proto3" json:"shared,omitempty"`   // bundle of the files that all inputs can read; workers cache it
+	Input         *Manifest              `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`     // bundle of the files of this task's input
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Attachments) Reset() {
+	*x = Attachments{}
+	mi := &file_farm_proto_msgTypes[108]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Attachments) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Attachments) ProtoMessage() {}
+
+func (x *Attachments) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[108]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
+func (*Attachments) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{108}
+}
+
+func (x *Attachments) GetProgram() []*Executable {
+	if x != nil {
+		return x.Program
+	}
+	return nil
+}
+
+func (x *Attachments) GetShared() *Manifest {
+	if x != nil {
+		return x.Shared
+	}
+	return nil
+}
+
+func (x *Attachments) GetInput() *Manifest {
+	if x != nil {
+		return x.Input
+	}
+	return nil
+}
+
+// Executable is a program that is compiled for Linux on one architecture.
+type Executable struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Arch          string                 `protobuf:"bytes,1,opt,name=arch,proto3" json:"arch,omitempty"` // as in GOARCH
+	Content       *Manifest              `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Executable) Reset() {
+	*x = Executable{}
+	mi := &file_farm_proto_msgTypes[109]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Executable) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Executable) ProtoMessage() {}
+
+func (x *Executable) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[109]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Executable.ProtoReflect.Descriptor instead.
+func (*Executable) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{109}
+}
+
+func (x *Executable) GetArch() string {
+	if x != nil {
+		return x.Arch
+	}
+	return ""
+}
+
+func (x *Executable) GetContent() *Manifest {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
 type OfferParts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hashes        []byte                 `protobuf:"bytes,1,opt,name=hashes,proto3" json:"hashes,omitempty"`        // concatenated; at most 8192 hashes
@@ -10246,7 +10445,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10258,7 +10457,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10271,7 +10470,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -10298,7 +10497,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10310,7 +10509,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10323,7 +10522,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -10351,7 +10550,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10363,7 +10562,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10376,7 +10575,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -10409,7 +10608,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10421,7 +10620,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10434,7 +10633,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -10454,7 +10653,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10466,7 +10665,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10479,7 +10678,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -10506,7 +10705,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10518,7 +10717,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10531,7 +10730,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -10558,7 +10757,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10570,7 +10769,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10583,7 +10782,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -10614,7 +10813,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10626,7 +10825,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10639,7 +10838,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -10815,7 +11014,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10827,7 +11026,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10840,7 +11039,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -10884,13 +11083,16 @@ type Assign struct {
 	HasCheckpoint bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"` // the task has a checkpoint
 	Resources     *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                               // what the task has asked for; nil if nothing
 	Duration      int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                // as in Submit
+	Attached      *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                 // as in Submit
+	By            string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                             // for programs and commands: token whose rights the task has; empty in an open farm
+	Grants        []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                     // those of the task's needs that begin with "grant:"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10902,7 +11104,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10915,7 +11117,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Assign) GetTask() string {
@@ -11093,6 +11295,27 @@ func (x *Assign) GetDuration() int64 {
 	return 0
 }
 
+func (x *Assign) GetAttached() *Attachments {
+	if x != nil {
+		return x.Attached
+	}
+	return nil
+}
+
+func (x *Assign) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *Assign) GetGrants() []string {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11106,7 +11329,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11118,7 +11341,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11131,7 +11354,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Dependency) GetTask() string {
@@ -11176,7 +11399,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11188,7 +11411,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11201,7 +11424,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -11237,7 +11460,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11249,7 +11472,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11262,7 +11485,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Shared) GetOwn() string {
@@ -11297,7 +11520,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11309,7 +11532,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11322,7 +11545,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -11351,7 +11574,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11363,7 +11586,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11376,7 +11599,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -11412,7 +11635,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11424,7 +11647,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11437,7 +11660,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -11473,7 +11696,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11485,7 +11708,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11498,7 +11721,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -11538,7 +11761,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11550,7 +11773,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11563,7 +11786,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Commit) GetId() string {
@@ -11604,7 +11827,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11616,7 +11839,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11629,7 +11852,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -11673,7 +11896,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11685,7 +11908,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11698,7 +11921,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -11740,7 +11963,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11752,7 +11975,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11765,7 +11988,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -11793,7 +12016,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11805,7 +12028,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11818,7 +12041,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -11851,7 +12074,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11863,7 +12086,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11876,7 +12099,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -11935,7 +12158,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11947,7 +12170,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11960,7 +12183,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12014,7 +12237,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12026,7 +12249,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12039,7 +12262,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 type RemoveRequest struct {
@@ -12051,7 +12274,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12063,7 +12286,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12076,7 +12299,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -12097,7 +12320,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12109,7 +12332,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12122,7 +12345,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -12154,7 +12377,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12166,7 +12389,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12179,7 +12402,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 type TrustReply struct {
@@ -12191,7 +12414,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12203,7 +12426,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12216,7 +12439,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -12240,7 +12463,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12252,7 +12475,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12265,7 +12488,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Security) GetMode() string {
@@ -12310,14 +12533,15 @@ type Token struct {
 	Created       int64                  `protobuf:"varint,9,opt,name=created,proto3" json:"created,omitempty"`
 	Expires       int64                  `protobuf:"varint,10,opt,name=expires,proto3" json:"expires,omitempty"` // 0: never
 	Expired       bool                   `protobuf:"varint,11,opt,name=expired,proto3" json:"expired,omitempty"`
-	By            string                 `protobuf:"bytes,12,opt,name=by,proto3" json:"by,omitempty"` // token that created it
+	By            string                 `protobuf:"bytes,12,opt,name=by,proto3" json:"by,omitempty"`        // token that created it
+	Allow         []string               `protobuf:"bytes,500,rep,name=allow,proto3" json:"allow,omitempty"` // kinds of work that need a right of their own, sorted: "command", "program"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12329,7 +12553,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12342,7 +12566,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Token) GetId() string {
@@ -12429,6 +12653,13 @@ func (x *Token) GetBy() string {
 	return ""
 }
 
+func (x *Token) GetAllow() []string {
+	if x != nil {
+		return x.Allow
+	}
+	return nil
+}
+
 // CreateToken gives rights to a key that the client has generated.
 type CreateToken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12441,7 +12672,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12453,7 +12684,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12466,7 +12697,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -12500,7 +12731,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12512,7 +12743,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12525,7 +12756,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -12544,7 +12775,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12556,7 +12787,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12569,7 +12800,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -12588,7 +12819,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12600,7 +12831,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12613,7 +12844,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -12633,7 +12864,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12645,7 +12876,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12658,7 +12889,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -12677,7 +12908,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12689,7 +12920,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12702,7 +12933,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -12726,7 +12957,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12738,7 +12969,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12751,7 +12982,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -12806,7 +13037,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12818,7 +13049,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12831,7 +13062,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -12850,7 +13081,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12862,7 +13093,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12875,7 +13106,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -12888,7 +13119,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12900,7 +13131,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12913,7 +13144,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -12935,7 +13166,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12947,7 +13178,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12960,7 +13191,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Enroll) GetNode() string {
@@ -12993,7 +13224,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13005,7 +13236,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13018,7 +13249,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13031,7 +13262,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13043,7 +13274,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13056,7 +13287,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -13174,7 +13405,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06result\"D\n" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xb5\x04\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xfd\x04\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -13191,14 +13422,18 @@ const file_farm_proto_rawDesc = "" +
 	"\aencoded\x18\x85\x02 \x03(\fR\aencoded\x12\x1d\n" +
 	"\tdivisible\x18\xc0\x02 \x01(\bR\tdivisible\x12$\n" +
 	"\rdivided_after\x18\xc1\x02 \x01(\rR\fdividedAfter\x12\x18\n" +
-	"\aread_at\x18\x86\x02 \x01(\x04R\x06readAt\x1a7\n" +
+	"\aread_at\x18\x86\x02 \x01(\x04R\x06readAt\x12\x13\n" +
+	"\x04argv\x18\xf4\x03 \x03(\tR\x04argv\x12\x11\n" +
+	"\x03env\x18\xf5\x03 \x03(\tR\x03env\x12\x1e\n" +
+	"\n" +
+	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xc8\x06\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xfb\x06\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -13232,7 +13467,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04cpus\x18\xcc\x03 \x01(\rR\x04cpus\x12\x17\n" +
 	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\x12=\n" +
 	"\tresources\x18\xce\x03 \x03(\v2\x1e.farm.v1.Submit.ResourcesEntryR\tresources\x12\x1b\n" +
-	"\bduration\x18\xcf\x03 \x01(\x03R\bduration\x1a<\n" +
+	"\bduration\x18\xcf\x03 \x01(\x03R\bduration\x121\n" +
+	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
@@ -13386,7 +13622,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xed\x02\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xd5\x03\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -13397,7 +13633,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x06strict\x18\x96\x01 \x01(\bR\x06strict\x12\x16\n" +
 	"\x06engine\x18< \x01(\tR\x06engine\x12\x13\n" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12\x19\n" +
-	"\ahandler\x18\xd5\x02 \x01(\tR\ahandler\x1a8\n" +
+	"\ahandler\x18\xd5\x02 \x01(\tR\ahandler\x121\n" +
+	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x13\n" +
+	"\x04argv\x18\xf5\x03 \x03(\tR\x04argv\x12\x1e\n" +
+	"\n" +
+	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -13428,7 +13668,7 @@ const file_farm_proto_rawDesc = "" +
 	"\amembers\x18\xa6\x03 \x01(\bR\amembers\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x9b\f\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xc5\f\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -13489,7 +13729,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x10checkpoint_saved\x18\xb9\x03 \x01(\x03R\x0fcheckpointSaved\x12\x11\n" +
 	"\x03cpu\x18\xd6\x03 \x01(\x03R\x03cpu\x12 \n" +
 	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
-	"peakMemory\"\xa7\x01\n" +
+	"peakMemory\x12(\n" +
+	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\"\xa7\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -13734,7 +13975,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
 	"peakMemory\"+\n" +
 	"\aJobList\x12 \n" +
-	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xd4\x04\n" +
+	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12'\n" +
@@ -13755,7 +13996,8 @@ const file_farm_proto_rawDesc = "" +
 	"\rrestored_from\x18\xd2\x01 \x01(\x03R\frestoredFrom\x12\x1b\n" +
 	"\bexamined\x18\xd3\x01 \x01(\bR\bexamined\x12-\n" +
 	"\bproblems\x18\xd4\x01 \x03(\v2\x10.farm.v1.ProblemR\bproblems\x12\x1c\n" +
-	"\task_after\x18\xa7\x03 \x01(\x03R\baskAfter\"\x93\x01\n" +
+	"\task_after\x18\xa7\x03 \x01(\x03R\baskAfter\x12\x1c\n" +
+	"\tfile_room\x18\xf4\x03 \x01(\x04R\bfileRoom\"\x93\x01\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x18\n" +
@@ -13924,7 +14166,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xa8\x04\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xd2\x04\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -13943,7 +14185,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06access\x18\x84\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x121\n" +
 	"\tcondition\x18\x85\x02 \x01(\v2\x12.farm.v1.ConditionR\tcondition\x125\n" +
 	"\flarge_result\x18\x96\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12%\n" +
-	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\"\x96\x01\n" +
+	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\x12(\n" +
+	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -13958,7 +14201,15 @@ const file_farm_proto_rawDesc = "" +
 	"\x05parts\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\x05parts\"6\n" +
 	"\bManifest\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x04R\x04size\x12\x16\n" +
-	"\x06hashes\x18\x02 \x01(\fR\x06hashes\"B\n" +
+	"\x06hashes\x18\x02 \x01(\fR\x06hashes\"\x90\x01\n" +
+	"\vAttachments\x12-\n" +
+	"\aprogram\x18\x01 \x03(\v2\x13.farm.v1.ExecutableR\aprogram\x12)\n" +
+	"\x06shared\x18\x02 \x01(\v2\x11.farm.v1.ManifestR\x06shared\x12'\n" +
+	"\x05input\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05input\"M\n" +
+	"\n" +
+	"Executable\x12\x12\n" +
+	"\x04arch\x18\x01 \x01(\tR\x04arch\x12+\n" +
+	"\acontent\x18\x02 \x01(\v2\x11.farm.v1.ManifestR\acontent\"B\n" +
 	"\n" +
 	"OfferParts\x12\x16\n" +
 	"\x06hashes\x18\x01 \x01(\fR\x06hashes\x12\x1c\n" +
@@ -13997,7 +14248,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xf5\x05\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xd2\x06\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -14025,7 +14276,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x12&\n" +
 	"\x0ehas_checkpoint\x18\xb9\x03 \x01(\bR\rhasCheckpoint\x121\n" +
 	"\tresources\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\tresources\x12\x1b\n" +
-	"\bduration\x18\xcd\x03 \x01(\x03R\bduration\"\x86\x01\n" +
+	"\bduration\x18\xcd\x03 \x01(\x03R\bduration\x121\n" +
+	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x0f\n" +
+	"\x02by\x18\xf5\x03 \x01(\tR\x02by\x12\x17\n" +
+	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\"\x86\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -14110,7 +14364,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x12$\n" +
-	"\x05token\x18\x04 \x01(\v2\x0e.farm.v1.TokenR\x05token\"\x99\x02\n" +
+	"\x05token\x18\x04 \x01(\v2\x0e.farm.v1.TokenR\x05token\"\xb0\x02\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -14126,7 +14380,8 @@ const file_farm_proto_rawDesc = "" +
 	"\aexpires\x18\n" +
 	" \x01(\x03R\aexpires\x12\x18\n" +
 	"\aexpired\x18\v \x01(\bR\aexpired\x12\x0e\n" +
-	"\x02by\x18\f \x01(\tR\x02by\"a\n" +
+	"\x02by\x18\f \x01(\tR\x02by\x12\x15\n" +
+	"\x05allow\x18\xf4\x03 \x03(\tR\x05allow\"a\n" +
 	"\vCreateToken\x12$\n" +
 	"\x05token\x18\x01 \x01(\v2\x0e.farm.v1.TokenR\x05token\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x1a\n" +
@@ -14222,7 +14477,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 159)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 161)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Ending)(0),               // 1: farm.v1.Ending
@@ -14334,57 +14589,59 @@ var file_farm_proto_goTypes = []any{
 	(*Condition)(nil),         // 107: farm.v1.Condition
 	(*Item)(nil),              // 108: farm.v1.Item
 	(*Manifest)(nil),          // 109: farm.v1.Manifest
-	(*OfferParts)(nil),        // 110: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 111: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 112: farm.v1.PutParts
-	(*PartsKept)(nil),         // 113: farm.v1.PartsKept
-	(*GetParts)(nil),          // 114: farm.v1.GetParts
-	(*PartsFound)(nil),        // 115: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 116: farm.v1.ToWorker
-	(*Instruction)(nil),       // 117: farm.v1.Instruction
-	(*Welcome)(nil),           // 118: farm.v1.Welcome
-	(*Assign)(nil),            // 119: farm.v1.Assign
-	(*Dependency)(nil),        // 120: farm.v1.Dependency
-	(*Load)(nil),              // 121: farm.v1.Load
-	(*Shared)(nil),            // 122: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 123: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 124: farm.v1.Stamp
-	(*Access)(nil),            // 125: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 126: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 127: farm.v1.Commit
-	(*ReadVariables)(nil),     // 128: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 129: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 130: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 131: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 132: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 133: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 134: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 135: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 136: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 137: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 138: farm.v1.TrustReply
-	(*Security)(nil),          // 139: farm.v1.Security
-	(*Token)(nil),             // 140: farm.v1.Token
-	(*CreateToken)(nil),       // 141: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 142: farm.v1.ListTokens
-	(*TokenList)(nil),         // 143: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 144: farm.v1.RemoveToken
-	(*ReadAudit)(nil),         // 145: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 146: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 147: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 148: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 149: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 150: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 151: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 152: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 153: farm.v1.BackupData
-	nil,                       // 154: farm.v1.Work.ArgsEntry
-	nil,                       // 155: farm.v1.Work.FilesEntry
-	nil,                       // 156: farm.v1.Submit.ResourcesEntry
-	nil,                       // 157: farm.v1.JobSpec.FilesEntry
-	nil,                       // 158: farm.v1.Overview.TasksEntry
-	nil,                       // 159: farm.v1.TaskWork.FilesEntry
-	nil,                       // 160: farm.v1.Resources.CountedEntry
+	(*Attachments)(nil),       // 110: farm.v1.Attachments
+	(*Executable)(nil),        // 111: farm.v1.Executable
+	(*OfferParts)(nil),        // 112: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 113: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 114: farm.v1.PutParts
+	(*PartsKept)(nil),         // 115: farm.v1.PartsKept
+	(*GetParts)(nil),          // 116: farm.v1.GetParts
+	(*PartsFound)(nil),        // 117: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 118: farm.v1.ToWorker
+	(*Instruction)(nil),       // 119: farm.v1.Instruction
+	(*Welcome)(nil),           // 120: farm.v1.Welcome
+	(*Assign)(nil),            // 121: farm.v1.Assign
+	(*Dependency)(nil),        // 122: farm.v1.Dependency
+	(*Load)(nil),              // 123: farm.v1.Load
+	(*Shared)(nil),            // 124: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 125: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 126: farm.v1.Stamp
+	(*Access)(nil),            // 127: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 128: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 129: farm.v1.Commit
+	(*ReadVariables)(nil),     // 130: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 131: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 132: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 133: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 134: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 135: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 136: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 137: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 138: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 139: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 140: farm.v1.TrustReply
+	(*Security)(nil),          // 141: farm.v1.Security
+	(*Token)(nil),             // 142: farm.v1.Token
+	(*CreateToken)(nil),       // 143: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 144: farm.v1.ListTokens
+	(*TokenList)(nil),         // 145: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 146: farm.v1.RemoveToken
+	(*ReadAudit)(nil),         // 147: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 148: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 149: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 150: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 151: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 152: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 153: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 154: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 155: farm.v1.BackupData
+	nil,                       // 156: farm.v1.Work.ArgsEntry
+	nil,                       // 157: farm.v1.Work.FilesEntry
+	nil,                       // 158: farm.v1.Submit.ResourcesEntry
+	nil,                       // 159: farm.v1.JobSpec.FilesEntry
+	nil,                       // 160: farm.v1.Overview.TasksEntry
+	nil,                       // 161: farm.v1.TaskWork.FilesEntry
+	nil,                       // 162: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -14410,8 +14667,8 @@ var file_farm_proto_depIdxs = []int32{
 	38,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	39,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	40,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	128, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	127, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	130, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	129, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	41,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	43,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	44,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -14430,14 +14687,14 @@ var file_farm_proto_depIdxs = []int32{
 	19,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
 	50,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	11,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	141, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	142, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	144, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	145, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	148, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	149, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	150, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	151, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	143, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	144, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	146, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	147, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	150, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	151, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	152, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	153, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	87,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	6,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
 	51,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -14447,7 +14704,7 @@ var file_farm_proto_depIdxs = []int32{
 	69,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
 	71,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
 	75,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	129, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	131, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	76,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	77,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	78,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -14460,178 +14717,187 @@ var file_farm_proto_depIdxs = []int32{
 	15,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	90,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	12,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	139, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
-	143, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	146, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	141, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
+	145, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	148, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 76: farm.v1.Error.code:type_name -> farm.v1.Code
-	154, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	156, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	32,  // 78: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	155, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	157, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	7,   // 80: farm.v1.Submit.work:type_name -> farm.v1.Work
 	20,  // 81: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	156, // 82: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	13,  // 83: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	6,   // 84: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	8,   // 85: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	14,  // 86: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	14,  // 87: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	23,  // 88: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	23,  // 89: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	25,  // 90: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	23,  // 91: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	23,  // 92: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	26,  // 93: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	109, // 94: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	108, // 95: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	42,  // 96: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	157, // 97: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	53,  // 98: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	55,  // 99: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	55,  // 100: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	109, // 101: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	109, // 102: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	94,  // 103: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	52,  // 104: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	8,   // 105: farm.v1.Task.options:type_name -> farm.v1.Submit
-	53,  // 106: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	102, // 107: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	53,  // 108: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	55,  // 109: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	55,  // 110: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	109, // 111: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	53,  // 112: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	57,  // 113: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	53,  // 114: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	51,  // 115: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	30,  // 116: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	158, // 117: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	62,  // 118: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	63,  // 119: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	64,  // 120: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	63,  // 121: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	67,  // 122: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	102, // 123: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	7,   // 124: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	159, // 125: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	72,  // 126: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	73,  // 127: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	109, // 128: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	77,  // 129: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	80,  // 130: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	81,  // 131: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	108, // 132: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	79,  // 133: farm.v1.History.versions:type_name -> farm.v1.Version
-	82,  // 134: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	88,  // 135: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	90,  // 136: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 137: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	139, // 138: farm.v1.Status.security:type_name -> farm.v1.Security
-	85,  // 139: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	89,  // 140: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	131, // 141: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	86,  // 142: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	101, // 143: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	101, // 144: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	93,  // 145: farm.v1.Event.output:type_name -> farm.v1.Output
-	94,  // 146: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 147: farm.v1.Event.task:type_name -> farm.v1.Task
-	100, // 148: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	106, // 149: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	105, // 150: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	105, // 151: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	93,  // 152: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	94,  // 153: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	99,  // 154: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	96,  // 155: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	98,  // 156: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	6,   // 157: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	105, // 158: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	105, // 159: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	101, // 160: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	160, // 161: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	1,   // 162: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	108, // 163: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 164: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 165: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	125, // 166: farm.v1.Complete.access:type_name -> farm.v1.Access
-	107, // 167: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	109, // 168: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	102, // 169: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	109, // 170: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	6,   // 171: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 172: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 173: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	117, // 174: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	118, // 175: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	119, // 176: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	105, // 177: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	105, // 178: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	105, // 179: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	105, // 180: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	97,  // 181: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	118, // 182: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	42,  // 183: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	121, // 184: farm.v1.Assign.load:type_name -> farm.v1.Load
-	122, // 185: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	109, // 186: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	120, // 187: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	101, // 188: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	109, // 189: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	108, // 190: farm.v1.Load.items:type_name -> farm.v1.Item
-	123, // 191: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	124, // 192: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	108, // 193: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	124, // 194: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	126, // 195: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 196: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	108, // 197: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	125, // 198: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 199: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	124, // 200: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	124, // 201: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	130, // 202: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 203: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 204: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	131, // 205: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	131, // 206: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 207: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	140, // 208: farm.v1.Security.token:type_name -> farm.v1.Token
-	140, // 209: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	140, // 210: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	147, // 211: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 212: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 213: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 214: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	152, // 215: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 216: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	103, // 217: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	110, // 218: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	112, // 219: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	114, // 220: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	132, // 221: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	133, // 222: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	135, // 223: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	134, // 224: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	137, // 225: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 226: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 227: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 228: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	153, // 229: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	116, // 230: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	104, // 231: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	111, // 232: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	113, // 233: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	115, // 234: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 235: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	136, // 236: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	136, // 237: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	136, // 238: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	138, // 239: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	226, // [226:240] is the sub-list for method output_type
-	212, // [212:226] is the sub-list for method input_type
-	212, // [212:212] is the sub-list for extension type_name
-	212, // [212:212] is the sub-list for extension extendee
-	0,   // [0:212] is the sub-list for field type_name
+	158, // 82: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	110, // 83: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	13,  // 84: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	6,   // 85: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	8,   // 86: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	14,  // 87: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	14,  // 88: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	23,  // 89: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	23,  // 90: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	25,  // 91: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	23,  // 92: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	23,  // 93: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	26,  // 94: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	109, // 95: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	108, // 96: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	42,  // 97: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	159, // 98: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	110, // 99: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	53,  // 100: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	55,  // 101: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	55,  // 102: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	109, // 103: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	109, // 104: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	94,  // 105: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	52,  // 106: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	8,   // 107: farm.v1.Task.options:type_name -> farm.v1.Submit
+	109, // 108: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	53,  // 109: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	102, // 110: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	53,  // 111: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	55,  // 112: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	55,  // 113: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	109, // 114: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	53,  // 115: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	57,  // 116: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	53,  // 117: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	51,  // 118: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	30,  // 119: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	160, // 120: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	62,  // 121: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	63,  // 122: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	64,  // 123: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	63,  // 124: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	67,  // 125: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	102, // 126: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	7,   // 127: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	161, // 128: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	72,  // 129: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	73,  // 130: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	109, // 131: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	77,  // 132: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	80,  // 133: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	81,  // 134: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	108, // 135: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	79,  // 136: farm.v1.History.versions:type_name -> farm.v1.Version
+	82,  // 137: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	88,  // 138: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	90,  // 139: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	25,  // 140: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	141, // 141: farm.v1.Status.security:type_name -> farm.v1.Security
+	85,  // 142: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	89,  // 143: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	133, // 144: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	86,  // 145: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	101, // 146: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	101, // 147: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	93,  // 148: farm.v1.Event.output:type_name -> farm.v1.Output
+	94,  // 149: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	51,  // 150: farm.v1.Event.task:type_name -> farm.v1.Task
+	100, // 151: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	106, // 152: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	105, // 153: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	105, // 154: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	93,  // 155: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	94,  // 156: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	99,  // 157: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	96,  // 158: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	98,  // 159: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	6,   // 160: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	105, // 161: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	105, // 162: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	101, // 163: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	162, // 164: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	1,   // 165: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	108, // 166: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 167: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 168: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	127, // 169: farm.v1.Complete.access:type_name -> farm.v1.Access
+	107, // 170: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	109, // 171: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	102, // 172: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	109, // 173: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	109, // 174: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	111, // 175: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	109, // 176: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	109, // 177: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	109, // 178: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	6,   // 179: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 180: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 181: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	119, // 182: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	120, // 183: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	121, // 184: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	105, // 185: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	105, // 186: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	105, // 187: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	105, // 188: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	97,  // 189: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	120, // 190: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	42,  // 191: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	123, // 192: farm.v1.Assign.load:type_name -> farm.v1.Load
+	124, // 193: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	109, // 194: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	122, // 195: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	101, // 196: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	110, // 197: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	109, // 198: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	108, // 199: farm.v1.Load.items:type_name -> farm.v1.Item
+	125, // 200: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	126, // 201: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	108, // 202: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	126, // 203: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	128, // 204: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 205: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	108, // 206: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	127, // 207: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 208: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	126, // 209: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	126, // 210: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	132, // 211: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 212: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 213: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	133, // 214: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	133, // 215: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 216: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	142, // 217: farm.v1.Security.token:type_name -> farm.v1.Token
+	142, // 218: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	142, // 219: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	149, // 220: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 221: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 222: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 223: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	154, // 224: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 225: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	103, // 226: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	112, // 227: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	114, // 228: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	116, // 229: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	134, // 230: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	135, // 231: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	137, // 232: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	136, // 233: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	139, // 234: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 235: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 236: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 237: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	155, // 238: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	118, // 239: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	104, // 240: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	113, // 241: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	115, // 242: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	117, // 243: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 244: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	138, // 245: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	138, // 246: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	138, // 247: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	140, // 248: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	235, // [235:249] is the sub-list for method output_type
+	221, // [221:235] is the sub-list for method input_type
+	221, // [221:221] is the sub-list for extension type_name
+	221, // [221:221] is the sub-list for extension extendee
+	0,   // [0:221] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -14724,7 +14990,7 @@ func file_farm_proto_init() {
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[115].OneofWrappers = []any{
+	file_farm_proto_msgTypes[117].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -14736,14 +15002,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[130].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[132].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   159,
+			NumMessages:   161,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -19,6 +19,8 @@ type Name string
 const (
 	Cell    Name = "cell"
 	Handler Name = "handler"
+	Program Name = "program"
+	Command Name = "command"
 )
 
 // Right says which tokens may submit work of a kind. Each token also needs a role that may run tasks.
