@@ -25,6 +25,26 @@ func (k *Kind) Capability(handler string) string {
 	return kindPrefix + string(k.Name)
 }
 
+// NameOf returns the name of the kind if a capability names one.
+func NameOf(capability string) (name Name, ok bool) {
+	text, ok := strings.CutPrefix(capability, kindPrefix)
+	return Name(text), ok
+}
+
+// archPrefix begins the capability of a worker that runs programs for an architecture.
+const archPrefix = "arch:"
+
+// Architectures lists the values of GOARCH for which a program can be compiled, sorted.
+var Architectures = []string{"amd64", "arm64"}
+
+// ArchCapability returns the capability of a worker that runs programs for an architecture.
+func ArchCapability(goarch string) string { return archPrefix + goarch }
+
+// ArchOf returns the architecture if a capability names one.
+func ArchOf(capability string) (goarch string, ok bool) {
+	return strings.CutPrefix(capability, archPrefix)
+}
+
 // HandlerOf returns the name of the handler if a capability names one.
 func HandlerOf(capability string) (name string, ok bool) {
 	return strings.CutPrefix(capability, HandlerPrefix)

@@ -9,6 +9,7 @@ package kinds
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -34,6 +35,8 @@ const (
 	ByNamespace
 	// ByHandler are the tokens that apply to the task's handler.
 	ByHandler
+	// ByAllowance are the administrators, and the tokens that were created with an allowance for the kind.
+	ByAllowance
 )
 
 // Kind describes one kind of work.
@@ -47,8 +50,10 @@ type Kind struct {
 
 // All lists the kinds.
 var All = []*Kind{
-	{Name: Cell, Level: 1, Parts: Code | Namespace | Files | Batch, Right: ByNamespace},
+	{Name: Cell, Level: 1, Parts: Code | Function | Namespace | Files | Batch, Right: ByNamespace},
 	{Name: Handler, Level: 1, Parts: HandlerName | Input, Needs: HandlerName, Right: ByHandler},
+	{Name: Program, Level: 3, Parts: Executables | Function | Batch | Argv | Bundles | KeptFiles | Grants, Needs: Executables, Right: ByAllowance},
+	{Name: Command, Level: 3, Parts: Argv | Env | Input | Bundles | KeptFiles | Grants, Needs: Argv, Right: ByAllowance},
 }
 
 // Of returns the kind of a request, a record or an assignment. name is the kind that it states, and
@@ -98,4 +103,21 @@ func (k *Kind) CheckLevel(level uint64) error {
 // Title returns the words with which output names a piece of work, such as "handler resize".
 func (k *Kind) Title(handler string) string {
 	return strings.TrimSpace(string(k.Name) + " " + handler)
+}
+
+// Plural returns the word with which flags such as --allow name the kind.
+func (n Name) Plural() string { return string(n) + "s" }
+
+// ParseAllowed converts the words of the flag --allow, such as "programs", to the sorted names of their kinds.
+func ParseAllowed(words []string) ([]Name, error) {
+	var names []Name
+	for _, word := range words {
+		k := Of(strings.TrimSuffix(word, "s"), "")
+		if k.Right != ByAllowance {
+			return nil, fmt.Errorf("cannot allow %.64q: use programs or commands", word)
+		}
+		names = append(names, k.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }

@@ -7,16 +7,24 @@ type Parts uint16
 
 // The parts.
 const (
-	Code        Parts = 1 << iota // Go source, or a function of the job's program
+	Code        Parts = 1 << iota // Go source that an engine runs
 	Namespace                     // a namespace that keeps variables
 	Files                         // files that the code can read
 	Batch                         // inputs of a function, each with a result of its own
 	HandlerName                   // the name of a handler
 	Input                         // one input, whose result is the value of the task
+	Function                      // the name of a function to call
+	Executables                   // a compiled program, of the task or of its job
+	Argv                          // a command line, or the arguments of the function main
+	Env                           // environment variables
+	Bundles                       // files that appear in the private folder of an attempt
+	KeptFiles                     // the request to keep the files that an attempt creates
+	Grants                        // the use of the network or of folders that a worker grants
 )
 
 // partNames has the nouns of the parts, in the order of their bits.
-var partNames = [...]string{"code", "a namespace", "files", "a list of inputs", "a handler", "an input"}
+var partNames = [...]string{"code", "a namespace", "files", "a list of inputs", "a handler", "an input",
+	"a function", "a compiled program", "a command line", "environment variables", "attached files", "output files", "grants"}
 
 // If returns p if present is true, and no parts otherwise.
 func (p Parts) If(present bool) Parts {
