@@ -1,6 +1,7 @@
 package attempts
 
 import (
+	"io"
 	"time"
 
 	"farm/api"
@@ -67,7 +68,10 @@ type Report struct {
 	*api.Complete
 	Changes ItemDelta     // changes of the namespace, if the attempt succeeded
 	Chunks  []chunk.Chunk // chunks to which the report refers; the worker uploads them before the report
-	Release func()        // called when the report is no longer needed; can be nil
+	// Files is the bundle of the created files, or nil. The worker uploads it before the report, and then
+	// sets Complete.Files. It must stay readable until Release.
+	Files   *io.SectionReader
+	Release func() // called when the report is no longer needed; can be nil
 }
 
 func (r *Report) release() {

@@ -1,0 +1,54 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+)
+
+// missingTimeout limits the time for which a download asks for chunks that the farm says it lacks. A new
+// leader can say so until it has applied its log.
+const missingTimeout = 30 * time.Second
+
+// Download opens a value of the farm, such as an attachment. While the farm is unreachable, Read waits for
+// it until ctx ends. The caller must close the reader, and must not hold the lock.
+func (g *Agent) Download(ctx context.Context, m *api.Manifest) io.ReadCloser {
+	return transfer.NewReader(ctx, g.getPatiently, m)
+}
+
+// getPatiently implements transfer.Get.
+func (g *Agent) getPatiently(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	if g.cfg.Chunks == nil {
+		return errors.New("the worker cannot read chunks")
+	}
+	var missingFor time.Duration
+	for delay := TransferDelayMin; ; {
+		arrived := make(map[chunk.Hash]bool, len(hashes))
+		err := g.cfg.Chunks.Get(ctx, hashes, func(h chunk.Hash, b []byte) {
+			arrived[h] = true
+			have(h, b)
+		})
+		hashes = slices.DeleteFunc(slices.Clone(hashes), func(h chunk.Hash) bool { return arrived[h] })
+		switch {
+		case len(hashes) == 0:
+			return nil
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			g.cfg.Log.Warn("cannot fetch the files of a task; retrying", "error", err, "retry_in", delay)
+		case missingFor >= missingTimeout:
+			return nil // the reader names the missing chunk
+		default:
+			missingFor += delay
+		}
+		if !WaitAndDouble(ctx, &delay) {
+			return ctx.Err()
+		}
+	}
+}

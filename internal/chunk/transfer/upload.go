@@ -1,0 +1,103 @@
+package transfer
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"farm/api"
+	"farm/internal/chunk"
+)
+
+// Limits of the chunks that an Uploader passes on together, and of those that a Reader asks for
+// together. Each holds two such batches.
+const (
+	batchBytes  = maxInFlight * MessageBytes
+	batchChunks = 1024
+)
+
+// Put uploads chunks, usually with Upload. It repeats what fails as often as its user wants.
+type Put func(context.Context, []chunk.Chunk) error
+
+// Uploader uploads values of any size with a few MiB of memory. Small values share their requests.
+// It is not safe for concurrent use. Create it with NewUploader.
+type Uploader struct {
+	// Progress can be nil. It gets the number of further bytes that the farm has, within Add and Flush.
+	Progress func(bytes int64)
+
+	ctx     context.Context
+	put     Put
+	batch   []chunk.Chunk
+	size    int64      // of batch
+	sending int64      // size of the batch that is on its way; 0 if there is none
+	sent    chan error // gets the result for that batch
+	err     error      // the first error of put
+}
+
+// NewUploader returns an Uploader that passes ctx to put. After an error of put, all its calls fail.
+func NewUploader(ctx context.Context, put Put) *Uploader {
+	return &Uploader{ctx: ctx, put: put, sent: make(chan error, 1)}
+}
+
+// Add uploads the value that content writes, and returns its manifest. The farm has all its chunks
+// only after Flush. A *bundle.List, an *os.File and a *bytes.Reader are such contents.
+func (u *Uploader) Add(content io.WriterTo) (*api.Manifest, error) {
+	return split(content, u.addChunk)
+}
+
+// Describe returns the manifest that Add would return, without an upload.
+func Describe(content io.WriterTo) (*api.Manifest, error) { return split(content, nil) }
+
+func split(content io.WriterTo, emit func(chunk.Chunk) error) (*api.Manifest, error) {
+	s := chunk.NewSplitter(emit)
+	if _, err := content.WriteTo(s); err != nil {
+		return nil, err
+	}
+	m, err := s.Finish()
+	if err != nil {
+		return nil, err
+	}
+	return EncodeManifest(&m), nil
+}
+
+// AddChunks uploads chunks that are in memory. Their bytes must not change before Flush.
+func (u *Uploader) AddChunks(chunks ...chunk.Chunk) error {
+	for _, c := range chunks {
+		u.batch, u.size = append(u.batch, c), u.size+int64(len(c.Bytes))
+	}
+	if u.size >= batchBytes || len(u.batch) >= batchChunks {
+		u.send()
+	}
+	return u.err
+}
+
+func (u *Uploader) addChunk(c chunk.Chunk) error {
+	return u.AddChunks(chunk.Chunk{Hash: c.Hash, Bytes: slices.Clone(c.Bytes)})
+}
+
+// Flush returns when the farm has all values that were added. Further values can follow.
+func (u *Uploader) Flush() error {
+	u.send()
+	u.wait()
+	return u.err
+}
+
+// send starts the upload of the batch, when that of the previous one has ended.
+func (u *Uploader) send() {
+	u.wait()
+	if batch := u.batch; u.size > 0 && u.err == nil {
+		u.sending = u.size
+		go func() { u.sent <- u.put(u.ctx, batch) }()
+	}
+	u.batch, u.size = nil, 0
+}
+
+func (u *Uploader) wait() {
+	if u.sending == 0 {
+		return
+	}
+	if u.err = <-u.sent; u.err == nil && u.Progress != nil {
+		u.Progress(u.sending)
+	}
+	u.sending = 0
+}
