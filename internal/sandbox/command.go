@@ -1,0 +1,25 @@
+package sandbox
+
+import (
+	"os"
+	"time"
+)
+
+// CommandRules states what all commands of a worker cannot reach.
+type CommandRules struct {
+	Hidden []string // files and folders that commands can neither read nor change; they need not exist
+	// Work contains the folders of tasks. It is like Hidden, except for Command.Folders.
+	Work []string
+}
+
+// Command describes one run of a command.
+type Command struct {
+	// Argv is the command line. A name without a slash is searched in the PATH of Env, and a relative
+	// path begins at the working directory.
+	Argv, Env []string
+	// Folders are the command's own. The first one is its working directory.
+	Folders        []string
+	Stdout, Stderr *os.File      // nil discards the output; standard input is empty
+	Memory         int64         // limit of Usage.Memory in bytes; 0: none
+	Grace          time.Duration // time between SIGTERM and SIGKILL
+}

@@ -1,0 +1,67 @@
+package sandbox
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Limits of one program or command.
+const (
+	MaxThreads   = 1024 // of a program, beyond two for each processor
+	MaxOpenFiles = 1024 // of a program
+	MaxProcesses = 4096 // of a command at the same time
+)
+
+// Reasons for which the sandbox kills a program or a command.
+var (
+	ErrMemory    = errors.New("out of memory")
+	ErrThreads   = fmt.Errorf("the program has started more than %d threads: limit the goroutines that use files at the same time", MaxThreads)
+	ErrProcesses = fmt.Errorf("the command has more than %d processes at the same time", MaxProcesses)
+)
+
+// ErrSupervisor reports that the process which watched a command has died. The command is not to blame.
+var ErrSupervisor = errors.New("the supervisor of the command has died")
+
+// Usage is what a program or all processes of a command have used.
+type Usage struct {
+	CPU    time.Duration // processor time since the start
+	Memory int64         // present memory in bytes, without files that the kernel can read again
+	Peak   int64         // highest resident memory in bytes
+	Mapped int64         // of a program: the bytes that count towards Limits.Mapped
+}
+
+// Exit describes the end of a program or a command.
+type Exit struct {
+	Code   int            // exit code; -1 after a signal
+	Signal syscall.Signal // 0 if the process has ended by itself
+	// Exceeded is ErrMemory, ErrThreads or ErrProcesses if a limit has caused the end, and otherwise nil.
+	Exceeded error
+	Usage
+}
+
+// String returns a text such as "exit code 3" or "signal SIGSEGV (segmentation fault)".
+func (e Exit) String() string {
+	if e.Signal == 0 {
+		return fmt.Sprint("exit code ", e.Code)
+	}
+	if name := unix.SignalName(e.Signal); name != "" {
+		return fmt.Sprintf("signal %s (%v)", name, e.Signal)
+	}
+	return e.Signal.String()
+}
+
+// StartError reports that the system cannot run an executable. Err is ENOENT if there is none with this name.
+type StartError struct {
+	Name string
+	Err  syscall.Errno
+}
+
+// Error implements error.
+func (e *StartError) Error() string { return fmt.Sprintf("cannot start %q: %v", e.Name, e.Err) }
+
+// Unwrap returns the cause.
+func (e *StartError) Unwrap() error { return e.Err }

@@ -1,0 +1,105 @@
+package sandbox
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"farm/internal/kinds"
+)
+
+// MaxGrants is the greatest number of grants of a worker.
+const MaxGrants = 32
+
+// Grants is what a worker offers beyond private folders, or the part of it that a task has asked for. The
+// values are the real paths of the folders, and empty for the network.
+type Grants map[kinds.Grant]string
+
+// ParseGrants reads the values of the flag --grant: "network", "read:NAME=DIR" and "write:NAME=DIR". The
+// folders must exist.
+func ParseGrants(texts []string) (Grants, error) {
+	if len(texts) > MaxGrants {
+		return nil, fmt.Errorf("the worker has %d grants; the limit is %d", len(texts), MaxGrants)
+	}
+	grants := Grants{}
+	for _, text := range texts {
+		name, dir, hasDir := strings.Cut(text, "=")
+		g, err := kinds.ParseGrant(name)
+		switch {
+		case hasDir == (g.Access == kinds.Network), hasDir && dir == "":
+			return nil, fmt.Errorf("invalid grant %.200q: use network, read:NAME=FOLDER or write:NAME=FOLDER", text)
+		case err != nil:
+			return nil, err
+		case hasDir && grants.Links()[g.Folder] != "":
+			return nil, fmt.Errorf("two grants have the name %s: keep one; a folder for writing can also be read", g.Folder)
+		case hasDir:
+			if st, err := os.Stat(dir); err != nil {
+				return nil, fmt.Errorf("grant %s: %w", g, err)
+			} else if !st.IsDir() {
+				return nil, fmt.Errorf("grant %s: %s is not a folder", g, dir)
+			}
+			dir = realPath(dir)
+		}
+		grants[g] = dir
+	}
+	return grants, nil
+}
+
+// Capabilities returns what a worker with these grants announces, sorted.
+func (gs Grants) Capabilities() []string {
+	var list []string
+	for g := range gs {
+		list = append(list, g.Offered()...)
+	}
+	slices.Sort(list)
+	return list
+}
+
+// Select returns the grants that a task has asked for. needs is api.Assign.Grants.
+func (gs Grants) Select(needs []string) (Grants, error) {
+	if len(needs) == 0 {
+		return nil, nil
+	}
+	chosen := Grants{}
+	for _, need := range needs {
+		g, _ := kinds.GrantOf(need) // no worker has the zero grant
+		dir, ok := gs[g]
+		if !ok && g.Access == kinds.Read {
+			dir, ok = gs[kinds.Grant{Access: kinds.Write, Folder: g.Folder}]
+		}
+		if !ok {
+			return nil, fmt.Errorf("the task needs %.100s, which this worker lacks", need)
+		}
+		chosen[g] = dir
+	}
+	return chosen, nil
+}
+
+// Links returns the paths of the granted folders by their names.
+func (gs Grants) Links() map[string]string {
+	if len(gs) == 0 {
+		return nil
+	}
+	links := map[string]string{}
+	for g, dir := range gs {
+		if g.Access != kinds.Network {
+			links[g.Folder] = dir
+		}
+	}
+	return links
+}
+
+// CheckApart returns an error if a granted folder contains one of the paths, or lies in it.
+func (gs Grants) CheckApart(private []string) error {
+	links := gs.Links()
+	for _, name := range slices.Sorted(maps.Keys(links)) {
+		for _, path := range private {
+			if dir, path := links[name], realPath(path); within(dir, path) || within(path, dir) {
+				return fmt.Errorf("the granted folder %s (%s) overlaps %s, which farm keeps from tasks: grant a folder beside it", name, dir, path)
+			}
+		}
+	}
+	return nil
+}
