@@ -25,6 +25,9 @@ const (
 	landlockFS5  = unix.LANDLOCK_ACCESS_FS_IOCTL_DEV
 )
 
+// fileRights are the rights that apply to a single file.
+const fileRights = unix.LANDLOCK_ACCESS_FS_EXECUTE | unix.LANDLOCK_ACCESS_FS_WRITE_FILE | unix.LANDLOCK_ACCESS_FS_READ_FILE | landlockFS3 | landlockFS5
+
 // startFiles contains the files, other than the program, that a child opens when it starts,
 // with the necessary rights.
 var startFiles = map[string]uint64{
@@ -42,44 +45,75 @@ var startFiles = map[string]uint64{
 // Landlock could also restrict signals. This function does not, because the thread belongs
 // to the worker, whose runtime sends signals between all its threads.
 func landlock(program string) error {
-	abi, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
-	if errno != 0 {
-		return fmt.Errorf("landlock: %w", errno)
-	}
-	attr := unix.LandlockRulesetAttr{Handled_access_fs: landlockFS1}
-	size := unsafe.Sizeof(attr.Handled_access_fs)
-	if abi >= 2 {
-		attr.Handled_access_fs |= landlockFS2
-	}
-	if abi >= 3 {
-		attr.Handled_access_fs |= landlockFS3
-	}
-	if abi >= 4 {
-		attr.Handled_access_net = landlockNet4
-		size += unsafe.Sizeof(attr.Handled_access_net)
-	}
-	if abi >= 5 {
-		attr.Handled_access_fs |= landlockFS5
-	}
-	rules, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, uintptr(unsafe.Pointer(&attr)), size, 0)
-	if errno != 0 {
-		return fmt.Errorf("landlock: %w", errno)
-	}
-	defer func() { _ = unix.Close(int(rules)) }()
-	if err := allowStart(int(rules), program); err != nil {
+	version, err := landlockVersion()
+	if err != nil {
 		return err
 	}
-	if _, _, errno := unix.Syscall(unix.SYS_LANDLOCK_RESTRICT_SELF, rules, 0, 0); errno != 0 {
+	rules, err := newRuleset(allRights(version))
+	if err != nil {
+		return err
+	}
+	defer rules.Close()
+	if err := allowStart(rules, program); err != nil {
+		return err
+	}
+	return rules.Enter()
+}
+
+func landlockVersion() (int, error) {
+	version, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
+	if errno != 0 {
+		return 0, fmt.Errorf("landlock: %w", errno)
+	}
+	return int(version), nil
+}
+
+// allRights returns the rights for files and TCP that a version of Landlock knows.
+func allRights(version int) unix.LandlockRulesetAttr {
+	attr := unix.LandlockRulesetAttr{Handled_access_fs: landlockFS1}
+	if version >= 2 {
+		attr.Handled_access_fs |= landlockFS2
+	}
+	if version >= 3 {
+		attr.Handled_access_fs |= landlockFS3
+	}
+	if version >= 4 {
+		attr.Handled_access_net = landlockNet4
+	}
+	if version >= 5 {
+		attr.Handled_access_fs |= landlockFS5
+	}
+	return attr
+}
+
+// Ruleset lists the exceptions from the rights that Landlock takes away.
+type Ruleset struct{ fd int }
+
+// newRuleset returns a set without exceptions. Kernels accept the fields that they do not know if these are zero.
+func newRuleset(denied unix.LandlockRulesetAttr) (*Ruleset, error) {
+	fd, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, uintptr(unsafe.Pointer(&denied)), unsafe.Sizeof(denied), 0)
+	if errno != 0 {
+		return nil, fmt.Errorf("landlock: %w", errno)
+	}
+	return &Ruleset{int(fd)}, nil
+}
+
+// Enter applies the rules to the calling thread, which must have no_new_privs, and to all that it starts.
+func (r *Ruleset) Enter() error {
+	if _, _, errno := unix.Syscall(unix.SYS_LANDLOCK_RESTRICT_SELF, uintptr(r.fd), 0, 0); errno != 0 {
 		return fmt.Errorf("landlock: %w", errno)
 	}
 	return nil
 }
 
+// Close releases the set. Threads that have entered it stay confined.
+func (r *Ruleset) Close() { _ = unix.Close(r.fd) }
+
 // allowStart permits the files that are necessary to start the program: the program itself,
 // startFiles, and the libraries of this process, which is the same build. It permits the
 // whole folders of the libraries, so that children still start after an update of a
 // library.
-func allowStart(rules int, program string) error {
+func allowStart(rules *Ruleset, program string) error {
 	mapped, err := os.ReadFile("/proc/self/maps")
 	if err != nil {
 		return fmt.Errorf("landlock: %w", err)
@@ -95,7 +129,7 @@ func allowStart(rules int, program string) error {
 	}
 	allowed[program] = start
 	for path, access := range allowed {
-		if err := allowFile(rules, path, access); err != nil && !errors.Is(err, unix.ENOENT) {
+		if err := rules.allow(path, access); err != nil && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("landlock: %s: %w", path, err)
 		}
 	}
@@ -117,16 +151,24 @@ func libraryFolders(mapped, self string) (folders []string) {
 	return folders
 }
 
-// allowFile permits access to a file, or to everything in a folder.
-func allowFile(rules int, path string, access uint64) error {
+// allow permits access to a file, or to everything in a folder.
+func (r *Ruleset) allow(path string, access uint64) error {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = unix.Close(fd) }()
+	return r.allowOpen(fd, access)
+}
+
+// allowOpen is like allow for a descriptor. It leaves out the rights for folders if that is a file.
+func (r *Ruleset) allowOpen(fd int, access uint64) error {
 	rule := unix.LandlockPathBeneathAttr{Allowed_access: access, Parent_fd: int32(fd)}
-	_, _, errno := unix.Syscall6(unix.SYS_LANDLOCK_ADD_RULE, uintptr(rules), unix.LANDLOCK_RULE_PATH_BENEATH, uintptr(unsafe.Pointer(&rule)), 0, 0, 0)
-	if errno != 0 {
+	_, _, errno := unix.Syscall6(unix.SYS_LANDLOCK_ADD_RULE, uintptr(r.fd), unix.LANDLOCK_RULE_PATH_BENEATH, uintptr(unsafe.Pointer(&rule)), 0, 0, 0)
+	switch {
+	case errno == unix.EINVAL && access&^fileRights != 0:
+		return r.allowOpen(fd, access&fileRights)
+	case errno != 0:
 		return errno
 	}
 	return nil

@@ -5,8 +5,6 @@ package confine
 import (
 	"fmt"
 	"os"
-	"runtime"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -28,76 +26,28 @@ var allowedCalls = append([]uint32{
 	unix.SYS_EXIT, unix.SYS_EXIT_GROUP,
 }, archCalls...)
 
-// callCheck permits a system call only if one of its arguments has one of the values after
-// it was combined with the mask. Only the lower 32 bits of the argument count.
-type callCheck struct {
-	call   uint32
-	arg    uint32 // index of the argument
-	mask   uint32
-	values []uint32
-}
+// cloneNamespaces contains the flags of clone that create kernel namespaces.
+const cloneNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC | unix.CLONE_NEWUSER | unix.CLONE_NEWPID | unix.CLONE_NEWNET
 
-const (
-	anyBit = ^uint32(0)
-	// cloneNamespaces contains the flags of clone that create kernel namespaces.
-	cloneNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC | unix.CLONE_NEWUSER | unix.CLONE_NEWPID | unix.CLONE_NEWNET
-)
-
-func callChecks(pid uint32) []callCheck {
-	return []callCheck{
-		{unix.SYS_CLONE, 0, unix.CLONE_THREAD | cloneNamespaces, []uint32{unix.CLONE_THREAD}}, // permits threads, but no processes
-		{unix.SYS_TGKILL, 0, anyBit, []uint32{pid}},                                           // the runtime interrupts its own threads
-		{unix.SYS_KILL, 0, anyBit, []uint32{pid}},                                             // the runtime ends its own process
-		// F_SETOWN is missing, because it lets a descriptor send signals to any process.
-		{unix.SYS_FCNTL, 1, anyBit, []uint32{unix.F_GETFD, unix.F_SETFD, unix.F_GETFL, unix.F_SETFL}},
-		{unix.SYS_PRCTL, 0, anyBit, []uint32{unix.PR_SET_VMA}}, // the runtime names its memory areas
-	}
-}
-
-// Offsets in struct seccomp_data, which describes a system call to the filter.
-const (
-	dataCall = 0
-	dataArch = 4
-	dataArgs = 16 // 64 bits each; on amd64 and arm64 the lower half comes first
-	retErrno = unix.SECCOMP_RET_ERRNO
-)
-
-func loadWord(offset uint32) unix.SockFilter {
-	return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
-}
-
-func returnAction(action uint32) unix.SockFilter {
-	return unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: action}
-}
-
-// skipUnless skips n instructions unless the loaded value is k.
-func skipUnless(k uint32, n uint8) unix.SockFilter {
-	return unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: n, K: k}
-}
-
-// filterProgram returns the program that the kernel runs at each system call of a child.
-func filterProgram(pid uint32) []unix.SockFilter {
-	prog := []unix.SockFilter{
-		loadWord(dataArch), {Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jt: 1, K: auditArch},
-		returnAction(unix.SECCOMP_RET_KILL_PROCESS), // other architectures have other numbers for the calls
-		loadWord(dataCall),
-	}
-	for _, c := range allowedCalls {
-		prog = append(prog, skipUnless(c, 1), returnAction(unix.SECCOMP_RET_ALLOW))
-	}
+// allowRuntime permits what the Go runtime needs in the process pid, except new threads.
+func (f *filter) allowRuntime(pid uint32) {
+	f.answer(allow, allowedCalls...)
 	// Without clone3, the C library creates threads with clone, whose flags the filter can
 	// check.
-	prog = append(prog, skipUnless(unix.SYS_CLONE3, 1), returnAction(retErrno|uint32(unix.ENOSYS)))
-	for _, c := range callChecks(pid) {
-		check := []unix.SockFilter{loadWord(dataArgs + 8*c.arg), {Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: c.mask}}
-		for _, v := range c.values {
-			check = append(check, skipUnless(v, 1), returnAction(unix.SECCOMP_RET_ALLOW))
-		}
-		check = append(check, returnAction(retErrno|uint32(unix.EPERM)))
-		prog = append(prog, skipUnless(c.call, uint8(len(check))))
-		prog = append(prog, check...)
-	}
-	return append(prog, returnAction(retErrno|uint32(unix.EPERM)))
+	f.answer(fail(unix.ENOSYS), unix.SYS_CLONE3)
+	f.answerIf(allow, unix.SYS_TGKILL, arg(0).is(pid)) // the runtime interrupts its own threads
+	f.answerIf(allow, unix.SYS_KILL, arg(0).is(pid))   // the runtime ends its own process
+	// F_SETOWN is missing, because it lets a descriptor send signals to any process.
+	f.answerIf(allow, unix.SYS_FCNTL, arg(1).is(unix.F_GETFD, unix.F_SETFD, unix.F_GETFL, unix.F_SETFL))
+	f.answerIf(allow, unix.SYS_PRCTL, arg(0).is(unix.PR_SET_VMA)) // the runtime names its memory areas
+}
+
+// childFilter returns the program that the kernel runs at each system call of a child.
+func childFilter(pid uint32) filter {
+	f := newFilter()
+	f.allowRuntime(pid)
+	f.answerIf(allow, unix.SYS_CLONE, arg(0).masked(unix.CLONE_THREAD|cloneNamespaces).is(unix.CLONE_THREAD)) // threads, but no processes
+	return f.otherwise(fail(unix.EPERM))
 }
 
 // installFilter applies the filter to all current and future threads of this process. This
@@ -105,15 +55,9 @@ func filterProgram(pid uint32) []unix.SockFilter {
 // filter to all threads, so this also works in programs with cgo, where
 // syscall.AllThreadsSyscall fails.
 func installFilter() error {
-	prog := filterProgram(uint32(os.Getpid()))
-	p := unix.SockFprog{Len: uint16(len(prog)), Filter: &prog[0]}
-	other, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&p)))
-	runtime.KeepAlive(prog)
-	switch {
-	case errno != 0:
-		return fmt.Errorf("seccomp: %w", errno)
-	case other != 0:
+	other, err := childFilter(uint32(os.Getpid())).install(unix.SECCOMP_FILTER_FLAG_TSYNC)
+	if other != 0 {
 		return fmt.Errorf("seccomp: thread %d already has another filter", other)
 	}
-	return nil
+	return err
 }

@@ -1,8 +1,28 @@
 package confine
 
-import "golang.org/x/sys/unix"
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
 
 const auditArch = unix.AUDIT_ARCH_X86_64
 
 // archCalls are the permitted system calls that only this architecture has.
 var archCalls = []uint32{unix.SYS_EPOLL_WAIT, unix.SYS_TIME, unix.SYS_ARCH_PRCTL}
+
+// archFileCalls are the older forms of programCalls.
+var archFileCalls = []uint32{
+	unix.SYS_OPEN, unix.SYS_CREAT, unix.SYS_STAT, unix.SYS_LSTAT, unix.SYS_ACCESS, unix.SYS_MKDIR, unix.SYS_RMDIR, unix.SYS_UNLINK, unix.SYS_RENAME,
+	unix.SYS_LINK, unix.SYS_SYMLINK, unix.SYS_READLINK, unix.SYS_GETDENTS, unix.SYS_DUP2, unix.SYS_PIPE, unix.SYS_POLL, unix.SYS_SELECT, unix.SYS_GETPGRP,
+}
+
+// archChanges are the older forms of changes.
+var archChanges = []change{
+	{unix.SYS_CHMOD, byPath, noFlags, changeMode},
+	{unix.SYS_CHOWN, byPath, noFlags, changeOwner},
+	{unix.SYS_LCHOWN, byLink, noFlags, changeOwner},
+	{unix.SYS_UTIME, byPath, noFlags, changeTimes(time.Second)},
+	{unix.SYS_UTIMES, byPath, noFlags, changeTimes(time.Microsecond)},
+	{unix.SYS_FUTIMESAT, byFolder, noFlags, changeTimes(time.Microsecond)},
+}

@@ -6,3 +6,9 @@ const auditArch = unix.AUDIT_ARCH_AARCH64
 
 // archCalls are the permitted system calls that only this architecture has.
 var archCalls []uint32
+
+// This architecture has no older forms of calls.
+var (
+	archFileCalls []uint32
+	archChanges   []change
+)

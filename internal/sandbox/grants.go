@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/confine"
 	"farm/internal/kinds"
 )
 
@@ -96,7 +97,7 @@ func (gs Grants) CheckApart(private []string) error {
 	links := gs.Links()
 	for _, name := range slices.Sorted(maps.Keys(links)) {
 		for _, path := range private {
-			if dir, path := links[name], realPath(path); within(dir, path) || within(path, dir) {
+			if dir, path := links[name], realPath(path); confine.Within(dir, path) || confine.Within(path, dir) {
 				return fmt.Errorf("the granted folder %s (%s) overlaps %s, which farm keeps from tasks: grant a folder beside it", name, dir, path)
 			}
 		}

@@ -3,7 +3,8 @@ package sandbox
 import (
 	"path/filepath"
 	"slices"
-	"strings"
+
+	"farm/internal/confine"
 )
 
 // realPath returns the absolute path without links. The end of the path need not exist.
@@ -20,13 +21,7 @@ func realPath(path string) string {
 	return path
 }
 
-// within reports whether path is dir or lies in it. Both are real paths.
-func within(path, dir string) bool {
-	rest, ok := strings.CutPrefix(path, dir)
-	return ok && (rest == "" || rest[0] == '/' || dir == "/")
-}
-
 // withinAny reports whether path is one of dirs or lies in one.
 func withinAny(path string, dirs []string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return within(path, dir) })
+	return slices.ContainsFunc(dirs, func(dir string) bool { return confine.Within(path, dir) })
 }

@@ -1,3 +1,5 @@
+//go:build !linux || !(amd64 || arm64)
+
 package sandbox
 
 import (
@@ -7,74 +9,71 @@ import (
 
 var errSystem = errors.New("the sandbox needs Linux on amd64 or arm64")
 
-// CheckPrograms returns an error that names the mechanism which this system lacks for programs, or nil.
+// CheckPrograms fails on this system.
 func CheckPrograms() error { return errSystem }
 
-// CheckCommands is like CheckPrograms, for commands.
+// CheckCommands fails on this system.
 func CheckCommands() error { return errSystem }
 
-// Process is a running program. Its methods are safe for concurrent use.
+// Process is unused on this system.
 type Process struct{}
 
-// StartProgram starts a program with a low priority. The kernel kills it when this process ends. The caller
-// can close its copies of the files afterwards. An executable that cannot run causes a *StartError.
+// StartProgram fails on this system.
 func StartProgram(Program) (*Process, error) { return nil, errSystem }
 
-// Pid returns the ID of the process.
+// Pid does nothing on this system.
 func (*Process) Pid() int { return 0 }
 
-// SetLimits replaces the limits. The process keeps the memory that it has mapped.
+// SetLimits fails on this system.
 func (*Process) SetLimits(Limits) error { return errSystem }
 
-// Usage measures the process, which takes about 15 µs. After its end, the result is that of Wait.
+// Usage does nothing on this system.
 func (*Process) Usage() Usage { return Usage{} }
 
-// ResetPeak lowers Usage.Peak to the present resident memory.
+// ResetPeak does nothing on this system.
 func (*Process) ResetPeak() {}
 
-// HiddenBytes returns the size of the deleted files that the process keeps.
+// HiddenBytes does nothing on this system.
 func (*Process) HiddenBytes() int64 { return 0 }
 
-// Signal sends a signal, unless the process has ended.
+// Signal does nothing on this system.
 func (*Process) Signal(os.Signal) {}
 
-// Kill ends the process without waiting.
+// Kill does nothing on this system.
 func (*Process) Kill() {}
 
-// Done returns a channel that is closed when the process has ended and its resources are released.
+// Done does nothing on this system.
 func (*Process) Done() <-chan struct{} { return nil }
 
-// Wait waits for Done. It can be called any number of times.
+// Wait does nothing on this system.
 func (*Process) Wait() Exit { return Exit{} }
 
-// Commands runs commands. It is safe for concurrent use.
+// Commands is unused on this system.
 type Commands struct{}
 
-// NewCommands returns a runner that starts its processes when it needs them.
+// NewCommands does nothing on this system.
 func NewCommands(CommandRules) *Commands { return &Commands{} }
 
-// Start starts a command with a low priority. The caller can close its copies of the files afterwards, and
-// must call Wait once.
+// Start fails on this system.
 func (*Commands) Start(Command) (*Tree, error) { return nil, errSystem }
 
-// Close ends the supervisors. Every Wait must have returned.
+// Close does nothing on this system.
 func (*Commands) Close() {}
 
-// Tree is a command with its descendants. Its methods are safe for concurrent use, and only Wait waits.
+// Tree is unused on this system.
 type Tree struct{}
 
-// Stop sends SIGTERM to all processes, and SIGKILL after Command.Grace.
+// Stop does nothing on this system.
 func (*Tree) Stop() {}
 
-// Kill sends SIGKILL to all processes.
+// Kill does nothing on this system.
 func (*Tree) Kill() {}
 
-// Usage returns the newest measurement.
+// Usage does nothing on this system.
 func (*Tree) Usage() Usage { return Usage{} }
 
-// HiddenBytes returns the size of the deleted files in its folders that the command keeps, as last measured.
+// HiddenBytes does nothing on this system.
 func (*Tree) HiddenBytes() int64 { return 0 }
 
-// Wait waits until the first process has ended, stops the others like Stop, and returns when none is left.
-// The error is a *StartError, ErrSupervisor, or another fault of the worker.
+// Wait fails on this system.
 func (*Tree) Wait() (Exit, error) { return Exit{}, errSystem }

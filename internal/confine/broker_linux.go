@@ -1,0 +1,107 @@
+//go:build linux && (amd64 || arm64)
+
+package confine
+
+import (
+	"errors"
+	"os"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Broker decides the system calls that a filter cannot judge by their arguments. It runs outside the sandbox.
+// A function that is nil refuses.
+type Broker struct {
+	// MayChange reports whether the mode, the owner and the times of the file at this real path can change.
+	MayChange func(path string) bool
+	// MayAdjust reports whether the limits, the priority and the processors of a process or thread can change.
+	MayAdjust func(pid int) bool
+	// MayExecute reports whether this thread of a program can replace its process with an executable.
+	MayExecute func(thread int) bool
+	// MayStartThread reports whether a program can have another thread.
+	MayStartThread func() bool
+}
+
+// request is struct seccomp_notif. Its thread waits for the response.
+type request struct {
+	id            uint64
+	thread, flags uint32
+	call, arch    uint32
+	instruction   uint64
+	args          [6]uint64
+}
+
+// response is struct seccomp_notif_resp.
+type response struct {
+	id    uint64
+	value int64
+	errno int32 // negative
+	flags uint32
+}
+
+// Serve answers the calls of a listener until all its processes have ended, and closes it.
+func (b Broker) Serve(listener int) {
+	_ = unix.SetNonblock(listener, true) // so that waiting needs no thread
+	file := os.NewFile(uintptr(listener), "seccomp")
+	defer file.Close()
+	raw, _ := file.SyscallConn() // it fails only for nil
+	_ = raw.Read(func(uintptr) (ended bool) {
+		for {
+			state := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
+			if n, err := unix.Poll(state, 0); err != nil || n == 0 {
+				if errors.Is(err, unix.EINTR) {
+					continue
+				}
+				return err != nil
+			}
+			if state[0].Revents&(unix.POLLHUP|unix.POLLNVAL) != 0 {
+				return true
+			}
+			// Both calls fail if a signal has interrupted the thread.
+			if r := new(request); state[0].Revents&unix.POLLIN != 0 && control(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(r)) == nil {
+				_ = control(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(new(b.answer(listener, r))))
+			}
+		}
+	})
+}
+
+func control(listener int, operation uintptr, argument unsafe.Pointer) error {
+	for {
+		switch _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), operation, uintptr(argument)); errno {
+		case 0:
+			return nil
+		case unix.EINTR:
+		default:
+			return errno
+		}
+	}
+}
+
+func (b Broker) answer(listener int, r *request) response {
+	var permitted bool
+	if c, ok := changeOf(r.call); ok {
+		err := c.carryOut(listener, r, b.MayChange)
+		errno, ok := errors.AsType[unix.Errno](err)
+		if err != nil && !ok {
+			errno = unix.EPERM
+		}
+		return response{id: r.id, errno: -int32(errno)}
+	}
+	switch r.call {
+	case unix.SYS_EXECVE:
+		permitted = b.MayExecute != nil && b.MayExecute(int(r.thread))
+	case unix.SYS_CLONE:
+		permitted = b.MayStartThread != nil && b.MayStartThread()
+	default:
+		for _, a := range adjustments {
+			if a.call == r.call {
+				permitted = b.MayAdjust != nil && b.MayAdjust(int(int32(r.args[a.pid])))
+			}
+		}
+	}
+	if !permitted {
+		return response{id: r.id, errno: -int32(unix.EPERM)}
+	}
+	return response{id: r.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE} // safe, as the decision depends on no memory of the caller
+}

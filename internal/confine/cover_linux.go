@@ -1,0 +1,102 @@
+//go:build linux && (amd64 || arm64)
+
+package confine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// CoverAttr returns the attributes of a child in a session of its own that can call Cover. Many systems refuse to start it.
+func CoverAttr() *syscall.SysProcAttr {
+	attr := &syscall.SysProcAttr{Setsid: true, Cloneflags: unix.CLONE_NEWNS}
+	if user, group := os.Geteuid(), os.Getegid(); user != 0 {
+		attr.Cloneflags |= unix.CLONE_NEWUSER
+		attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: user, HostID: user, Size: 1}}
+		attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: group, HostID: group, Size: 1}}
+		attr.AmbientCaps = []uintptr{unix.CAP_SYS_ADMIN}
+	}
+	return attr
+}
+
+// Cover protects existing paths with mounts. In contrast to CommandRules, this leaves the folders above them fully usable.
+// Only a process that was started with CoverAttr may call it. Landlock keeps commands from changing the mounts.
+func Cover(hidden, readOnly []string) error {
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil { // the machine must not see what follows
+		return fmt.Errorf("mount: %w", err)
+	}
+	var folders []string
+	for _, path := range readOnly {
+		if err := bindReadOnly(path, path); err != nil {
+			return fmt.Errorf("mount %s: %w", path, err)
+		}
+	}
+	for _, path := range longestFirst(hidden) {
+		if st, err := os.Stat(path); err == nil && st.IsDir() {
+			folders = append(folders, path)
+		} else if err := bindReadOnly(os.DevNull, path); err != nil {
+			return fmt.Errorf("mount %s: %w", path, err)
+		}
+	}
+	if len(folders) == 0 {
+		return errors.New("mount: no folder is hidden")
+	}
+	for i, path := range folders {
+		if i == len(folders)-1 {
+			if err := pinFolders(slices.Concat(hidden, readOnly), path); err != nil {
+				return err
+			}
+		}
+		if err := mountEmpty(path); err != nil {
+			return fmt.Errorf("mount %s: %w", path, err)
+		}
+	}
+	return nil
+}
+
+func longestFirst(paths []string) []string {
+	return slices.Compact(slices.SortedFunc(slices.Values(paths), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) }))
+}
+
+// mountEmpty covers a folder with one that nobody can enter.
+func mountEmpty(path string) error {
+	return unix.Mount("farm", path, "tmpfs", unix.MS_RDONLY, "mode=0,size=4k")
+}
+
+// bindReadOnly shows a file at path. A device cannot be opened there.
+func bindReadOnly(file, path string) error {
+	if err := unix.Mount(file, path, "", unix.MS_BIND, ""); err != nil {
+		return err
+	}
+	return unix.MountSetattr(unix.AT_FDCWD, path, 0, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV})
+}
+
+// pinFolders prevents that a command renames the folders above the paths, and puts others in their place. The kernel
+// refuses that for a folder with a mount anywhere in the namespace. The mounts are in a second copy of the tree at
+// place, which the caller then covers.
+func pinFolders(paths []string, place string) error {
+	var folders []string
+	for _, path := range paths {
+		for path = filepath.Dir(path); path != "/"; path = filepath.Dir(path) {
+			if !slices.ContainsFunc(paths, func(p string) bool { return Within(path, p) }) {
+				folders = append(folders, path)
+			}
+		}
+	}
+	if err := unix.Mount("/", place, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+		return fmt.Errorf("mount %s: %w", place, err)
+	}
+	for _, folder := range longestFirst(folders) {
+		if err := mountEmpty(place + folder); err != nil {
+			return fmt.Errorf("mount %s: %w", folder, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+//go:build linux && (amd64 || arm64)
+
+package confine
+
+import (
+	"fmt"
+	"runtime"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// filter is a seccomp program. The first rule that matches a system call answers it.
+type filter []unix.SockFilter
+
+// action is the answer of a filter.
+type action uint32
+
+const (
+	allow action = unix.SECCOMP_RET_ALLOW
+	ask   action = unix.SECCOMP_RET_USER_NOTIF // the Broker decides
+)
+
+func fail(errno unix.Errno) action { return unix.SECCOMP_RET_ERRNO | action(errno) }
+
+// Offsets in struct seccomp_data, which describes a system call to the filter.
+const (
+	dataCall = 0
+	dataArch = 4
+	dataArgs = 16 // 64 bits each; on amd64 and arm64 the lower half comes first
+)
+
+// condition holds if 32 bits of an argument, combined with the mask, have one of the values.
+type condition struct {
+	offset, mask uint32
+	values       []uint32
+}
+
+// arg begins a condition for the lower half of argument i.
+func arg(i uint32) condition { return condition{offset: dataArgs + 8*i, mask: ^uint32(0)} }
+
+func (c condition) upperHalf() condition { c.offset += 4; return c }
+
+func (c condition) masked(mask uint32) condition { c.mask = mask; return c }
+
+func (c condition) is(values ...uint32) condition { c.values = values; return c }
+
+func load(offset uint32) unix.SockFilter {
+	return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
+}
+
+func finish(a action) unix.SockFilter {
+	return unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: uint32(a)}
+}
+
+// compare skips some instructions, depending on whether the loaded value is k.
+func compare(k uint32, ifEqual, ifNot int) unix.SockFilter {
+	return unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jt: uint8(ifEqual), Jf: uint8(ifNot), K: k}
+}
+
+// newFilter returns a filter that kills a process at a call of another architecture, where calls have other numbers.
+func newFilter() filter {
+	const x32 = 0x40000000 // marks the calls of a variant of amd64
+	return filter{
+		load(dataArch), compare(auditArch, 1, 0), finish(unix.SECCOMP_RET_KILL_PROCESS),
+		load(dataCall), {Code: unix.BPF_JMP | unix.BPF_JGE | unix.BPF_K, Jf: 1, K: x32}, finish(fail(unix.ENOSYS)),
+	}
+}
+
+// answer adds a rule for each of the calls.
+func (f *filter) answer(a action, calls ...uint32) {
+	for _, call := range calls {
+		*f = append(*f, compare(call, 0, 1), finish(a))
+	}
+}
+
+// answerIf adds a rule for a call whose arguments meet all conditions.
+func (f *filter) answerIf(a action, call uint32, conditions ...condition) {
+	body := filter{finish(a)}
+	for _, c := range conditions {
+		test := filter{load(c.offset), {Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: c.mask}}
+		for i, v := range c.values {
+			if rest := len(c.values) - 1 - i; rest > 0 {
+				test = append(test, compare(v, rest, 0))
+			} else {
+				test = append(test, compare(v, 0, len(body)))
+			}
+		}
+		body = append(test, body...)
+	}
+	*f = append(append(append(*f, compare(call, 0, len(body)+1)), body...), load(dataCall))
+}
+
+// otherwise completes the filter.
+func (f *filter) otherwise(a action) filter { return append(*f, finish(a)) }
+
+// install applies the filter to the calling thread. The meaning of the result depends on the flags.
+func (f filter) install(flags uintptr) (int, error) {
+	p := unix.SockFprog{Len: uint16(len(f)), Filter: &f[0]}
+	n, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&p)))
+	runtime.KeepAlive(f)
+	if errno != 0 {
+		return 0, fmt.Errorf("seccomp: %w", errno)
+	}
+	return int(n), nil
+}

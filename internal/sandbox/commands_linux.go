@@ -1,0 +1,292 @@
+//go:build linux && (amd64 || arm64)
+
+package sandbox
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"farm/internal/confine"
+)
+
+// CheckCommands is like CheckPrograms, for commands.
+func CheckCommands() error { return checkCommands() }
+
+var checkCommands = sync.OnceValue(func() error {
+	p, err := startPair(protection{})
+	if err == nil {
+		p.close()
+	}
+	return err
+})
+
+// Commands runs commands. It is safe for concurrent use.
+type Commands struct {
+	hidden, work, readOnly []string
+	noMounts               atomic.Bool // the system has refused them
+
+	mu   sync.Mutex
+	idle []*pair
+}
+
+// NewCommands returns a runner that starts its processes when it needs them. Its commands cannot change this binary.
+func NewCommands(rules CommandRules) *Commands {
+	c := &Commands{hidden: rules.Hidden, work: rules.Work}
+	if binary, err := os.Executable(); err == nil {
+		c.readOnly = []string{binary}
+	}
+	return c
+}
+
+// protection resolves the paths, and decides which of them mounts can cover.
+func (c *Commands) protection(mounts bool) (p protection) {
+	for _, path := range c.work {
+		p.Hidden = append(p.Hidden, realPath(path))
+	}
+	work := slices.Clone(p.Hidden)
+	sort := func(paths []string, covered, other *[]string) {
+		for _, path := range paths {
+			path = realPath(path)
+			_, err := os.Stat(path)
+			if mounts && err == nil && !slices.ContainsFunc(work, func(w string) bool { return confine.Within(w, path) }) {
+				*covered = append(*covered, path)
+			} else {
+				*other = append(*other, path)
+			}
+		}
+	}
+	sort(slices.Concat(c.hidden, disks()), &p.CoveredHidden, &p.Hidden)
+	sort(c.readOnly, &p.CoveredReadOnly, &p.ReadOnly)
+	if mounts && len(p.CoveredHidden) == 0 {
+		return c.protection(false)
+	}
+	return p
+}
+
+// disks returns the devices through which root could read hidden files.
+func disks() (paths []string) {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	entries, _ := os.ReadDir("/dev") // without the folder there are none
+	for _, e := range entries {
+		if e.Type() == os.ModeDevice {
+			paths = append(paths, "/dev/"+e.Name())
+		}
+	}
+	return paths
+}
+
+// inodes returns the files that the protected paths name now. A supervisor protects only those that it knows.
+func (c *Commands) inodes() map[string]uint64 {
+	found := map[string]uint64{}
+	for _, path := range slices.Concat(c.hidden, c.readOnly) {
+		var st syscall.Stat_t
+		if syscall.Stat(path, &st) == nil {
+			found[path] = st.Ino
+		}
+	}
+	return found
+}
+
+// pair is the worker's side of a guard and its supervisor.
+type pair struct {
+	guard  *exec.Cmd
+	link   *link
+	inodes map[string]uint64 // at its start
+	folder string            // of its last command, whose rules it still has
+}
+
+func startPair(protected protection) (*pair, error) {
+	l, theirs, err := newLink()
+	if err != nil {
+		return nil, err
+	}
+	attr := &syscall.SysProcAttr{Setsid: true}
+	if len(protected.CoveredHidden) > 0 {
+		attr = confine.CoverAttr()
+	}
+	p := &pair{guard: roleCommand(guardRole, attr, theirs), link: l}
+	err = p.guard.Start()
+	if _ = theirs.Close(); err != nil {
+		l.close()
+		return nil, err
+	}
+	confine.LowerPriority(p.guard.Process) // commands inherit it
+	if err = l.awaitReady(guardRole, protected); err == nil {
+		l.restart()
+		err = l.awaitReady(supervisorRole, protected)
+	}
+	if err != nil {
+		_ = p.guard.Process.Kill() // no command has started
+		p.close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// close ends both processes, and waits for that.
+func (p *pair) close() {
+	p.link.close()
+	_ = p.guard.Wait() // its status does not matter
+}
+
+// take returns an idle or a new pair.
+func (c *Commands) take(folder string) (*pair, error) {
+	inodes := c.inodes()
+	for p := c.takeIdle(folder); p != nil; p = c.takeIdle(folder) {
+		if maps.Equal(p.inodes, inodes) && p.link.connected() {
+			return p, nil
+		}
+		p.close()
+	}
+	mounts := !c.noMounts.Load()
+	p, err := startPair(c.protection(mounts))
+	if err != nil && mounts {
+		p, err = startPair(c.protection(false))
+		c.noMounts.Store(err == nil)
+	}
+	if err == nil {
+		p.inodes = inodes
+	}
+	return p, err
+}
+
+func (c *Commands) takeIdle(folder string) *pair {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.idle) == 0 {
+		return nil
+	}
+	i := max(slices.IndexFunc(c.idle, func(p *pair) bool { return p.folder == folder }), 0)
+	p := c.idle[i]
+	c.idle = slices.Delete(c.idle, i, i+1)
+	return p
+}
+
+// Start starts a command with a low priority. The caller can close its copies of the files afterwards, and
+// must call Wait once.
+func (c *Commands) Start(cmd Command) (*Tree, error) {
+	if len(cmd.Argv) == 0 || len(cmd.Folders) == 0 {
+		return nil, errors.New("a command needs a name and a folder")
+	}
+	var output []int
+	for _, f := range []*os.File{cmd.Stdout, cmd.Stderr} {
+		if f == nil {
+			var err error
+			if f, err = os.OpenFile(os.DevNull, os.O_WRONLY, 0); err != nil {
+				return nil, err
+			}
+			defer f.Close()
+		}
+		output = append(output, int(f.Fd()))
+	}
+	p, err := c.take(cmd.Folders[0])
+	if err != nil {
+		return nil, err
+	}
+	p.folder = cmd.Folders[0]
+	err = p.link.send(order{Run: &run{cmd.Argv, cmd.Env, cmd.Folders, cmd.Memory, cmd.Grace}}, output...)
+	if runtime.KeepAlive(cmd); err != nil {
+		p.close()
+		return nil, fmt.Errorf("%w: %w", ErrSupervisor, err)
+	}
+	t := &Tree{pair: p, done: make(chan struct{})}
+	go t.follow(c, cmd.Argv[0])
+	return t, nil
+}
+
+// Close ends the supervisors. Every Wait must have returned.
+func (c *Commands) Close() {
+	for p := c.takeIdle(""); p != nil; p = c.takeIdle("") {
+		p.close()
+	}
+}
+
+// Tree is a command with its descendants. Its methods are safe for concurrent use, and only Wait waits.
+type Tree struct {
+	done chan struct{}
+	exit Exit
+	err  error
+
+	mu              sync.Mutex
+	pair            *pair // nil after the end
+	last            news
+	stopped, killed bool
+}
+
+// follow receives the news about the command, and then gives the pair back.
+func (t *Tree) follow(c *Commands, name string) {
+	defer close(t.done)
+	p := t.pair
+	for {
+		var n news
+		err := p.link.receive(&n)
+		t.mu.Lock()
+		if err == nil {
+			t.last = n
+		}
+		if err != nil || n.Ended {
+			t.pair = nil
+		}
+		t.mu.Unlock()
+		if err != nil {
+			p.close()
+			t.exit, t.err = Exit{Code: -1, Usage: t.last.Usage}, ErrSupervisor
+			return
+		}
+		if n.Ended {
+			t.exit, t.err = exitOf(n.Status), n.Fault.err(name)
+			t.exit.Usage, t.exit.Exceeded = n.Usage, limitErrors[n.Exceeded]
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.idle = append(c.idle, p)
+			return
+		}
+	}
+}
+
+// tell sends an order once. So few small messages always fit into the link.
+func (t *Tree) tell(sent *bool, o order) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.pair != nil && !*sent {
+		*sent = true
+		_ = t.pair.link.send(o) // follow notices a broken link
+	}
+}
+
+// Stop sends SIGTERM to all processes, and SIGKILL after Command.Grace.
+func (t *Tree) Stop() { t.tell(&t.stopped, order{Stop: true}) }
+
+// Kill sends SIGKILL to all processes.
+func (t *Tree) Kill() { t.tell(&t.killed, order{Kill: true}) }
+
+// Usage returns the newest measurement.
+func (t *Tree) Usage() Usage {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.last.Usage
+}
+
+// HiddenBytes returns the size of the deleted files in its folders that the command keeps open, as last measured.
+func (t *Tree) HiddenBytes() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.last.HiddenBytes
+}
+
+// Wait waits until the first process has ended, stops the others like Stop, and returns when none is left.
+// The error is a *StartError, ErrSupervisor, or another fault of the worker.
+func (t *Tree) Wait() (Exit, error) {
+	<-t.done
+	return t.exit, t.err
+}

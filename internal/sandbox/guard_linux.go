@@ -1,0 +1,124 @@
+//go:build linux && (amd64 || arm64)
+
+package sandbox
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"os/signal"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/confine"
+)
+
+// protection lists the real paths that the commands of a supervisor must not change.
+type protection struct {
+	Hidden, ReadOnly []string // for Landlock
+	// The guard covers these with mounts.
+	CoveredHidden, CoveredReadOnly []string
+}
+
+func (p protection) contains(path string) bool {
+	return withinAny(path, p.Hidden) || withinAny(path, p.ReadOnly) || withinAny(path, p.CoveredHidden) || withinAny(path, p.CoveredReadOnly)
+}
+
+const (
+	// guardEnded is the signal that tells a supervisor about the death of its guard.
+	guardEnded = unix.SIGUSR1
+	// foldersFD is the supervisor's descriptor of a file in memory, in which it tells the guard the folders of its
+	// command. Each path ends with a zero byte, and so does the list.
+	foldersFD = 3
+	// orphanGrace is the longest time between SIGTERM and SIGKILL after the death of the worker, the guard or the
+	// supervisor. Another attempt of the task may start soon.
+	orphanGrace = time.Second
+)
+
+// outlastSignals lets this process survive the signals that systemd and Slurm send to all processes of a worker.
+// Children would inherit signal.Ignore.
+func outlastSignals() {
+	signal.Notify(make(chan os.Signal, 1), unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
+}
+
+// guard starts a supervisor, serves as the broker of its commands, and ends them if it dies. It answers the worker's
+// first message, and then leaves the link to the supervisor. It keeps the link open, so that the worker sees its end only
+// when no process is left.
+func guard(fd int) {
+	outlastSignals()
+	l := openLink(fd)
+	var protected protection
+	if l.receive(&protected) != nil {
+		return
+	}
+	f, supervisor, err := startSupervisor(protected, l.file)
+	if _ = l.send(faultOf(err)); err != nil {
+		return
+	}
+	if _, err := unix.Dup(fd); err == nil { // unlike the link, the copy does not wake this process for each message
+		l.close()
+	}
+	var status syscall.WaitStatus
+	for {
+		if _, err := syscall.Wait4(supervisor, &status, syscall.WUNTRACED, nil); errors.Is(err, unix.EINTR) {
+			continue
+		} else if err != nil || !status.Stopped() {
+			break
+		}
+		_ = unix.Kill(supervisor, unix.SIGCONT) // a command can stop the thread that has started it
+	}
+	if _, err := syscall.Wait4(-1, nil, unix.WALL|unix.WNOHANG, nil); errors.Is(err, unix.ECHILD) {
+		return
+	}
+	gone := make(chan struct{})
+	go func() {
+		defer close(gone)
+		for err = nil; !errors.Is(err, unix.ECHILD); {
+			_, err = syscall.Wait4(-1, nil, unix.WALL, nil)
+		}
+	}()
+	f.terminate()
+	select {
+	case <-gone:
+	case <-time.After(orphanGrace):
+		f.killUntil(gone)
+	}
+	runtime.KeepAlive(l)
+}
+
+// startSupervisor confines the calling thread, and starts the supervisor from it.
+func startSupervisor(protected protection, link *os.File) (f family, pid int, err error) {
+	if len(protected.CoveredHidden) > 0 {
+		if err := confine.Cover(protected.CoveredHidden, protected.CoveredReadOnly); err != nil {
+			return f, 0, err
+		}
+	}
+	if f, err = newFamily(); err != nil {
+		return f, 0, err
+	}
+	folders, err := unix.MemfdCreate("folders", unix.MFD_CLOEXEC)
+	if err != nil {
+		return f, 0, os.NewSyscallError("memfd_create", err)
+	}
+	listener, err := confine.EnterSupervision()
+	if err != nil {
+		return f, 0, err
+	}
+	cmd := roleCommand(supervisorRole, &syscall.SysProcAttr{Pdeathsig: guardEnded}, os.NewFile(uintptr(folders), "folders"), link)
+	if err := cmd.Start(); err != nil {
+		return f, 0, err
+	}
+	pid = cmd.Process.Pid
+	go confine.Broker{
+		MayChange: func(path string) bool {
+			list, _, _ := bytes.Cut(readStart(int(cmd.ExtraFiles[0].Fd())), []byte{0, 0})
+			return !protected.contains(path) || len(list) > 0 && withinAny(path, strings.Split(string(list), "\x00"))
+		},
+		MayAdjust: func(target int) bool { yes, _ := descends(target, pid); return yes },
+	}.Serve(listener)
+	return f, pid, nil
+}

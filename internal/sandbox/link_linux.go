@@ -1,0 +1,143 @@
+//go:build linux && (amd64 || arm64)
+
+package sandbox
+
+import (
+	"bytes"
+	"encoding/gob"
+	"io"
+	"os"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// link carries values and descriptors between two of farm's own processes. One goroutine can receive.
+type link struct {
+	file     *os.File
+	raw      syscall.RawConn
+	decoder  *gob.Decoder
+	received []int // descriptors that take has not returned
+
+	sending sync.Mutex
+	encoder *gob.Encoder
+	encoded bytes.Buffer
+}
+
+// maxDescriptors is the greatest number of descriptors in one message.
+const maxDescriptors = 2
+
+// newLink returns a link, and its other end for a child.
+func newLink() (*link, *os.File, error) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, nil, os.NewSyscallError("socketpair", err)
+	}
+	return openLink(fds[0]), os.NewFile(uintptr(fds[1]), "link"), nil
+}
+
+func openLink(fd int) *link {
+	unix.CloseOnExec(fd)
+	_ = unix.SetNonblock(fd, true) // an invalid descriptor fails at its first use
+	l := &link{file: os.NewFile(uintptr(fd), "link")}
+	l.raw, _ = l.file.SyscallConn() // it fails only for nil
+	l.restart()
+	return l
+}
+
+// restart prepares the link for another process at its other end.
+func (l *link) restart() { l.encoder, l.decoder = gob.NewEncoder(&l.encoded), gob.NewDecoder(l) }
+
+func (l *link) close() { _ = l.file.Close() }
+
+// connected reports whether both ends are open.
+func (l *link) connected() (open bool) {
+	_ = l.raw.Control(func(fd uintptr) {
+		state := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
+		n, err := unix.Poll(state, 0)
+		for err == unix.EINTR {
+			n, err = unix.Poll(state, 0)
+		}
+		open = n == 0 && err == nil
+	})
+	return open
+}
+
+func (l *link) send(value any, descriptors ...int) error {
+	l.sending.Lock()
+	defer l.sending.Unlock()
+	l.encoded.Reset()
+	if err := l.encoder.Encode(value); err != nil {
+		return err
+	}
+	var rights []byte
+	if len(descriptors) > 0 {
+		rights = unix.UnixRights(descriptors...)
+	}
+	var failed error
+	err := l.raw.Write(func(fd uintptr) (done bool) {
+		for failed == nil && l.encoded.Len() > 0 {
+			switch n, err := unix.SendmsgN(int(fd), l.encoded.Bytes(), rights, nil, unix.MSG_NOSIGNAL); err {
+			case nil:
+				l.encoded.Next(n)
+				rights = nil
+			case unix.EAGAIN:
+				return false
+			case unix.EINTR:
+			default:
+				failed = err
+			}
+		}
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	return failed
+}
+
+func (l *link) receive(value any) error { return l.decoder.Decode(value) }
+
+// take returns the next descriptor that has arrived, or -1.
+func (l *link) take() int {
+	if len(l.received) == 0 {
+		return -1
+	}
+	fd := l.received[0]
+	l.received = l.received[1:]
+	return fd
+}
+
+// Read implements io.Reader for the decoder.
+func (l *link) Read(b []byte) (n int, err error) {
+	rights, size := make([]byte, unix.CmsgSpace(4*maxDescriptors)), 0
+	if err := l.raw.Read(func(fd uintptr) (done bool) {
+		for err = unix.EINTR; err == unix.EINTR; {
+			n, size, _, _, err = unix.Recvmsg(int(fd), b, rights, unix.MSG_CMSG_CLOEXEC)
+		}
+		return err != unix.EAGAIN
+	}); err != nil {
+		return 0, err
+	}
+	if err != nil {
+		return 0, err
+	} else if n == 0 {
+		return 0, io.EOF
+	}
+	messages, _ := unix.ParseSocketControlMessage(rights[:size]) // take reports missing descriptors
+	for _, m := range messages {
+		fds, _ := unix.ParseUnixRights(&m)
+		l.received = append(l.received, fds...)
+	}
+	return n, nil
+}
+
+// offer sends a small value unless the other end has stopped reading.
+func (l *link) offer(value any) {
+	ready := 0
+	_ = l.raw.Control(func(fd uintptr) { ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0) })
+	if ready > 0 {
+		_ = l.send(value) // the receiving goroutine notices the end of the link
+	}
+}

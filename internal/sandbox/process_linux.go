@@ -1,0 +1,272 @@
+//go:build linux && (amd64 || arm64)
+
+package sandbox
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/confine"
+	"farm/internal/kinds"
+)
+
+// watchInterval is the time between two measurements of a program or command.
+const watchInterval = 50 * time.Millisecond
+
+// CheckPrograms returns an error that names the mechanism which this system lacks for programs, or nil.
+func CheckPrograms() error { return checkPrograms() }
+
+var checkPrograms = sync.OnceValue(func() error {
+	p, err := StartProgram(Program{Path: self, Folders: []string{"/"}})
+	if err == nil {
+		p.Wait()
+	}
+	return err
+})
+
+// Process is a running program. Its methods are safe for concurrent use.
+type Process struct {
+	cmd       *exec.Cmd
+	folders   []string // its own
+	writable  []string // also the granted ones
+	fileBytes int64
+	done      chan struct{}
+
+	mu       sync.Mutex
+	status   int // descriptor of its file in /proc; -1 after its end, when its ID may belong to another process
+	limits   Limits
+	peak     int64 // as last seen
+	exceeded error
+	exit     Exit // valid after done
+}
+
+// StartProgram starts a program with a low priority. The kernel kills it when this process ends. The caller
+// can close its copies of the files afterwards. An executable that cannot run causes a *StartError.
+func StartProgram(spec Program) (*Process, error) {
+	rules := confine.ProgramRules{Executable: spec.Path, Read: slices.Clone(spec.Read), Write: slices.Clone(spec.Folders)}
+	for g, dir := range spec.Grants {
+		switch g.Access {
+		case kinds.Network:
+			rules.Network = true
+		case kinds.Read:
+			rules.Read = append(rules.Read, dir)
+		case kinds.Write:
+			rules.Write = append(rules.Write, dir)
+		}
+	}
+	l, theirs, err := newLink()
+	if err != nil {
+		return nil, err
+	}
+	defer l.close()
+	p := &Process{cmd: roleCommand(launcherRole, confine.ChildAttr(), append(slices.Clone(spec.Files), theirs)...),
+		folders: spec.Folders, writable: rules.Write, fileBytes: spec.FileBytes, limits: spec.Limits, done: make(chan struct{})}
+	if spec.Stdout != nil {
+		p.cmd.Stdout = spec.Stdout
+	}
+	if spec.Stderr != nil {
+		p.cmd.Stderr = spec.Stderr
+	}
+	started := make(chan error)
+	go p.live(started)
+	err = <-started
+	if _ = theirs.Close(); err != nil {
+		return nil, err
+	}
+	if err := p.launch(l, launchOrder{rules, spec.Args, spec.Env}); err != nil {
+		p.Kill()
+		p.Wait()
+		return nil, err
+	}
+	go p.watch()
+	return p, nil
+}
+
+// live starts the launcher, and reaps it or the program. The kernel kills the process when this thread ends.
+func (p *Process) live(started chan<- error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	err := p.cmd.Start()
+	if err != nil {
+		started <- err
+		return
+	}
+	var own syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &own) // it fails only for invalid arguments
+	if p.status, err = unix.Open(procPath(p.Pid(), "status"), unix.O_RDONLY|unix.O_CLOEXEC, 0); err != nil {
+		p.Kill()
+	}
+	started <- os.NewSyscallError("open the status of the program", err)
+	for errors.Is(unix.Waitid(unix.P_PID, p.Pid(), new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	defer close(p.done)
+	_ = unix.Close(p.status)
+	p.status, p.exit = -1, Exit{Code: -1}
+	if _ = p.cmd.Wait(); p.cmd.ProcessState == nil {
+		return
+	}
+	status, _ := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	used, _ := p.cmd.ProcessState.SysUsage().(*syscall.Rusage)
+	p.exit = exitOf(status)
+	p.exit.Exceeded, p.exit.CPU, p.exit.Peak = p.exceeded, processorTime(used), p.peak
+	if used.Maxrss > own.Maxrss/8*9 { // the kernel's figure is at least that of this process
+		p.exit.Peak = used.Maxrss << 10
+	}
+}
+
+// launch takes the launcher through its steps.
+func (p *Process) launch(l *link, order launchOrder) error {
+	confine.LowerPriority(p.cmd.Process)
+	if err := l.awaitReady(launcherRole, order); err != nil {
+		return err
+	}
+	listener := l.take()
+	if listener < 0 {
+		return errors.New("the worker has too many open files: raise ulimit -n")
+	}
+	// Only the launcher may execute a file. A program that did so in a second thread would outlive the worker.
+	mayExecute := func(thread int) bool { return thread == p.Pid() && l.connected() && p.setFirstLimits() == nil }
+	go confine.Broker{MayStartThread: p.mayStartThread, MayExecute: mayExecute,
+		MayChange: func(path string) bool { return withinAny(path, p.writable) }}.Serve(listener)
+	_ = l.file.SetDeadline(time.Now().Add(startTimeout))
+	var answer fault
+	if err := l.receive(&answer); err != nil && !errors.Is(err, io.EOF) {
+		return fmt.Errorf("the program has not started: %w", err)
+	}
+	return answer.err(order.Rules.Executable)
+}
+
+// setFirstLimits applies the limits when the launcher needs no more memory.
+func (p *Process) setFirstLimits() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return errors.Join(p.setLimit(unix.RLIMIT_DATA, p.limits.Mapped, false), p.setLimit(unix.RLIMIT_FSIZE, p.fileBytes, true),
+		p.setLimit(unix.RLIMIT_NOFILE, MaxOpenFiles, true), p.setLimit(unix.RLIMIT_CORE, 1, true)) // see platform.PreventCoreDumps
+}
+
+// setLimit sets a limit of the kernel, as far as the worker's own one permits. The filter keeps the program from
+// raising it. The caller must hold the lock.
+func (p *Process) setLimit(resource int, value int64, final bool) error {
+	if p.status < 0 {
+		return os.ErrProcessDone
+	}
+	var l unix.Rlimit
+	if err := unix.Prlimit(p.Pid(), resource, nil, &l); err != nil {
+		return err
+	}
+	if l.Cur = l.Max; value > 0 {
+		l.Cur = min(uint64(value), l.Max)
+	}
+	if final {
+		l.Max = l.Cur
+	}
+	return unix.Prlimit(p.Pid(), resource, &l, nil)
+}
+
+func (p *Process) mayStartThread() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if fields(readStart(p.status)).number("Threads") >= int64(MaxThreads+2*runtime.NumCPU()) {
+		p.exceeded = ErrThreads
+		p.Kill()
+	}
+	return p.exceeded == nil
+}
+
+// watch enforces Limits.Memory until the process ends.
+func (p *Process) watch() {
+	tick := time.NewTicker(watchInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-p.done:
+			return
+		case <-tick.C:
+			p.Usage()
+		}
+	}
+}
+
+// Pid returns the ID of the process.
+func (p *Process) Pid() int { return p.cmd.Process.Pid }
+
+// SetLimits replaces the limits. The process keeps the memory that it has mapped.
+func (p *Process) SetLimits(l Limits) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if l.Mapped != p.limits.Mapped {
+		if err := p.setLimit(unix.RLIMIT_DATA, l.Mapped, false); err != nil {
+			return err
+		}
+	}
+	p.limits = l
+	return nil
+}
+
+// Usage measures the process, and kills it if it exceeds Limits.Memory. After its end, the result is that of Wait.
+func (p *Process) Usage() Usage {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.status < 0 {
+		return p.exit.Usage
+	}
+	const exactClock = 2 // as in clock_getcpuclockid
+	var cpu unix.Timespec
+	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, uintptr(^p.Pid()<<3|exactClock), uintptr(unsafe.Pointer(&cpu)), 0)
+	status := fields(readStart(p.status))
+	p.peak = max(p.peak, status.bytes("VmHWM"))
+	u := Usage{CPU: time.Duration(cpu.Nano()), Memory: status.memory(), Peak: p.peak, Mapped: status.bytes("VmData", "VmStk")}
+	if p.limits.Memory > 0 && u.Memory > p.limits.Memory {
+		p.exceeded = ErrMemory
+		p.Kill()
+	} else if u.Mapped == 0 { // its first thread has ended, so the others would be invisible
+		p.Kill()
+	}
+	return u
+}
+
+// ResetPeak lowers Usage.Peak to the present resident memory.
+func (p *Process) ResetPeak() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.status >= 0 && os.WriteFile(procPath(p.Pid(), "clear_refs"), []byte("5"), 0) == nil {
+		p.peak = 0
+	}
+}
+
+// HiddenBytes returns the size of the deleted files in its own folders that the process keeps. A file that it has
+// mapped and closed counts with Program.FileBytes.
+func (p *Process) HiddenBytes() int64 {
+	deleted := deletedFiles{}
+	deleted.addOpen(p.Pid(), p.folders)
+	deleted.addMapped(p.Pid(), p.folders, p.fileBytes)
+	return deleted.total()
+}
+
+// Signal sends a signal, unless the process has ended.
+func (p *Process) Signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
+
+// Kill ends the process without waiting.
+func (p *Process) Kill() { p.Signal(os.Kill) }
+
+// Done returns a channel that is closed when the process has ended.
+func (p *Process) Done() <-chan struct{} { return p.done }
+
+// Wait waits for Done. It can be called any number of times.
+func (p *Process) Wait() Exit {
+	<-p.done
+	return p.exit
+}

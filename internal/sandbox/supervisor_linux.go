@@ -1,0 +1,319 @@
+//go:build linux && (amd64 || arm64)
+
+package sandbox
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/confine"
+)
+
+// order is a message to a supervisor. It ignores Stop and Kill if no command runs.
+type order struct {
+	Run        *run // comes with the descriptors of standard output and standard error
+	Stop, Kill bool
+
+	output [2]int
+}
+
+// run is a Command without its files.
+type run struct {
+	Argv, Env, Folders []string
+	Memory             int64
+	Grace              time.Duration
+}
+
+// news is a message of a supervisor about its command.
+type news struct {
+	Usage       Usage
+	HiddenBytes int64
+	Ended       bool // no process is left, and the next fields are valid
+	Status      syscall.WaitStatus
+	Exceeded    limit
+	Fault       fault
+}
+
+// limit is an index of limitErrors.
+type limit int
+
+const (
+	memoryLimit limit = iota + 1
+	processLimit
+)
+
+var limitErrors = [...]error{memoryLimit: ErrMemory, processLimit: ErrProcesses}
+
+// keepRules is the time for which an idle supervisor keeps the rules of its last command.
+const keepRules = time.Second
+
+type supervisor struct {
+	family
+	link     *link
+	rules    confine.CommandRules
+	orders   chan order // closed when the worker has ended
+	orphaned chan os.Signal
+}
+
+// supervise runs commands, one at a time, until the worker or the guard ends.
+func supervise(fd int) {
+	s := &supervisor{orders: make(chan order), orphaned: make(chan os.Signal, 1)}
+	outlastSignals()
+	signal.Notify(s.orphaned, guardEnded)
+	unix.CloseOnExec(foldersFD)
+	s.link = openLink(fd)
+	var protected protection
+	if s.link.receive(&protected) != nil {
+		return
+	}
+	s.rules = confine.CommandRules{Hidden: protected.Hidden, ReadOnly: protected.ReadOnly}
+	var err error
+	s.family, err = newFamily()
+	// A command shares its rules with the thread that starts it, and could otherwise trace that.
+	err = errors.Join(err, unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0))
+	if s.link.send(faultOf(err)) != nil || err != nil {
+		return
+	}
+	go s.receiveOrders()
+	var idle <-chan time.Time
+	for {
+		select {
+		case o, ok := <-s.orders:
+			if !ok || o.Run != nil && !s.run(o) {
+				return
+			}
+			idle = time.After(keepRules)
+		case <-idle:
+			s.rules.Close()
+		case <-s.orphaned:
+			return
+		}
+	}
+}
+
+func (s *supervisor) receiveOrders() {
+	defer close(s.orders)
+	for {
+		var o order
+		if s.link.receive(&o) != nil {
+			return
+		}
+		if o.Run != nil {
+			o.output = [2]int{s.link.take(), s.link.take()}
+		}
+		s.orders <- o
+	}
+}
+
+// running is a command in its supervisor.
+type running struct {
+	*run
+	started   chan struct{} // closed when the first process exists, or cannot start
+	lingering chan struct{} // closed if the first process has ended before the others
+	gone      chan struct{} // closed when all have ended, and the next two fields are valid
+	status    syscall.WaitStatus
+	err       error
+
+	reapedCPU, reapedPeak atomic.Int64
+}
+
+// run runs a command and reports its end. It returns false if the supervisor must end.
+func (s *supervisor) run(o order) (goOn bool) {
+	r := &running{run: o.Run, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
+	go r.live(&s.rules, o.output)
+	var last news
+	var grace <-chan time.Time
+	stop := func(limit time.Duration) {
+		if <-r.started; grace == nil {
+			s.terminate()
+		} else if limit >= r.Grace {
+			return
+		}
+		grace = time.After(limit)
+	}
+	orders, lingering, goOn := s.orders, r.lingering, true
+	tick := time.NewTimer(watchInterval)
+	defer tick.Stop()
+	for !last.Ended {
+		select {
+		case <-r.gone:
+			last.Ended = true
+		case <-lingering:
+			lingering = nil
+			stop(r.Grace)
+		case <-grace:
+			s.killUntil(r.gone)
+		case <-s.orphaned:
+			goOn = false
+			stop(min(r.Grace, orphanGrace))
+		case o, ok := <-orders:
+			if !ok {
+				orders, goOn = nil, false
+				defer emptyLater(r.Folders)()
+				stop(min(r.Grace, orphanGrace))
+			} else if o.Kill {
+				s.killUntil(r.gone)
+			} else {
+				stop(r.Grace)
+			}
+		case <-tick.C:
+			began := time.Now()
+			if s.measure(r, &last); last.Exceeded != 0 {
+				s.killUntil(r.gone)
+			}
+			const share = 25 // measuring takes at most this part of the time
+			tick.Reset(min(max(watchInterval, share*time.Since(began)), time.Second))
+			s.link.offer(last)
+		}
+	}
+	last.Usage = Usage{CPU: max(last.Usage.CPU, time.Duration(r.reapedCPU.Load())), Peak: max(last.Usage.Peak, r.reapedPeak.Load())}
+	last.Status, last.Fault = r.status, faultOf(r.err)
+	return goOn && s.link.send(last) == nil
+}
+
+// measure updates the figures of a running command, and notes a limit that it exceeds.
+func (s *supervisor) measure(r *running, n *news) {
+	members, deleted := s.members(), deletedFiles{}
+	cpu, memory := time.Duration(r.reapedCPU.Load()), int64(0)
+	each := make([]int64, len(members))
+	for i, pid := range members {
+		_, used, _ := statOf(pid)
+		each[i] = fields(readSmall(procPath(pid, "status"))).memory()
+		cpu, memory = cpu+used, memory+each[i]
+		deleted.addOpen(pid, r.Folders)
+	}
+	// The sum counts the pages that processes share several times. The exact figure costs much more.
+	if len(members) > 1 && (memory > n.Usage.Peak || r.Memory > 0 && memory > r.Memory) {
+		for i, pid := range members {
+			if shares := fields(readSmall(procPath(pid, "smaps_rollup"))); len(shares) > 0 {
+				memory += shares.bytes("Pss_Anon", "Pss_Shmem", "SwapPss") - each[i]
+			} else if fields(readSmall(procPath(pid, "status"))).memory() == 0 {
+				memory -= each[i] // it has ended, and the others have its share
+			}
+		}
+	}
+	n.Usage = Usage{CPU: max(cpu, n.Usage.CPU), Memory: memory, Peak: max(memory, n.Usage.Peak)}
+	n.HiddenBytes = deleted.total()
+	if r.Memory > 0 && memory > r.Memory {
+		n.Exceeded = memoryLimit
+	} else if len(members) > MaxProcesses {
+		n.Exceeded = processLimit
+	}
+}
+
+// live starts the command from a thread that it confines for good, and reaps its processes. The thread then ends.
+func (r *running) live(rules *confine.CommandRules, output [2]int) {
+	runtime.LockOSThread()
+	defer close(r.gone)
+	first, err := r.start(rules, output)
+	_, _ = unix.Close(output[0]), unix.Close(output[1])
+	if close(r.started); err != nil {
+		r.err = err
+		return
+	}
+	for options := unix.WALL; ; {
+		var status syscall.WaitStatus
+		var used syscall.Rusage
+		pid, err := syscall.Wait4(-1, &status, options, &used)
+		r.reapedCPU.Add(int64(processorTime(&used)))
+		r.reapedPeak.Store(max(r.reapedPeak.Load(), used.Maxrss<<10))
+		switch {
+		case errors.Is(err, unix.ECHILD):
+			return
+		case pid == first:
+			r.status, first, options = status, -2, unix.WALL|unix.WNOHANG
+		case pid == 0:
+			close(r.lingering)
+			options = unix.WALL
+		}
+	}
+}
+
+func (r *running) start(rules *confine.CommandRules, output [2]int) (pid int, err error) {
+	if min(output[0], output[1]) < 0 {
+		return 0, errors.New("the supervisor has not received the descriptors for the output")
+	}
+	if _, err := unix.Pwrite(foldersFD, []byte(strings.Join(r.Folders, "\x00")+"\x00\x00"), 0); err != nil {
+		return 0, os.NewSyscallError("write", err)
+	}
+	set, err := rules.For(r.Folders)
+	if err != nil {
+		return 0, err
+	}
+	if err := set.Enter(); err != nil {
+		return 0, err
+	}
+	attr := &syscall.ProcAttr{Dir: r.Folders[0], Env: r.Env, Files: []uintptr{0, uintptr(output[0]), uintptr(output[1])},
+		Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGKILL}}
+	var denied error
+	for _, path := range r.candidates() {
+		err = whileBusy(func() (err error) { pid, err = syscall.ForkExec(path, r.Argv, attr); return err })
+		errno, _ := errors.AsType[syscall.Errno](err)
+		switch errno {
+		case 0, unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE: // not the fault of the command
+			return pid, os.NewSyscallError("fork", err)
+		case unix.EACCES:
+			denied = &StartError{Err: errno}
+		default:
+			return 0, &StartError{Err: errno}
+		}
+	}
+	return 0, cmp.Or[error](denied, &StartError{Err: unix.ENOENT})
+}
+
+// candidates returns the files that the name of the command can mean, in the order of its PATH.
+func (r *running) candidates() (paths []string) {
+	name, search := r.Argv[0], ""
+	if strings.Contains(name, "/") {
+		return []string{name}
+	}
+	for _, entry := range r.Env {
+		if value, ok := strings.CutPrefix(entry, "PATH="); ok {
+			search = value
+		}
+	}
+	for _, dir := range filepath.SplitList(search) {
+		if !filepath.IsAbs(dir) {
+			dir = filepath.Join(r.Folders[0], dir)
+		}
+		var st unix.Stat_t
+		if path := dir + "/" + name; unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// emptyLater returns a function that frees the disk of the folders of a dead worker. It leaves alone any folders that a new
+// worker has created under the same names. That worker also removes what remains.
+func emptyLater(folders []string) func() {
+	var roots []*os.Root
+	for _, folder := range folders {
+		if root, err := os.OpenRoot(folder); err == nil {
+			roots = append(roots, root)
+		}
+	}
+	return func() {
+		for _, root := range roots {
+			entries, _ := fs.ReadDir(root.FS(), ".")
+			for _, e := range entries {
+				_ = root.RemoveAll(e.Name())
+			}
+			held, _ := root.Stat(".")
+			if named, err := os.Lstat(root.Name()); err == nil && os.SameFile(held, named) {
+				_ = os.Remove(root.Name())
+			}
+		}
+	}
+}
