@@ -17,7 +17,10 @@ import (
 	"time"
 
 	"farm/internal/confine"
+	"farm/internal/frame"
 	"farm/internal/gcpace"
+	"farm/internal/outcome"
+	"farm/internal/subprocess"
 	"farm/internal/wire"
 	"farm/internal/zones"
 )
@@ -48,10 +51,10 @@ const (
 // beyond those that run Go code.
 func maxThreads(processors int) int { return 32 + 2*processors }
 
-// Exit statuses of a child that ends by itself. Cells hardly use exitProtocol.
+// Exit statuses of a child that ends by itself.
 const (
-	exitOrphan   = 0   // the worker has ended
-	exitProtocol = 121 // the child cannot read the worker's frames
+	exitOrphan   = 0 // the worker has ended
+	exitProtocol = subprocess.ExitProtocol
 )
 
 // engine is a live namespace in a child. Only one goroutine uses it at a time. After an
@@ -86,7 +89,7 @@ func Child() {
 // limitRuntime sets the limits that the Go runtime enforces.
 func limitRuntime(memory int64, stack int) {
 	debug.SetMaxStack(stack)
-	debug.SetMemoryLimit(heapGoal(memory))
+	debug.SetMemoryLimit(gcpace.HeapGoal(memory))
 	gcpace.AdjustEachCycle(gcpace.ChildGarbage)
 	debug.SetMaxThreads(maxThreads(runtime.GOMAXPROCS(0)))
 }
@@ -110,14 +113,14 @@ func runChild(start func(host) engine) int {
 // answerRequests reports the denied confinement measures to the worker, and then answers
 // its requests.
 func answerRequests(start func(host) engine, l childLimits, denied []string) int {
-	c := &connection{out: os.NewFile(responseFD, "responses"), nextFrames: make(chan frame), calls: checkpointCalls{replies: make(chan []byte, 1)}}
-	c.in = bufio.NewReaderSize(os.NewFile(requestFD, "requests"), readAhead)
+	c := &connection{out: os.NewFile(responseFD, "responses"), nextFrames: make(chan incoming), calls: checkpointCalls{replies: make(chan []byte, 1)}}
+	c.in = bufio.NewReaderSize(os.NewFile(requestFD, "requests"), frame.ReadAhead)
 	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) } // after that, the worker kills this process; if sending fails, the worker has ended
 	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, stuck: stuck, limits: l, checkpoint: c.checkpoint})
 	limits := runtimeLimits{usualMemory: l.memory, usualProcessors: runtime.GOMAXPROCS(0)}
-	var allocations allocationCounter
-	allocations.take()
-	if err := c.send(frameReady, func(b []byte) []byte { return appendStrings(b, denied) }); err != nil {
+	var allocations gcpace.AllocationCounter
+	allocations.Take()
+	if err := c.send(frameReady, func(b []byte) []byte { return frame.AppendStrings(b, denied) }); err != nil {
 		return exitOrphan
 	}
 	for {
@@ -142,7 +145,7 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		resp := runRequest(ctx, e, req)
 		c.requestEnded()
 		cancel()
-		resp.allocated = allocations.take()
+		resp.allocated = allocations.Take()
 		if err := c.send(frameResponse, resp.append); err != nil {
 			return exitOrphan
 		}
@@ -203,7 +206,7 @@ func runRequest(ctx context.Context, e engine, req *request) (resp *response) {
 // brokenChild returns the response for an error after which the child must not be used
 // again.
 func brokenChild(err error) *response {
-	return &response{retireChild: true, failure: &failure{kind: kindInternal, message: err.Error()}}
+	return &response{retireChild: true, failure: &outcome.Failure{Kind: outcome.Internal, Message: err.Error()}}
 }
 
 // connection is the child's end of the protocol. During the first watchDelay of a request,
@@ -220,7 +223,7 @@ type connection struct {
 	watching bool
 	timer    *time.Timer
 
-	nextFrames chan frame // contains the next request, if watch has read it
+	nextFrames chan incoming // contains the next request, if watch has read it
 	calls      checkpointCalls
 
 	sendMu       sync.Mutex // guards buf and lastProgress, and the order of frames
@@ -228,15 +231,16 @@ type connection struct {
 	lastProgress time.Time // time of the last report of progress
 }
 
-type frame struct {
+// incoming is a frame, or the error of reading it.
+type incoming struct {
 	t    byte
 	body []byte
 	err  error
 }
 
-func (c *connection) read() frame {
-	t, body, err := readFrame(c.in, maxRequest)
-	return frame{t, body, err}
+func (c *connection) read() incoming {
+	t, body, err := frame.Read(c.in, frame.MaxBytes)
+	return incoming{t, body, err}
 }
 
 // callScheduler calls the Go scheduler if yieldInterval has passed.
@@ -248,7 +252,7 @@ func (c *connection) callScheduler() {
 }
 
 // nextFrame returns the next frame while no request runs.
-func (c *connection) nextFrame() frame {
+func (c *connection) nextFrame() incoming {
 	c.mu.Lock()
 	watching := c.watching
 	c.mu.Unlock()
@@ -318,20 +322,16 @@ func (c *connection) send(t byte, body func([]byte) []byte) error {
 }
 
 func (c *connection) sendLocked(t byte, body func([]byte) []byte) error {
-	b, err := endFrame(body(startFrame(c.buf[:0], t)))
+	b, err := frame.End(body(frame.Start(c.buf[:0], t)))
 	if err != nil {
 		return err
 	}
-	if c.buf = b; cap(b) > maxKeptBuffer {
+	if c.buf = b; cap(b) > frame.MaxKeptBuffer {
 		c.buf = nil
 	}
 	_, err = c.out.Write(b)
 	return err
 }
-
-// maxKeptBuffer is the maximum size of a buffer that is reused for the next frame, in
-// bytes.
-const maxKeptBuffer = 64 << 10
 
 // progress reports the progress of a cell to the worker. It omits reports that follow the
 // last one within progressInterval, except the final one.

@@ -11,6 +11,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/failpoint"
+	"farm/internal/subprocess"
 )
 
 // Parts transfers the chunks of large values between a worker and the cluster. A worker
@@ -95,12 +96,12 @@ func (e *cellExecutor) fetchResult(ctx context.Context, p *process, task string,
 		if err == nil {
 			return o, result{}
 		}
-		if reason := p.endExchange(); reason != notInterrupted {
+		if reason := p.link.End(); reason != subprocess.NotInterrupted {
 			return nil, result{interruption: reason}
 		}
 		e.log.Warn("cannot fetch a large result that a task needs; retrying", "task", task, "error", err, "retry_in", delay)
 		if !agent.WaitAndDouble(ctx, &delay) {
-			return nil, result{interruption: timedOut}
+			return nil, result{interruption: subprocess.TimedOut}
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/outcome"
 )
 
 // memoryParts implements Parts in memory. Calls wait while their gate is shut.
@@ -295,10 +296,8 @@ func TestResponseMemory(t *testing.T) {
 	l.await("the other report", func() bool { return len(l.completes) == 2 })
 	l.send(settled(l.soFar().completes[1].Task, 1))
 	l.awaitStats("answers to all reports", func(s Stats) bool { return s.Unsettled == 0 })
-	if free := <-l.w.cells.responseMemory.free; free != 3<<20 {
+	if free := l.w.cells.responseMemory.Free(); free != 3<<20 {
 		t.Errorf("%d bytes of room are free", free)
-	} else {
-		l.w.cells.responseMemory.free <- free
 	}
 }
 
@@ -319,7 +318,7 @@ func TestDeltaLimit(t *testing.T) {
 		if r := l.report("a", 1); r.Ending != api.Ending_SUCCESS {
 			t.Errorf("at the limit: %v", r.Outcome.Error)
 		}
-		if r := l.report("b", 1); r.Ending != api.Ending_FAILURE || r.Outcome.Error.Kind != kindLimit || !strings.Contains(r.Outcome.Error.Message, fmt.Sprintf("%d bytes is over the limit of %d", c.limit+1, c.limit)) {
+		if r := l.report("b", 1); r.Ending != api.Ending_FAILURE || r.Outcome.Error.Kind != outcome.Limit || !strings.Contains(r.Outcome.Error.Message, fmt.Sprintf("%d bytes is over the limit of %d", c.limit+1, c.limit)) {
 			t.Errorf("over the limit: %v", r.Outcome.Error)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/outcome"
 )
 
 // TestCausesOfDeath checks that an attempt fails with the right cause when its child ends,
@@ -20,26 +21,26 @@ func TestCausesOfDeath(t *testing.T) {
 	l := start(t, func(c *Setup) { c.Limits.MemoryBytes = 512 << 20 })
 	l.onReport = settleReport
 	for _, tc := range []struct{ name, source, kind, message string }{
-		{"exit", "exit 3", kindExit, "the cell ended its process with exit status 3"},
-		{"signal", "signal 34", kindCrash, "signal 34"}, // children ignore SIGTERM, and Go has no handler for this one
-		{"sigkill", "signal 9", kindCrash, "signal 9"},
-		{"panic", "panic boom", kindCrash, "panic: boom"},
-		{"stack", "stack", kindCrash, "stack overflow: a goroutine's stack exceeded 64 MiB"},
-		{"memory", "memory", kindMemory, "out of memory: limit 512 MiB"},
-		{"threads", fmt.Sprint("threads ", maxThreads(runtime.GOMAXPROCS(0))), kindCrash, "thread exhaustion"},
-		{"timeout", "wait", kindTimeout, "timed out after 100ms"},
-		{"ignores-cancellation", "sleep 60s", kindTimeout, "timed out after 100ms"},
-		{"garbage", "garbage", kindCrash, "broke its connection"},
-		{"short", "short", kindExit, "exit status 0"},
-		{"close", "close", kindCrash, "broke its connection"},
-		{"failure", "fail panic boom", kindPanic, "boom"},
+		{"exit", "exit 3", outcome.Exit, "the cell ended its process with exit status 3"},
+		{"signal", "signal 34", outcome.Crash, "signal 34"}, // children ignore SIGTERM, and Go has no handler for this one
+		{"sigkill", "signal 9", outcome.Crash, "signal 9"},
+		{"panic", "panic boom", outcome.Crash, "panic: boom"},
+		{"stack", "stack", outcome.Crash, "stack overflow: a goroutine's stack exceeded 64 MiB"},
+		{"memory", "memory", outcome.Memory, "out of memory: limit 512 MiB"},
+		{"threads", fmt.Sprint("threads ", maxThreads(runtime.GOMAXPROCS(0))), outcome.Crash, "thread exhaustion"},
+		{"timeout", "wait", outcome.Timeout, "timed out after 100ms"},
+		{"ignores-cancellation", "sleep 60s", outcome.Timeout, "timed out after 100ms"},
+		{"garbage", "garbage", outcome.Crash, "broke its connection"},
+		{"short", "short", outcome.Exit, "exit status 0"},
+		{"close", "close", outcome.Crash, "broke its connection"},
+		{"failure", "fail panic boom", outcome.Panic, "boom"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if raceDetector && slices.Contains([]string{"stack", "memory", "threads"}, tc.name) {
 				t.Skip("the race detector needs more memory than a child can have")
 			}
 			a := l.inPrivate(tc.name, tc.source)
-			if tc.kind == kindTimeout {
+			if tc.kind == outcome.Timeout {
 				a.GetAssign().Timeout = int64(100 * time.Millisecond)
 			}
 			l.send(a, l.inPrivate(tc.name+"-next", "value 1"))
@@ -118,20 +119,6 @@ func statOf(pid int) string {
 	return string(b)
 }
 
-// TestNoMemoryForAThread checks the cause for the crash message of a program with cgo that
-// has no memory for a new thread.
-func TestNoMemoryForAThread(t *testing.T) {
-	var s outputReader
-	s.limit = DefaultOutputBytes
-	c := &s.streams[1]
-	s.addStderr(c, []byte("printed before\nruntime/cgo: pthread_create failed: Resource temporarily unavailable\nSIGABRT: abort\nPC=0x7f661563deec m=4 sigcode=18446744073709551610\n"))
-	d := &death{status: exitRuntime << 8, crashMessage: cutTrace(c.crashMessage)}
-	f := d.describe(Limits{MemoryBytes: 512 << 20})
-	if f.kind != kindMemory || !strings.HasPrefix(f.message, "out of memory: limit 512 MiB") {
-		t.Errorf("%s: %s", f.kind, f.message)
-	}
-}
-
 // TestChildMemory checks that the worker measures the memory of a child correctly, and
 // replaces a child that exceeds the limit.
 func TestChildMemory(t *testing.T) {
@@ -145,7 +132,7 @@ func TestChildMemory(t *testing.T) {
 		defer l.w.agent.Unlock()
 		most := int64(0)
 		for _, c := range l.w.cells.children {
-			most = max(most, c.process.size().resident)
+			most = max(most, c.process.meter.Size().Resident)
 		}
 		return most
 	}

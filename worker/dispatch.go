@@ -8,6 +8,7 @@ import (
 	"farm/internal/agent"
 	"farm/internal/attempts"
 	"farm/internal/kinds"
+	"farm/internal/subprocess"
 )
 
 // Prepare implements agent.Executor. It returns an idle child.
@@ -55,7 +56,7 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 		}
 		rank := c.rank(a, hash)
 		better := rank < bestRank || rank == bestRank && c.lastUse < best.lastUse
-		if better && (c.lastUse == 0 || c.process.suits(a.Assign.GetResources().GetMemory())) {
+		if better && (c.lastUse == 0 || c.process.meter.Suits(a.Assign.GetResources().GetMemory())) {
 			best, bestRank = c, rank
 		}
 	}
@@ -123,8 +124,8 @@ func (c *child) Start(a *attempts.Attempt) {
 		e.withMemory++
 	}
 	e.freeBookedMemory()
-	c.process.meter.begin()
-	c.countedCPU = processorTime(c.process.cmd.Process.Pid)
+	c.process.meter.Begin()
+	c.countedCPU = c.process.meter.CPU()
 	cr := &childRequest{attempt: a, request: req, timeout: e.timeout(a), limit: c.limit, cpuBefore: c.countedCPU}
 	if a.Namespace != nil {
 		cr.namespaceBytes = a.Namespace.ItemBytes
@@ -133,10 +134,10 @@ func (c *child) Start(a *attempts.Attempt) {
 }
 
 // Cancel implements agent.Execution.
-func (c *child) Cancel() { c.process.interrupt(stopped) }
+func (c *child) Cancel() { c.process.link.Interrupt(subprocess.Stopped) }
 
 // Discard implements agent.Execution.
-func (c *child) Discard() { c.process.interrupt(discarded) }
+func (c *child) Discard() { c.process.link.Interrupt(subprocess.Discarded) }
 
 // loadInto chooses the cheapest way to load a namespace into a child, adds it to the
 // request, and assigns the child to the namespace.

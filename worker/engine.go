@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/outcome"
 	"farm/internal/text"
 	"farm/namespace"
 	"farm/namespace/live"
@@ -110,21 +111,10 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	resp := successResponse(req, res)
 	resp.condition = e.namespace.Condition()
 	resp.retireChild = e.namespace.Spent() // after a failed call, a run that keeps nothing can succeed and still spoil the engine
-	if n := resp.resultBytes(); n > maxLargeResults {
-		return &response{retireChild: true, failure: &failure{kind: kindLimit, message: fmt.Sprintf("results: %d bytes is over the limit of %d; give each task fewer inputs (--chunk)", n, maxLargeResults)}}
+	if n := resp.results.Size(); n > outcome.MaxLargeResults {
+		return &response{retireChild: true, failure: outcome.TooManyResults(n, outcome.MaxLargeResults)}
 	}
 	return resp
-}
-
-// resultBytes returns the size of the results of a job's inputs.
-func (resp *response) resultBytes() (n int) {
-	for i := range resp.results {
-		n += len(resp.results[i])
-	}
-	for i := range resp.encoded {
-		n += len(resp.encoded[i])
-	}
-	return n
 }
 
 // taskResults returns the results of the tasks on which this one depends.
@@ -140,38 +130,31 @@ func (req *request) taskResults() map[string]namespace.TaskResult {
 }
 
 func successResponse(req *request, res namespace.RunResult) *response {
-	resp := &response{value: res.JSON, valueType: res.Type, valueMissing: res.Missing, valueShown: res.Shown, resultType: res.ResultType,
+	resp := &response{value: res.JSON, valueType: res.Type, valueMissing: res.Missing, valueShown: res.Shown, results: outcome.Results{Type: res.ResultType},
 		delta: delta(res.Delta), imported: res.Imported}
 	if res.Display != "" {
 		resp.valueShown = []byte(res.Display)
 	}
-	for i, r := range res.Results {
-		if r.Encoded != nil {
-			resp.encoded = append(resp.encoded, make([][]byte, i+1-len(resp.encoded))...)
-			resp.encoded[i] = r.Encoded
-		}
-		if r.Missing != "" {
-			resp.missingResults = append(resp.missingResults, inputError{i, text.Clip(r.Missing, maxInputError)})
-			r.JSON = json.RawMessage("null")
-		}
+	for _, r := range res.Results {
 		if r.Error == "" {
-			resp.results = append(resp.results, r.JSON)
-			continue
+			resp.results.Add(r.JSON, r.Encoded, r.Missing)
+		} else {
+			resp.results.AddError(r.Error)
 		}
-		resp.results = append(resp.results, nil)
-		resp.failed = append(resp.failed, inputError{i, text.Clip(r.Error, maxInputError)})
 	}
-	resp.failMissingResults(req)
-	if len(resp.failed) > 0 {
+	if req.job != "" && req.namespace == "" {
+		resp.results.FailMissing()
+	}
+	if len(resp.results.Failed) > 0 {
 		return partialFailure(req, resp, len(res.Submissions) > 0)
 	}
-	if (req.fold || req.message) && len(resp.results) > 0 {
-		last := len(resp.results) - 1
-		resp.value = resp.results[last]
-		if len(resp.missingResults) > 0 && resp.missingResults[len(resp.missingResults)-1].index == last {
-			resp.value, resp.valueMissing = nil, resp.missingResults[len(resp.missingResults)-1].message
+	if (req.fold || req.message) && len(resp.results.JSON) > 0 {
+		last := len(resp.results.JSON) - 1
+		resp.value = resp.results.JSON[last]
+		if len(resp.results.Missing) > 0 && resp.results.Missing[len(resp.results.Missing)-1].Index == last {
+			resp.value, resp.valueMissing = nil, resp.results.Missing[len(resp.results.Missing)-1].Message
 		}
-		resp.results, resp.missingResults = nil, nil
+		resp.results.JSON, resp.results.Missing = nil, nil
 	}
 	for i := range res.Submissions {
 		x := &res.Submissions[i]
@@ -183,29 +166,23 @@ func successResponse(req *request, res namespace.RunResult) *response {
 			}
 		}
 		if err != nil {
-			return &response{failure: &failure{kind: kindInvalid, message: fmt.Sprintf("submission %d, task %s: %v", i+1, x.ID, err), permanent: true}}
+			return &response{failure: &outcome.Failure{Kind: outcome.Invalid, Message: fmt.Sprintf("submission %d, task %s: %v", i+1, x.ID, err), Permanent: true}}
 		}
 		resp.submitted = append(resp.submitted, b)
 	}
 	return resp
 }
 
-// maxInputError is the maximum size of an error message for one input, in bytes.
-const maxInputError = 1 << 10
-
 // partialFailure returns the response of a call that failed for some of its inputs. It
 // contains the results of the others. In a job it has none if the others have submitted tasks,
 // because a failed task submits nothing.
 func partialFailure(req *request, resp *response, submitted bool) *response {
-	message := inputMessage(req, resp.failed[0].index, resp.failed[0].message)
-	if n := len(resp.failed) - 1; n > 0 {
-		message += fmt.Sprintf(" (%d other inputs of the task failed too)", n)
-	}
-	f := &failure{kind: kindCall, message: message}
+	first := resp.results.Failed[0]
+	f := resp.results.Failure(inputMessage(req, first.Index, first.Message))
 	if submitted && req.job != "" && len(req.inputs) > 1 {
 		return &response{failure: f}
 	}
-	return &response{failure: f, failed: resp.failed, results: resp.results, missingResults: resp.missingResults, encoded: resp.encoded, resultType: resp.resultType}
+	return &response{failure: f, results: resp.results}
 }
 
 // encodeSubmission converts a task that a cell submits into the message that clients also
@@ -232,9 +209,9 @@ func inputMessage(req *request, i int, why string) string {
 // failure, and nil for other errors.
 func rerunResponse(req *request, err error) *response {
 	if errors.Is(err, namespace.ErrWait) {
-		return &response{failure: &failure{kind: kindWait}}
+		return &response{failure: &outcome.Failure{Kind: outcome.Wait}}
 	}
-	f := &failure{kind: kindIncomplete, message: err.Error()}
+	f := &outcome.Failure{Kind: outcome.Incomplete, Message: err.Error()}
 	if e, ok := errors.AsType[*namespace.MissingValuesError](err); ok {
 		return &response{failure: f, neededValues: e.Items}
 	}
@@ -243,7 +220,7 @@ func rerunResponse(req *request, err error) *response {
 		return nil
 	}
 	if slices.Contains(e.Namespaces, req.namespace) {
-		f = &failure{kind: kindCompile, permanent: true, message: fmt.Sprintf("the code runs in namespace %q, so it cannot import it", req.namespace)}
+		f = &outcome.Failure{Kind: outcome.Compile, Permanent: true, Message: fmt.Sprintf("the code runs in namespace %q, so it cannot import it", req.namespace)}
 	}
 	return &response{failure: f, neededImports: e.Namespaces}
 }
@@ -254,7 +231,7 @@ func failureResponse(ctx context.Context, req *request, err error) *response {
 	if resp := rerunResponse(req, err); resp != nil && ctx.Err() == nil {
 		return resp
 	}
-	f := &failure{kind: kindInternal, message: err.Error()}
+	f := &outcome.Failure{Kind: outcome.Internal, Message: err.Error()}
 	resp := &response{failure: f}
 	var (
 		compile    *namespace.CompileError
@@ -269,41 +246,41 @@ func failureResponse(ctx context.Context, req *request, err error) *response {
 		submission *namespace.SubmitError
 	)
 	if errors.As(err, &panicked) {
-		f.stack = panicked.Stack
+		f.Stack = panicked.Stack
 	}
 	errors.As(err, &submission)
 	switch {
 	case ctx.Err() != nil:
-		f.kind, resp.retireChild = kindCancelled, true
+		f.Kind, resp.retireChild = outcome.Cancelled, true
 	case errors.As(err, &goroutine):
-		f.kind, resp.retireChild = kindGoroutine, true
+		f.Kind, resp.retireChild = outcome.Goroutine, true
 	case errors.As(err, &engine):
-		f.kind, f.permanent = kindConflict, true
+		f.Kind, f.Permanent = outcome.Conflict, true
 	case errors.As(err, &compile):
-		f.kind, f.permanent = kindCompile, true
+		f.Kind, f.Permanent = outcome.Compile, true
 	case errors.As(err, &notAllowed):
-		f.kind, f.permanent = kindNotAllowed, true
+		f.Kind, f.Permanent = outcome.NotAllowed, true
 	case errors.As(err, &call):
-		f.kind, f.permanent = kindCall, call.Input < 0
+		f.Kind, f.Permanent = outcome.Call, call.Input < 0
 		if call.Input >= 0 {
-			f.message = inputMessage(req, call.Input, call.Err.Error())
+			f.Message = inputMessage(req, call.Input, call.Err.Error())
 		}
 	case errors.As(err, &limit):
-		f.stack = limit.Stack
-		f.kind, f.permanent = kindLimit, limit.What == "source" || limit.What == "inputs"
+		f.Stack = limit.Stack
+		f.Kind, f.Permanent = outcome.Limit, limit.What == "source" || limit.What == "inputs"
 	case panicked != nil:
-		f.kind, f.message = kindPanic, panicked.Value
+		f.Kind, f.Message = outcome.Panic, panicked.Value
 	case errors.As(err, &exited):
-		f.kind = kindExit
+		f.Kind = outcome.Exit
 	case errors.As(err, &kept):
-		f.kind = kindUnserializable
+		f.Kind = outcome.Unserializable
 	case submission != nil:
-		f.kind = kindInvalid
+		f.Kind = outcome.Invalid
 	default:
 		resp.retireChild = true
 	}
 	if submission != nil && ctx.Err() == nil {
-		f.message, f.permanent = submission.Error(), true
+		f.Message, f.Permanent = submission.Error(), true
 	}
 	return resp
 }
@@ -319,7 +296,7 @@ func (e *liveEngine) setVariable(ctx context.Context, req *request) *response {
 		}
 		return &response{delta: delta(d)}
 	case !errors.Is(err, namespace.ErrNeedsEngine):
-		return &response{failure: &failure{kind: kindConflict, message: err.Error(), permanent: true}}
+		return &response{failure: &outcome.Failure{Kind: outcome.Conflict, Message: err.Error(), Permanent: true}}
 	}
 	vars, bad := namespace.List(e.namespace.Items())
 	if bad != nil {
@@ -327,7 +304,7 @@ func (e *liveEngine) setVariable(ctx context.Context, req *request) *response {
 	}
 	i := slices.IndexFunc(vars, func(v namespace.VarInfo) bool { return v.Name == req.set })
 	if i < 0 { // a new variable whose type does not follow from the JSON value
-		return &response{failure: &failure{kind: kindConflict, message: err.Error(), permanent: true}}
+		return &response{failure: &outcome.Failure{Kind: outcome.Conflict, Message: err.Error(), Permanent: true}}
 	}
 	return e.setWithEngine(ctx, req, vars[i].Type)
 }
@@ -349,9 +326,9 @@ func (e *liveEngine) setWithEngine(ctx context.Context, req *request, typ string
 	if err != nil {
 		resp := failureResponse(ctx, req, err)
 		resp.retireChild = resp.retireChild || e.namespace.Spent()
-		if resp.failure.kind == kindCall {
-			resp.failure.kind, resp.failure.permanent = kindConflict, true
-			resp.failure.message = "the value does not fit the type of the variable: " + resp.failure.message
+		if resp.failure.Kind == outcome.Call {
+			resp.failure.Kind, resp.failure.Permanent = outcome.Conflict, true
+			resp.failure.Message = "the value does not fit the type of the variable: " + resp.failure.Message
 		}
 		return resp
 	}

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/outcome"
+	"farm/internal/subprocess"
 	"farm/namespace"
 )
 
@@ -58,7 +60,7 @@ func TestCells(t *testing.T) {
 	if c := l.report("c1", 1); string(c.Outcome.Value) != "6" || c.Base != 1 {
 		t.Errorf("%v", c)
 	}
-	if c := l.report("c2", 1); c.Outcome.Error.GetKind() != kindConflict || c.Ending != api.Ending_PERMANENT || !strings.Contains(c.Outcome.Error.Message, "engine vm") {
+	if c := l.report("c2", 1); c.Outcome.Error.GetKind() != outcome.Conflict || c.Ending != api.Ending_PERMANENT || !strings.Contains(c.Outcome.Error.Message, "engine vm") {
 		t.Errorf("%v", c)
 	}
 }
@@ -74,24 +76,24 @@ func TestVMFailures(t *testing.T) {
 		name, source, kind, message string
 		ending                      api.Ending
 	}{
-		{"panic", "type E struct{ n int }\nfunc (e E) Error() string { return \"boom\" }\npanic(E{1})", kindPanic, "boom", api.Ending_FAILURE},
-		{"goroutine-panic", "done := make(chan int)\ngo func() { defer close(done); panic(\"boom\") }()\n<-done", kindPanic, "boom", api.Ending_FAILURE},
-		{"goroutine", "go func() { for { } }()", kindGoroutine, "still running", api.Ending_FAILURE},
-		{"stack", "func f(n int) int { return f(n+1) + 1 }\nf(0)", kindLimit, "stack overflow: nested calls, bytes of stack: more than the limit of 67108864", api.Ending_FAILURE},
-		{"native stack", "import \"fmt\"\ntype T int\nfunc (t T) String() string { return fmt.Sprint(t + 1) }\nfmt.Sprint(T(1))", kindLimit, "compiled code", api.Ending_FAILURE},
-		{"memory", "var all [][]byte\nfor {\n\tb := make([]byte, 1<<24)\n\tfor i := 0; i < len(b); i += 4096 {\n\t\tb[i] = 1\n\t}\n\tall = append(all, b)\n}", kindMemory, "limit 512 MiB", api.Ending_FAILURE},
-		{"loop", "for {\n}", kindTimeout, "timed out after 1s", api.Ending_FAILURE},
-		{"lock", "import \"sync\"\nvar mu sync.Mutex\nmu.Lock()\nmu.Lock()", kindPanic, "deadlock", api.Ending_FAILURE},
-		{"exit", "import \"os\"\ngo os.Exit(3)\nselect {}", kindExit, "code 3", api.Ending_FAILURE},
-		{"maps", "m := map[int]int{}\nfor range 8 { go func() { for { m[1]++ } }() }\nfor { m[2]++ }", kindPanic, "concurrent map", api.Ending_FAILURE},
+		{"panic", "type E struct{ n int }\nfunc (e E) Error() string { return \"boom\" }\npanic(E{1})", outcome.Panic, "boom", api.Ending_FAILURE},
+		{"goroutine-panic", "done := make(chan int)\ngo func() { defer close(done); panic(\"boom\") }()\n<-done", outcome.Panic, "boom", api.Ending_FAILURE},
+		{"goroutine", "go func() { for { } }()", outcome.Goroutine, "still running", api.Ending_FAILURE},
+		{"stack", "func f(n int) int { return f(n+1) + 1 }\nf(0)", outcome.Limit, "stack overflow: nested calls, bytes of stack: more than the limit of 67108864", api.Ending_FAILURE},
+		{"native stack", "import \"fmt\"\ntype T int\nfunc (t T) String() string { return fmt.Sprint(t + 1) }\nfmt.Sprint(T(1))", outcome.Limit, "compiled code", api.Ending_FAILURE},
+		{"memory", "var all [][]byte\nfor {\n\tb := make([]byte, 1<<24)\n\tfor i := 0; i < len(b); i += 4096 {\n\t\tb[i] = 1\n\t}\n\tall = append(all, b)\n}", outcome.Memory, "limit 512 MiB", api.Ending_FAILURE},
+		{"loop", "for {\n}", outcome.Timeout, "timed out after 1s", api.Ending_FAILURE},
+		{"lock", "import \"sync\"\nvar mu sync.Mutex\nmu.Lock()\nmu.Lock()", outcome.Panic, "deadlock", api.Ending_FAILURE},
+		{"exit", "import \"os\"\ngo os.Exit(3)\nselect {}", outcome.Exit, "code 3", api.Ending_FAILURE},
+		{"maps", "m := map[int]int{}\nfor range 8 { go func() { for { m[1]++ } }() }\nfor { m[2]++ }", outcome.Panic, "concurrent map", api.Ending_FAILURE},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if raceDetector && (tc.kind == kindMemory || tc.kind == kindLimit || tc.kind == kindCrash) {
+			if raceDetector && (tc.kind == outcome.Memory || tc.kind == outcome.Limit || tc.kind == outcome.Crash) {
 				t.Skip("the race detector needs more memory than a child can have, and ends a process for a race")
 			}
 			a := withEngine("ssa", l.inPrivate(tc.name, tc.source))
 			a.GetAssign().Timeout = int64(20 * time.Second)
-			if tc.kind == kindTimeout {
+			if tc.kind == outcome.Timeout {
 				a.GetAssign().Timeout = int64(time.Second)
 			}
 			l.send(a, withEngine("ssa", l.inPrivate(tc.name+"-next", "1 + 1")))
@@ -117,24 +119,24 @@ func TestYaegiFailures(t *testing.T) {
 		name, source, kind, message string
 		ending                      api.Ending
 	}{
-		{"compile", "x := y", kindCompile, "undefined: y", api.Ending_PERMANENT},
-		{"not-allowed", "import \"os\"\nos.Remove(\"x\")", kindNotAllowed, "os", api.Ending_PERMANENT},
-		{"panic", "panic(\"boom\")", kindPanic, "boom", api.Ending_FAILURE},
-		{"goroutine-panic", "done := make(chan int)\ngo func() { defer close(done); panic(\"boom\") }()\n<-done", kindPanic, "boom", api.Ending_FAILURE},
-		{"stack", "func f(n int) int { return f(n+1) + 1 }\nf(0)", kindCrash, "stack overflow", api.Ending_FAILURE},
-		{"memory", "var all [][]byte\nfor {\n\tb := make([]byte, 1<<24)\n\tfor i := 0; i < len(b); i += 4096 {\n\t\tb[i] = 1\n\t}\n\tall = append(all, b)\n}", kindMemory, "limit 512 MiB", api.Ending_FAILURE},
-		{"huge", "var a [1 << 40]byte\na[0]", kindMemory, "limit 512 MiB", api.Ending_FAILURE},
-		{"loop", "for {\n}", kindTimeout, "timed out after 1s", api.Ending_FAILURE},
-		{"lock", "import \"sync\"\nvar mu sync.Mutex\nmu.Lock()\nmu.Lock()", kindTimeout, "timed out after 1s", api.Ending_FAILURE},
+		{"compile", "x := y", outcome.Compile, "undefined: y", api.Ending_PERMANENT},
+		{"not-allowed", "import \"os\"\nos.Remove(\"x\")", outcome.NotAllowed, "os", api.Ending_PERMANENT},
+		{"panic", "panic(\"boom\")", outcome.Panic, "boom", api.Ending_FAILURE},
+		{"goroutine-panic", "done := make(chan int)\ngo func() { defer close(done); panic(\"boom\") }()\n<-done", outcome.Panic, "boom", api.Ending_FAILURE},
+		{"stack", "func f(n int) int { return f(n+1) + 1 }\nf(0)", outcome.Crash, "stack overflow", api.Ending_FAILURE},
+		{"memory", "var all [][]byte\nfor {\n\tb := make([]byte, 1<<24)\n\tfor i := 0; i < len(b); i += 4096 {\n\t\tb[i] = 1\n\t}\n\tall = append(all, b)\n}", outcome.Memory, "limit 512 MiB", api.Ending_FAILURE},
+		{"huge", "var a [1 << 40]byte\na[0]", outcome.Memory, "limit 512 MiB", api.Ending_FAILURE},
+		{"loop", "for {\n}", outcome.Timeout, "timed out after 1s", api.Ending_FAILURE},
+		{"lock", "import \"sync\"\nvar mu sync.Mutex\nmu.Lock()\nmu.Lock()", outcome.Timeout, "timed out after 1s", api.Ending_FAILURE},
 		{"large result", "import \"strings\"\nstrings.Repeat(\"x\", 1<<20)", "", "", api.Ending_SUCCESS},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if raceDetector && (tc.name == "stack" || tc.kind == kindMemory) {
+			if raceDetector && (tc.name == "stack" || tc.kind == outcome.Memory) {
 				t.Skip("the race detector needs more memory than a child can have")
 			}
 			a := withEngine("yaegi", l.inPrivate(tc.name, tc.source))
 			a.GetAssign().Timeout = int64(20 * time.Second)
-			if tc.kind == kindTimeout {
+			if tc.kind == outcome.Timeout {
 				a.GetAssign().Timeout = int64(time.Second)
 			}
 			began := time.Now()
@@ -150,11 +152,11 @@ func TestYaegiFailures(t *testing.T) {
 		})
 	}
 	l.send(l.inNamespace("s", 1, "c", "c := make(chan int)", loadOf(0, 0)))
-	if c := l.report("c", 1); c.Outcome.Error.GetKind() != kindUnserializable {
+	if c := l.report("c", 1); c.Outcome.Error.GetKind() != outcome.Unserializable {
 		t.Errorf("%v", c)
 	}
 	l.send(l.inNamespace("s", 1, "d", "import \"time\"\ngo func() { time.Sleep(time.Hour) }()", nil))
-	if c := l.report("d", 1); c.Outcome.Error.GetKind() != kindGoroutine {
+	if c := l.report("d", 1); c.Outcome.Error.GetKind() != outcome.Goroutine {
 		t.Errorf("%v", c)
 	}
 }
@@ -205,7 +207,7 @@ func TestJob(t *testing.T) {
 	if got := fmt.Sprintf("%s", l.report("a", 1).Outcome.Results); got != "[1 4 9]" {
 		t.Errorf("results %s", got)
 	}
-	if c := l.report("b", 1); c.Ending != api.Ending_FAILURE || c.Outcome.Error.Kind != kindCall || !strings.Contains(c.Outcome.Error.Message, "input 101: negative") {
+	if c := l.report("b", 1); c.Ending != api.Ending_FAILURE || c.Outcome.Error.Kind != outcome.Call || !strings.Contains(c.Outcome.Error.Message, "input 101: negative") {
 		t.Errorf("%v", c)
 	}
 	if c := l.report("a/fold", 1); string(c.Outcome.Value) != "14" || c.Base != 0 {
@@ -270,7 +272,7 @@ func TestSet(t *testing.T) {
 		}
 	}
 	for _, task := range []string{"d", "e"} {
-		if c := l.report(task, 1); c.Ending != api.Ending_PERMANENT || c.Outcome.Error.Kind != kindConflict {
+		if c := l.report(task, 1); c.Ending != api.Ending_PERMANENT || c.Outcome.Error.Kind != outcome.Conflict {
 			t.Errorf("%v", c)
 		}
 	}
@@ -340,7 +342,7 @@ func (l *leader) childCPU() (d time.Duration) {
 	l.w.agent.Lock()
 	defer l.w.agent.Unlock()
 	for _, c := range l.w.cells.children {
-		d += processorTime(c.process.cmd.Process.Pid)
+		d += c.process.meter.CPU()
 	}
 	return d
 }
@@ -423,7 +425,7 @@ func (l *leader) killIdle() {
 	for _, c := range l.w.cells.children {
 		pid := c.process.cmd.Process.Pid
 		_ = syscall.Kill(pid, syscall.SIGKILL)
-		if !endsWithin(pid, 10*time.Second) {
+		if !subprocess.EndsWithin(pid, 10*time.Second) {
 			l.t.Errorf("child %d still runs", pid)
 		}
 	}

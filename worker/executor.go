@@ -8,6 +8,8 @@ import (
 
 	"farm/internal/agent"
 	"farm/internal/kinds"
+	"farm/internal/outcome"
+	"farm/internal/subprocess"
 )
 
 // cellExecutor is the agent's executor for cells. It runs them in a pool of child processes.
@@ -18,7 +20,7 @@ type cellExecutor struct {
 
 	startTokens    chan struct{} // contains a token for each child process to start
 	childLoops     sync.WaitGroup
-	responseMemory *memoryBudget
+	responseMemory *outcome.Budget
 	runContext     context.Context // ends after the agent has drained
 
 	// The agent's lock guards the fields below and everything that they refer to.
@@ -37,7 +39,7 @@ type cellExecutor struct {
 
 func newCellExecutor(g *agent.Agent, cfg Setup, log *slog.Logger) *cellExecutor {
 	return &cellExecutor{agent: g, cfg: cfg, log: log, startTokens: make(chan struct{}, cfg.MaxChildren),
-		responseMemory: newMemoryBudget(cfg.Limits.UnsettledBytes)}
+		responseMemory: outcome.NewBudget(cfg.Limits.UnsettledBytes)}
 }
 
 // Kind implements agent.Executor.
@@ -61,7 +63,7 @@ func (e *cellExecutor) Run(ctx context.Context) {
 
 // Tick implements agent.Service. It measures the busy children, and sends their new output.
 func (e *cellExecutor) Tick(now time.Time) {
-	var outputs []*outputReader
+	var outputs []*subprocess.Output
 	e.agent.Lock()
 	e.sampleUse(now)
 	for _, c := range e.children {
@@ -71,6 +73,6 @@ func (e *cellExecutor) Tick(now time.Time) {
 	}
 	e.agent.Unlock()
 	for _, r := range outputs {
-		r.sendPending()
+		r.SendPending()
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/outcome"
 	"farm/namespace"
 )
 
@@ -49,7 +50,7 @@ func TestHostileSource(t *testing.T) {
 		l.send(l.inPrivate(name, tc.source))
 		c := l.report(name, 1)
 		kind := c.Outcome.Error.GetKind()
-		if c.Ending != api.Ending_PERMANENT || kind != kindNotAllowed && kind != kindCompile || !strings.Contains(c.Outcome.Error.Message, tc.message) {
+		if c.Ending != api.Ending_PERMANENT || kind != outcome.NotAllowed && kind != outcome.Compile || !strings.Contains(c.Outcome.Error.Message, tc.message) {
 			t.Errorf("%s: %v, %v", name, c.Ending, c.Outcome.Error)
 		}
 	}
@@ -77,28 +78,28 @@ func runBombs(t *testing.T, engine string) {
 	})
 	l.onReport = settleReport
 	bombs := map[string]struct{ source, kinds string }{
-		"goroutines":     {"for {\n\tgo func() { select {} }()\n}", kindTimeout + " " + kindMemory},
-		"busy ones":      {"for range 1000 {\n\tgo func() { for {} }()\n}\nselect {}", kindTimeout},
-		"memory":         {"b := []byte{1}\nfor {\n\tb = append(b, b...)\n}", kindMemory},
-		"a map":          {"m := map[int][1000]byte{}\nfor i := 0; ; i++ {\n\tm[i] = [1000]byte{1}\n}", kindMemory + " " + kindTimeout},
-		"strings":        {"import \"strings\"\nlen(strings.Repeat(\"x\", 1<<40))", kindMemory + " " + kindPanic},
-		"a slice":        {"n := 1 << 50\nlen(make([]int, n))", kindMemory + " " + kindPanic},
+		"goroutines":     {"for {\n\tgo func() { select {} }()\n}", outcome.Timeout + " " + outcome.Memory},
+		"busy ones":      {"for range 1000 {\n\tgo func() { for {} }()\n}\nselect {}", outcome.Timeout},
+		"memory":         {"b := []byte{1}\nfor {\n\tb = append(b, b...)\n}", outcome.Memory},
+		"a map":          {"m := map[int][1000]byte{}\nfor i := 0; ; i++ {\n\tm[i] = [1000]byte{1}\n}", outcome.Memory + " " + outcome.Timeout},
+		"strings":        {"import \"strings\"\nlen(strings.Repeat(\"x\", 1<<40))", outcome.Memory + " " + outcome.Panic},
+		"a slice":        {"n := 1 << 50\nlen(make([]int, n))", outcome.Memory + " " + outcome.Panic},
 		"format":         {"import \"fmt\"\nlen(fmt.Sprintf(\"%1000000d\", 1)) + len(fmt.Sprintf(\"%*d\", 1<<40, 1))", "none"},
-		"big numbers":    {"import \"math/big\"\nx := big.NewInt(3)\nfor {\n\tx.Mul(x, x)\n}", kindTimeout + " " + kindMemory},
-		"native loop":    {"import \"math/big\"\nx := new(big.Int).Exp(big.NewInt(3), big.NewInt(1<<40), nil)\nx.BitLen()", kindTimeout + " " + kindMemory},
-		"recursion":      {"func f(n int) int { return f(n+1) + 1 }\nf(0)", kindLimit + " " + kindCrash + " " + kindMemory}, // memory: a used child can have less than 64 MiB left for the stack
-		"template":       {"import (\n\"text/template\"\n\"strings\"\n)\nt := template.Must(template.New(\"t\").Parse(`{{define \"a\"}}{{template \"a\"}}{{end}}{{template \"a\"}}`))\nvar b strings.Builder\nerr := t.Execute(&b, nil)\nif err != nil { panic(err) }", kindPanic + " " + kindCrash + " " + kindTimeout + " " + kindUnserializable},
-		"flood":          {"import \"fmt\"\nfor {\n\tfmt.Println(\"flood\")\n}", kindTimeout},
-		"map race":       {"import \"sync\"\nm := map[int]int{}\nvar wg sync.WaitGroup\nfor range 8 {\n\twg.Add(1)\n\tgo func() { defer wg.Done(); for i := range 100000 { m[i%7] = i } }()\n}\nwg.Wait()", kindPanic + " " + kindCrash + " " + kindTimeout + " none"},
-		"nil":            {"var p *int\n*p", kindPanic},
-		"deadlock":       {"c := make(chan int)\n<-c", kindTimeout + " " + kindPanic},
-		"sleep":          {"import \"time\"\ntime.Sleep(time.Hour)", kindTimeout},
-		"goroutine left": {"go func() { select {} }()", kindGoroutine},
+		"big numbers":    {"import \"math/big\"\nx := big.NewInt(3)\nfor {\n\tx.Mul(x, x)\n}", outcome.Timeout + " " + outcome.Memory},
+		"native loop":    {"import \"math/big\"\nx := new(big.Int).Exp(big.NewInt(3), big.NewInt(1<<40), nil)\nx.BitLen()", outcome.Timeout + " " + outcome.Memory},
+		"recursion":      {"func f(n int) int { return f(n+1) + 1 }\nf(0)", outcome.Limit + " " + outcome.Crash + " " + outcome.Memory}, // memory: a used child can have less than 64 MiB left for the stack
+		"template":       {"import (\n\"text/template\"\n\"strings\"\n)\nt := template.Must(template.New(\"t\").Parse(`{{define \"a\"}}{{template \"a\"}}{{end}}{{template \"a\"}}`))\nvar b strings.Builder\nerr := t.Execute(&b, nil)\nif err != nil { panic(err) }", outcome.Panic + " " + outcome.Crash + " " + outcome.Timeout + " " + outcome.Unserializable},
+		"flood":          {"import \"fmt\"\nfor {\n\tfmt.Println(\"flood\")\n}", outcome.Timeout},
+		"map race":       {"import \"sync\"\nm := map[int]int{}\nvar wg sync.WaitGroup\nfor range 8 {\n\twg.Add(1)\n\tgo func() { defer wg.Done(); for i := range 100000 { m[i%7] = i } }()\n}\nwg.Wait()", outcome.Panic + " " + outcome.Crash + " " + outcome.Timeout + " none"},
+		"nil":            {"var p *int\n*p", outcome.Panic},
+		"deadlock":       {"c := make(chan int)\n<-c", outcome.Timeout + " " + outcome.Panic},
+		"sleep":          {"import \"time\"\ntime.Sleep(time.Hour)", outcome.Timeout},
+		"goroutine left": {"go func() { select {} }()", outcome.Goroutine},
 	}
 	for name, tc := range bombs {
 		a := withEngine(engine, l.inPrivate(name, tc.source))
 		a.GetAssign().Timeout = int64(30 * time.Second)
-		if strings.HasPrefix(tc.kinds, kindTimeout) {
+		if strings.HasPrefix(tc.kinds, outcome.Timeout) {
 			a.GetAssign().Timeout = int64(200 * time.Millisecond)
 		}
 		l.send(a, withEngine(engine, l.inPrivate(name+"-next", "1 + 1")))
@@ -136,7 +137,7 @@ func panicInGoroutine(t *testing.T, engine string, died uint64) {
 		withEngine(engine, l.inNamespace("s", 1, "a", "n := 1", loadOf(0, 0))),
 		l.inNamespace("s", 1, "b", "import \"sync\"\nvar wg sync.WaitGroup\nn = 2\nwg.Add(1)\ngo func() { panic(\"boom\") }()\nwg.Wait()", nil),
 	)
-	if c := l.report("b", 1); c.Ending != api.Ending_FAILURE || c.Outcome.Error.Kind != kindPanic || c.Outcome.Error.Message != "boom" {
+	if c := l.report("b", 1); c.Ending != api.Ending_FAILURE || c.Outcome.Error.Kind != outcome.Panic || c.Outcome.Error.Message != "boom" {
 		t.Errorf("%v", c)
 	}
 	l.send(l.inNamespace("s", 1, "c", "n", nil))
@@ -158,7 +159,7 @@ func TestPanicBesideCompiledCode(t *testing.T) {
 	// itself.
 	const deaf = "import \"io\"\nr, w := io.Pipe()\ngo func() {\n\tw.Write([]byte(\"a\"))\n\tpanic(\"boom\")\n}()\nio.ReadFull(r, make([]byte, 2))"
 	l.send(l.inPrivate("a", deaf))
-	if c := l.report("a", 1); c.Ending != api.Ending_FAILURE || c.Outcome.Error.Kind != kindPanic || c.Outcome.Error.Message != "boom" {
+	if c := l.report("a", 1); c.Ending != api.Ending_FAILURE || c.Outcome.Error.Kind != outcome.Panic || c.Outcome.Error.Message != "boom" {
 		t.Errorf("%v", c)
 	}
 	l.awaitStats("the end of the child", func(s Stats) bool { return s.Died == 1 && s.Running == 0 })
@@ -192,7 +193,7 @@ func TestLimitsOfAnAttempt(t *testing.T) {
 	if c := run("time at", "sleep 50ms\nvalue 1", time.Minute); c.Ending != api.Ending_SUCCESS {
 		t.Errorf("in time: %v", c)
 	}
-	if c := run("time past", "sleep 60s", 50*time.Millisecond); c.Outcome.Error.GetKind() != kindTimeout {
+	if c := run("time past", "sleep 60s", 50*time.Millisecond); c.Outcome.Error.GetKind() != outcome.Timeout {
 		t.Errorf("out of time: %v", c)
 	}
 	// This comes before the test of threads, because each thread uses 8 MiB of the limit in
@@ -211,7 +212,7 @@ func memoryLimits(t *testing.T, run func(name, source string, timeout time.Durat
 		t.Errorf("half of the memory: %v", c)
 	}
 	c := run("memory past", fmt.Sprint("use ", memory), time.Minute)
-	if c.Outcome.Error.GetKind() != kindMemory {
+	if c.Outcome.Error.GetKind() != outcome.Memory {
 		t.Errorf("all of the memory: %v", c)
 	}
 }

@@ -8,7 +8,9 @@ import (
 	"slices"
 
 	"farm/internal/confine"
-	"farm/internal/resources"
+	"farm/internal/gcpace"
+	"farm/internal/outcome"
+	"farm/internal/subprocess"
 )
 
 // This file gives each attempt the memory and the processors that its task has asked for.
@@ -34,15 +36,8 @@ const (
 	idleBytes = 48 << 20
 )
 
-// slack returns the bytes that a child can hold beyond the memory of its attempt. Half of them are for the
-// runtime's own records, and half for the remains of earlier attempts.
-func slack(memory int64) int64 { return 32<<20 + memory/32 }
-
-// mappable returns the bytes that an attempt with this much memory can map.
-func mappable(memory int64) int64 { return memory + memory/4 + 96<<20 }
-
 // memoryCeiling returns a number of bytes that no limit of a child exceeds, on a worker with this offer.
-func memoryCeiling(offered int64) int64 { return mappable(offered) + DefaultMemoryBytes }
+func memoryCeiling(offered int64) int64 { return subprocess.Mappable(offered) + DefaultMemoryBytes }
 
 // processors returns the number of threads that run Go code in a child. usual applies if the task does not say.
 func (a allotment) processors(usual int) int { return cmp.Or(min(a.cpus, runtime.NumCPU()), usual) }
@@ -51,45 +46,32 @@ func (a allotment) processors(usual int) int { return cmp.Or(min(a.cpus, runtime
 func (p *process) kernelLimit(a allotment, l Limits) int64 {
 	memory := l.MemoryBytes
 	if a.memory > 0 {
-		memory = p.fresh.mapped + mappable(a.memory)
+		memory = p.meter.Fresh.Mapped + subprocess.Mappable(a.memory)
 	}
 	return int64(confine.DataLimit(memory, a.processors(p.processors)))
 }
 
 // sizeLimit returns the size of the child beyond which the worker lets an attempt fail. The engine does not count.
-func (p *process) sizeLimit(a allotment, l Limits) processSize {
-	if a.memory > 0 {
-		return processSize{p.fresh.resident + a.memory + slack(a.memory), p.kernelLimit(a, l)}
-	}
-	return processSize{p.fresh.resident + l.MemoryBytes, p.fresh.mapped + p.kernelLimit(a, l)}
-}
-
-// exceeds reports whether a size is beyond a limit.
-func (s processSize) exceeds(limit processSize) bool {
-	return s.resident > limit.resident || s.mapped > limit.mapped
+func (p *process) sizeLimit(a allotment, l Limits) subprocess.Size {
+	return p.meter.SizeLimit(a.memory, l.MemoryBytes, p.kernelLimit(a, l))
 }
 
 // limit sets the kernel's limit for the next attempt of a child, in bytes.
-func (p *process) limit(mapped int64) *failure {
+func (p *process) limit(mapped int64) *outcome.Failure {
 	if mapped == p.mappable {
 		return nil
 	}
 	if err := confine.SetDataLimit(p.cmd.Process, uint64(mapped)); err != nil {
-		return &failure{kind: kindInternal, message: fmt.Sprintf("cannot set the memory limit of the cell's process: %v", err)}
+		return &outcome.Failure{Kind: outcome.Internal, Message: fmt.Sprintf("cannot set the memory limit of the cell's process: %v", err)}
 	}
 	p.mappable = mapped
 	return nil
 }
 
-// suits reports whether an attempt that asks for this much memory would get it in the child, and no more.
-func (p *process) suits(memory int64) bool {
-	return memory == 0 || p.size().mapped-p.fresh.mapped <= min(slack(memory)/2, DefaultRecycleBytes)
-}
-
 // bloated reports whether the attempt that has just ended leaves so much behind that the next one could lack memory.
 func (p *process) bloated(cr *childRequest) bool {
 	const decoded = 8 // a loaded namespace can need this many times the size of its items
-	return p.meter.mapped > p.mappable || p.meter.grown > DefaultRecycleBytes+decoded*cr.namespaceBytes || !p.suits(cr.request.allotment.memory)
+	return p.meter.Bloated(p.mappable, DefaultRecycleBytes+decoded*cr.namespaceBytes) || !p.meter.Suits(cr.request.allotment.memory)
 }
 
 // runtimeLimits are the limits of the Go runtime in a child.
@@ -106,18 +88,15 @@ func (r *runtimeLimits) apply(a allotment) {
 	}
 	r.allotment = a
 	if a.memory > 0 {
-		debug.SetMemoryLimit(engineHeap + heapGoal(a.memory))
+		debug.SetMemoryLimit(engineHeap + gcpace.HeapGoal(a.memory))
 	} else {
-		debug.SetMemoryLimit(heapGoal(r.usualMemory))
+		debug.SetMemoryLimit(gcpace.HeapGoal(r.usualMemory))
 	}
 	if n := a.processors(r.usualProcessors); n != runtime.GOMAXPROCS(0) {
 		debug.SetMaxThreads(maxThreads(runtime.NumCPU() + r.usualProcessors)) // threads outlast their attempt
 		runtime.GOMAXPROCS(n)
 	}
 }
-
-// heapGoal returns the size below which the garbage collector tries to keep a child with this much memory.
-func heapGoal(memory int64) int64 { return memory / 10 * 9 }
 
 // makeRoom ends an idle child if the pool is full, so that an unused one can start. The caller must hold the lock.
 func (e *cellExecutor) makeRoom() {
@@ -136,7 +115,7 @@ func (e *cellExecutor) freeBookedMemory() {
 			if c.busy {
 				continue
 			}
-			n := max(c.process.meter.resident()-c.process.fresh.resident-idleBytes, 0)
+			n := max(c.process.meter.Resident()-c.process.meter.Fresh.Resident-idleBytes, 0)
 			if held += n; n > most {
 				largest, most = c, n
 			}
@@ -146,13 +125,4 @@ func (e *cellExecutor) freeBookedMemory() {
 		}
 		e.retire(largest)
 	}
-}
-
-// outOfMemory returns the failure of an attempt that has reached its limit.
-func outOfMemory(limit int64) *failure {
-	size := resources.FormatSize(limit)
-	if limit%resources.MiB == 0 {
-		size = formatSize(limit)
-	}
-	return &failure{kind: kindMemory, message: "out of memory: limit " + size + "; ask for more with --memory"}
 }

@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/attempts"
+	"farm/internal/outcome"
 )
 
 // TestRunAhead checks that the next attempt in a namespace uses the result of the last one
@@ -201,7 +202,7 @@ func TestBrokenNamespace(t *testing.T) {
 	l := start(t, nil)
 	l.onReport = settleReport
 	l.send(l.inNamespace("s", 1, "a", "value 1", loadOf(1, 0, "v/broken", "x")), l.inPrivate("b", "value 1"))
-	if c := l.report("a", 1); c.Ending != api.Ending_FAILURE || c.Outcome.Error.Kind != kindInternal {
+	if c := l.report("a", 1); c.Ending != api.Ending_FAILURE || c.Outcome.Error.Kind != outcome.Internal {
 		t.Errorf("%v", c)
 	}
 	l.report("b", 1)
@@ -280,7 +281,7 @@ func TestSetInEngine(t *testing.T) {
 func TestLargeValueIsLeftOut(t *testing.T) {
 	l := start(t, nil)
 	l.onReport = settleReport
-	big := make([]byte, maxOutcomeBytes)
+	big := make([]byte, outcome.MaxBytes)
 	for i := range big {
 		big[i] = 'x'
 	}

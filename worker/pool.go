@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"bytes"
 	"context"
 	"runtime"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"farm/api"
 	"farm/internal/attempts"
 	"farm/internal/confine"
+	"farm/internal/subprocess"
 )
 
 // child is a child process in the pool. The agent's lock guards all fields except executor,
@@ -26,8 +26,8 @@ type child struct {
 	declarationsHash uint64                    // hash of the declarations that it loaded last
 	namespace        *attempts.CachedNamespace // the namespace that it holds, nil if none
 	contentID        uint64
-	limit            processSize   // of its running attempt
-	countedCPU       time.Duration // its processor time up to which the use of the worker has it
+	limit            subprocess.Size // of its running attempt
+	countedCPU       time.Duration   // its processor time up to which the use of the worker has it
 }
 
 const (
@@ -148,21 +148,19 @@ func (e *cellExecutor) runAttempts(c *child) {
 	p := c.process
 	for cr := range c.requests {
 		a := cr.attempt
-		p.output.begin(func(stderr bool, at int64, data []byte) {
-			e.agent.Output(&api.Output{Task: a.Task, Attempt: a.Number, Stderr: stderr, At: uint64(at) + 1, Data: bytes.Clone(data)})
-		})
+		p.output.Begin(subprocess.OutputOf(e.agent, a))
 		res := e.runAttempt(p, cr)
 		var out attemptOutput
-		out.stdout, out.stderr = p.output.end(res.death != nil)
+		out.stdout, out.stderr = p.output.End(res.death != nil)
 		out.usage = p.measure(cr)
-		res.exceeded = p.meter.exceeded.Load()
+		res.exceeded = p.meter.Exceeded()
 		c.attempts++
 		switch {
 		case res.death != nil || res.response == nil:
 		case res.exceeded || p.bloated(cr):
 			res.response.retireChild = true
 			p.kill() // its memory must be free before the next attempt books it
-		case c.attempts%memoryCheckInterval == 0 && p.size().resident > e.cfg.Limits.RecycleBytes:
+		case c.attempts%memoryCheckInterval == 0 && p.meter.Size().Resident > e.cfg.Limits.RecycleBytes:
 			res.response.retireChild = true
 		}
 		e.finish(c, cr, res, out)
@@ -182,8 +180,8 @@ func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
 			e.agent.Progress(&api.Progress{Task: a.Task, Attempt: a.Number, Done: done, Total: total})
 		})
 	}
-	p.checkpoints = checkpointRelay{agent: e.agent, attempt: a}
-	defer func() { p.checkpoints = checkpointRelay{} }()
+	p.checkpoints = subprocess.Relay{Agent: e.agent, Attempt: a}
+	defer func() { p.checkpoints = subprocess.Relay{} }()
 	switch res, ready := e.fetchInputs(p, cr); {
 	case !ready:
 		return res

@@ -1,62 +1,41 @@
 package worker
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
-	"sync"
 	"syscall"
 	"time"
 
 	"farm/internal/confine"
+	"farm/internal/frame"
 	"farm/internal/gcpace"
+	"farm/internal/outcome"
+	"farm/internal/subprocess"
 	"farm/internal/threadstack"
 	"farm/internal/wire"
 	"farm/internal/zones"
 )
 
-// interruption is the reason why the worker ends an attempt. A later one in this list
-// replaces an earlier one.
-type interruption int
-
-const (
-	notInterrupted interruption = iota
-	timedOut                    // the child is asked to stop, and killed after Limits.Grace
-	stopped                     // the same
-	discarded                   // the attempt is discarded: the child is killed at once
-)
-
 // process is the worker's side of a child process. One goroutine calls exchange and close;
-// any goroutine can call interrupt.
+// any goroutine can interrupt its link.
 type process struct {
 	cmd            *exec.Cmd
-	death          *death        // nil while the process lives
-	requests       *pipe         // requests to the child
-	responses      *pipe         // responses and progress of the child
-	reader         *bufio.Reader // reads from responses
-	output         *outputReader
-	memoryFile     *os.File    // file with the memory of the child; nil if the system has none
-	fresh          processSize // memory of the child before its first attempt
-	meter          meter
+	death          *subprocess.Death // nil while the process lives
+	link           *subprocess.Link
+	output         *subprocess.Output
+	meter          *subprocess.Meter
 	processors     int   // of an attempt that asks for none
 	mappable       int64 // the kernel's limit of the child, in bytes
 	grace          time.Duration
-	maxResponse    uint32        // maximum size of a response in bytes
-	responseMemory *memoryBudget // memory for large responses
-	denied         []string      // confinement measures that the system denied, as "name: reason"
-	killsBefore    uint64        // result of memoryKills at the start
+	maxResponse    uint32          // maximum size of a response in bytes
+	responseMemory *outcome.Budget // memory for large responses
+	denied         []string        // confinement measures that the system denied, as "name: reason"
+	killsBefore    uint64          // result of memoryKills at the start
 	buf            []byte
-	inputs         inputClock // of the current exchange
-	checkpoints    checkpointRelay
-	writeMu        sync.Mutex // orders the frames that follow a request
-
-	mu           sync.Mutex
-	interruption interruption
-	exchanging   bool      // an exchange is running
-	deadline     time.Time // deadline of the exchange
+	checkpoints    subprocess.Relay
 }
 
 // memoryKills is a variable, so that tests can count a kill.
@@ -78,11 +57,17 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 		return nil, err
 	}
 	defer release()
-	if err := p.startWithPipes(max(l.waiterOutputBytes, l.OutputBytes)); err != nil {
+	pipes, err := subprocess.NewPipes(max(l.waiterOutputBytes, l.OutputBytes))
+	if err != nil {
 		return nil, err
 	}
-	p.meter.inherited = ownPeak()
-	p.reader = bufio.NewReaderSize(p.responses, readAhead)
+	p.link, p.output = pipes.Link, pipes.Output
+	p.cmd.ExtraFiles[0], p.cmd.ExtraFiles[responseFD-requestFD] = pipes.Requests, pipes.Responses
+	p.cmd.Stdout, p.cmd.Stderr = pipes.Stdout, pipes.Stderr
+	if err := pipes.Started(p.cmd.Start()); err != nil {
+		return nil, err
+	}
+	p.meter = subprocess.NewMeter(p.cmd.Process.Pid)
 	return p, nil
 }
 
@@ -99,83 +84,29 @@ func childEnvironment(l Limits) []string {
 	}
 }
 
-// startWithPipes starts the child with pipes for requests, responses and output. Sockets
-// would be slower: reading from a socket also wakes the threads that wait at the other end,
-// twice for each request.
-func (p *process) startWithPipes(keep int) (err error) {
-	var theirs, ours [4]*os.File
-	defer func() {
-		closeAll(theirs[:])
-		if err != nil {
-			closeAll(ours[:])
-		}
-	}()
-	for i := range theirs {
-		r, w, err := os.Pipe()
-		if err != nil {
-			return err
-		}
-		if theirs[i], ours[i] = w, r; i == 0 {
-			theirs[i], ours[i] = r, w
-		}
-	}
-	if p.requests, err = newPipe(ours[0]); err != nil {
-		return err
-	}
-	if p.responses, err = newPipe(ours[1]); err != nil {
-		return err
-	}
-	p.cmd.ExtraFiles[0], p.cmd.ExtraFiles[responseFD-requestFD] = theirs[0], theirs[1]
-	p.cmd.Stdout, p.cmd.Stderr = theirs[2], theirs[3]
-	if p.output, err = newOutputReader(ours[2], ours[3], keep); err != nil {
-		return err
-	}
-	if err = p.cmd.Start(); err != nil {
-		p.output.close()
-	}
-	return err
-}
-
-func closeAll(files []*os.File) {
-	for _, f := range files {
-		if f != nil {
-			_ = f.Close()
-		}
-	}
-}
-
-// setDeadline sets the deadline of requests and responses.
-func (p *process) setDeadline(t time.Time) {
-	_ = p.requests.SetWriteDeadline(t)
-	_ = p.responses.SetReadDeadline(t)
-}
-
 // awaitReady waits until the child accepts requests. After an error, the process has ended.
 func (p *process) awaitReady(l Limits) error {
 	p.killsBefore = memoryKills()
 	confine.LowerPriority(p.cmd.Process)
-	p.memoryFile, _ = os.Open(p.procFile("statm"))
 	err := p.readReady(l.StartTimeout)
 	if err == nil {
-		p.fresh = p.size()
-		p.meter.mapped = p.fresh.mapped
-		p.resetPeak(p.fresh.resident)
+		p.meter.Ready()
 		return nil
 	}
 	d := p.connectionLost(err)
 	p.close()
-	return fmt.Errorf("worker: the process is not ready: %w (%s)", err, d.describe(l).message)
+	return fmt.Errorf("worker: the process is not ready: %w (%s)", err, d.Describe(cellSubject, l.MemoryBytes, l.StackBytes).Message)
 }
 
 func (p *process) readReady(timeout time.Duration) error {
-	p.setDeadline(time.Now().Add(timeout))
-	t, body, err := readFrame(p.reader, maxResponse)
+	p.link.SetDeadline(time.Now().Add(timeout))
+	t, body, _, err := p.link.Read(maxResponse, nil)
 	if err != nil {
 		return err
 	}
 	r := wire.NewReader(body)
-	if p.denied = readStrings(r); t != frameReady || r.Done() != nil {
-		return errFrame
+	if p.denied = frame.ReadStrings(r); t != frameReady || r.Done() != nil {
+		return frame.ErrInvalid
 	}
 	return nil
 }
@@ -185,10 +116,10 @@ func (p *process) readReady(timeout time.Duration) error {
 // dead, so that the attempt has not started.
 type result struct {
 	response     *response
-	death        *death
+	death        *subprocess.Death
 	unsent       bool
 	exceeded     bool // the attempt has used too much memory
-	interruption interruption
+	interruption subprocess.Interruption
 }
 
 // exchange sends a request and waits for the response. If there is none within the timeout,
@@ -196,22 +127,21 @@ type result struct {
 // report of progress. A child that received the request but did not respond is dead when
 // exchange returns.
 func (p *process) exchange(req *request, timeout time.Duration, progress func(done, total int64)) (res result) {
-	b, err := endFrame(req.append(startFrame(p.buf[:0], frameRequest)))
+	b, err := frame.End(req.append(frame.Start(p.buf[:0], frameRequest)))
 	if err != nil {
-		return result{response: &response{failure: &failure{kind: kindLimit, message: "the task with its namespace is too large: " + err.Error(), permanent: true}}}
+		return result{response: &response{failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
 	}
-	if p.buf = b; cap(b) > maxKeptBuffer {
+	if p.buf = b; cap(b) > frame.MaxKeptBuffer {
 		p.buf = nil
 	}
-	if r := p.beginExchange(time.Now().Add(timeout)); r != notInterrupted {
+	if r := p.link.Begin(timeout, req.restarts()); r != subprocess.NotInterrupted {
 		return result{interruption: r}
 	}
-	if n, err := p.requests.Write(b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.endExchange()}
+	if n, err := p.link.Write(b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.link.End()}
 	}
-	p.inputs = newInputClock(req, timeout)
 	defer func() {
-		if !p.checkpoints.stop() && res.response != nil {
+		if !p.checkpoints.Stop() && res.response != nil {
 			res.response.retireChild = true
 		}
 	}()
@@ -220,116 +150,46 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(do
 		resp, err := p.awaitResponse(progress)
 		switch {
 		case err == nil:
-			p.meter.allocated += resp.allocated
+			p.meter.Allocated(resp.allocated)
 			resp.retireChild = resp.retireChild || asked // the child may still receive the cancellation
-			return result{response: resp, interruption: p.endExchange()}
+			return result{response: resp, interruption: p.link.End()}
 		case !errors.Is(err, os.ErrDeadlineExceeded):
-			return result{death: p.connectionLost(err), interruption: p.endExchange()}
-		case asked || p.interruptionOrTimeout() == discarded:
-			return result{death: p.kill(), interruption: p.endExchange()}
+			return result{death: p.connectionLost(err), interruption: p.link.End()}
+		case asked || p.link.Expired() == subprocess.Discarded:
+			return result{death: p.kill(), interruption: p.link.End()}
 		}
 		asked = true
 		p.requestStop()
 	}
 }
 
-// beginExchange sets the deadline of an exchange, unless the attempt was already
-// interrupted. It returns the interruption.
-func (p *process) beginExchange(deadline time.Time) interruption {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.interruption == notInterrupted {
-		p.exchanging, p.deadline = true, deadline
-		p.setDeadline(deadline)
-	}
-	return p.interruption
-}
-
-// expired is a deadline in the past. It wakes the goroutine that reads or writes.
-var expired = time.Unix(1, 0)
-
-func (p *process) endExchange() interruption {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.exchanging = false
-	return p.interruption
-}
-
-// reset removes an interruption that arrived after the end of the exchange.
-func (p *process) reset() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.interruption = notInterrupted
-}
-
-func (p *process) interruptionOrTimeout() interruption {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.interruption == notInterrupted {
-		p.interruption = timedOut
-	}
-	return p.interruption
-}
-
-// interrupt ends the current exchange. Without one, it prevents the next exchange, unless
-// reset is called first.
-func (p *process) interrupt(r interruption) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if r <= p.interruption {
-		return
-	}
-	p.interruption = r
-	if p.exchanging {
-		p.setDeadline(expired)
-	}
-}
-
 // requestStop asks the child to stop the attempt within the grace period.
 func (p *process) requestStop() {
-	p.mu.Lock()
-	if p.interruption != discarded {
-		p.setDeadline(time.Now().Add(p.grace))
-	}
-	p.mu.Unlock()
-	b, _ := endFrame(startFrame(nil, frameCancel))
-	_ = p.write(b) // if this fails, the grace period expires and the child is killed
-}
-
-// write sends a frame during an exchange.
-func (p *process) write(frame []byte) error {
-	p.writeMu.Lock()
-	defer p.writeMu.Unlock()
-	_, err := p.requests.Write(frame)
-	return err
+	p.link.Grant(p.grace)
+	b, _ := frame.End(frame.Start(nil, frameCancel))
+	_, _ = p.link.Write(b) // if this fails, the grace period expires and the child is killed
 }
 
 // awaitResponse reads frames up to the response.
 func (p *process) awaitResponse(progress func(done, total int64)) (*response, error) {
-	taken := int64(0)
-	defer func() { p.responseMemory.release(taken) }()
 	for {
-		t, body, err := readFrameWith(p.reader, p.maxResponse, func(n int) {
-			if n >= largeResponse {
-				taken += p.reserveMemory(int64(n))
-			}
-		})
+		t, body, reserved, err := p.link.Read(p.maxResponse, p.responseMemory)
 		if err != nil {
 			return nil, err
 		}
-		switch t {
-		case frameResponse:
+		if t == frameResponse {
 			resp, err := readResponse(body)
-			if err == nil {
-				resp.reservedBytes, taken = taken, 0
+			if resp.reservedBytes = reserved; err != nil {
+				p.responseMemory.Release(reserved)
 			}
 			return resp, err
+		}
+		p.responseMemory.Release(reserved)
+		switch t {
 		case frameNextInput:
-			p.restartTimeout()
+			p.link.NextInput()
 		case frameCheckpoint:
-			p.responseMemory.release(taken)
-			taken = 0
-			if err := p.checkpoints.add(p, body); err != nil {
+			if err := p.checkpoints.Add(p.link, frameCheckpointReply, body); err != nil {
 				return nil, err
 			}
 		case frameProgress:
@@ -340,74 +200,38 @@ func (p *process) awaitResponse(progress func(done, total int64)) (*response, er
 			}
 			progress(done, total)
 		default:
-			return nil, errFrame
+			return nil, frame.ErrInvalid
 		}
 	}
 }
 
-// reserveMemory waits until there is memory for a response of n bytes, and returns the
-// number of reserved bytes. The wait does not count towards the timeout of the exchange,
-// and an interruption ends it.
-func (p *process) reserveMemory(n int64) int64 {
-	began := time.Now()
-	taken := p.responseMemory.reserve(n, func() bool {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return p.interruption != notInterrupted
-	})
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.interruption == notInterrupted && p.exchanging {
-		p.deadline = p.deadline.Add(time.Since(began))
-		p.setDeadline(p.deadline)
-	}
-	return taken
-}
-
 // connectionLost handles a failed connection to the child. Usually the child has died.
 // Otherwise it has broken the protocol, and is killed.
-func (p *process) connectionLost(err error) *death {
-	ended := false
-	if !errors.Is(err, errFrame) && !errors.Is(err, wire.ErrCorrupt) {
-		ended = endsWithin(p.cmd.Process.Pid, deathTimeout)
-	}
+func (p *process) connectionLost(err error) *subprocess.Death {
+	ended := subprocess.HasEnded(p.cmd.Process.Pid, err)
 	d := p.kill()
-	d.brokeProtocol, d.memoryKill = !ended, memoryKills() > p.killsBefore
+	d.BrokeProtocol, d.MemoryKill = !ended, memoryKills() > p.killsBefore
 	return d
 }
 
-// deathTimeout is the time that a child has to end after its connection closed. On a busy
-// machine, a dying child needs time, and must not be mistaken for one that closed its
-// connection and continues.
-const deathTimeout = 2 * time.Second
-
 // kill kills the child and its process group, and waits for its end. It signals the group
 // before it reaps the child, because the system can reuse the group's number afterwards.
-func (p *process) kill() *death {
+func (p *process) kill() *subprocess.Death {
 	if p.death != nil {
 		return p.death
 	}
-	peak := p.peakResident()
+	peak := p.meter.Peak()
 	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
 	_ = p.cmd.Process.Kill()
 	err := p.cmd.Wait()
-	p.death = &death{}
-	var exit *exec.ExitError
-	switch ws, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); {
-	case ok:
-		p.death.status = ws
-	case err != nil && !errors.As(err, &exit):
-		p.death.statusError = err
-	}
-	p.reaped(peak)
-	p.death.crashMessage = p.output.crashMessage()
+	p.death = p.meter.Reaped(p.cmd.ProcessState, err, peak)
+	p.death.CrashMessage = p.output.CrashMessage()
 	return p.death
 }
 
 // close releases the resources of a dead child.
 func (p *process) close() {
-	_ = p.requests.Close()
-	_ = p.responses.Close()
-	_ = p.memoryFile.Close()
-	p.output.close()
+	p.link.Close()
+	p.meter.Close()
+	p.output.Close()
 }

@@ -2,11 +2,11 @@ package worker
 
 import (
 	"bytes"
-	"encoding/binary"
-	"errors"
-	"io"
 	"reflect"
 	"testing"
+
+	"farm/internal/frame"
+	"farm/internal/outcome"
 )
 
 func TestFramesRoundTrip(t *testing.T) {
@@ -22,16 +22,16 @@ func TestFramesRoundTrip(t *testing.T) {
 		}
 	}
 	answers := []*response{
-		{value: []byte("1"), valueType: "int", results: [][]byte{[]byte("2")}, delta: delta{Put: map[string][]byte{"v/x": []byte("1")}, Delete: []string{"v/a"}}},
-		{retireChild: true, failure: &failure{kind: kindPanic, message: "boom", stack: []string{"1:2"}, permanent: true}},
-		{failure: &failure{kind: kindCall, message: "input 1: no"}, failed: []inputError{{1, "no"}}, results: [][]byte{[]byte("2"), nil}},
+		{value: []byte("1"), valueType: "int", results: outcome.Results{JSON: [][]byte{[]byte("2")}}, delta: delta{Put: map[string][]byte{"v/x": []byte("1")}, Delete: []string{"v/a"}}},
+		{retireChild: true, failure: &outcome.Failure{Kind: outcome.Panic, Message: "boom", Stack: []string{"1:2"}, Permanent: true}},
+		{failure: &outcome.Failure{Kind: outcome.Call, Message: "input 1: no"}, results: outcome.Results{Failed: []outcome.InputError{{Index: 1, Message: "no"}}, JSON: [][]byte{[]byte("2"), nil}}},
 	}
 	for _, resp := range answers {
-		b, err := endFrame(resp.append(startFrame(nil, frameResponse)))
+		b, err := frame.End(resp.append(frame.Start(nil, frameResponse)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		kind, body, err := readFrame(bytes.NewReader(b), maxResponse)
+		kind, body, err := frame.Read(bytes.NewReader(b), maxResponse)
 		if err != nil || kind != frameResponse {
 			t.Fatal(kind, err)
 		}
@@ -41,34 +41,10 @@ func TestFramesRoundTrip(t *testing.T) {
 	}
 }
 
-// TestFrameLimits checks that a frame with an invalid length is refused, and that a header
-// alone does not make the reader allocate much memory.
-func TestFrameLimits(t *testing.T) {
-	head := func(n uint32) io.Reader {
-		return bytes.NewReader(append(binary.LittleEndian.AppendUint32(nil, n), frameResponse))
-	}
-	for _, n := range []uint32{0, maxResponse + 1, 1<<32 - 1} {
-		if _, _, err := readFrame(head(n), maxResponse); !errors.Is(err, errFrame) {
-			t.Errorf("length %d: %v", n, err)
-		}
-	}
-	took := testing.Benchmark(func(b *testing.B) {
-		b.ReportAllocs()
-		for range b.N {
-			if _, _, err := readFrame(head(maxResponse), maxResponse); err == nil {
-				b.Fatal("no error")
-			}
-		}
-	}).AllocedBytesPerOp()
-	if took > 2*firstRead {
-		t.Errorf("a header alone costs %d bytes", took)
-	}
-}
-
 // FuzzAnswer checks that arbitrary bytes from a child give an error or a valid response.
 func FuzzAnswer(f *testing.F) {
-	f.Add((&response{value: []byte("1"), results: [][]byte{nil}}).append(nil))
-	f.Add((&response{failure: &failure{kind: "x"}}).append(nil))
+	f.Add((&response{value: []byte("1"), results: outcome.Results{JSON: [][]byte{nil}}}).append(nil))
+	f.Add((&response{failure: &outcome.Failure{Kind: "x"}}).append(nil))
 	f.Add([]byte{0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		resp, err := readResponse(b)

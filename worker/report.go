@@ -11,32 +11,29 @@ import (
 
 	"farm/api"
 	"farm/internal/attempts"
-	"farm/internal/leaderstream"
+	"farm/internal/outcome"
+	"farm/internal/subprocess"
 	"farm/internal/taskopts"
-	"farm/internal/text"
 	"farm/namespace"
 )
 
-// Limits of a report, in bytes unless stated otherwise. They must not exceed the
-// scheduler's limits, because the errors of this package are clearer.
+// Limits of the outcome that clients receive while they wait for the task, in bytes.
 const (
-	maxOutcomeBytes = 480 << 10 // all parts of an outcome that are stored with the task
-	// maxResults applies to the results of a job's inputs if the cluster cannot store large
-	// results, and maxLargeResults if it can. Both are below the scheduler's limits for the
-	// whole message.
-	maxResults      = 400 << 10
-	maxLargeResults = 240 << 20
-	maxFailed       = 240 << 10 // errors of a job's inputs
-	maxCause        = 512       // the cause with the beginning of the message
-	maxErrorLen     = 16 << 10  // the message of an error
-	maxStack        = 64        // number of lines in the stack of an error
-	// maxStackLine applies to one line of the stack. It can contain long names from user code
-	maxStackLine = 1 << 10
+	maxValueJSON    = namespace.DefaultMaxResult // a value, or the result of one input
+	maxWaiterOutput = outcome.MaxWaiterOutput
 )
+
+// cellSubject names the code of a child in errors.
+const cellSubject = "the cell"
+
+// stored returns what the farm stores of an outcome.
+func (e *cellExecutor) stored() outcome.Limits {
+	return outcome.Limits{OutputBytes: e.cfg.Limits.OutputBytes, Chunks: e.cfg.Parts != nil, LargeResults: e.cfg.LargeResults}
+}
 
 // attemptOutput is the output of an attempt, and what it has used.
 type attemptOutput struct {
-	stdout, stderr streamCapture
+	stdout, stderr subprocess.Capture
 	usage          *api.Usage
 }
 
@@ -47,16 +44,16 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result, out attemp
 	report := e.buildReport(a, res, out)
 	e.agent.Lock()
 	defer e.agent.Unlock()
-	c.process.reset()
+	c.process.link.Reset()
 	c.busy = false
 	c.countCPU(cr.cpuBefore + time.Duration(out.usage.Cpu))
 	if cr.request.allotment.memory > 0 {
 		e.withMemory--
 	}
-	if res.death != nil || res.response != nil && res.response.retireChild || c.process.meter.exceeded.Load() {
+	if res.death != nil || res.response != nil && res.response.retireChild || c.process.meter.Exceeded() {
 		e.retire(c)
 	}
-	if res.unsent && res.interruption == notInterrupted && a.State == attempts.Running {
+	if res.unsent && res.interruption == subprocess.NotInterrupted && a.State == attempts.Running {
 		e.agent.Unstart(a) // the child had died while it was idle, and the attempt must not fail for that
 	} else {
 		e.report(c, a, report, res)
@@ -90,30 +87,21 @@ func succeededInChild(res result) bool { return res.response != nil && res.respo
 // buildReport returns the report of an attempt. It must be called without the lock.
 func (e *cellExecutor) buildReport(a *attempts.Attempt, res result, out attemptOutput) attempts.Report {
 	r := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started)), Usage: out.usage}
-	r.Outcome = &api.Outcome{
-		Stdout: out.stdout.kept, StdoutCut: out.stdout.total > int64(len(out.stdout.kept)), StdoutBytes: uint64(out.stdout.total),
-		Stderr: out.stderr.kept, StderrCut: out.stderr.total > int64(len(out.stderr.kept)), StderrBytes: uint64(out.stderr.total),
-	}
+	r.Outcome = subprocess.OutcomeOf(out.stdout, out.stderr)
 	f := e.failureOf(a, res)
 	switch {
 	case f == nil:
 		f = e.fillSuccess(r, a.Assign, res.response)
 	case res.response != nil && f == res.response.failure:
-		e.fillPartial(r.Outcome, res.response)
+		e.stored().FillPartial(r.Outcome, &res.response.results)
 	}
-	r.Done = doneInputs(a.Assign, r.Outcome, f)
-	setEnding(r, f)
-	chunks, err := e.fitOutcome(r)
-	if err != nil {
-		r.Put, r.Delete, r.Submits, r.Done, r.Outcome = nil, nil, nil, 0, &api.Outcome{}
-		setEnding(r, &failure{kind: kindInternal, message: "the result cannot be stored: " + err.Error(), permanent: true})
-	}
+	chunks := e.stored().Seal(r, a.Assign, f)
 	chunks = append(chunks, e.addAccess(r, a.Assign.Shared, res.response)...)
 	addCondition(r, res.response)
 	report := attempts.Report{Complete: r, Chunks: chunks}
 	if res.response != nil && res.response.reservedBytes > 0 {
 		n := res.response.reservedBytes
-		report.Release = func() { e.responseMemory.release(n) }
+		report.Release = func() { e.responseMemory.Release(n) }
 	}
 	switch {
 	case a.Namespace == nil:
@@ -130,119 +118,47 @@ func (e *cellExecutor) buildReport(a *attempts.Attempt, res result, out attemptO
 	return report
 }
 
-// setEnding records a failure in a report, or a success if f is nil.
-func setEnding(r *api.Complete, f *failure) {
-	if f == nil {
-		r.Ending = api.Ending_SUCCESS
-		return
-	}
-	r.Ending = endingOf(f)
-	r.Cause = text.Clip(text.Valid(f.kind+": "+f.message), maxCause)
-	if f.kind == kindWait || f.kind == kindIncomplete { // only a leader that does not know these endings keeps the outcome
-		r.Outcome = &api.Outcome{Error: text.TaskError(kindInvalid, api.NoTransactions, nil)}
-		return
-	}
-	r.Outcome.Error = text.TaskError(f.kind, text.Clip(f.message, maxErrorLen), stackLines(f.stack))
-}
-
-// stackLines shortens a stack for a report.
-func stackLines(stack []string) []string {
-	out := slices.Clone(stack[:min(len(stack), maxStack)])
-	for i, line := range out {
-		out[i] = text.Clip(line, maxStackLine)
-	}
-	return out
-}
-
-// doneInputs returns the number of inputs of the job for which the attempt has a result. A
-// stopped attempt has none.
-func doneInputs(in *api.Assign, o *api.Outcome, f *failure) uint64 {
-	switch {
-	case in.Fold && f == nil && (len(in.Results) > 0 || in.LargeResult != nil):
-		return 1 // the function of the fold was called, so the task has the fold's value
-	case in.Job == "" || in.Fold:
-		return 0
-	case f == nil:
-		return uint64(max(len(o.Results), 1))
-	}
-	return uint64(len(o.Results) - len(o.Failed))
-}
-
-// fillPartial adds the results of the successful inputs and the errors of the others to the
-// outcome. If they are too large, it adds none, and all inputs count as failed.
-func (e *cellExecutor) fillPartial(o *api.Outcome, resp *response) {
-	if len(resp.failed) == 0 {
-		return
-	}
-	resp.addResults(o)
-	n := 0
-	for _, x := range o.Failed {
-		n += proto.Size(x.Error)
-	}
-	if n+leaderstream.OutcomeSize(o) > maxOutcomeBytes && (n > maxFailed || !e.storesLargeResults()) {
-		o.Results, o.Failed, o.Missing, o.Encoded, o.ResultType = nil, nil, nil, nil, ""
-	}
-}
-
-func endingOf(f *failure) api.Ending {
-	switch {
-	case f.kind == kindCancelled:
-		return api.Ending_STOPPED
-	case f.kind == kindWait:
-		return api.Ending_BLOCKED
-	case f.kind == kindIncomplete:
-		return api.Ending_INCOMPLETE
-	case f.permanent:
-		return api.Ending_PERMANENT
-	}
-	return api.Ending_FAILURE
-}
-
 // failureOf returns the reason why the attempt failed, or nil if it succeeded.
-func (e *cellExecutor) failureOf(a *attempts.Attempt, res result) *failure {
+func (e *cellExecutor) failureOf(a *attempts.Attempt, res result) *outcome.Failure {
 	memory := cmp.Or(a.Assign.GetResources().GetMemory(), e.cfg.Limits.MemoryBytes)
 	switch {
-	case res.exceeded && res.interruption != stopped:
-		return outOfMemory(memory)
+	case res.exceeded && res.interruption != subprocess.Stopped:
+		return outcome.OutOfMemory(memory)
 	case succeededInChild(res):
 		return e.checkLevel(a)
-	case res.interruption == stopped:
-		return &failure{kind: kindCancelled, message: "cancelled"}
-	case res.interruption == timedOut:
-		return &failure{kind: kindTimeout, message: fmt.Sprintf("timed out after %v", e.timeout(a))}
+	case res.interruption == subprocess.Stopped:
+		return outcome.Stopped()
+	case res.interruption == subprocess.TimedOut:
+		return outcome.TimedOut(e.timeout(a))
 	case res.death != nil:
-		l := e.cfg.Limits
-		l.MemoryBytes = memory
-		return res.death.describe(l)
+		return res.death.Describe(cellSubject, memory, e.cfg.Limits.StackBytes)
 	case res.response == nil:
-		return &failure{kind: kindInternal, message: "the worker stopped the attempt"}
-	case res.response.failure.kind == kindCancelled:
-		return &failure{kind: kindInternal, message: "the cell's process stopped the attempt without a request"}
+		return &outcome.Failure{Kind: outcome.Internal, Message: "the worker stopped the attempt"}
+	case res.response.failure.Kind == outcome.Cancelled:
+		return &outcome.Failure{Kind: outcome.Internal, Message: "the cell's process stopped the attempt without a request"}
 	}
 	return res.response.failure
 }
 
 // fillSuccess adds the results of a successful attempt to its report. It returns a failure
 // if they exceed a limit.
-func (e *cellExecutor) fillSuccess(r *api.Complete, assign *api.Assign, resp *response) *failure {
+func (e *cellExecutor) fillSuccess(r *api.Complete, assign *api.Assign, resp *response) *outcome.Failure {
 	o := r.Outcome
 	o.Value, o.Type = resp.value, resp.valueType
 	o.ValueMissing, o.ValueShown = resp.valueMissing, resp.valueShown
-	resp.addResults(o)
-	if n := leaderstream.OutcomeSize(&api.Outcome{Results: o.Results, Encoded: o.Encoded, Missing: o.Missing}); n > maxResults && !e.storesLargeResults() {
-		o.Value, o.Type, o.Results, o.Encoded, o.Missing = nil, "", nil, nil, nil
-		return &failure{kind: kindLimit, message: fmt.Sprintf("results: %d bytes is over the limit of %d; give each task fewer inputs (--chunk)", n, maxResults)}
+	if f := e.stored().FillResults(o, &resp.results); f != nil {
+		return f
 	}
 	if f := fillSubmits(r, resp.submitted); f != nil {
 		return f
 	}
 	if slices.ContainsFunc(r.Submits, func(s *api.Submit) bool { return s.Work.IsMessage }) && (e.cfg.Messages == nil || !e.cfg.Messages()) {
 		r.Submits = nil
-		return &failure{kind: kindInvalid, message: api.NoTransactions, permanent: true}
+		return &outcome.Failure{Kind: outcome.Invalid, Message: api.NoTransactions, Permanent: true}
 	}
 	if err := taskopts.CheckSubtasks(assign, r.Submits...); err != nil {
 		r.Submits = nil
-		return &failure{kind: kindInvalid, message: err.Error(), permanent: true}
+		return &outcome.Failure{Kind: outcome.Invalid, Message: err.Error(), Permanent: true}
 	}
 	n := 0
 	for k, v := range resp.delta.Put {
@@ -256,7 +172,7 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, assign *api.Assign, resp *re
 	}
 	if limit := e.cfg.Limits.DeltaBytes; int64(n) > limit {
 		r.Put, r.Delete, r.Submits = nil, nil, nil
-		return &failure{kind: kindLimit, message: fmt.Sprintf("changes to the namespace: %d bytes is over the limit of %d", n, limit)}
+		return &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("changes to the namespace: %d bytes is over the limit of %d", n, limit)}
 	}
 	return nil
 }
@@ -267,19 +183,19 @@ const maxSubmits = namespace.MaxSubmissionBytes + namespace.MaxSubmissions*256
 
 // fillSubmits adds the submitted tasks to the report. It checks the limits again, because
 // the worker does not trust the child.
-func fillSubmits(r *api.Complete, submits [][]byte) *failure {
+func fillSubmits(r *api.Complete, submits [][]byte) *outcome.Failure {
 	size := 0
 	for _, b := range submits {
 		size += len(b)
 	}
 	if len(submits) > namespace.MaxSubmissions || size > maxSubmits {
-		return &failure{kind: kindLimit, message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, namespace.MaxSubmissions, maxSubmits)}
+		return &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, namespace.MaxSubmissions, maxSubmits)}
 	}
 	for _, b := range submits {
 		s := &api.Submit{}
 		if err := proto.Unmarshal(b, s); err != nil || s.Work == nil {
 			r.Submits = nil
-			return &failure{kind: kindInternal, message: "the worker cannot decode a task that the cell submits"}
+			return &outcome.Failure{Kind: outcome.Internal, Message: "the worker cannot decode a task that the cell submits"}
 		}
 		r.Submits = append(r.Submits, s)
 	}
@@ -291,7 +207,7 @@ type childRequest struct {
 	attempt *attempts.Attempt
 	request *request
 	timeout time.Duration
-	limit   processSize
+	limit   subprocess.Size
 
 	cpuBefore      time.Duration // processor time of the child before the attempt
 	namespaceBytes int64         // size of the namespace's items before the attempt

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/gcpace"
+	"farm/internal/outcome"
 	"farm/internal/resources"
 	"farm/namespace"
 )
@@ -50,7 +52,7 @@ func memoryOf(bytes int64) *api.Resources { return &api.Resources{Memory: bytes}
 func wantLimit(t *testing.T, c *api.Complete, limit string) {
 	t.Helper()
 	e := c.Outcome.Error
-	if limit == "" && e != nil || limit != "" && (e.GetKind() != kindMemory || !strings.Contains(e.Message, "limit "+limit+"; ask for more with --memory")) {
+	if limit == "" && e != nil || limit != "" && (e.GetKind() != outcome.Memory || !strings.Contains(e.Message, "limit "+limit+"; ask for more with --memory")) {
 		t.Errorf("%s has ended with %v, want the limit %q", c.Task, e, limit)
 	}
 }
@@ -241,12 +243,13 @@ func BenchmarkMeasure(b *testing.B) {
 	}
 	defer p.close()
 	defer p.kill()
-	var allocations allocationCounter
+	var allocations gcpace.AllocationCounter
 	req := &request{}
 	for b.Loop() {
-		cr := childRequest{request: req, cpuBefore: processorTime(p.cmd.Process.Pid)}
-		allocations.take()
-		p.meter.allocated = 32 << 10
+		cr := childRequest{request: req, cpuBefore: p.meter.CPU()}
+		allocations.Take()
+		p.meter.Begin()
+		p.meter.Allocated(32 << 10)
 		p.measure(&cr)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/outcome"
 )
 
 // fakeArg makes the test binary a child with the script engine below instead of package
@@ -83,7 +84,7 @@ func (s *script) run(ctx context.Context, req *request) *response {
 	resp := &response{delta: delta{Put: map[string][]byte{}}}
 	if req.call != "" {
 		resp.value = []byte(strconv.Quote(req.call))
-		resp.results = req.inputs
+		resp.results.JSON = req.inputs
 	}
 	if req.set != "" {
 		resp.delta.Put["v/"+req.set] = req.value
@@ -100,7 +101,7 @@ func (s *script) run(ctx context.Context, req *request) *response {
 	return resp
 }
 
-func (s *script) do(ctx context.Context, verb, rest string, resp *response) *failure {
+func (s *script) do(ctx context.Context, verb, rest string, resp *response) *outcome.Failure {
 	switch verb {
 	case "append": // name of the variable, text
 		k, text, _ := strings.Cut(rest, " ")
@@ -136,15 +137,15 @@ func (s *script) do(ctx context.Context, verb, rest string, resp *response) *fai
 		s.h.progress(3, 3)
 	case "wait":
 		<-ctx.Done()
-		return &failure{kind: kindCancelled}
+		return &outcome.Failure{Kind: outcome.Cancelled}
 	case "fail":
 		kind, message, _ := strings.Cut(rest, " ")
-		return &failure{kind: kind, message: message, permanent: kind == kindCompile}
+		return &outcome.Failure{Kind: kind, Message: message, Permanent: kind == outcome.Compile}
 	case "spawn": // a process that could outlive the child
 		exe, _ := os.Executable()
 		cmd := exec.Command(exe, sleeperArg)
 		if err := cmd.Start(); err != nil {
-			return &failure{kind: kindInternal, message: err.Error()}
+			return &outcome.Failure{Kind: outcome.Internal, Message: err.Error()}
 		}
 		resp.value = []byte(strconv.Itoa(cmd.Process.Pid))
 	default:

@@ -16,6 +16,8 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/nsimport"
+	"farm/internal/outcome"
+	"farm/internal/subprocess"
 	"farm/namespace"
 )
 
@@ -49,26 +51,26 @@ func (req *request) addShared(shared *api.Shared) {
 // runShared runs a transaction. exchange sends its request to the child.
 func (e *cellExecutor) runShared(p *process, cr *childRequest, exchange func() result) result {
 	if why := cr.attempt.Assign.Shared.Refusal; why != "" {
-		return result{response: &response{failure: &failure{kind: kindLimit, message: why, permanent: true}}}
+		return result{response: &response{failure: &outcome.Failure{Kind: outcome.Limit, Message: why, Permanent: true}}}
 	}
 	var needed []namespace.ItemName
 	deadline := time.Now().Add(cr.timeout)
 	fetch := func(m *api.Manifest, whole bool) ([]byte, error) { return e.fetchSharedItem(p, deadline, m, whole) }
 	for {
 		if f := e.fetchShared(cr, needed, fetch); f != nil {
-			return result{response: &response{failure: f}, interruption: p.endExchange()}
+			return result{response: &response{failure: f}, interruption: p.link.End()}
 		}
 		res := exchange()
-		if needed != nil || res.interruption != notInterrupted || res.response == nil || len(res.response.neededValues) == 0 {
+		if needed != nil || res.interruption != subprocess.NotInterrupted || res.response == nil || len(res.response.neededValues) == 0 {
 			return res
 		}
-		e.responseMemory.release(res.response.reservedBytes)
+		e.responseMemory.Release(res.response.reservedBytes)
 		needed = res.response.neededValues
 	}
 }
 
 // fetchShared adds the large items to a request: those in needed, and the beginning of the others.
-func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName, fetch func(m *api.Manifest, whole bool) ([]byte, error)) *failure {
+func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName, fetch func(m *api.Manifest, whole bool) ([]byte, error)) *outcome.Failure {
 	req, size := cr.request, uint64(0)
 	req.omitted = nil
 	for _, n := range cr.attempt.Assign.Shared.Namespaces {
@@ -88,15 +90,15 @@ func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName
 				continue
 			}
 			if limit := uint64(e.cfg.Limits.DeltaBytes); size > limit {
-				return &failure{kind: kindLimit, message: fmt.Sprintf("the transaction uses more than %d bytes of large values", limit), permanent: true}
+				return &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the transaction uses more than %d bytes of large values", limit), Permanent: true}
 			}
 			var err error
 			if items[it.Key], err = fetch(it.Parts, whole); err != nil {
-				kind := kindTimeout
+				kind := outcome.Timeout
 				if errors.Is(err, chunk.ErrMismatch) {
-					kind = kindIncomplete
+					kind = outcome.Incomplete
 				}
-				return &failure{kind: kind, message: fmt.Sprintf("cannot fetch %s of namespace %s: %v", it.Key, name.Namespace, err)}
+				return &outcome.Failure{Kind: kind, Message: fmt.Sprintf("cannot fetch %s of namespace %s: %v", it.Key, name.Namespace, err)}
 			}
 		}
 	}
@@ -127,7 +129,7 @@ func (e *cellExecutor) fetchSharedItem(p *process, deadline time.Time, parts *ap
 		if errors.Is(err, chunk.ErrMismatch) {
 			misses++
 		}
-		if err == nil || misses == maxMisses || p.endExchange() != notInterrupted || !agent.WaitAndDouble(ctx, &delay) {
+		if err == nil || misses == maxMisses || p.link.End() != subprocess.NotInterrupted || !agent.WaitAndDouble(ctx, &delay) {
 			return b, err
 		}
 	}
@@ -178,7 +180,7 @@ func addCondition(r *api.Complete, resp *response) {
 		return
 	}
 	c := resp.condition
-	r.Condition = &api.Condition{Guard: c.Guard, GuardIn: c.GuardIn[:min(len(c.GuardIn), maxCause)], Channel: c.Channel, Closes: c.Closes, Room: c.Room, Sent: c.Sent}
+	r.Condition = &api.Condition{Guard: c.Guard, GuardIn: c.GuardIn[:min(len(c.GuardIn), outcome.MaxCause)], Channel: c.Channel, Closes: c.Closes, Room: c.Room, Sent: c.Sent}
 }
 
 // noResources is the message for an attempt that began below the level of resources, which is that of checkpoints.
@@ -187,18 +189,18 @@ const noResources = "farm.CPUs, farm.Memory and farm.Resource need feature level
 // checkLevel returns a failure for code that communicates, has checkpoints or reads its resources in a farm without these
 // features. Old nodes could not load a namespace that keeps such code, and a leader of their release does
 // not refuse it.
-func (e *cellExecutor) checkLevel(a *attempts.Attempt) *failure {
+func (e *cellExecutor) checkLevel(a *attempts.Attempt) *outcome.Failure {
 	if f := checkCheckpoints(a); f != nil {
 		return f
 	}
 	if !a.Assign.MayCheckpoint && (nsimport.UsesResources(a.Work.GetSource()) || nsimport.UsesResources(a.JobSpec.GetSource())) {
-		return &failure{kind: kindInvalid, message: noResources, permanent: true}
+		return &outcome.Failure{Kind: outcome.Invalid, Message: noResources, Permanent: true}
 	}
 	if e.cfg.Messages == nil || e.cfg.Messages() || a.Assign.Shared != nil {
 		return nil
 	}
 	if nsimport.Communicates(a.Work.GetSource()) || nsimport.Communicates(a.JobSpec.GetSource()) {
-		return &failure{kind: kindInvalid, message: api.NoTransactions, permanent: true}
+		return &outcome.Failure{Kind: outcome.Invalid, Message: api.NoTransactions, Permanent: true}
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/outcome"
 	"farm/namespace"
 )
 
@@ -39,10 +40,10 @@ func TestReportsWhySubmitsFail(t *testing.T) {
 	l := start(t, withRealChildren)
 	l.onReport = settleReport
 	for i, tc := range []struct{ source, kind, message string }{
-		{`farm.Submit(farm.Task{Source: "x := y"})`, kindCompile, "submission 1: 1:6: undefined: y"},
-		{`farm.Submit(farm.Task{Source: "import \"net\""})`, kindNotAllowed, "submission 1: "},
-		{"for {\n\tfarm.Submit(farm.Task{Call: \"F\"})\n}", kindLimit, "submission 501: tasks that a task submits"},
-		{`farm.Submit(farm.Task{})`, kindInvalid, "set Source, Call or Handler"},
+		{`farm.Submit(farm.Task{Source: "x := y"})`, outcome.Compile, "submission 1: 1:6: undefined: y"},
+		{`farm.Submit(farm.Task{Source: "import \"net\""})`, outcome.NotAllowed, "submission 1: "},
+		{"for {\n\tfarm.Submit(farm.Task{Call: \"F\"})\n}", outcome.Limit, "submission 501: tasks that a task submits"},
+		{`farm.Submit(farm.Task{})`, outcome.Invalid, "set Source, Call or Handler"},
 	} {
 		task := fmt.Sprint("a", i)
 		l.send(l.inPrivate(task, "import \"farm\"\n"+tc.source))

@@ -3,6 +3,8 @@ package worker
 import (
 	"syscall"
 	"testing"
+
+	"farm/internal/outcome"
 )
 
 // The test kills a child itself, and counts the kill as the kernel would.
@@ -10,7 +12,7 @@ func TestKillForMemoryHasTheCauseMemory(t *testing.T) {
 	kills, system := uint64(3), memoryKills
 	t.Cleanup(func() { memoryKills = system })
 	memoryKills = func() uint64 { return kills }
-	for i, want := range []string{kindCrash, kindMemory} {
+	for i, want := range []string{outcome.Crash, outcome.Memory} {
 		command, err := selfCommand()
 		if err != nil {
 			t.Fatal(err)
@@ -28,7 +30,7 @@ func TestKillForMemoryHasTheCauseMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = p.awaitResponse(nil)
-		if got := p.connectionLost(err).describe(limits); got.kind != want {
+		if got := p.connectionLost(err).Describe(cellSubject, limits.MemoryBytes, limits.StackBytes); got.Kind != want {
 			t.Errorf("%+v, want %s", got, want)
 		}
 		p.close()

@@ -68,7 +68,7 @@ func (w *Worker) ChildMemory() (bytes int64) {
 	w.agent.Lock() // the files of a child stay open while it is in the pool
 	defer w.agent.Unlock()
 	for _, c := range w.cells.children {
-		bytes += c.process.size().resident
+		bytes += c.process.meter.Size().Resident
 	}
 	return bytes
 }

@@ -1,4 +1,4 @@
-package worker
+package outcome
 
 import (
 	"bytes"
@@ -12,15 +12,12 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// unusedParts is a Parts that is not nil. Its methods must not be called.
-type unusedParts struct{ Parts }
-
 // TestStoredOutcome checks that the stored outcome fits its limits and ends with a whole
 // line, that chunks contain the rest, and that a large result is stored if the cluster
 // supports it.
 func TestStoredOutcome(t *testing.T) {
 	lines := []byte(strings.Repeat("0123456789\n", 1000))
-	large := bytes.Repeat([]byte("1"), maxOutcomeBytes)
+	large := bytes.Repeat([]byte("1"), MaxBytes)
 	for name, x := range map[string]struct {
 		o      *api.Outcome
 		out    int  // bytes of standard output in the stored outcome
@@ -39,9 +36,9 @@ func TestStoredOutcome(t *testing.T) {
 			if !stores && x.o.Results != nil {
 				continue // such results are refused earlier
 			}
-			w := &cellExecutor{cfg: Setup{Parts: unusedParts{}, LargeResults: func() bool { return stores }, Limits: Limits{OutputBytes: 999}}}
+			w := Limits{OutputBytes: 999, Chunks: true, LargeResults: func() bool { return stores }}
 			r := &api.Complete{Outcome: proto.CloneOf(x.o)}
-			chunks, err := w.fitOutcome(r)
+			chunks, err := w.Fit(r)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -65,7 +62,7 @@ func TestStoredOutcome(t *testing.T) {
 				return o
 			}
 			o := r.Outcome
-			if len(o.Stdout) != x.out || o.StdoutCut != (x.out < len(x.o.Stdout)) || storedSize(o) > maxOutcomeBytes {
+			if len(o.Stdout) != x.out || o.StdoutCut != (x.out < len(x.o.Stdout)) || storedSize(o) > MaxBytes {
 				t.Errorf("%s: %d bytes of output, cut %v, %d bytes in all", name, len(o.Stdout), o.StdoutCut, storedSize(o))
 			}
 			if (o.Whole != nil) != (x.whole || x.result && !stores) || (r.LargeResult != nil) != (x.result && stores) || (o.ValueMissing != "") != (x.result && !stores) {
@@ -82,6 +79,15 @@ func TestStoredOutcome(t *testing.T) {
 			if !bytes.Equal(whole.Stdout, x.o.Stdout) || !bytes.Equal(value, x.o.Value) || len(result.Results) != len(x.o.Results) || result.ResultType != x.o.ResultType || len(result.Encoded) != len(x.o.Encoded) {
 				t.Errorf("%s: the chunks do not have the rest: %d bytes of output, %d of the value, %d results", name, len(whole.Stdout), len(value), len(result.Results))
 			}
+		}
+	}
+}
+
+func TestFormForPeopleNeverDisplacesTheValue(t *testing.T) {
+	for _, c := range []struct{ value, shown, want int }{{2, 10, 10}, {2, 2 * maxShownBytes, maxShownBytes}, {MaxBytes - 1000, 2000, 0}} {
+		o := &api.Outcome{Value: bytes.Repeat([]byte("1"), c.value), ValueShown: bytes.Repeat([]byte("2"), c.shown)}
+		if _, err := new(Limits).Fit(&api.Complete{Outcome: o}); err != nil || len(o.Value) != c.value || len(o.ValueShown) != c.want {
+			t.Errorf("%+v: the value has %d bytes, and its form for people %d; %v", c, len(o.Value), len(o.ValueShown), err)
 		}
 	}
 }

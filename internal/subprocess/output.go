@@ -1,4 +1,4 @@
-package worker
+package subprocess
 
 import (
 	"bytes"
@@ -10,7 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"farm/api"
 	"farm/internal/agent"
+	"farm/internal/attempts"
 )
 
 const (
@@ -22,19 +24,34 @@ const (
 	pipeReadSize    = 32 << 10           // bytes that one call reads from a pipe
 )
 
-// outputFunc sends output of an attempt to the leader. offset is the position of data in
+// OutputFunc sends output of an attempt to the leader. offset is the position of data in
 // the stream. The function must not block, and must not use data after it returns.
-type outputFunc func(stderr bool, offset int64, data []byte)
+type OutputFunc func(stderr bool, offset int64, data []byte)
 
-// streamCapture collects the output of one attempt to one stream. Offsets count from the
+// OutputOf returns the function that sends the output of an attempt through its agent.
+func OutputOf(g *agent.Agent, a *attempts.Attempt) OutputFunc {
+	return func(stderr bool, at int64, data []byte) {
+		g.Output(&api.Output{Task: a.Task, Attempt: a.Number, Stderr: stderr, At: uint64(at) + 1, Data: bytes.Clone(data)})
+	}
+}
+
+// OutcomeOf returns an outcome with the output of an attempt.
+func OutcomeOf(stdout, stderr Capture) *api.Outcome {
+	return &api.Outcome{
+		Stdout: stdout.Kept, StdoutCut: stdout.Total > int64(len(stdout.Kept)), StdoutBytes: uint64(stdout.Total),
+		Stderr: stderr.Kept, StderrCut: stderr.Total > int64(len(stderr.Kept)), StderrBytes: uint64(stderr.Total),
+	}
+}
+
+// Capture collects the output of one attempt to one stream. Offsets count from the
 // first byte of the attempt.
-type streamCapture struct {
-	kept          []byte // the first bytes of the output, up to the limit
-	total         int64  // bytes that the attempt has written
+type Capture struct {
+	Kept          []byte // the first bytes of the output, up to the limit
+	Total         int64  // bytes that the attempt has written
 	pending       []byte // output that is not sent yet
 	pendingOffset int64  // offset of pending
-	omitted       bool   // output was omitted from the stream; sending resumes when kept is full, because kept has the rest
-	budget        int    // bytes that can be added to pending before the next call of sendPending
+	omitted       bool   // output was omitted from the stream; sending resumes when Kept is full, because Kept has the rest
+	budget        int    // bytes that can be added to pending before the next call of SendPending
 
 	// Standard error can contain a crash message of the runtime. The stack trace after it
 	// describes the engine and does not help users, so it is removed.
@@ -44,24 +61,28 @@ type streamCapture struct {
 	crashInLine  bool      // the current line contains the beginning of a crash message
 }
 
-// outputReader reads standard output and standard error of a child and attributes them to
+// Output reads standard output and standard error of a child and attributes them to
 // the current attempt. It holds mu during each read. So a goroutine that holds mu knows
 // that all data is either in a pipe or in a capture.
-type outputReader struct {
+type Output struct {
+	// Observe, if set, gets each piece of both streams during an attempt, and must not keep it. The output is then not
+	// searched for crash messages of Go. Set it before Begin.
+	Observe func(stderr bool, data []byte)
+
 	limit int
 
 	mu      sync.Mutex
-	send    outputFunc // nil between attempts, when output is dropped
-	streams [2]streamCapture
-	buf     []byte
+	send    OutputFunc // nil between attempts, when output is dropped
+	streams [2]Capture
 	pipes   [2]*os.File
 	raw     [2]syscall.RawConn
 	polled  [2]unix.PollFd
 	readers sync.WaitGroup
 }
 
-func newOutputReader(stdout, stderr *os.File, limit int) (*outputReader, error) {
-	r := &outputReader{limit: limit, buf: make([]byte, pipeReadSize), pipes: [2]*os.File{stdout, stderr}}
+// NewOutput starts to read two pipes, which Close closes. It keeps limit bytes of each for an attempt.
+func NewOutput(stdout, stderr *os.File, limit int) (*Output, error) {
+	r := &Output{limit: limit, pipes: [2]*os.File{stdout, stderr}}
 	for i, f := range r.pipes {
 		raw, err := f.SyscallConn()
 		if err != nil {
@@ -79,12 +100,12 @@ func newOutputReader(stdout, stderr *os.File, limit int) (*outputReader, error) 
 }
 
 // read reads from a pipe until its end.
-func (r *outputReader) read(i int) {
+func (r *Output) read(i int) {
 	_ = r.raw[i].Read(func(fd uintptr) bool { return r.readAvailable(i, int(fd)) })
 }
 
 // readAvailable reads the available data. It reports whether the pipe has ended.
-func (r *outputReader) readAvailable(i, fd int) (end bool) {
+func (r *Output) readAvailable(i, fd int) (end bool) {
 	for {
 		r.mu.Lock()
 		end, more := r.readOnce(i, fd)
@@ -95,10 +116,14 @@ func (r *outputReader) readAvailable(i, fd int) (end bool) {
 	}
 }
 
+var readBuffers = sync.Pool{New: func() any { return new([pipeReadSize]byte) }}
+
 // readOnce reads once. end reports whether the pipe has ended, and more whether another
 // read makes sense. The caller must hold mu.
-func (r *outputReader) readOnce(i, fd int) (end, more bool) {
-	n, errno := readNow(fd, r.buf)
+func (r *Output) readOnce(i, fd int) (end, more bool) {
+	buf := readBuffers.Get().(*[pipeReadSize]byte)
+	defer readBuffers.Put(buf)
+	n, errno := readNow(fd, buf[:])
 	switch {
 	case errno == syscall.EINTR:
 		return false, true
@@ -107,13 +132,13 @@ func (r *outputReader) readOnce(i, fd int) (end, more bool) {
 	case errno != 0 || n <= 0:
 		return true, false
 	}
-	r.add(i, r.buf[:n])
+	r.add(i, buf[:n])
 	return false, true
 }
 
 // drain reads the data that is in the pipes now. It reads at most the capacity of each
 // pipe, because a child can write without end. The caller must hold mu.
-func (r *outputReader) drain() {
+func (r *Output) drain() {
 	if allEmpty(r.polled[:]) {
 		return // most cells print nothing, and this takes only one system call
 	}
@@ -132,12 +157,15 @@ func (r *outputReader) drain() {
 const maxDrainReads = 1<<20/pipeReadSize + 1
 
 // add adds data to the current attempt. The caller must hold mu.
-func (r *outputReader) add(i int, data []byte) {
+func (r *Output) add(i int, data []byte) {
 	if r.send == nil {
 		return
 	}
 	c := &r.streams[i]
-	if i == 1 {
+	if r.Observe != nil {
+		r.Observe(i == 1, data)
+	}
+	if i == 1 && r.Observe == nil {
 		r.addStderr(c, data)
 	} else {
 		c.add(data, r.limit)
@@ -150,7 +178,7 @@ func (r *outputReader) add(i int, data []byte) {
 // addStderr adds data and looks for a crash message. The message can begin in the middle of
 // a line, because the cell may not have ended its own line. Only the first match in a line
 // counts.
-func (r *outputReader) addStderr(c *streamCapture, data []byte) {
+func (r *Output) addStderr(c *Capture, data []byte) {
 	for len(data) > 0 {
 		line := data
 		if end := bytes.IndexByte(data, '\n'); end >= 0 {
@@ -162,7 +190,7 @@ func (r *outputReader) addStderr(c *streamCapture, data []byte) {
 			if !c.continuesCrash(line[:at]) {
 				c.add(line[:at], r.limit)
 				r.flush(1)
-				c.crashMessage, c.crashOffset, c.crashTime = []byte{}, c.total, time.Now()
+				c.crashMessage, c.crashOffset, c.crashTime = []byte{}, c.Total, time.Now()
 				line = line[at:]
 			}
 		}
@@ -176,17 +204,17 @@ func (r *outputReader) addStderr(c *streamCapture, data []byte) {
 // continuesCrash reports whether a crash message that follows before in its line belongs to the
 // previous one. That is true of a panic during a panic, of the signal that caused a crash, and of
 // further threads that find no memory.
-func (c *streamCapture) continuesCrash(before []byte) bool {
+func (c *Capture) continuesCrash(before []byte) bool {
 	return c.crashMessage != nil && (string(before) == "\t" || string(before) == "[signal " || c.delayed() && lacksMemory(slices.Concat(c.crashMessage, before, []byte{'\n'})))
 }
 
-func (c *streamCapture) add(data []byte, limit int) {
+func (c *Capture) add(data []byte, limit int) {
 	if len(data) == 0 {
 		return
 	}
-	before := c.total
-	c.total += int64(len(data))
-	c.kept = append(c.kept, data[:min(len(data), limit-len(c.kept))]...)
+	before := c.Total
+	c.Total += int64(len(data))
+	c.Kept = append(c.Kept, data[:min(len(data), limit-len(c.Kept))]...)
 	if len(c.pending) == 0 {
 		c.pendingOffset = before
 		c.omitted = c.omitted && before < int64(limit)
@@ -204,7 +232,7 @@ func (c *streamCapture) add(data []byte, limit int) {
 
 // delayed reports whether pending output must wait, because it can be the beginning of a
 // crash.
-func (c *streamCapture) delayed() bool {
+func (c *Capture) delayed() bool {
 	return c.crashMessage != nil && time.Since(c.crashTime) < crashDelay
 }
 
@@ -219,15 +247,15 @@ func findCrash(line []byte) int {
 	return at
 }
 
-func (r *outputReader) flush(i int) {
+func (r *Output) flush(i int) {
 	if c := &r.streams[i]; len(c.pending) > 0 && r.send != nil {
 		r.send(i == 1, c.pendingOffset, c.pending)
 		c.pending = c.pending[:0]
 	}
 }
 
-// sendPending sends the waiting output.
-func (r *outputReader) sendPending() {
+// SendPending sends the waiting output.
+func (r *Output) SendPending() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range r.streams {
@@ -238,18 +266,22 @@ func (r *outputReader) sendPending() {
 	}
 }
 
-// begin starts to collect the output of a new attempt.
-func (r *outputReader) begin(out outputFunc) {
+// Begin starts to collect the output of a new attempt.
+func (r *Output) Begin(out OutputFunc) { r.Resume(out, Capture{}, Capture{}) }
+
+// Resume is like Begin for an attempt that has begun in another child. stdout and stderr are the results of End there.
+func (r *Output) Resume(out OutputFunc, stdout, stderr Capture) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.drain() // output that remains from earlier attempts belongs to no attempt
-	r.streams = [2]streamCapture{{budget: streamBudget}, {budget: streamBudget}}
+	stdout.budget, stderr.budget, stderr.crashMessage = streamBudget, streamBudget, nil
+	r.streams = [2]Capture{stdout, stderr}
 	r.send = out
 }
 
-// end returns the output of the attempt. dead means that the child ended by itself. Then
+// End returns the output of the attempt. dead means that the child ended by itself. Then
 // the stack trace of its runtime is removed.
-func (r *outputReader) end(dead bool) (stdout, stderr streamCapture) {
+func (r *Output) End(dead bool) (stdout, stderr Capture) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.drain()
@@ -258,29 +290,29 @@ func (r *outputReader) end(dead bool) (stdout, stderr streamCapture) {
 		if c.delayed() {
 			c.pending, c.pendingOffset = append(c.pending[:0], c.crashMessage...), c.crashOffset
 		}
-		if c.crashOffset <= int64(len(c.kept)) {
-			c.kept = append(cutPreface(c.kept[:c.crashOffset]), c.crashMessage[:min(len(c.crashMessage), r.limit-int(c.crashOffset))]...)
+		if c.crashOffset <= int64(len(c.Kept)) {
+			c.Kept = append(cutPreface(c.Kept[:c.crashOffset]), c.crashMessage[:min(len(c.crashMessage), r.limit-int(c.crashOffset))]...)
 		}
-		c.total = min(c.total, c.crashOffset+int64(len(c.crashMessage)))
+		c.Total = min(c.Total, c.crashOffset+int64(len(c.crashMessage)))
 	}
 	r.flush(0)
 	r.flush(1)
 	r.send = nil
 	stdout, stderr = r.streams[0], r.streams[1]
-	r.streams = [2]streamCapture{}
+	r.streams = [2]Capture{}
 	return stdout, stderr
 }
 
-// crashMessage returns the crash message of a dead child, nil if there is none.
-func (r *outputReader) crashMessage() []byte {
+// CrashMessage returns the crash message of a dead child, nil if there is none.
+func (r *Output) CrashMessage() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.drain()
 	return r.streams[1].crashMessage
 }
 
-// close closes the pipes and waits for the goroutines that read them.
-func (r *outputReader) close() {
+// Close closes the pipes and waits for the goroutines that read them.
+func (r *Output) Close() {
 	for _, p := range r.pipes {
 		_ = p.Close()
 	}

@@ -1,4 +1,4 @@
-package worker
+package outcome
 
 import (
 	"bytes"
@@ -11,38 +11,71 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/leaderstream"
-	"farm/namespace"
 )
 
-// Limits of the outcome that clients receive while they wait for the task, in bytes. The
-// outcome that is stored with the task has the lower limits maxOutcomeBytes and
-// Limits.OutputBytes, and a large result is stored in chunks.
+// Limits of a report, in bytes. They must not exceed the scheduler's limits, because the errors of this package
+// are clearer.
 const (
-	maxValueJSON    = namespace.DefaultMaxResult // a value, or the result of one input
-	maxWaiterOutput = 16 << 20                   // standard output, and the same for standard error
-	maxShownBytes   = 64 << 10                   // the shortened form of a value that is omitted
+	MaxBytes = 480 << 10 // all parts of an outcome that are stored with the task; a larger result is stored in chunks
+	// maxResults applies to the results of a job's inputs if the cluster cannot store large
+	// results, and MaxLargeResults if it can. Both are below the scheduler's limits for the
+	// whole message.
+	maxResults      = 400 << 10
+	MaxLargeResults = 240 << 20
+	maxFailed       = 240 << 10 // errors of a job's inputs
+	MaxWaiterOutput = 16 << 20  // standard output that a waiting client receives, and the same for standard error
+	maxShownBytes   = 64 << 10  // the shortened form of a value that is omitted
 )
 
-// fitOutcome shortens the outcome of a report to the limits for stored tasks. Output ends
+// Limits describes what the farm of a worker stores of an outcome.
+type Limits struct {
+	OutputBytes int  // of standard output that is kept with a task, and the same of standard error
+	Chunks      bool // the worker can upload chunks
+	// LargeResults reports whether the farm stores large results in chunks. Nil means false.
+	LargeResults func() bool
+}
+
+// KeptOutput returns the bytes of each stream that the worker must collect.
+func (l Limits) KeptOutput() int {
+	if l.Chunks {
+		return max(l.OutputBytes, MaxWaiterOutput)
+	}
+	return l.OutputBytes
+}
+
+// Seal sets the ending of a report from f, which is nil after a success, and the number of inputs that are done. It then
+// calls Fit, and returns its chunks.
+func (l Limits) Seal(r *api.Complete, in *api.Assign, f *Failure) []chunk.Chunk {
+	r.Done = DoneInputs(in, r.Outcome, f)
+	SetEnding(r, f)
+	chunks, err := l.Fit(r)
+	if err != nil {
+		r.Put, r.Delete, r.Submits, r.Files, r.Done, r.Outcome = nil, nil, nil, nil, 0, &api.Outcome{}
+		SetEnding(r, &Failure{Kind: Internal, Message: "the result cannot be stored: " + err.Error(), Permanent: true})
+	}
+	return chunks
+}
+
+// Fit shortens the outcome of a report to the limits for stored tasks. Output ends
 // with a whole line. A result that is too large moves into chunks, to which the report
 // refers.
 //
-// fitOutcome returns the chunks that the cluster must have before the report. They can also
+// Fit returns the chunks that the cluster must have before the report. They can also
 // contain the complete output for clients that wait for the task. The cluster keeps those
 // chunks only for some minutes, because no stored data refers to them.
-func (e *cellExecutor) fitOutcome(r *api.Complete) (chunks []chunk.Chunk, err error) {
-	o, limit := r.Outcome, e.cfg.Limits.OutputBytes
+func (l Limits) Fit(r *api.Complete) (chunks []chunk.Chunk, err error) {
+	o, limit := r.Outcome, l.OutputBytes
 	if o.ValueMissing == "" && len(o.ValueShown) > 0 {
 		fitShown(o, limit)
 	}
-	if len(o.Stdout) <= limit && len(o.Stderr) <= limit && storedSize(o) <= maxOutcomeBytes {
+	if len(o.Stdout) <= limit && len(o.Stderr) <= limit && storedSize(o) <= MaxBytes {
 		return nil, nil
 	}
 	complete := &api.Outcome{Stdout: o.Stdout, Stderr: o.Stderr, StdoutCut: o.StdoutCut, StderrCut: o.StderrCut}
 	shortened := shorten(&o.Stdout, &o.StdoutCut, limit)
 	shortened = shorten(&o.Stderr, &o.StderrCut, limit) || shortened
-	switch large := storedSize(o) > maxOutcomeBytes; {
-	case large && len(o.Value)+len(o.Results) > 0 && e.storesLargeResults():
+	switch large := storedSize(o) > MaxBytes; {
+	case large && len(o.Value)+len(o.Results) > 0 && l.storesLargeResults():
 		result := &api.Outcome{Value: o.Value, Results: o.Results, Encoded: o.Encoded, ResultType: o.ResultType, Missing: o.Missing}
 		if r.LargeResult, chunks, err = transfer.CutOutcome(result); err != nil {
 			return nil, err
@@ -53,7 +86,7 @@ func (e *cellExecutor) fitOutcome(r *api.Complete) (chunks []chunk.Chunk, err er
 		complete.Value, shortened = o.Value, true
 		o.Value, o.ValueShown = nil, clip(o.Value, maxShownBytes)
 	}
-	if shortened && e.cfg.Parts != nil {
+	if shortened && l.Chunks {
 		var rest []chunk.Chunk
 		o.Whole, rest, err = transfer.CutOutcome(complete)
 		chunks = append(chunks, rest...)
@@ -67,7 +100,7 @@ func fitShown(o *api.Outcome, outputLimit int) {
 	if len(o.ValueShown) > maxShownBytes {
 		o.ValueShown = append(clip(o.ValueShown, maxShownBytes-len("…")), "…"...)
 	}
-	if storedSize(o)-max(len(o.Stdout)-outputLimit, 0)-max(len(o.Stderr)-outputLimit, 0) > maxOutcomeBytes {
+	if storedSize(o)-max(len(o.Stdout)-outputLimit, 0)-max(len(o.Stderr)-outputLimit, 0) > MaxBytes {
 		o.ValueShown = nil
 	}
 }
@@ -82,8 +115,8 @@ func storedSize(o *api.Outcome) int {
 }
 
 // storesLargeResults reports whether the cluster stores large results.
-func (e *cellExecutor) storesLargeResults() bool {
-	return e.cfg.Parts != nil && e.cfg.LargeResults != nil && e.cfg.LargeResults()
+func (l Limits) storesLargeResults() bool {
+	return l.Chunks && l.LargeResults != nil && l.LargeResults()
 }
 
 // shorten cuts output after the last line that fits. It reports whether it removed

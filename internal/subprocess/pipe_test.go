@@ -1,4 +1,4 @@
-package worker
+package subprocess
 
 import (
 	"bytes"
@@ -22,7 +22,7 @@ func pipes(t *testing.T) (r, w *pipe) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { closeAll([]*os.File{a, b}) })
+	t.Cleanup(func() { CloseAll(a, b) })
 	return r, w
 }
 
@@ -30,7 +30,7 @@ func pipes(t *testing.T) (r, w *pipe) {
 // when the other end is closed.
 func TestPipe(t *testing.T) {
 	r, w := pipes(t)
-	sent := pseudoRandomBytes(1 << 20) // many times the capacity of a pipe
+	sent := bytes.Repeat([]byte("0123456789a"), 1<<17) // many times the capacity of a pipe
 	go func() {
 		time.Sleep(10 * time.Millisecond)
 		if n, err := w.Write(sent); n != len(sent) || err != nil {
@@ -51,7 +51,7 @@ func TestPipeDeadline(t *testing.T) {
 	if n, err := r.Read(make([]byte, 1)); n != 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("%d read, %v", n, err)
 	}
-	sent := pseudoRandomBytes(1 << 20)
+	sent := bytes.Repeat([]byte("0123456789a"), 1<<17)
 	_ = w.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
 	if n, err := w.Write(sent); n == 0 || n == len(sent) || !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("%d written, %v", n, err)

@@ -1,0 +1,73 @@
+// Package frame has the messages between a worker and the processes of cells and programs. A frame consists
+// of its length without this field (4 bytes, little endian), a type byte, and a body in the encoding of package wire.
+//
+// Programs contain this package, and run on later workers. So the encoding never changes.
+package frame
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+)
+
+// Sizes in bytes.
+const (
+	MaxBytes      = 1<<31 - 1 // the largest frame; a namespace has at most half of it
+	ReadAhead     = 4 << 10   // what one read should request, enough for most frames
+	MaxKeptBuffer = 64 << 10  // the largest buffer that is reused for the next frame
+
+	headerBytes = 5        // the length and the type
+	firstRead   = 64 << 10 // allocated before more than the header has arrived
+)
+
+// ErrInvalid is the error for a frame that breaks the protocol.
+var ErrInvalid = errors.New("invalid frame")
+
+// Start appends the header of a frame of type t to b. End sets its length.
+func Start(b []byte, t byte) []byte { return append(b, 0, 0, 0, 0, t) }
+
+// End sets the length of the frame that b contains.
+func End(b []byte) ([]byte, error) {
+	n := len(b) - headerBytes + 1
+	if n > MaxBytes {
+		return nil, fmt.Errorf("%w: %d bytes", ErrInvalid, n)
+	}
+	binary.LittleEndian.PutUint32(b, uint32(n))
+	return b, nil
+}
+
+// Read reads a frame of at most limit bytes. The caller owns the body. An invalid
+// length gives an error that wraps ErrInvalid.
+func Read(r io.Reader, limit uint32) (t byte, body []byte, err error) {
+	return ReadWith(r, limit, func(int) {})
+}
+
+// ReadWith is like Read, but calls reserve with the length of the body before it
+// reads the body.
+func ReadWith(r io.Reader, limit uint32, reserve func(n int)) (t byte, body []byte, err error) {
+	var head [headerBytes]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return 0, nil, err
+	}
+	n := binary.LittleEndian.Uint32(head[:])
+	if n == 0 || n > limit {
+		return 0, nil, fmt.Errorf("%w: %d bytes", ErrInvalid, n)
+	}
+	length := int(n - 1)
+	reserve(length)
+	body = make([]byte, min(length, firstRead))
+	if _, err := io.ReadFull(r, body); err != nil {
+		return 0, nil, err
+	}
+	for len(body) < length {
+		have := len(body)
+		body = slices.Grow(body, min(length-have, have))
+		body = body[:min(length, cap(body))]
+		if _, err := io.ReadFull(r, body[have:]); err != nil {
+			return 0, nil, err
+		}
+	}
+	return head[4], body, nil
+}

@@ -1,0 +1,57 @@
+package outcome
+
+import "time"
+
+// LargeResponse is the size in bytes from which a response needs memory of the Budget.
+const LargeResponse = 1 << 20
+
+// Budget limits the memory for large responses until the leader has answered their
+// reports. The worker reserves memory before it reads a response. So a child with a large
+// response waits, and other children do not.
+type Budget struct {
+	limit int64
+	free  chan int64 // contains the number of free bytes
+}
+
+// NewBudget returns a budget of limit bytes.
+func NewBudget(limit int64) *Budget {
+	b := &Budget{limit: limit, free: make(chan int64, 1)}
+	b.free <- limit
+	return b
+}
+
+// Reserve waits until n bytes are free and reserves them. If n exceeds the limit, it
+// reserves the whole limit. It returns the number of reserved bytes, or 0 if stop returned
+// true first.
+func (b *Budget) Reserve(n int64, stop func() bool) int64 {
+	n = min(n, b.limit)
+	for {
+		free := <-b.free
+		if free >= n {
+			b.free <- free - n
+			return n
+		}
+		b.free <- free
+		if stop() {
+			return 0
+		}
+		time.Sleep(budgetPollInterval)
+	}
+}
+
+// budgetPollInterval is the time between two attempts to reserve memory.
+const budgetPollInterval = 5 * time.Millisecond
+
+// Free returns the bytes that are not reserved.
+func (b *Budget) Free() int64 {
+	free := <-b.free
+	b.free <- free
+	return free
+}
+
+// Release gives back what Reserve has returned.
+func (b *Budget) Release(n int64) {
+	if n > 0 {
+		b.free <- <-b.free + n
+	}
+}

@@ -1,0 +1,218 @@
+package subprocess
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"farm/api"
+)
+
+// This file measures what attempts use.
+//
+// The kernel records the peak of a child's resident memory. That peak includes garbage of earlier attempts,
+// which the Go runtime keeps for reuse. An attempt therefore counts only with the memory of an unused child, its
+// namespace, and the greater of two amounts: what it has allocated, and the growth of the child.
+
+const (
+	// The worker asks the kernel for the peak only if attempts have allocated smallBytes since the last time, or
+	// if the attempt has used smallCPU. The answer costs as much as a part of a tiny cell.
+	smallBytes = 4 << 20
+	smallCPU   = 2 * time.Millisecond
+	// UseInterval is the time over which the worker averages its use of processors.
+	UseInterval = time.Second
+	// maxRemains is the most memory of earlier attempts that a child can have mapped for one that asks for memory, in bytes.
+	maxRemains = 256 << 20
+)
+
+// slack returns the bytes that a child can hold beyond the memory of its attempt. Half of them are for the
+// runtime's own records, and half for the remains of earlier attempts.
+func slack(memory int64) int64 { return 32<<20 + memory/32 }
+
+// Mappable returns the bytes that an attempt with this much memory can map.
+func Mappable(memory int64) int64 { return memory + memory/4 + 96<<20 }
+
+// Size is the memory of a child in bytes. It is zero if the system does not show it.
+type Size struct {
+	Resident int64
+	Mapped   int64 // the part of its address space that counts towards its limit
+}
+
+// exceeds reports whether a size is beyond a limit.
+func (s Size) exceeds(limit Size) bool { return s.Resident > limit.Resident || s.Mapped > limit.Mapped }
+
+// Meter is what the worker remembers about the memory of a child, in bytes. Size, CPU, Sample and Exceeded are safe
+// for concurrent use with the other methods, except Close.
+type Meter struct {
+	Fresh Size // before the first attempt
+
+	pid       int
+	file      *os.File     // has the memory of the child; nil if the system has none
+	floor     int64        // the kernel's peak after the last reset
+	mapped    int64        // at that time
+	grown     int64        // by how much the attempt that has just ended has raised mapped
+	unread    int64        // allocated by ended attempts since the last reset
+	allocated int64        // allocated by the current attempt, as far as the child has reported it
+	sampled   atomic.Int64 // the most resident memory that Sample has seen during the current attempt
+	exceeded  atomic.Bool  // the child has been beyond the limit of the current attempt
+	inherited int64        // the worker's own peak, which the kernel includes in the last peak of a child
+}
+
+// NewMeter returns the meter of a child that has just started. It opens no file, so a confined thread can call it.
+func NewMeter(pid int) *Meter {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // it fails only for invalid arguments
+	return &Meter{pid: pid, inherited: peakOf(&u)}
+}
+
+// Ready records the size of a child that waits for its first attempt.
+func (m *Meter) Ready() {
+	m.file, _ = os.Open(m.procFile("statm"))
+	m.Fresh = m.Size()
+	m.mapped = m.Fresh.Mapped
+	m.resetPeak(m.Fresh.Resident)
+}
+
+// Close releases the meter.
+func (m *Meter) Close() { _ = m.file.Close() }
+
+// Size returns the present memory of the child.
+func (m *Meter) Size() Size {
+	if m.file == nil {
+		return Size{}
+	}
+	var b [128]byte
+	n, _ := readStart(int(m.file.Fd()), b[:])
+	var pages [6]int64
+	field := 0
+	for _, c := range b[:n] {
+		if c == ' ' {
+			if field++; field == len(pages) {
+				break
+			}
+			continue
+		}
+		pages[field] = pages[field]*10 + int64(c-'0')
+	}
+	return Size{pages[1] * int64(os.Getpagesize()), pages[5] * int64(os.Getpagesize())}
+}
+
+// CPU returns the processor time of the child's whole life, or 0 if it has been reaped.
+func (m *Meter) CPU() time.Duration { return ProcessorTime(m.pid) }
+
+func (m *Meter) procFile(name string) string { return "/proc/" + strconv.Itoa(m.pid) + "/" + name }
+
+// Peak returns the kernel's peak of the child in bytes, or 0 if it is unknown or the child has died.
+func (m *Meter) Peak() int64 {
+	status, _ := os.ReadFile(m.procFile("status"))
+	_, rest, _ := strings.Cut(string(status), "\nVmHWM:")
+	number, _, _ := strings.Cut(rest, "kB")
+	n, _ := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
+	return n << 10
+}
+
+// resetPeak lowers the kernel's peak, which was high, to the present memory if the system permits that.
+func (m *Meter) resetPeak(high int64) {
+	if os.WriteFile(m.procFile("clear_refs"), []byte("5"), 0) == nil {
+		high = m.Size().Resident
+	}
+	m.floor, m.unread = high, 0
+}
+
+// Begin prepares the meter for an attempt.
+func (m *Meter) Begin() {
+	m.allocated, m.grown = 0, 0
+	m.sampled.Store(0)
+	m.exceeded.Store(false)
+}
+
+// Allocated adds bytes that the child has allocated for the attempt.
+func (m *Meter) Allocated(bytes int64) { m.allocated += bytes }
+
+// Resident estimates the resident memory of an idle child.
+func (m *Meter) Resident() int64 { return m.floor + m.unread }
+
+// SizeLimit returns the size of the child beyond which the worker lets an attempt fail. asked is the memory for which
+// its task has asked; usual applies if that is 0. kernel is the kernel's limit. An unused child does not count.
+func (m *Meter) SizeLimit(asked, usual, kernel int64) Size {
+	if asked > 0 {
+		return Size{m.Fresh.Resident + asked + slack(asked), kernel}
+	}
+	return Size{m.Fresh.Resident + usual, m.Fresh.Mapped + kernel}
+}
+
+// Sample measures a busy child, and reports whether it exceeds the limit of its attempt.
+func (m *Meter) Sample(limit Size) (size Size, exceeded bool) {
+	size = m.Size()
+	m.sampled.Store(max(size.Resident, m.sampled.Load()))
+	if exceeded = size.exceeds(limit); exceeded {
+		m.exceeded.Store(true)
+	}
+	return size, exceeded
+}
+
+// Exceeded reports whether the child has been beyond the limit of the current attempt.
+func (m *Meter) Exceeded() bool { return m.exceeded.Load() }
+
+// Suits reports whether an attempt that asks for this much memory would get it in the child, and no more.
+func (m *Meter) Suits(memory int64) bool {
+	return memory == 0 || m.Size().Mapped-m.Fresh.Mapped <= min(slack(memory)/2, maxRemains)
+}
+
+// Bloated reports whether the child has mapped more than the kernel's limit, or whether the attempt that has just ended
+// has added more than growth to that amount.
+func (m *Meter) Bloated(kernel, growth int64) bool { return m.mapped > kernel || m.grown > growth }
+
+// Reaped returns the death of a child, without its crash message. state and err are the results of waiting for it. high is
+// its Peak before the worker killed it.
+func (m *Meter) Reaped(state *os.ProcessState, err error, high int64) *Death {
+	d := &Death{}
+	if state == nil {
+		if _, exited := errors.AsType[*exec.ExitError](err); !exited {
+			d.StatusError = err
+		}
+		return d
+	}
+	d.Status, _ = state.Sys().(syscall.WaitStatus)
+	d.cpu, d.peak = state.UserTime()+state.SystemTime(), high
+	// The kernel counts pages only approximately, so a peak near the inherited one may be the inherited one.
+	if u, ok := state.SysUsage().(*syscall.Rusage); ok && high == 0 && peakOf(u) > m.inherited/8*9 {
+		d.peak = peakOf(u)
+	}
+	return d
+}
+
+// Measure returns the usage of the attempt that has just ended in the child, and notes whether it has exceeded its limit.
+// d is nil if the child lives. cpuBefore is its CPU before the attempt, and held the bytes that it had loaded for it.
+func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Size) *api.Usage {
+	allocated, sampled, base := m.allocated, m.sampled.Load(), m.Fresh.Resident+held
+	if m.Fresh.Resident == 0 {
+		return &api.Usage{} // the system does not show it
+	}
+	if d != nil { // its allocations are unknown
+		high := max(d.peak, sampled, m.Resident())
+		if high < m.Resident()/8*9 {
+			high = min(high, base+high-m.Resident())
+		}
+		return &api.Usage{Cpu: int64(max(d.cpu-cpuBefore, 0)), PeakMemory: high}
+	}
+	cpu := max(m.CPU()-cpuBefore, 0)
+	if cpu < smallCPU && m.unread+allocated < smallBytes {
+		m.unread += allocated
+		return &api.Usage{Cpu: int64(cpu), PeakMemory: min(m.Resident(), base+allocated)}
+	}
+	high := m.Peak()
+	peak := min(high, base+max(allocated, high-m.Resident()))
+	mapped := m.Size().Mapped
+	m.mapped, m.grown = mapped, mapped-m.mapped
+	if (Size{peak, mapped}).exceeds(limit) {
+		m.exceeded.Store(true)
+	}
+	m.resetPeak(high)
+	return &api.Usage{Cpu: int64(cpu), PeakMemory: peak}
+}
