@@ -1,0 +1,155 @@
+package argv
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// input has the values of one input as JSON.
+type input struct {
+	columns []string // names of the values: the keys of an object, or "1", "2"… for an array
+	values  []json.RawMessage
+	isRow   bool // it is an object or an array
+}
+
+func parseInput(raw json.RawMessage) (input, error) {
+	raw = bytes.TrimSpace(raw)
+	switch {
+	case !utf8.Valid(raw):
+		return input{}, fmt.Errorf("the input %.64q is not valid UTF-8; convert it, or pass binary data in a file", []byte(raw))
+	case !json.Valid(raw):
+		return input{}, fmt.Errorf("the input %.64q is not JSON", []byte(raw))
+	case raw[0] != '{' && raw[0] != '[':
+		return input{values: []json.RawMessage{raw}}, nil
+	}
+	in := input{isRow: true}
+	d := json.NewDecoder(bytes.NewReader(raw))
+	if _, err := d.Token(); err != nil {
+		return in, err
+	}
+	for d.More() {
+		name := strconv.Itoa(len(in.values) + 1)
+		if raw[0] == '{' {
+			key, err := d.Token()
+			if err != nil {
+				return in, err
+			}
+			name, _ = key.(string)
+		}
+		var value json.RawMessage
+		if err := d.Decode(&value); err != nil {
+			return in, err
+		}
+		in.columns, in.values = append(in.columns, name), append(in.values, value)
+	}
+	return in, nil
+}
+
+// column returns the index of the value with this name, or -1.
+func (in input) column(name string) int { return slices.Index(in.columns, name) }
+
+// text returns a value as a command gets it. A number keeps its spelling, and null is empty.
+func text(value json.RawMessage) (string, error) {
+	switch value[0] {
+	case 'n':
+		return "", nil
+	case '{', '[':
+		var b bytes.Buffer
+		err := json.Compact(&b, value)
+		return b.String(), err
+	case '"':
+		var s string
+		err := json.Unmarshal(value, &s)
+		if err == nil && strings.ContainsRune(s, utf8.RuneError) && hasLoneSurrogate(string(value)) {
+			err = fmt.Errorf("the value %.64s has half of a surrogate pair, which UTF-8 cannot express", value)
+		}
+		return s, err
+	}
+	return string(value), nil
+}
+
+// hasLoneSurrogate reports whether a valid JSON string has an escape that encoding/json replaces by U+FFFD.
+func hasLoneSurrogate(s string) bool {
+	escaped := func(i int) rune {
+		if !strings.HasPrefix(s[i:], `\u`) {
+			return 0
+		}
+		r, _ := strconv.ParseUint(s[i+2:i+6], 16, 16) // JSON has four hexadecimal digits here
+		return rune(r)
+	}
+	for i := 0; i < len(s); i++ {
+		if s[i] != '\\' {
+			continue
+		}
+		if r := escaped(i); utf16.IsSurrogate(r) {
+			if i += len(`\ud800`); utf16.DecodeRune(r, escaped(i)) == utf8.RuneError {
+				return true
+			}
+		}
+		i++
+	}
+	return false
+}
+
+// Tag returns the values of an input with spaces between them, as {} has them.
+func Tag(raw json.RawMessage) (string, error) {
+	in, err := parseInput(raw)
+	if err != nil {
+		return "", err
+	}
+	texts, err := cutAll(in.values, "")
+	return strings.Join(texts, " "), err
+}
+
+// cuts are the endings of placeholders that select a part of a path. Longer ones come first.
+var cuts = []string{"//", "/.", "/", "."}
+
+// cutAll returns the texts of values, each reduced to the part that an element of cuts selects.
+func cutAll(values []json.RawMessage, how string) ([]string, error) {
+	texts := make([]string, len(values))
+	for i, value := range values {
+		s, err := text(value)
+		if err != nil {
+			return nil, err
+		}
+		switch how {
+		case ".":
+			s = withoutExtension(s)
+		case "/":
+			s = lastName(s)
+		case "/.":
+			s = withoutExtension(lastName(s))
+		case "//":
+			s = folder(s)
+		}
+		texts[i] = s
+	}
+	return texts, nil
+}
+
+func lastName(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
+
+func withoutExtension(path string) string {
+	if i := strings.LastIndexAny(path, "./"); i >= 0 && path[i] == '.' {
+		return path[:i]
+	}
+	return path
+}
+
+// folder returns what the program dirname prints. Unlike path.Dir, it keeps "." and ".." in the path.
+func folder(path string) string {
+	name := strings.TrimRight(path, "/")
+	if dir := strings.TrimRight(name[:strings.LastIndexByte(name, '/')+1], "/"); dir != "" {
+		return dir
+	}
+	if strings.HasPrefix(path, "/") {
+		return "/"
+	}
+	return "."
+}

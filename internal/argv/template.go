@@ -1,0 +1,323 @@
+package argv
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// Template is a command line with placeholders. It is safe for concurrent use.
+//
+//	{}                     the input; for an input with columns, each of its values
+//	{.} {/} {//} {/.}      the same without extension; its last name; its folder; its last name without extension
+//	{#}                    the number of the input
+//	{NAME} {NAME.} …       a column; those of an array are called 1, 2 and so on
+//	{{}} {{NAME}} …        the text {} or {NAME}
+//
+// Other braces are text. A line without a placeholder gets {} as its last argument.
+type Template struct {
+	args  [][]piece // for a shell, one element with the whole script
+	shell bool
+}
+
+// piece is text, or a pair of braces that an input may replace.
+type piece struct {
+	text string // with the braces
+	form form
+}
+
+// form says what the text of a piece can mean.
+type form uint8
+
+const (
+	literal  form = iota
+	whole         // {} or a part of it
+	sequence      // {#}
+	named         // a word or a number in braces. An input with columns must have it
+	doubtful      // other braces, as in {print $1} or ${HOME}. They are text unless a column has this name
+)
+
+func (p piece) inner() string { return p.text[1 : len(p.text)-1] }
+
+// awkWords are the statements of awk that need no operand.
+var awkWords = []string{"print", "printf", "next", "nextfile", "exit", "getline", "break", "continue", "return"}
+
+// Parse returns the template of a command line. With shell, the arguments are joined with spaces
+// to a script for /bin/sh.
+func Parse(args []string, shell bool) (*Template, error) {
+	if shell {
+		args = []string{strings.TrimSpace(strings.Join(args, " "))}
+	}
+	if err := Check(args); err != nil {
+		return nil, err
+	}
+	t := &Template{shell: shell}
+	for _, arg := range args {
+		pieces := split(arg)
+		if slices.Contains(pieces, piece{"{%}", named}) {
+			return nil, errors.New("farm has no placeholder {%} for a slot: {#} is the number of the input, and {{%}} is the text {%}")
+		}
+		t.args = append(t.args, pieces)
+	}
+	if shell { // the places of columns are checked with each input
+		var script []word
+		for _, p := range t.args[0] {
+			script = append(script, word{text: p.text, isValue: p.form == whole || p.form == sequence})
+		}
+		if err := locate(script); err != nil {
+			return nil, err
+		}
+	}
+	return t, nil
+}
+
+// split returns the pieces of one argument.
+func split(arg string) (pieces []piece) {
+	add := func(text string, f form) {
+		if text != "" {
+			pieces = append(pieces, piece{text, f})
+		}
+	}
+	done, open := 0, -1
+	for i := 0; i < len(arg); i++ {
+		if arg[i] == '{' {
+			open = i
+		}
+		if arg[i] != '}' || open < done {
+			continue
+		}
+		f, pairs := formOf(arg[open+1:i]), 1
+		for f != doubtful && open-pairs >= done && i+pairs < len(arg) && arg[open-pairs] == '{' && arg[i+pairs] == '}' {
+			pairs++
+		}
+		add(arg[done:open-pairs+1]+strings.Repeat("{", pairs/2), literal)
+		switch {
+		case pairs%2 == 0:
+			add(arg[open+1:i], literal)
+		case f == named && (slices.Contains(awkWords, arg[open+1:i]) || open > 0 && strings.IndexByte("$%@^", arg[open-1]) >= 0):
+			add(arg[open:i+1], doubtful) // the syntax of awk, sh, curl or git
+		default:
+			add(arg[open:i+1], f)
+		}
+		add(strings.Repeat("}", pairs/2), literal)
+		done = i + pairs
+		i = done - 1
+	}
+	add(arg[done:], literal)
+	return pieces
+}
+
+func formOf(inner string) form {
+	name, _ := splitCut(inner)
+	switch {
+	case name == "":
+		return whole
+	case inner == "#":
+		return sequence
+	case inner == "%" || !strings.ContainsFunc(name, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }):
+		return named
+	}
+	return doubtful
+}
+
+// splitCut divides the text between braces into a name and an element of cuts, or "".
+func splitCut(inner string) (name, how string) {
+	for _, how := range cuts {
+		if name, ok := strings.CutSuffix(inner, how); ok {
+			return name, how
+		}
+	}
+	return inner, ""
+}
+
+func (t *Template) has(f form) bool {
+	return slices.ContainsFunc(t.args, func(arg []piece) bool {
+		return slices.ContainsFunc(arg, func(p piece) bool { return p.form == f })
+	})
+}
+
+// UsesWhole reports whether the line has {}, a part of it, or {#}.
+func (t *Template) UsesWhole() bool { return t.has(whole) || t.has(sequence) }
+
+// Columns returns the words in braces that an input with columns must have. Numbers are not among
+// them, because regular expressions have those too.
+func (t *Template) Columns() (names []string) {
+	for _, p := range slices.Concat(t.args...) {
+		if p.form != named {
+			continue
+		}
+		if name, _ := splitCut(p.inner()); !isNumber(name) && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// word is a piece after its input is known.
+type word struct {
+	text    string
+	isValue bool     // values replace the text
+	values  []string // several for {} and an input with columns
+	place   place    // in a script
+}
+
+// Expand returns the arguments for an input, which is any JSON value. number is its position, counted
+// from 1. With an empty input all braces are text, as in a command that runs once.
+func (t *Template) Expand(input json.RawMessage, number int64) ([]string, error) {
+	line, err := t.fill(input, number)
+	if err != nil {
+		return nil, err
+	}
+	var args []string
+	if t.shell {
+		args = shellArgs(line[0])
+	} else {
+		args = plainArgs(line)
+	}
+	return args, Check(args)
+}
+
+// Preview returns a line for a shell that has the same effect as the arguments from Expand.
+func (t *Template) Preview(input json.RawMessage, number int64) (string, error) {
+	args, err := t.Expand(input, number)
+	if err != nil || !t.shell {
+		return Quote(args), err
+	}
+	line, err := t.fill(input, number)
+	if err != nil {
+		return "", err
+	}
+	return scriptWithValues(line[0]), nil
+}
+
+func plainArgs(line [][]word) (args []string) {
+	for _, arg := range line {
+		if len(arg) == 1 && arg[0].isValue {
+			args = append(args, arg[0].values...)
+			continue
+		}
+		var b strings.Builder
+		for _, w := range arg {
+			if b.Len() > MaxArg { // Check refuses it
+				break
+			}
+			if w.isValue {
+				w.text = strings.Join(w.values, " ")
+			}
+			b.WriteString(w.text)
+		}
+		args = append(args, b.String())
+	}
+	return args
+}
+
+// fill returns the words of each argument.
+func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
+	f := filler{number: number, absent: len(raw) == 0, usesWhole: t.has(whole)}
+	var err error
+	if !f.absent {
+		if f.input, err = parseInput(raw); err != nil {
+			return nil, err
+		}
+	}
+	line := make([][]word, len(t.args))
+	for i, arg := range t.args {
+		for _, p := range arg {
+			w, err := f.word(p)
+			if err != nil {
+				return nil, err
+			}
+			line[i] = append(line[i], w)
+		}
+	}
+	if !f.used && !f.absent {
+		last, err := f.word(piece{"{}", whole})
+		switch {
+		case err != nil:
+			return nil, err
+		case t.shell:
+			line[0] = append(line[0], word{text: " "}, last)
+		default:
+			line = append(line, []word{last})
+		}
+	}
+	if t.shell {
+		err = locate(line[0])
+	}
+	return line, err
+}
+
+// filler turns pieces into words, for one input.
+type filler struct {
+	input
+	number    int64
+	absent    bool // there is no input
+	usesWhole bool // the line has {} or a part of it
+	used      bool // a word has values
+	size      int  // bytes of the values so far
+}
+
+func (f *filler) word(p piece) (w word, err error) {
+	w.text = p.text
+	if f.absent || p.form == literal {
+		return w, nil
+	}
+	name, how := splitCut(p.inner())
+	if f.column(p.inner()) >= 0 && p.form != whole {
+		name, how = p.inner(), ""
+	}
+	switch i := f.column(name); {
+	case p.form == whole:
+		w.values, err = cutAll(f.values, how)
+	case p.form == sequence:
+		w.values = []string{strconv.FormatInt(f.number, 10)}
+	case i < 0:
+		return w, f.checkText(p, name)
+	case slices.Contains(f.columns[i+1:], name):
+		return w, fmt.Errorf("the input has two columns %q: rename one", name)
+	default:
+		w.values, err = cutAll(f.values[i:i+1], how)
+	}
+	for _, v := range w.values {
+		if f.size += len(v) + 1; f.size > MaxBytes {
+			return w, fmt.Errorf("the arguments are %w: the limit is %d bytes in total; pass large data in a file", ErrLimit, MaxBytes)
+		}
+	}
+	w.isValue, f.used = true, true
+	return w, err
+}
+
+// checkText returns an error if braces that name no column are probably meant to.
+func (f *filler) checkText(p piece, name string) error {
+	switch {
+	case p.form == named && f.isRow:
+		return fmt.Errorf("the input has no column %q, only %.200q; write {%s} if the command needs the text %s", name, strings.Join(f.columns, ", "), p.text, p.text)
+	case p.form == named && !f.usesWhole:
+		return fmt.Errorf("the command has %s, but the input has no columns; write {} for the input, or {%s} for the text %s", p.text, p.text, p.text)
+	case formOf(p.inner()) == doubtful:
+		for _, column := range f.columns {
+			if formOf(column) == doubtful && isTypo(name, column) {
+				return fmt.Errorf("the input has no column %q; did you mean {%s}?", name, column)
+			}
+		}
+	}
+	return nil
+}
+
+// isTypo reports whether two names differ only in case, or in at most two adjacent bytes.
+func isTypo(a, b string) bool {
+	a, b = strings.ToLower(a), strings.ToLower(b)
+	same := 0
+	for ; a != "" && b != "" && a[0] == b[0]; same++ {
+		a, b = a[1:], b[1:]
+	}
+	for ; a != "" && b != "" && a[len(a)-1] == b[len(b)-1]; same++ {
+		a, b = a[:len(a)-1], b[:len(b)-1]
+	}
+	differ := max(len(a), len(b))
+	return differ <= 2 && same > 2*differ
+}
