@@ -33,7 +33,8 @@ const Retrying State = "retrying"
 func (s State) Final() bool { return s == Succeeded || s == Failed || s == Cancelled }
 
 // Task describes a task to submit. It executes a cell (Source), calls a function for many inputs
-// (Call and Inputs), or calls a handler (Handler and Input). All other fields are optional.
+// (Call and Inputs), calls a handler (Handler and Input), runs a compiled program (Program), or runs a
+// command (Command). All other fields are optional.
 type Task struct {
 	// ID makes a submission repeatable: submitting the ID of an existing task returns that task.
 	// Empty: NewID.
@@ -57,10 +58,30 @@ type Task struct {
 	// is its input: JSON of at most MaxInput bytes. Such a task has no namespace.
 	Handler string
 	Input   json.RawMessage
+	// Program is a compiled Go package, instead of Source. See Client.Build. With Call, the task calls
+	// that function of the package. Otherwise it runs the function main, with Argv as its arguments. Such
+	// a task has no namespace. Programs and commands need feature level 3.
+	Program *Program
+	Argv    []string
+	// Command is the name of an executable and its arguments, instead of Source. No shell is involved. If
+	// the name is a relative path, such as ./simulate, that file travels with the task. Env has further
+	// environment variables. The result is the standard output: see CommandOutput.
+	Command []string
+	Env     map[string]string
+	// Shared names files and folders of this machine that a program or command finds in its private
+	// folder, beside Files. Each key is a relative path there, and its value is the path here. The
+	// limit is MaxBundle bytes together.
+	Shared map[string]string
+	// KeepFiles makes the files that a program or command creates in its folder a part of the result. See
+	// Client.SaveFiles. The task can then have at most one of Inputs.
+	KeepFiles bool
+	// Grants are what a program or command needs outside its folder: "network", "read:NAME" or
+	// "write:NAME". The task waits while no worker's operator has granted all of them.
+	Grants []string
 	// Args are named texts that the code can read.
 	Args map[string]string
 	// Files are files that the code can read by name, with farm.ReadFile. The limit is MaxFiles
-	// bytes together.
+	// bytes together. For a program or command they are like Shared.
 	Files map[string][]byte
 	// Timeout is the longest time of one attempt. 0: the worker's default, which is 10 minutes.
 	Timeout time.Duration
@@ -124,6 +145,8 @@ type Task struct {
 	// OpenJob.
 	Job   string
 	First uint64
+
+	shared *api.Manifest // in the Task of a ScheduleInfo: the shared files that the farm has
 }
 
 // MaxFiles is the greatest size of all files of a task or job together, in bytes.
@@ -214,7 +237,7 @@ type Info struct {
 	ID        string
 	Namespace string
 	Job       string
-	Kind      string // kind of work: cell or handler; empty for changes of a namespace, such as Set
+	Kind      string // kind of work: cell, handler, program or command; empty for changes of a namespace, such as Set
 	Handler   string // name of the handler that it calls; empty for a cell
 	Parent    string // ID of the task that submitted it; empty if a client did
 	State     State
@@ -271,6 +294,9 @@ type Info struct {
 	CheckpointSaved time.Time
 
 	Usage Usage // of the last attempt, after its end
+
+	Grants       []string // as in Task
+	CreatedBytes int64    // size of the created files with their names; 0 if it has kept none. See Client.SaveFiles
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -398,6 +424,12 @@ type Job struct {
 	// PeakMemory is the greatest peak of these attempts in bytes, without those of the fold. See Usage.
 	CPUSeconds float64
 	PeakMemory int64
+	// Kind is the kind of work of its tasks, as in Info. Call is their function or handler, and Command their
+	// command line with its placeholders, as a shell would read it. KeepFiles is as in Map. ProgramBytes and
+	// SharedBytes are the sizes of the executables and the shared files. Client.Jobs leaves these fields out.
+	Kind, Call, Command       string
+	KeepFiles                 bool
+	ProgramBytes, SharedBytes int64
 
 	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
@@ -435,6 +467,8 @@ type Status struct {
 	// feature level 3.
 	Problems []Problem
 	Examined bool
+	// FileRoom is the number of bytes of programs and files that the farm can still store; 0 below feature level 3.
+	FileRoom int64
 }
 
 // NodeStatus describes one node.
@@ -483,6 +517,10 @@ type WorkerStatus struct {
 	UsedMemory int64
 	Ends       time.Time // end of its lifetime; zero if it has no limit
 	Awaited    int       // number of attempts for which the farm waits, although the worker is silent
+
+	Allows []string // kinds of work that its operator has allowed: "command", "program"
+	Arch   string   // architecture of the programs that it runs, as in GOARCH; empty if it allows none
+	Grants []string // as in Task
 }
 
 // TaskCounts counts tasks by state: unfinished tasks at present, and all tasks that ever ended.

@@ -50,7 +50,7 @@ const (
 	cancelTimeout = 5 * time.Second
 )
 
-// Map describes a function or a handler, and how to call it with each of many inputs. See Client.Map.
+// Map describes a function, a handler or a command, and how to call it with each of many inputs. See Client.Map.
 type Map struct {
 	// ID of the job; empty: NewID. A map with the ID and inputs of an earlier one continues it:
 	// results that exist are not computed again, and a cancelled job is resumed. Other inputs are
@@ -63,6 +63,29 @@ type Map struct {
 	// Handler, instead of Call, is the name of a handler to call for each input, each time in a task of
 	// its own. Source, Files and Strict are then only for the fold. It needs feature level 3.
 	Handler string
+	// Program is a compiled Go package that has the function Call. See Client.Build. FoldCall is then also
+	// a function of that package, unless Source declares it. Programs and commands need feature level 3.
+	Program *Program
+	// Command, instead of Call, is a command line to run for each input, each time in a task of its own. {} stands
+	// for the input, and {NAME} for a member of an input that is an object; docs/commands.md lists all
+	// placeholders. With Shell, a shell runs the line, and inputs still stay text. Source and Strict are only
+	// for the fold. Task describes Env and the results.
+	Command []string
+	Shell   bool
+	Env     map[string]string
+	// Shared, KeepFiles and Grants are as in Task. The job stores the shared files once for all tasks. See
+	// ResultOptions for the kept files.
+	Shared    map[string]string
+	KeepFiles bool
+	Grants    []string
+	// InputFiles, if not nil, returns the files that travel with an input of a program or command. Their paths
+	// are relative to InputDir, or to the current folder, and they have the same paths in the task's
+	// folder. Use InputIsPath if each input is the path of its file. Such a map reads all its inputs at the
+	// start, at most MaxFileInputs, to refuse a job that cannot fit.
+	//
+	// With InputFiles or KeepFiles, each input has a task of its own.
+	InputFiles func(input json.RawMessage) ([]string, error) `json:"-"`
+	InputDir   string
 	// FoldNamespace and FoldCall, if set, name a namespace and a function of Source. farm calls the
 	// function in the namespace with each result, exactly once.
 	FoldNamespace string
@@ -81,7 +104,8 @@ type Map struct {
 	// Args are named texts that the code can read.
 	Args map[string]string
 	// Files are the files that the code of each task can read by name, with farm.ReadFile. The
-	// limit is MaxFiles bytes together. The job stores them once for all tasks.
+	// limit is MaxFiles bytes together. The job stores them once for all tasks. For a program or
+	// command they are like Shared, and the fold cannot read them.
 	Files map[string][]byte
 	// Chunk is the number of inputs in each task, at most MaxChunk. 0 adjusts it to the time that
 	// inputs take. It changes no outcome, unless Call changes package variables: farm divides a task
@@ -118,7 +142,7 @@ func Values[T any](values []T) iter.Seq2[json.RawMessage, error] {
 	}
 }
 
-// MapRun is a map in execution. Use either Results or Submit, once.
+// MapRun is a map in execution. Use one of Results, ResultsWith and Submit, once.
 type MapRun struct {
 	ID string // ID of the job
 

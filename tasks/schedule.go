@@ -59,6 +59,9 @@ type ScheduleInfo struct {
 	Problem          string    // reason why farm skipped the newest time, such as a limit; empty if it did not
 	By               string    // ID of the token whose rights its tasks have; empty in an open farm
 	TokenExpires     time.Time // when that token expires, which stops the schedule; zero: never
+	// SharedBytes is the size of the shared files of a program or command. Task does not list them, but it
+	// keeps them if it is submitted again without Shared and Files.
+	SharedBytes int64
 }
 
 // Schedule creates a schedule, or changes it if Replace is set. Creating the same schedule again

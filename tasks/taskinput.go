@@ -11,7 +11,7 @@ import (
 
 // TaskInput is the code and the data with which a task was submitted. Task describes the fields.
 type TaskInput struct {
-	// Kind is cell, call, message, handler or fold. For tasks that only change a namespace, it is
+	// Kind is cell, call, message, handler, program, command or fold. For tasks that only change a namespace, it is
 	// change, remove, restore or fork, and the other fields are empty.
 	Kind    string
 	Source  string // for a task of a job: the program of the job, if the token can see the job
@@ -22,6 +22,14 @@ type TaskInput struct {
 	Input   json.RawMessage
 	Args    map[string]string
 	Files   map[string]uint64 // size of each file in bytes
+
+	Argv, Command []string
+	Env           map[string]string
+	KeepFiles     bool
+	// Archs are the architectures of the program. The sizes are those of its executables, of the shared
+	// files and of the input's files.
+	Archs                                 []string
+	ProgramBytes, SharedBytes, InputBytes int64
 }
 
 // TaskInput returns the code and the data of a task. Errors include ErrNotFound.
