@@ -17,8 +17,9 @@ type Progress struct {
 	stop chan struct{}
 	done sync.WaitGroup
 
-	screen sync.Mutex // guards drawn and the last line of the terminal
-	drawn  bool
+	screen   sync.Mutex // guards the following fields and the last line of the terminal
+	drawn    bool
+	lineOpen bool // the last line has output, which the progress line must not replace
 }
 
 // EraseLine makes a terminal erase the line of the cursor.
@@ -54,6 +55,9 @@ func (s *Streams) Progress(line func() string) *Progress {
 func (p *Progress) draw(text string) {
 	p.screen.Lock()
 	defer p.screen.Unlock()
+	if p.lineOpen {
+		return
+	}
 	fmt.Fprint(p.s.Err, EraseLine+text)
 	p.drawn = text != ""
 }

@@ -129,6 +129,26 @@ func (t terminalJSON) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// TextOut returns standard output as a writer for any bytes. On a terminal they appear above the
+// progress line.
+func (s *Streams) TextOut() io.Writer {
+	if s.OutTerm {
+		return terminalText{s}
+	}
+	return s.Out
+}
+
+// terminalText writes to a terminal, and keeps the progress line away while a line is incomplete.
+type terminalText struct{ s *Streams }
+
+func (t terminalText) Write(b []byte) (int, error) {
+	defer t.s.bar.hide()()
+	if t.s.bar != nil && len(b) > 0 {
+		t.s.bar.lineOpen = b[len(b)-1] != '\n'
+	}
+	return t.s.Out.Write(b)
+}
+
 // PrintField writes one line with a name and its value. The name fills nameWidth columns.
 func (s *Streams) PrintField(nameWidth int, name, value string) {
 	fmt.Fprintf(s.Out, "%-*s %s\n", nameWidth, Visible(name), Visible(value))

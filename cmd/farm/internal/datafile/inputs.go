@@ -358,24 +358,6 @@ func untilDone(ctx context.Context, seq iter.Seq2[json.RawMessage, error]) iter.
 	}
 }
 
-// RunPreview prints the first records of the files.
-func (o *Reader) RunPreview(ctx context.Context) error {
-	if _, err := o.CheckInputs(); err != nil {
-		return err
-	}
-	n := 0
-	for record, err := range untilDone(ctx, o.Records(true)) {
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(o.Streams.JSONOut(), "%s\n", record)
-		if n++; n == previewRecords {
-			break
-		}
-	}
-	return nil
-}
-
 // IsJSON reports whether all files are JSON, by a flag or by their names.
 func (o *Reader) IsJSON() bool {
 	return !o.DescribesTable() && !slices.ContainsFunc(o.Paths, func(path string) bool {
@@ -432,4 +414,41 @@ func CheckJSON(text string) error {
 		return cmdline.UsageErrorf("the value %v", wrong.Err)
 	}
 	return cmdline.UsageErrorf("%s has more than one JSON value", console.QuoteStart(text))
+}
+
+// First yields the first records of the files, which --preview shows.
+func (o *Reader) First(ctx context.Context) iter.Seq2[json.RawMessage, error] {
+	return func(yield func(json.RawMessage, error) bool) {
+		if _, err := o.CheckInputs(); err != nil {
+			yield(nil, err)
+			return
+		}
+		Head(untilDone(ctx, o.Records(true)))(yield)
+	}
+}
+
+// Head yields as many of the first records as --preview shows.
+func Head(all iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
+	return func(yield func(json.RawMessage, error) bool) {
+		n := 0
+		for record, err := range all {
+			if n++; !yield(record, err) || n == previewRecords {
+				return
+			}
+		}
+	}
+}
+
+// RunPreview prints the first records of the files.
+func (o *Reader) RunPreview(ctx context.Context) error { return Print(o.Streams, o.First(ctx)) }
+
+// Print prints each record on a line.
+func Print(streams *console.Streams, all iter.Seq2[json.RawMessage, error]) error {
+	for record, err := range all {
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(streams.JSONOut(), "%s\n", record)
+	}
+	return nil
 }

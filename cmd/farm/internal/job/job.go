@@ -278,78 +278,6 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	return err
 }
 
-// jobProgress produces the progress line of a job.
-type jobProgress struct {
-	ctx   context.Context
-	conn  *connect.Connection
-	id    string
-	begun time.Time
-	first *tasks.Job // the job at the first request; only later progress counts for the rate
-	last  string
-	asked time.Time
-}
-
-// jobAskEvery is the interval between two requests for the progress of a job.
-const jobAskEvery = time.Second
-
-func (p *jobProgress) line() string {
-	if time.Since(p.asked) < jobAskEvery {
-		return p.last
-	}
-	p.asked = time.Now()
-	ctx, cancel := context.WithTimeout(p.ctx, jobAskEvery)
-	defer cancel()
-	j, err := p.conn.Job(ctx, p.id)
-	if err != nil { // keep the last line and try again later
-		return p.last
-	}
-	if p.first == nil {
-		p.first = j
-	}
-	p.last = jobLine(p.first, j, time.Since(p.begun))
-	return p.last
-}
-
-// jobCount returns the finished and the total amount of a job's work. It counts inputs, or
-// tasks and their folds if the farm does not count the inputs.
-func jobCount(j *tasks.Job) (done, all int64) {
-	if j.Inputs > 0 {
-		return int64(j.Done), int64(j.Inputs)
-	}
-	all = int64(j.Total + j.Folds)
-	if j.Folds > 0 {
-		all = int64(2*j.Total - min(j.Failed, j.Total))
-	}
-	return int64(j.Succeeded + j.Failed + j.Folded + j.FoldFailed), all
-}
-
-// jobLine describes the progress of a job. The rate covers the time that has passed since
-// first.
-func jobLine(first, j *tasks.Job, passed time.Duration) string {
-	done, all := jobCount(j)
-	before, _ := jobCount(first)
-	if j.State == "open" {
-		what := "tasks"
-		if j.Inputs > 0 {
-			what = "inputs"
-		}
-		return fmt.Sprintf("%d %s done, waiting for the end of the input  %s", done, what, console.PerSecond(float64(done-before)/max(passed.Seconds(), 0.001)))
-	}
-	line := console.Bar(done, all)
-	rate := float64(done-before) / max(passed.Seconds(), 0.001)
-	line += "  " + console.PerSecond(rate)
-	if done > before && done < all {
-		line += "  " + console.TimeLeft(all-done, rate)
-	}
-	if j.Inputs > 0 && j.Folds > 0 {
-		line += fmt.Sprintf("  %d/%d tasks folded", j.Folded, j.Folds)
-	}
-	if f := j.Failed + j.FoldFailed; f > 0 {
-		line += fmt.Sprintf("  %d failed", f)
-	}
-	return line
-}
-
 func (a *actions) jobResultsCommand() *cli.Command {
 	var most int
 	var out outOptions
@@ -358,7 +286,7 @@ func (a *actions) jobResultsCommand() *cli.Command {
 		Description: "Print one JSON value per line, and wait for missing results. You can repeat the command while farm keeps the " +
 			"tasks of the job. It ends at the first failed input with exit code 1, unless you set --max-failures. It also fails " +
 			"if the job has not received the end of its input. Ctrl-C ends the command, not the job.",
-		Flags: append(cmdline.AddrFlags(outFlag(&out), rawCSVFlag(&out)), &cli.IntFlag{Name: "max-failures", Usage: "print null for up to `N` failed inputs, and stop at the next one; -1 means that any number may fail (default: 0)", Destination: &most}),
+		Flags: append(cmdline.AddrFlags(out.flags()...), &cli.IntFlag{Name: "max-failures", Usage: "print null for up to `N` failed inputs, and stop at the next one; -1 means that any number may fail (default: 0)", Destination: &most}),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
 			return a.runJobResults(ctx, conn, args[0], out, most)
 		}),
@@ -371,7 +299,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 		return err
 	}
 	defer results.discard()
-	failed, err := a.writeResults(results, conn.JobResults(ctx, id), most)
+	failed, err := results.addAll(outcomesOf(conn.JobResults(ctx, id)), most)
 	if err == nil {
 		err = results.commit(id)
 	}

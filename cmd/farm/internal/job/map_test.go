@@ -43,7 +43,7 @@ func TestMapWarnsOfPackageVariables(t *testing.T) {
 	var said strings.Builder
 	a := &actions{io: &console.Streams{Err: &said}}
 	for _, call := range []string{"Count", "Plain"} {
-		a.warnOfVariables(&mapOptions{Map: tasks.Map{Call: call, Source: "var calls int\nfunc Count() { calls++ }\nfunc Plain() int { return calls }"}})
+		a.warnOfVariables(&mapOptions{jobOptions: jobOptions{Map: tasks.Map{Call: call, Source: "var calls int\nfunc Count() { calls++ }\nfunc Plain() int { return calls }"}}})
 	}
 	if s := said.String(); strings.Count(s, "\n") != 1 || !strings.Contains(s, "Count changes the package variable calls,") {
 		t.Errorf("%q", s)

@@ -2,7 +2,7 @@ package job
 
 import (
 	"bufio"
-	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -21,22 +21,30 @@ import (
 type outOptions struct {
 	out       string // path; "" and "-" are standard output
 	rawCSV    bool
+	json      bool // the user has asked for JSON
 	explained bool // the user knows that the results have no exported field
+	display   display
 }
 
-func outFlag(o *outOptions) cli.Flag {
-	return &cli.StringFlag{Name: "out", Usage: "write results to `FILE`, as a table if it ends in .csv, .tsv, .xlsx or .parquet (default: standard output)", Destination: &o.out}
+// flags returns the flags that fill o.
+func (o *outOptions) flags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "out", Usage: "write results to `FILE`, as a table if it ends in .csv, .tsv, .xlsx or .parquet (default: standard output)", Destination: &o.out},
+		&cli.BoolFlag{Name: "raw-csv", Usage: "write texts to a .csv or .tsv file unchanged, even if a spreadsheet would evaluate them as formulas", Destination: &o.rawCSV},
+	}
 }
 
-func rawCSVFlag(o *outOptions) cli.Flag {
-	return &cli.BoolFlag{Name: "raw-csv", Usage: "write texts to a .csv or .tsv file unchanged, even if a spreadsheet would evaluate them as formulas", Destination: &o.rawCSV}
+// asText reports whether the results are plain text in an output of a format.
+func (o *outOptions) asText(f records.Format) bool {
+	return o.display.text != nil && !o.json && (f == records.Auto || f == records.Text)
 }
 
-// resultFile receives the results of a map, one JSON value per Write.
+// resultFile receives the outcomes of a job.
 type resultFile struct {
 	outOptions
 	io     *console.Streams
 	format records.Format
+	plain  bool      // the display writes the results as text
 	to     io.Writer // receives the results: the table, or content
 
 	file       *atomicfile.File // nil if the results go to standard output or nowhere
@@ -58,7 +66,9 @@ func (a *actions) noResults(o outOptions) *resultFile {
 func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 	r := a.noResults(o)
 	if o.out == "" || o.out == "-" {
-		r.to = a.io.JSONOut()
+		if r.to, r.plain = a.io.JSONOut(), o.asText(records.Auto); r.plain {
+			r.to = a.io.TextOut()
+		}
 		return r, nil
 	}
 	output, err := a.outputOf(o.out)
@@ -82,7 +92,7 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 	if r.compressor != nil {
 		r.content = r.compressor
 	}
-	r.to = r.content
+	r.to, r.plain = r.content, o.asText(r.format)
 	switch r.format {
 	case records.CSV, records.TSV, records.XLSX, records.Parquet:
 		if a.io.Template != nil { // it produces the rows itself
@@ -113,17 +123,15 @@ func (a *actions) outputOf(path string) (records.Output, error) {
 	return o, nil
 }
 
-// Write adds one result.
-func (r *resultFile) Write(line []byte) (int, error) {
-	switch string(bytes.TrimSpace(line[:min(len(line), len("null\n"))])) {
+// count notes whether a result is empty.
+func (r *resultFile) count(value json.RawMessage) {
+	switch string(value) {
 	case "{}":
 		r.empty++
 	case "null":
 	default:
 		r.filled++
 	}
-	n, err := r.to.Write(line)
-	return n, refusedIfLimit(err)
 }
 
 // commit completes the file with the results of a job. It then replaces the old file.
