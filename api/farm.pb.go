@@ -6751,9 +6751,10 @@ func (x *GetWork) GetTask() string {
 
 type TaskWork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`                                                                              // cell, call, handler, fold, change, remove, restore or fork
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`                                                                              // cell, call, handler, program, command, fold, change, remove, restore or fork
 	Work          *Work                  `protobuf:"bytes,2,opt,name=work,proto3" json:"work,omitempty"`                                                                              // without files and set; with the program of its job
 	Files         map[string]uint64      `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // bytes of each file
+	Attached      *Attachments           `protobuf:"bytes,504,opt,name=attached,proto3" json:"attached,omitempty"`                                                                    // with those of its job; only input has hashes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6805,6 +6806,13 @@ func (x *TaskWork) GetWork() *Work {
 func (x *TaskWork) GetFiles() map[string]uint64 {
 	if x != nil {
 		return x.Files
+	}
+	return nil
+}
+
+func (x *TaskWork) GetAttached() *Attachments {
+	if x != nil {
+		return x.Attached
 	}
 	return nil
 }
@@ -7631,28 +7639,31 @@ func (x *Declaration) GetSource() string {
 }
 
 type Job struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // open, running, succeeded, failed or cancelled
-	Total         uint64                 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
-	Succeeded     uint64                 `protobuf:"varint,4,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
-	Failed        uint64                 `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
-	Folds         uint64                 `protobuf:"varint,6,opt,name=folds,proto3" json:"folds,omitempty"`
-	Folded        uint64                 `protobuf:"varint,7,opt,name=folded,proto3" json:"folded,omitempty"`
-	FoldFailed    uint64                 `protobuf:"varint,8,opt,name=fold_failed,json=foldFailed,proto3" json:"fold_failed,omitempty"`
-	LastFold      string                 `protobuf:"bytes,9,opt,name=last_fold,json=lastFold,proto3" json:"last_fold,omitempty"`
-	FirstError    string                 `protobuf:"bytes,10,opt,name=first_error,json=firstError,proto3" json:"first_error,omitempty"`
-	Created       int64                  `protobuf:"varint,11,opt,name=created,proto3" json:"created,omitempty"`
-	Finished      int64                  `protobuf:"varint,12,opt,name=finished,proto3" json:"finished,omitempty"`
-	Inputs        uint64                 `protobuf:"varint,50,opt,name=inputs,proto3" json:"inputs,omitempty"`                            // inputs of the job's tasks; 0 if they are not counted
-	Done          uint64                 `protobuf:"varint,51,opt,name=done,proto3" json:"done,omitempty"`                                // inputs with a result
-	Retries       uint64                 `protobuf:"varint,52,opt,name=retries,proto3" json:"retries,omitempty"`                          // number of retries of the job
-	Spawned       uint64                 `protobuf:"varint,40,opt,name=spawned,proto3" json:"spawned,omitempty"`                          // those of the total tasks that other tasks submitted
-	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                                    // token that opened the job
-	Incomplete    string                 `protobuf:"bytes,320,opt,name=incomplete,proto3" json:"incomplete,omitempty"`                    // if the job lacks the end of its input: a sentence that says so, and how to continue it
-	Cancelling    bool                   `protobuf:"varint,321,opt,name=cancelling,proto3" json:"cancelling,omitempty"`                   // the job is cancelled, but some of its tasks have not ended
-	CpuMicros     int64                  `protobuf:"varint,470,opt,name=cpu_micros,json=cpuMicros,proto3" json:"cpu_micros,omitempty"`    // processor time of all its attempts, in microseconds; nanoseconds could overflow
-	PeakMemory    int64                  `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"` // greatest peak of its attempts, without those of folds
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	State      string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // open, running, succeeded, failed or cancelled
+	Total      uint64                 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	Succeeded  uint64                 `protobuf:"varint,4,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	Failed     uint64                 `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	Folds      uint64                 `protobuf:"varint,6,opt,name=folds,proto3" json:"folds,omitempty"`
+	Folded     uint64                 `protobuf:"varint,7,opt,name=folded,proto3" json:"folded,omitempty"`
+	FoldFailed uint64                 `protobuf:"varint,8,opt,name=fold_failed,json=foldFailed,proto3" json:"fold_failed,omitempty"`
+	LastFold   string                 `protobuf:"bytes,9,opt,name=last_fold,json=lastFold,proto3" json:"last_fold,omitempty"`
+	FirstError string                 `protobuf:"bytes,10,opt,name=first_error,json=firstError,proto3" json:"first_error,omitempty"`
+	Created    int64                  `protobuf:"varint,11,opt,name=created,proto3" json:"created,omitempty"`
+	Finished   int64                  `protobuf:"varint,12,opt,name=finished,proto3" json:"finished,omitempty"`
+	Inputs     uint64                 `protobuf:"varint,50,opt,name=inputs,proto3" json:"inputs,omitempty"`                            // inputs of the job's tasks; 0 if they are not counted
+	Done       uint64                 `protobuf:"varint,51,opt,name=done,proto3" json:"done,omitempty"`                                // inputs with a result
+	Retries    uint64                 `protobuf:"varint,52,opt,name=retries,proto3" json:"retries,omitempty"`                          // number of retries of the job
+	Spawned    uint64                 `protobuf:"varint,40,opt,name=spawned,proto3" json:"spawned,omitempty"`                          // those of the total tasks that other tasks submitted
+	By         string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                                    // token that opened the job
+	Incomplete string                 `protobuf:"bytes,320,opt,name=incomplete,proto3" json:"incomplete,omitempty"`                    // if the job lacks the end of its input: a sentence that says so, and how to continue it
+	Cancelling bool                   `protobuf:"varint,321,opt,name=cancelling,proto3" json:"cancelling,omitempty"`                   // the job is cancelled, but some of its tasks have not ended
+	CpuMicros  int64                  `protobuf:"varint,470,opt,name=cpu_micros,json=cpuMicros,proto3" json:"cpu_micros,omitempty"`    // processor time of all its attempts, in microseconds; nanoseconds could overflow
+	PeakMemory int64                  `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"` // greatest peak of its attempts, without those of folds
+	// Only in the replies about one job whose tasks are no cells: its kind, call, handler, argv and keep_files,
+	// and its attachments without hashes.
+	Spec          *JobSpec `protobuf:"bytes,503,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7832,6 +7843,13 @@ func (x *Job) GetPeakMemory() int64 {
 		return x.PeakMemory
 	}
 	return 0
+}
+
+func (x *Job) GetSpec() *JobSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
 }
 
 type JobList struct {
@@ -11323,6 +11341,7 @@ type Dependency struct {
 	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`                                // JSON
 	Missing       string                 `protobuf:"bytes,3,opt,name=missing,proto3" json:"missing,omitempty"`                            // reason why value is empty
 	LargeResult   *Manifest              `protobuf:"bytes,4,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // instead of value: as in Complete
+	ResultType    string                 `protobuf:"bytes,515,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`  // "command output" for the result of a command; otherwise empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11383,6 +11402,13 @@ func (x *Dependency) GetLargeResult() *Manifest {
 		return x.LargeResult
 	}
 	return nil
+}
+
+func (x *Dependency) GetResultType() string {
+	if x != nil {
+		return x.ResultType
+	}
+	return ""
 }
 
 // Load contains the items that the worker needs to have a version of a namespace. Without Load,
@@ -13867,11 +13893,12 @@ const file_farm_proto_rawDesc = "" +
 	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\x12\x14\n" +
 	"\x05cause\x18\f \x01(\tR\x05cause\"\x1d\n" +
 	"\aGetWork\x12\x12\n" +
-	"\x04task\x18\x01 \x01(\tR\x04task\"\xaf\x01\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\"\xe2\x01\n" +
 	"\bTaskWork\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12!\n" +
 	"\x04work\x18\x02 \x01(\v2\r.farm.v1.WorkR\x04work\x122\n" +
-	"\x05files\x18\x03 \x03(\v2\x1c.farm.v1.TaskWork.FilesEntryR\x05files\x1a8\n" +
+	"\x05files\x18\x03 \x03(\v2\x1c.farm.v1.TaskWork.FilesEntryR\x05files\x121\n" +
+	"\battached\x18\xf8\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -13942,7 +13969,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xaf\x04\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xd6\x04\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -13973,7 +14000,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"cpu_micros\x18\xd6\x03 \x01(\x03R\tcpuMicros\x12 \n" +
 	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
-	"peakMemory\"+\n" +
+	"peakMemory\x12%\n" +
+	"\x04spec\x18\xf7\x03 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +
@@ -14279,13 +14307,15 @@ const file_farm_proto_rawDesc = "" +
 	"\bduration\x18\xcd\x03 \x01(\x03R\bduration\x121\n" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x0f\n" +
 	"\x02by\x18\xf5\x03 \x01(\tR\x02by\x12\x17\n" +
-	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\"\x86\x01\n" +
+	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\"\xa8\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
 	"\amissing\x18\x03 \x01(\tR\amissing\x124\n" +
-	"\flarge_result\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\"[\n" +
+	"\flarge_result\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12 \n" +
+	"\vresult_type\x18\x83\x04 \x01(\tR\n" +
+	"resultType\"[\n" +
 	"\x04Load\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12#\n" +
@@ -14773,131 +14803,133 @@ var file_farm_proto_depIdxs = []int32{
 	102, // 126: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	7,   // 127: farm.v1.TaskWork.work:type_name -> farm.v1.Work
 	161, // 128: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	72,  // 129: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	73,  // 130: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	109, // 131: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	77,  // 132: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	80,  // 133: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	81,  // 134: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	108, // 135: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	79,  // 136: farm.v1.History.versions:type_name -> farm.v1.Version
-	82,  // 137: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	88,  // 138: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	90,  // 139: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 140: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	141, // 141: farm.v1.Status.security:type_name -> farm.v1.Security
-	85,  // 142: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	89,  // 143: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	133, // 144: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	86,  // 145: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	101, // 146: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	101, // 147: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	93,  // 148: farm.v1.Event.output:type_name -> farm.v1.Output
-	94,  // 149: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 150: farm.v1.Event.task:type_name -> farm.v1.Task
-	100, // 151: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	106, // 152: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	105, // 153: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	105, // 154: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	93,  // 155: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	94,  // 156: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	99,  // 157: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	96,  // 158: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	98,  // 159: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	6,   // 160: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	105, // 161: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	105, // 162: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	101, // 163: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	162, // 164: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	1,   // 165: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	108, // 166: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 167: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 168: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	127, // 169: farm.v1.Complete.access:type_name -> farm.v1.Access
-	107, // 170: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	109, // 171: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	102, // 172: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	109, // 173: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	109, // 174: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	111, // 175: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	109, // 176: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	109, // 177: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	109, // 178: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	6,   // 179: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 180: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 181: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	119, // 182: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	120, // 183: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	121, // 184: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	105, // 185: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	105, // 186: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	105, // 187: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	105, // 188: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	97,  // 189: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	120, // 190: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	42,  // 191: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	123, // 192: farm.v1.Assign.load:type_name -> farm.v1.Load
-	124, // 193: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	109, // 194: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	122, // 195: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	101, // 196: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	110, // 197: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	109, // 198: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	108, // 199: farm.v1.Load.items:type_name -> farm.v1.Item
-	125, // 200: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	126, // 201: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	108, // 202: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	126, // 203: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	128, // 204: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 205: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	108, // 206: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	127, // 207: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 208: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	126, // 209: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	126, // 210: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	132, // 211: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 212: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 213: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	133, // 214: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	133, // 215: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 216: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	142, // 217: farm.v1.Security.token:type_name -> farm.v1.Token
-	142, // 218: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	142, // 219: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	149, // 220: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 221: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 222: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 223: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	154, // 224: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 225: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	103, // 226: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	112, // 227: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	114, // 228: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	116, // 229: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	134, // 230: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	135, // 231: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	137, // 232: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	136, // 233: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	139, // 234: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 235: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 236: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 237: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	155, // 238: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	118, // 239: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	104, // 240: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	113, // 241: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	115, // 242: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	117, // 243: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 244: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	138, // 245: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	138, // 246: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	138, // 247: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	140, // 248: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	235, // [235:249] is the sub-list for method output_type
-	221, // [221:235] is the sub-list for method input_type
-	221, // [221:221] is the sub-list for extension type_name
-	221, // [221:221] is the sub-list for extension extendee
-	0,   // [0:221] is the sub-list for field type_name
+	110, // 129: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	72,  // 130: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	73,  // 131: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	109, // 132: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	77,  // 133: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	80,  // 134: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	81,  // 135: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	108, // 136: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	79,  // 137: farm.v1.History.versions:type_name -> farm.v1.Version
+	42,  // 138: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	82,  // 139: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	88,  // 140: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	90,  // 141: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	25,  // 142: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	141, // 143: farm.v1.Status.security:type_name -> farm.v1.Security
+	85,  // 144: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	89,  // 145: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	133, // 146: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	86,  // 147: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	101, // 148: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	101, // 149: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	93,  // 150: farm.v1.Event.output:type_name -> farm.v1.Output
+	94,  // 151: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	51,  // 152: farm.v1.Event.task:type_name -> farm.v1.Task
+	100, // 153: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	106, // 154: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	105, // 155: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	105, // 156: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	93,  // 157: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	94,  // 158: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	99,  // 159: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	96,  // 160: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	98,  // 161: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	6,   // 162: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	105, // 163: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	105, // 164: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	101, // 165: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	162, // 166: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	1,   // 167: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	108, // 168: farm.v1.Complete.put:type_name -> farm.v1.Item
+	54,  // 169: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	8,   // 170: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	127, // 171: farm.v1.Complete.access:type_name -> farm.v1.Access
+	107, // 172: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	109, // 173: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	102, // 174: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	109, // 175: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	109, // 176: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	111, // 177: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	109, // 178: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	109, // 179: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	109, // 180: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	6,   // 181: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	6,   // 182: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	6,   // 183: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	119, // 184: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	120, // 185: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	121, // 186: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	105, // 187: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	105, // 188: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	105, // 189: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	105, // 190: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	97,  // 191: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	120, // 192: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	42,  // 193: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	123, // 194: farm.v1.Assign.load:type_name -> farm.v1.Load
+	124, // 195: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	109, // 196: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	122, // 197: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	101, // 198: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	110, // 199: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	109, // 200: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	108, // 201: farm.v1.Load.items:type_name -> farm.v1.Item
+	125, // 202: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	126, // 203: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	108, // 204: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	126, // 205: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	128, // 206: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 207: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	108, // 208: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	127, // 209: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 210: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	126, // 211: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	126, // 212: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	132, // 213: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 214: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 215: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	133, // 216: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	133, // 217: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 218: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	142, // 219: farm.v1.Security.token:type_name -> farm.v1.Token
+	142, // 220: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	142, // 221: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	149, // 222: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 223: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 224: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 225: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	154, // 226: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 227: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	103, // 228: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	112, // 229: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	114, // 230: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	116, // 231: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	134, // 232: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	135, // 233: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	137, // 234: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	136, // 235: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	139, // 236: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 237: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 238: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 239: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	155, // 240: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	118, // 241: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	104, // 242: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	113, // 243: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	115, // 244: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	117, // 245: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 246: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	138, // 247: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	138, // 248: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	138, // 249: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	140, // 250: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	237, // [237:251] is the sub-list for method output_type
+	223, // [223:237] is the sub-list for method input_type
+	223, // [223:223] is the sub-list for extension type_name
+	223, // [223:223] is the sub-list for extension extendee
+	0,   // [0:223] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
