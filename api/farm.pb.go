@@ -4224,6 +4224,7 @@ type JobSpec struct {
 	Attached      *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                     // for each task of the job except its folds; without input
 	Argv          []string     `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                             // for commands: the line from which those of the tasks are made
 	KeepFiles     bool         `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // as in the Work of each task
+	Parameters    []string     `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                 // for programs: the names of the parameters of call, if it has several
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4347,6 +4348,13 @@ func (x *JobSpec) GetKeepFiles() bool {
 		return x.KeepFiles
 	}
 	return false
+}
+
+func (x *JobSpec) GetParameters() []string {
+	if x != nil {
+		return x.Parameters
+	}
+	return nil
 }
 
 type SealJob struct {
@@ -13648,7 +13656,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xd5\x03\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xf6\x03\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -13663,7 +13671,10 @@ const file_farm_proto_rawDesc = "" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x13\n" +
 	"\x04argv\x18\xf5\x03 \x03(\tR\x04argv\x12\x1e\n" +
 	"\n" +
-	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x1a8\n" +
+	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12\x1f\n" +
+	"\n" +
+	"parameters\x18\x8c\x04 \x03(\tR\n" +
+	"parameters\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
