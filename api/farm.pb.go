@@ -11323,6 +11323,7 @@ type Dependency struct {
 	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`                                // JSON
 	Missing       string                 `protobuf:"bytes,3,opt,name=missing,proto3" json:"missing,omitempty"`                            // reason why value is empty
 	LargeResult   *Manifest              `protobuf:"bytes,4,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // instead of value: as in Complete
+	ResultType    string                 `protobuf:"bytes,515,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`  // "command output" for the result of a command; otherwise empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11383,6 +11384,13 @@ func (x *Dependency) GetLargeResult() *Manifest {
 		return x.LargeResult
 	}
 	return nil
+}
+
+func (x *Dependency) GetResultType() string {
+	if x != nil {
+		return x.ResultType
+	}
+	return ""
 }
 
 // Load contains the items that the worker needs to have a version of a namespace. Without Load,
@@ -14279,13 +14287,15 @@ const file_farm_proto_rawDesc = "" +
 	"\bduration\x18\xcd\x03 \x01(\x03R\bduration\x121\n" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x0f\n" +
 	"\x02by\x18\xf5\x03 \x01(\tR\x02by\x12\x17\n" +
-	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\"\x86\x01\n" +
+	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\"\xa8\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
 	"\amissing\x18\x03 \x01(\tR\amissing\x124\n" +
-	"\flarge_result\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\"[\n" +
+	"\flarge_result\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12 \n" +
+	"\vresult_type\x18\x83\x04 \x01(\tR\n" +
+	"resultType\"[\n" +
 	"\x04Load\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12#\n" +
