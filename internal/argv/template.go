@@ -140,21 +140,41 @@ func (t *Template) has(f form) bool {
 	})
 }
 
-// UsesWhole reports whether the line has {}, a part of it, or {#}.
-func (t *Template) UsesWhole() bool { return t.has(whole) || t.has(sequence) }
+// NeedsInput reports whether the line has a placeholder.
+func (t *Template) NeedsInput() bool { return t.has(whole) || t.has(sequence) || t.NeedsColumns() }
 
-// Columns returns the words in braces that an input with columns must have. Numbers are not among
-// them, because regular expressions have those too.
-func (t *Template) Columns() (names []string) {
+// NeedsColumns reports whether the line has a word in braces, and no {}. A number in braces does not
+// count, because regular expressions have those too.
+func (t *Template) NeedsColumns() bool { return !t.has(whole) && len(t.Names()) > 0 }
+
+// Names returns the words in braces, with their braces. They are text if the line has {} and the input
+// has no columns.
+func (t *Template) Names() (names []string) {
 	for _, p := range slices.Concat(t.args...) {
-		if p.form != named {
-			continue
-		}
-		if name, _ := splitCut(p.inner()); !isNumber(name) && !slices.Contains(names, name) {
-			names = append(names, name)
+		if p.form == named && !isNumber(strings.TrimRight(p.inner(), "/.")) {
+			names = append(names, p.text)
 		}
 	}
 	return names
+}
+
+// Program returns the first word of the line. It is empty if a placeholder or the shell may change that word.
+func (t *Template) Program() string {
+	first := t.args[0]
+	if first[0].form != literal {
+		return ""
+	}
+	name, complete := first[0].text, len(first) == 1
+	if t.shell {
+		if end := strings.IndexAny(name, " \t\n;&|<>"); end >= 0 {
+			name, complete = name[:end], true
+		}
+		complete = complete && !strings.ContainsAny(name, "'\"`$\\=*?[(~#")
+	}
+	if !complete {
+		return ""
+	}
+	return name
 }
 
 // word is a piece after its input is known.
@@ -166,7 +186,7 @@ type word struct {
 }
 
 // Expand returns the arguments for an input, which is any JSON value. number is its position, counted
-// from 1. With an empty input all braces are text, as in a command that runs once.
+// from 1. If the line does not need an input, null and an empty input add no argument.
 func (t *Template) Expand(input json.RawMessage, number int64) ([]string, error) {
 	line, err := t.fill(input, number)
 	if err != nil {
@@ -217,7 +237,10 @@ func plainArgs(line [][]word) (args []string) {
 
 // fill returns the words of each argument.
 func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
-	f := filler{number: number, absent: len(raw) == 0, usesWhole: t.has(whole)}
+	if len(raw) == 0 {
+		raw = json.RawMessage("null")
+	}
+	f := filler{number: number, absent: string(raw) == "null" && !t.NeedsInput(), usesWhole: t.has(whole)}
 	var err error
 	if !f.absent {
 		if f.input, err = parseInput(raw); err != nil {
