@@ -22,7 +22,9 @@ func (s *State) complete(c *Complete) Result {
 			rerun, rerunBy, r = s.keepChannelOrder(t, c.Condition)
 		}
 		if r.Code == OK && c.Status == Success && !rerun {
-			children, r = s.submitsAllowed(t, c.Submits)
+			if r = s.outputFilesAllowed(t, c.Files); r.Code == OK {
+				children, r = s.submitsAllowed(t, c.Submits)
+			}
 		}
 		if r.Code != OK {
 			cause = r.Code.String() + refusalMark + r.Detail
@@ -69,6 +71,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			s.createTask(child, t, t.By)
 		}
 		t.LargeResult = c.LargeResult
+		s.keepOutputFiles(t, c.Files)
 		s.finish(t, Succeeded, c.Outcome)
 	case Stopped:
 		s.finish(t, Cancelled, c.Outcome)

@@ -7,7 +7,7 @@ import (
 	"farm/internal/chunk"
 )
 
-// CheckRecords reads the data that Load leaves on disk: finished tasks and jobs, items, chunks and
+// CheckRecords reads the data that Load leaves on disk: finished tasks and jobs, items, chunks, files and
 // checkpoints. It returns the first problem, or the first error of stop, which it calls for each record. Like all
 // reads, it panics if it cannot decode an item.
 func (s *State) CheckRecords(stop func() error) (err error) {
@@ -34,19 +34,85 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		it, _ := readItem(b)
 		return s.checkChunks(it.Manifest)
 	})
+	held := s.liveHolds()
 	each("t/", func(_ string, b []byte) error {
 		t, err := decodeTask(b)
 		if err != nil {
 			return err
 		}
+		held.addTask(t)
 		return s.checkChunks(t.LargeResult)
 	})
 	each(checkpointPrefix, s.checkpoints.checkData)
 	each("h/", func(_ string, b []byte) error {
-		_, err := decodeJob(b)
+		j, err := decodeJob(b)
+		if err == nil {
+			held.addJob(j)
+		}
 		return err
 	})
+	var bytes uint64
+	each(holdPrefix, func(key string, b []byte) error {
+		h := held[key]
+		delete(held, key)
+		if n, err := readNumber(b); err != nil || n != h.references || h.manifest == nil {
+			return fmt.Errorf("%d tasks, jobs and schedules hold these files, but the record has another number", h.references)
+		}
+		bytes += h.manifest.Size
+		return s.checkChunks(h.manifest)
+	})
+	for _, x := range s.files.spares {
+		each(spareKey(x.id), func(string, []byte) error { return s.checkChunks(&x.manifest) })
+	}
+	if err == nil && (len(held) > 0 || bytes != s.files.bytes) {
+		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", fileBytesKey, s.files.bytes, bytes, len(held))
+	}
 	return err
+}
+
+// holds has the values that tasks, jobs and schedules hold as files, by the keys of their records.
+type holds map[string]holdCount
+
+type holdCount struct {
+	manifest   *chunk.Manifest
+	references uint64
+}
+
+func (h holds) add(list ...*chunk.Manifest) {
+	for _, m := range list {
+		key := holdKey(valueID(m))
+		h[key] = holdCount{m, h[key].references + 1}
+	}
+}
+
+func (h holds) addTask(t *TaskRecord) {
+	if t.holds() {
+		h.add(t.Options.Attached.Manifests()...)
+	}
+	if m := t.OutputFiles(); m != nil {
+		h.add(m)
+	}
+}
+
+func (h holds) addJob(j *Job) {
+	if !j.released {
+		h.add(j.Attached.Manifests()...)
+	}
+}
+
+// liveHolds returns the values of live tasks, open jobs and schedules.
+func (s *State) liveHolds() holds {
+	h := holds{}
+	for _, t := range s.liveWhere((*TaskRecord).holds) {
+		h.addTask(t)
+	}
+	for _, j := range s.OpenJobs() {
+		h.addJob(j)
+	}
+	for _, x := range s.Schedules() {
+		h.add(x.Task.Options.attached().Manifests()...)
+	}
+	return h
 }
 
 // checkChunks returns an error unless the chunks of a value are complete. m can be nil.

@@ -66,7 +66,7 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		if size += len(c.ID) + len(c.Namespace) + len(c.Job) + len(c.Body); size > MaxSubmitBytes {
 			return nil, refuse(Limit, "the tasks that the task submits have %d bytes, the limit is %d", size, MaxSubmitBytes)
 		}
-		c = b.resolveAfter(c)
+		c = s.withProgram(b.resolveAfter(c), t)
 		r := s.childAllowed(t, c, b)
 		if r.Code == OK {
 			r = b.add(c)
@@ -76,6 +76,8 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 			take = append(take, c)
 		case Duplicate:
 			b.duplicates[c.ID] = r.Detail
+		case Missing: // the worker could not send the chunks again
+			return nil, refuse(Conflict, "%s: the farm no longer has its program or its files: %s", nameSubmission(i, c), r.Detail)
 		default:
 			return nil, refuse(r.Code, "%s: %s", nameSubmission(i, c), r.Detail)
 		}
@@ -104,7 +106,7 @@ func nameSubmission(i int, c *Submit) string {
 // task exists, the code is Duplicate. If another task holds the unique key, Detail is the ID of
 // that task.
 func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
-	if r := s.permits(t.By, s.tokenOfWork, c); r.Code != OK {
+	if r := firstRefusal(s.permits(t.By, s.tokenOfWork, c), s.mayPassKind(t, c)); r.Code != OK {
 		return r
 	}
 	switch there := s.Task(c.ID) != nil; {
@@ -137,15 +139,19 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 	}
 	var same bool
 	if t := s.Task(c.ID); t != nil {
-		same = t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.Body, c.Body)
+		same = t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.Body, c.Body) && sameKindAndFiles(t.Options, c.Options)
 	} else {
 		x := b.taken[c.ID]
-		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body)
+		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && sameKindAndFiles(x.Options, c.Options)
 	}
 	if !same {
 		return refuse(Conflict, "task %s exists with other code or input: use another ID", c.ID)
 	}
 	return Result{Code: Duplicate}
+}
+
+func sameKindAndFiles(a, b *TaskOptions) bool {
+	return a.workKind().Stated() == b.workKind().Stated() && sameAttachments(a.attached(), b.attached())
 }
 
 // batch contains the submissions of one report that were accepted so far, and counts them for
@@ -157,6 +163,7 @@ type batch struct {
 	taken            map[string]*Submit // new tasks by ID
 	needs            map[string]bool    // new sets of needs
 	requirements     newRequirements
+	files            newFiles
 	queues, keys     map[string]bool   // new queues and new keys
 	holders          map[string]string // new tasks by their unique key
 	dependents       map[string]int    // number of new tasks that depend on a task, by the ID of that task

@@ -25,7 +25,7 @@ const (
 )
 
 // chunkStore holds the chunks of large values. The record of a large item is a manifest, which
-// refers to chunks. Items, undo records, waiting patches and finished tasks can share chunks:
+// refers to chunks. Items, undo records, waiting patches, finished tasks and files can share chunks:
 //
 //	p/<hash>   the bytes of the chunk
 //	c/<hash>   the number of references, and the size
@@ -179,6 +179,16 @@ func (c *chunkStore) expire(now int64) {
 		c.orphans = append(c.orphans, l.hash)
 	}
 	c.removeOrphans()
+}
+
+// endLeases ends the leases of the chunks of a value early.
+func (c *chunkStore) endLeases(m *chunk.Manifest) {
+	for _, h := range m.Chunks {
+		if l := c.leases[h]; l != nil {
+			c.removeLease(l)
+			c.orphans = append(c.orphans, h)
+		}
+	}
 }
 
 // pin adds a reference to each chunk of a value. The chunks must exist.

@@ -66,7 +66,10 @@ const (
 	cmdOffering        = 77 // Offer, then the WorkerUp to which it belongs
 	cmdUsed            = 78 // AttemptUsage, then a Complete of the type 3, 15, 30 or 35
 	cmdResized         = 79 // CPUs and memory, then the Replace to which they belong
-	cmdNewest          = cmdResized
+	cmdJobWork         = 80 // kind and attachments, then the OpenJob to which they belong
+	cmdOutputFiles     = 81 // manifest, then a Complete of the type 3, 15, 30, 35 or 78
+	cmdCreateAllowed   = 82 // CreateToken with Grant.Allow
+	cmdNewest          = cmdCreateAllowed
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -146,6 +149,9 @@ type Complete struct {
 	Condition Condition
 	// Usage needs the level RecordedUsage, unless it is zero.
 	Usage AttemptUsage
+	// Files is the bundle of the files that the attempt has created. It counts only with Success, and needs
+	// the level StatedKinds.
+	Files *chunk.Manifest
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -213,6 +219,10 @@ type OpenJob struct {
 	Body    []byte // data that workers need to run the tasks of the job; Step does not read it
 	Fold    string // namespace of the fold function, or empty
 	Ordered bool   // folds results in the order of the inputs, and each task has a Span; needs the level OrderedFolds
+	// Work is the kind of its tasks as in TaskOptions, and Attached has what they inherit. Both need the
+	// level StatedKinds.
+	Work     string
+	Attached *Attachments
 }
 
 // SealJob ends the submission of a job. Total is the number of tasks that the client submitted.
@@ -288,6 +298,9 @@ func (c *Complete) AppendTo(b []byte) []byte {
 	b = appendLargeResult(appendCount(appendParts(b, c.Parts), c.InputsDone), c.LargeResult)
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
+	}
+	if c.Files != nil {
+		b = c.Files.AppendTo(append(b, cmdOutputFiles))
 	}
 	if c.Usage.known() {
 		b = c.Usage.append(append(b, cmdUsed))
@@ -393,6 +406,9 @@ func (c *DrainWorker) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *OpenJob) AppendTo(b []byte) []byte {
+	if c.Work != "" || c.Attached != nil {
+		b = c.Attached.append(wire.AppendString(append(b, cmdJobWork), c.Work))
+	}
 	if c.Ordered {
 		b = append(b, cmdOpenOrdered)
 	} else {
@@ -418,6 +434,11 @@ func (c *Tick) AppendTo(b []byte) []byte { return append(b, cmdTick) }
 
 // readComplete reads a Complete of any type after its type byte.
 func readComplete(t byte, r *wire.Reader) (*Complete, error) {
+	var files *chunk.Manifest
+	if t == cmdOutputFiles {
+		files = new(chunk.ReadManifest(r))
+		t = r.Byte()
+	}
 	var usage AttemptUsage
 	if t == cmdUsed {
 		if usage, t = readUsage(r), r.Byte(); !usage.known() {
@@ -428,7 +449,7 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 		return nil, wire.ErrCorrupt
 	}
 	x := &Complete{Task: r.String(), Attempt: uint32(r.Uint()), Worker: r.String(), Incarnation: r.Uint(), Epoch: r.Uint(), BaseVersion: r.Uint(),
-		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage}
+		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files}
 	if t == cmdCompleteIn || t == cmdCompleteSubmits {
 		x.Delta.readParts(r)
 	}
@@ -465,7 +486,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 			}
 		}
 		c = x
-	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed:
+	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles:
 		x, err := readComplete(t, r)
 		if err != nil {
 			return nil, err
@@ -492,6 +513,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeParts(r)
 	case cmdResized:
 		return decodeResized(r)
+	case cmdJobWork:
+		return decodeJobWork(r)
 	case cmdOffering:
 		return decodeOffering(r)
 	case cmdLargeResult:

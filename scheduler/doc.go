@@ -106,6 +106,9 @@
 //	p/<hash>                  the bytes of a chunk
 //	c/<hash>                  the number of references to a chunk, and its size
 //	l/<hash>                  the lease of a chunk without references
+//	a                         the bytes of all programs, attached files and output files
+//	a/<hash>                  the number of references to one of these values
+//	b/<hash>                  such a value without references that is kept as a spare
 //	w/<worker>                a worker
 //	Q/<queue>                 a queue that is paused or has limits
 //	K/<queue>/<key>           a key of a queue: its rate and its last attempt

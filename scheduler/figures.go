@@ -126,6 +126,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		Usage("keyed_requirements", p.Requests(true), MaxKeyedRequirements),
 		Usage("namespaces", len(s.namespaces), MaxNamespaces),
 		Usage("upload_bytes", s.chunks.leasedBytes, MaxUploadBytes),
+		Usage("file_bytes", s.files.bytes, MaxFileBytes),
 		Usage("checkpoints", s.checkpoints.count, MaxCheckpoints),
 		Usage("checkpoint_bytes", s.checkpoints.bytes, MaxTotalCheckpointBytes),
 		Usage("jobs", len(s.jobs), MaxJobs),

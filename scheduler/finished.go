@@ -48,7 +48,7 @@ const (
 	listedNothing = 0 // the task or job is live again or was removed
 	listedTask    = 't'
 	listedParked  = 'p' // parked, see parked.go; can have a large result
-	listedLarge   = 'T' // has a large result and is not parked
+	listedLarge   = 'T' // has a large result, attachments or output files, and is not parked
 	listedJob     = 'h'
 )
 

@@ -1,10 +1,15 @@
 package scheduler
 
-import "farm/internal/wire"
+import (
+	"slices"
+
+	"farm/internal/kinds"
+	"farm/internal/wire"
+)
 
 // While too few nodes have free disk space, the farm takes no new work: it refuses commands
 // that add tasks or data, and assigns no queued task. Running attempts can still report their
-// results, and everything that frees space still works: removing, cancelling, expiring. The
+// results unless they have large output files, and everything that frees space still works: removing, cancelling, expiring. The
 // state does not know the disks. The leader decides, and sets the reason with SetFull.
 
 // SetFull sets or clears the reason why the farm takes no new work. It needs the level
@@ -76,7 +81,7 @@ func (s *State) adds(c Command) bool {
 		return s.Job(c.ID) == nil
 	case *Upload:
 		_, there := s.chunks.count(c.Hash)
-		return !there && c.Owner == "" // chunks of running attempts are still accepted
+		return !there && (c.Owner == "" || s.floodsDisks(c.Owner)) // other chunks of running attempts are still accepted
 	case *Retry:
 		t := s.Task(c.ID)
 		return t != nil && t.State.Final() && t.State != Succeeded
@@ -87,6 +92,17 @@ func (s *State) adds(c Command) bool {
 		return true
 	}
 	return false
+}
+
+// maxUploadBytesWhenFull limits the unused chunks up to which a farm with full disks accepts output files.
+const maxUploadBytesWhenFull = 64 << 20
+
+// floodsDisks reports whether a worker may be sending output files that exceed the space that nodes
+// keep for running attempts.
+func (s *State) floodsDisks(worker string) bool {
+	w := s.workers.get(worker)
+	return w != nil && s.chunks.leasedBytes >= maxUploadBytesWhenFull &&
+		slices.ContainsFunc(w.tasks, func(t *TaskRecord) bool { return t != nil && t.Options.workKind().Has(kinds.KeptFiles) })
 }
 
 // grows reports whether a submitted task can add data. Removing cannot, and neither can a patch

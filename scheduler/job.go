@@ -47,6 +47,10 @@ type Job struct {
 	// peak memory, see recordUsage.
 	CPUMicros, PeakKiB uint64
 
+	// Attached has the attachments that its tasks inherit, or is nil.
+	Attached *Attachments
+
+	released      bool // the job no longer holds Attached
 	dirty, stored bool
 }
 
@@ -62,12 +66,18 @@ func (s *State) loadJob(b []byte) error {
 func decodeJob(b []byte) (*Job, error) {
 	r := wire.NewReader(b)
 	by, usage, _, v := readRecordHead(r)
+	var attached *Attachments
+	var released bool
+	if v == attachedVersion {
+		attached, released, v = readAttachments(r), r.Bool(), r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
 	j := &Job{By: by, ID: r.String(), Body: r.Bytes(), Fold: r.String(), Sealed: r.Bool(), Cancelled: r.Bool(), Total: r.Uint(), Succeeded: r.Uint(),
 		Failed: r.Uint(), Folds: r.Uint(), Folded: r.Uint(), FoldFailed: r.Uint(), LastFold: r.String(), FirstError: r.String(), Created: r.Int(), Finished: r.Int()}
 	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
+	j.Attached, j.released = attached, released
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
 	}
@@ -124,6 +134,9 @@ func (j *Job) append(b []byte) []byte {
 	if u := (AttemptUsage{j.CPUMicros, j.PeakKiB}); u.known() {
 		b = u.append(append(b, usedVersion))
 	}
+	if j.Attached != nil {
+		b = wire.AppendBool(j.Attached.append(append(b, attachedVersion)), j.released)
+	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)
 	b = wire.AppendBytes(b, j.Body)
@@ -173,7 +186,11 @@ func (s *State) openJob(c *OpenJob) Result {
 	case len(s.jobs) >= MaxJobs:
 		return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
 	}
-	j := &Job{ID: c.ID, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
+	if r := s.jobWorkAllowed(c); r.Code != OK {
+		return r
+	}
+	s.hold(c.Attached)
+	j := &Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	s.jobs[c.ID] = j
 	s.touchJob(j)
 	return Result{Code: OK}
@@ -299,6 +316,9 @@ func (s *State) endJob(j *Job) {
 		return
 	}
 	s.countLostResults(j)
+	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
+		s.releaseJob(j)
+	}
 	j.Finished = max(s.Clock, 1)
 	delete(s.jobs, j.ID)
 	if j.stored {

@@ -269,7 +269,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 	if t.State == Succeeded && len(c.Items) > 0 {
 		return refuse(Invalid, "task %s succeeded: it cannot be replaced", t.ID)
 	}
-	if s.OnlyUnfolded(t) && len(c.Items) > 0 {
+	if (s.OnlyUnfolded(t) || t.lacksAttachments()) && len(c.Items) > 0 {
 		return refuse(Conflict, "other tasks have replaced task %s", t.ID)
 	}
 	if t.State == Cancelled && len(c.Items) == 0 && s.Level >= WholeJobs {
@@ -354,6 +354,9 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	onlyUnfolded := s.OnlyUnfolded(t)
 	s.checkpoints.remove(t.ID)
 	s.rec.Delete(key)
+	if s.releaseTask(t) {
+		s.rec.Put("t/"+t.ID, s.record(t))
+	}
 	switch {
 	case onlyUnfolded:
 	case t.FoldOf != "":

@@ -1,6 +1,10 @@
 package scheduler
 
-import "farm/internal/kinds"
+import (
+	"slices"
+
+	"farm/internal/kinds"
+)
 
 // workKind returns the kind of work of a task that a worker runs. o can be nil.
 func (o *TaskOptions) workKind() *kinds.Kind {
@@ -16,8 +20,14 @@ func (s *State) kindAllowed(o *TaskOptions) Result {
 	if o == nil || o.Work == "" {
 		return Result{Code: OK}
 	}
-	if k := o.workKind(); s.Level < max(k.Level, StatedKinds) || k.Stated() == "" {
+	switch k := o.workKind(); {
+	case s.Level < max(k.Level, StatedKinds) || k.Stated() == "":
 		return refuse(Invalid, "feature level %d has no such kind of work", s.Level)
+	case kinds.Hosted(o.Needs): // a worker with that handler would get the task
+		return refuse(Invalid, "a task of the kind %s cannot need a handler", k.Name)
+	case k.Secured && s.trust.Stage < StageSecured:
+		return refuse(Denied, `a farm that accepts clients without a token never runs %s, because anybody could use its machines: `+
+			`secure it with "farm secure"`, k.Name.Plural())
 	}
 	return Result{Code: OK}
 }
@@ -32,8 +42,51 @@ func (s *State) mayStartKind(t *Token, c Command) Result {
 	if r := s.kindAllowed(o); r.Code != OK {
 		return r
 	}
-	if o.workKind().Right == kinds.Administrators && (t.Role != RoleAdmin || !t.Unrestricted()) {
-		return refuse(Denied, "token %s cannot run work of the kind %s: this needs the role admin for the whole farm", t.ID, o.Work)
+	return t.mayStart(o.workKind())
+}
+
+// mayStart checks that the token has the right for a kind of work.
+func (t *Token) mayStart(k *kinds.Kind) Result {
+	switch {
+	case t.Role == RoleAdmin && t.Unrestricted():
+	case k.Right == kinds.Administrators:
+		return refuse(Denied, "token %s cannot run work of the kind %s: this needs the role admin for the whole farm", t.ID, k.Name)
+	case k.Right == kinds.ByAllowance && !slices.Contains(t.Allow, string(k.Name)):
+		return refuse(Denied, `token %s may not run %s: an administrator can create one with "farm token create --allow %[2]s"`, t.ID, k.Name.Plural())
+	}
+	return Result{Code: OK}
+}
+
+// mayPassKind checks that the attempt of a task can submit work that needs an allowance. The token of the
+// task is not enough, because others have written the report. A program can submit itself, with the grants
+// that it has. A handler can submit what the token of its worker allows.
+func (s *State) mayPassKind(t *TaskRecord, c *Submit) Result {
+	if c.Options == nil || c.Options.Work == "" {
+		return Result{Code: OK}
+	}
+	switch k, parent := c.Options.workKind(), t.Options.workKind(); {
+	case k.Right != kinds.ByAllowance, parent.Name == kinds.Handler && s.actor == "":
+		return Result{Code: OK}
+	case parent.Name == kinds.Handler:
+		worker, r := s.ValidToken(s.actor)
+		if r.Code != OK {
+			return r
+		}
+		return worker.mayStart(k)
+	case parent != k || !k.Has(kinds.Executables):
+		return refuse(Denied, "a task of the kind %s cannot submit %s", parent.Name, k.Name.Plural())
+	}
+	if own, asked := s.AttachmentsOf(t), s.attachmentsFor(c); own == nil || asked == nil ||
+		!sameAttachments(&Attachments{Program: own.Program}, &Attachments{Program: asked.Program}) {
+		return refuse(Denied, "a program can submit only its own functions")
+	}
+	for _, need := range kinds.GrantsIn(c.Options.Needs) {
+		if !slices.ContainsFunc(t.Options.Needs, func(has string) bool {
+			g, ok := kinds.GrantOf(has)
+			return ok && slices.Contains(g.Offered(), need)
+		}) {
+			return refuse(Denied, "a program cannot pass on %q, which it does not have", need)
+		}
 	}
 	return Result{Code: OK}
 }
@@ -45,6 +98,8 @@ func (s *State) optionsStarted(c Command) *TaskOptions {
 	switch c := c.(type) {
 	case *Submit:
 		return c.Options
+	case *OpenJob:
+		return c.options()
 	case *PutSchedule:
 		return c.Task.Options
 	case *ChangeSchedule:

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"slices"
 
+	"farm/internal/chunk"
 	"farm/internal/kinds"
 	"farm/internal/wire"
 )
@@ -36,6 +37,11 @@ type TaskOptions struct {
 	Work string
 	// Requires is nil unless the task asks for resources or states a duration.
 	Requires *Requirements
+	// Attached is nil unless the task has attachments of its own, see attachments.go.
+	Attached *Attachments
+
+	released bool            // the task no longer holds Attached
+	files    *chunk.Manifest // see OutputFiles
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -49,7 +55,10 @@ const (
 	optTrace    = 60
 	optWork     = 70
 	optRequires = 80
-	optNewest   = optRequires
+	optAttached = 100
+	optReleased = 101
+	optFiles    = 102
+	optNewest   = optFiles
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -107,6 +116,15 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Requires != nil {
 		w.put(optRequires, o.Requires.append(w.room[:0]))
 	}
+	if o.Attached != nil {
+		w.put(optAttached, o.Attached.append(nil))
+	}
+	if o.released {
+		w.put(optReleased, nil)
+	}
+	if o.files != nil {
+		w.put(optFiles, o.files.AppendTo(nil))
+	}
 }
 
 // set decodes the option with a tag.
@@ -130,6 +148,12 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Work = r.String()
 	case optRequires:
 		o.Requires = readRequirements(r)
+	case optAttached:
+		o.Attached = readAttachments(r)
+	case optReleased:
+		o.released = true
+	case optFiles:
+		o.files = new(chunk.ReadManifest(r))
 	default:
 		if !o.Timing.set(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
@@ -146,7 +170,8 @@ func (o *TaskOptions) None() bool {
 	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
 		return false
 	}
-	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none()
+	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&
+		o.Attached == nil && !o.released && o.files == nil
 }
 
 func (o *TaskOptions) append(b []byte) []byte {
@@ -231,7 +256,7 @@ func propertiesAllowed(what string, things []string, most int) Result {
 // clone copies the options of a command. The bytes of a command belong to the log.
 func (o *TaskOptions) clone() *TaskOptions {
 	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
-		Requires: o.Requires}
+		Requires: o.Requires, Attached: o.Attached}
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u

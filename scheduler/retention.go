@@ -21,7 +21,7 @@ func (s *State) retainTask(t *TaskRecord, size uint64) {
 		s.checkpoints.remove(t.ID)
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
-	if t.LargeResult != nil {
+	if t.LargeResult != nil || t.holds() || t.OutputFiles() != nil {
 		kind = listedLarge
 	}
 	if t.parked() {
@@ -69,13 +69,15 @@ func (s *State) expireOldest() bool {
 	case s.Level >= OrderedFolds && l.isTask() && s.needed(l.id):
 		s.kept.add(&kept{id: l.id, ended: l.at, until: s.Clock + neededExtension, size: l.size})
 	case l.kind == listedParked || l.kind == listedLarge:
-		s.checkpoints.remove(l.id)
-		s.removeFinished(l.id)
+		s.releaseFinished(s.removeFinished(l.id))
 	case l.kind == listedTask:
 		s.checkpoints.remove(l.id)
 		s.observe().Removed(l.id, l.at)
 		s.rec.Delete(l.key())
-	case l.kind != listedNothing:
+	case l.kind == listedJob:
+		if s.files.bytes > 0 {
+			s.releaseJob(s.Job(l.id))
+		}
 		s.rec.Delete(l.key())
 	}
 	f.removeMin()
@@ -106,8 +108,7 @@ func (s *State) expireSoonest() bool {
 		return false
 	}
 	s.kept.remove(k)
-	s.checkpoints.remove(k.id)
-	s.removeFinished(k.id)
+	s.releaseFinished(s.removeFinished(k.id))
 	return true
 }
 
@@ -117,12 +118,20 @@ func (s *State) needed(task string) bool {
 	return s.awaitsFold(task) || s.Level >= KeptDependencies && s.dependencies.count[task] > 0
 }
 
-// removeFinished removes the record of a finished task and everything that belongs to it, except for its
-// checkpoints.
-func (s *State) removeFinished(id string) {
+// removeFinished removes the record of a finished task, and returns the task. Unless a retry follows, the
+// caller must call releaseFinished.
+func (s *State) removeFinished(id string) *TaskRecord {
 	t := mustTask(s.rec.Get("t/" + id))
 	s.parked.add(t, -1)
 	s.deleteFinished(t)
+	return t
+}
+
+// releaseFinished removes the checkpoints, attachments and output files of a removed task.
+func (s *State) releaseFinished(t *TaskRecord) {
+	s.checkpoints.remove(t.ID)
+	s.releaseTask(t)
+	s.files.release(t.OutputFiles(), 0)
 }
 
 // deleteFinished removes the record and the large result of a finished task.

@@ -13,7 +13,7 @@ type Retry struct {
 	Request string // ID of the client's request; repeating the last request of a task changes nothing
 }
 
-// RemoveTask removes a failed or cancelled task.
+// RemoveTask removes a failed or cancelled task, or one with output files.
 type RemoveTask struct{ ID string }
 
 // AppendTo implements Command.
@@ -102,6 +102,9 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 			}
 		}
 	}
+	if t.lacksAttachments() {
+		return refuse(Conflict, "the files of task %s are no longer kept", t.ID)
+	}
 	if t.Kind == PatchChunks {
 		x, err := DecodeDelta(t.Body)
 		if err != nil || s.chunks.deltaExists(&x).Code != OK {
@@ -150,12 +153,14 @@ func (s *State) discard(c *RemoveTask) Result {
 	switch {
 	case t == nil:
 		return refuse(NotFound, "there is no task %s", c.ID)
-	case t.State != Failed && t.State != Cancelled:
+	case t.OutputFiles() != nil && (s.jobs[t.Job] != nil || s.needed(t.ID)):
+		return refuse(Conflict, "task %s is still needed by its job or by a task that depends on it: wait for their end, or cancel them", c.ID)
+	case t.State != Failed && t.State != Cancelled && t.OutputFiles() == nil:
 		return refuse(Conflict, "task %s is %s: only failed and cancelled tasks can be dropped", c.ID, t.State)
 	case s.unfolded[t.ID]:
 		return refuse(Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
 	}
-	s.checkpoints.remove(t.ID)
 	s.removeRetained(t)
+	s.releaseFinished(t)
 	return Result{Code: OK, Order: t.Order}
 }

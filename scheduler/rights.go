@@ -185,7 +185,12 @@ func (t *Token) owns(kind, name, by string) Result {
 
 // coversSubmit checks a new task, and all existing objects from which it could receive data.
 func (s *State) coversSubmit(t *Token, c *Submit) Result {
-	r := firstRefusal(t.coversNames(scopeOf(t.ID, c.Kind, c.Namespace, c.Options)), t.CoversTask(s.Task(c.ID)))
+	scope := scopeOf(t.ID, c.Kind, c.Namespace, c.Options)
+	r := t.coversNames(scope)
+	if c.Options.workKind().Right == kinds.ByAllowance && scope.Namespace == "" && len(scope.Imports) == 0 {
+		r = t.CoversQueue(scope.Queue) // its allowance takes the place of a pattern of namespaces
+	}
+	r = firstRefusal(r, t.CoversTask(s.Task(c.ID)))
 	if c.Job != "" {
 		r = firstRefusal(r, t.CoversJob(s.Job(c.Job)))
 	}

@@ -266,6 +266,9 @@ func (s *State) putSchedule(c *PutSchedule) Result {
 	if t.Options != nil {
 		t.Options = t.Options.clone()
 	}
+	if s.hold(t.Options.attached()); old != nil {
+		s.release(old.Task.Options.attached())
+	}
 	x.Task, x.By = &t, s.actor
 	s.schedules.put(x)
 	return Result{Code: OK}
@@ -291,7 +294,7 @@ func (s *State) scheduleAllowed(c *PutSchedule, old *Schedule) Result {
 	}
 	try := *t
 	try.ID = c.Name
-	return s.submitAllowed(&try, nil, nil)
+	return s.submitAllowed(s.withProgram(&try, nil), nil, nil)
 }
 
 // same reports whether a command describes the existing schedule.
@@ -315,6 +318,7 @@ func (s *State) changeSchedule(c *ChangeSchedule) Result {
 		s.schedules.put(x)
 	case Remove:
 		s.schedules.remove(x)
+		s.release(x.Task.Options.attached())
 	case RunNow:
 		return s.runNow(x, c.ID)
 	case HandOver:

@@ -81,6 +81,7 @@ type State struct {
 
 	uniqueKeys   uniqueKeys
 	chunks       chunkStore
+	files        fileStore
 	checkpoints  checkpointList
 	schedules    scheduleList
 	dependencies dependencies
@@ -140,7 +141,7 @@ func Load(rec Records) (*State, error) {
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
 	}
-	s.Level = FirstLevel
+	s.Level, s.files = FirstLevel, fileStore{rec: rec, chunks: &s.chunks}
 	var err error
 	each := func(prefix string, fn func([]byte) error) {
 		if err != nil {
@@ -180,6 +181,7 @@ func Load(rec Records) (*State, error) {
 	each(droppedKey, s.loadDropped)
 	each("j/", s.loadJob)
 	each("l/", s.chunks.load)
+	each(sparePrefix, s.files.loadSpare)
 	each("k/", s.kept.load)
 	each(checkpointPrefix, s.checkpoints.load)
 	each("s/", s.schedules.load)
@@ -205,13 +207,24 @@ func Load(rec Records) (*State, error) {
 		s.placement.SetExact()
 	}
 	s.loadFolding()
-	if err := s.parked.load(); err != nil {
-		return nil, fmt.Errorf("record \"P\": %w", err)
-	}
-	if err := s.uniqueKeys.load(); err != nil {
-		return nil, fmt.Errorf("record \"U\": %w", err)
+	if err := s.loadTotals(); err != nil {
+		return nil, err
 	}
 	return s, nil
+}
+
+// loadTotals loads the numbers of parked tasks and unique keys, and the size of the files.
+func (s *State) loadTotals() (err error) {
+	if err := s.parked.load(); err != nil {
+		return fmt.Errorf("record \"P\": %w", err)
+	}
+	if err := s.uniqueKeys.load(); err != nil {
+		return fmt.Errorf("record \"U\": %w", err)
+	}
+	if s.files.bytes, err = readNumber(s.rec.Get(fileBytesKey)); err != nil {
+		return fmt.Errorf("record %q: %w", fileBytesKey, err)
+	}
+	return nil
 }
 
 func (s *State) loadTask(t *TaskRecord) error {

@@ -85,6 +85,7 @@ func (s *State) Advance(now int64) {
 	}
 	s.failOverdue()
 	s.expireKept()
+	s.expireFiles()
 	s.chunks.expire(s.Clock)
 	s.foldMore()
 	s.assignReady()
@@ -138,6 +139,9 @@ func (s *State) NextDeadline() (at int64) {
 	}
 	if s.tokens.nextExpiry != 0 {
 		next(s.tokens.nextExpiry)
+	}
+	if due := s.nextFileExpiry(); due != 0 {
+		next(due)
 	}
 	if len(s.folding) > 0 {
 		next(s.Clock)

@@ -11,8 +11,10 @@ func (s *State) submit(c *Submit, by string) Result {
 		return s.continueReservation(s.tasks[c.ID], c.Body)
 	}
 	if t := s.Task(c.ID); t != nil {
+		s.dropRepeatedInput(t, c)
 		return Result{Code: Duplicate, Order: t.Order}
 	}
+	c = s.withProgram(c, nil)
 	if r := s.submitAllowed(c, nil, nil); r.Code != OK {
 		return r
 	}
@@ -96,9 +98,9 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 		return r
 	}
 	if c.Kind == PatchChunks {
-		return s.patchAllowed(c)
+		return firstRefusal(s.attachmentsAllowed(c, b), s.patchAllowed(c))
 	}
-	return Result{Code: OK}
+	return s.attachmentsAllowed(c, b)
 }
 
 // uniqueAllowed checks that no task holds a unique key. Otherwise the result has the code
@@ -182,6 +184,7 @@ func (s *State) Room(queue, namespace string) int {
 // addTask makes a new task live.
 func (s *State) addTask(t *TaskRecord) {
 	t.Submitted = s.Clock
+	s.hold(t.Options.attached())
 	s.makeLive(t)
 }
 

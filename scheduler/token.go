@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/kinds"
 	"farm/internal/wire"
 )
 
@@ -45,6 +46,9 @@ type Grant struct {
 	// for any text.
 	Namespaces, Queues, Handlers []string
 	Once                         bool // only one node can join with it
+	// Allow has the sorted names of the kinds of work that the token may start although they need an
+	// allowance. It needs the level StatedKinds.
+	Allow []string
 }
 
 // TokenID returns the public ID of a token, such as "alice.3f9a12c4".
@@ -61,7 +65,10 @@ type RemoveToken struct{ ID string }
 
 // AppendTo implements Command.
 func (c *CreateToken) AppendTo(b []byte) []byte {
-	return wire.AppendInt(c.Grant.append(append(b, cmdCreateToken)), c.Lifetime)
+	if len(c.Allow) == 0 {
+		return wire.AppendInt(c.Grant.append(append(b, cmdCreateToken)), c.Lifetime)
+	}
+	return appendStrings(wire.AppendInt(c.Grant.append(append(b, cmdCreateAllowed)), c.Lifetime), c.Allow)
 }
 
 // AppendTo implements Command.
@@ -77,7 +84,7 @@ func (g *Grant) append(b []byte) []byte {
 }
 
 func readGrant(r *wire.Reader) Grant {
-	return Grant{r.String(), readFingerprint(r), Role(r.String()), readStrings(r), readStrings(r), readStrings(r), r.Bool()}
+	return Grant{r.String(), readFingerprint(r), Role(r.String()), readStrings(r), readStrings(r), readStrings(r), r.Bool(), nil}
 }
 
 // adminGrant returns the settings of a token that has all rights.
@@ -103,6 +110,14 @@ func (g *Grant) check() Result {
 		return refuse(Invalid, "a token with the role worker needs a pattern of namespaces")
 	case max(len(g.Namespaces), len(g.Queues), len(g.Handlers)) > MaxPatterns:
 		return refuse(Limit, "a token can have at most %d patterns of each kind", MaxPatterns)
+	}
+	for i, name := range g.Allow {
+		switch {
+		case g.Role.rights()&(MayRun|MayWork) == 0:
+			return refuse(Invalid, "a token with the role %s starts no work, so it cannot have an allowance", g.Role)
+		case kinds.Of(name, "").Right != kinds.ByAllowance || i > 0 && g.Allow[i-1] >= name:
+			return refuse(Invalid, "a token cannot have an allowance for %.64q: use command and program, sorted, each once", name)
+		}
 	}
 	for _, p := range slices.Concat(g.Namespaces, g.Queues, g.Handlers) {
 		if !ValidName(strings.ReplaceAll(p, "*", "x")) {
@@ -150,12 +165,19 @@ func (l *tokenList) findNextExpiry(now int64) {
 	}
 }
 
+// allowedVersion is the format of the record of a token with Grant.Allow.
+const allowedVersion = 2
+
 func (l *tokenList) load(b []byte) error {
 	r := wire.NewReader(b)
-	if v := r.Byte(); v != recordVersion {
-		return &VersionError{"token record", v, recordVersion}
+	v := r.Byte()
+	if v != recordVersion && v != allowedVersion {
+		return &VersionError{"token record", v, allowedVersion}
 	}
 	t := &Token{r.String(), readGrant(r), r.Int(), r.Int(), r.String(), r.Uint(), r.Bool()}
+	if v == allowedVersion {
+		t.Allow = readStrings(r)
+	}
 	l.index(t)
 	return r.Done()
 }
@@ -165,7 +187,11 @@ func (l *tokenList) put(t *Token) {
 	b := t.Grant.append(wire.AppendString([]byte{recordVersion}, t.ID))
 	b = wire.AppendInt(wire.AppendInt(b, t.Created), t.Expires)
 	b = wire.AppendUint(wire.AppendString(b, t.By), t.Generation)
-	l.rec.Put("T/"+t.ID, wire.AppendBool(b, t.Used))
+	if b = wire.AppendBool(b, t.Used); len(t.Allow) > 0 {
+		b = appendStrings(b, t.Allow)
+		b[0] = allowedVersion
+	}
+	l.rec.Put("T/"+t.ID, b)
 }
 
 func (l *tokenList) remove(t *Token) {
@@ -189,6 +215,9 @@ func (l *tokenList) where(keep func(*Token) bool) (out []*Token) {
 func (s *State) createToken(c *CreateToken) Result {
 	if c.Role == RoleWorker && s.Level < WorkerMachines { // older nodes do not know the role, and answer Invalid too
 		return refuse(Invalid, "the role worker needs feature level %d, but the farm has level %d: upgrade all nodes", WorkerMachines, s.Level)
+	}
+	if len(c.Allow) > 0 && s.Level < StatedKinds {
+		return refuse(Invalid, "an allowance needs feature level %d, but the farm has level %d: upgrade all nodes", StatedKinds, s.Level)
 	}
 	if r := c.check(); r.Code != OK {
 		return r
@@ -259,12 +288,16 @@ func (s *State) removeToken(c *RemoveToken) Result {
 	return Result{Code: OK}
 }
 
-// describe returns the role and the patterns in words.
+// describe returns the role, the allowances and the patterns in words.
 func (g *Grant) describe() string {
-	if g.Role == RoleNode || g.Unrestricted() {
-		return "role " + string(g.Role)
+	text := "role " + string(g.Role)
+	for _, name := range g.Allow {
+		text += ", allows " + kinds.Name(name).Plural()
 	}
-	return fmt.Sprintf("role %s, namespaces %v, queues %v, handlers %v", g.Role, g.Namespaces, g.Queues, g.Handlers)
+	if g.Role == RoleNode || g.Unrestricted() {
+		return text
+	}
+	return fmt.Sprintf("%s, namespaces %v, queues %v, handlers %v", text, g.Namespaces, g.Queues, g.Handlers)
 }
 
 // Expired reports whether the token has expired at a log time.

@@ -273,6 +273,10 @@ func readSecurity(kind byte, r *wire.Reader) Command {
 	switch kind {
 	case cmdCreateToken:
 		return &CreateToken{readGrant(r), r.Int()}
+	case cmdCreateAllowed:
+		c := &CreateToken{readGrant(r), r.Int()}
+		c.Allow = readStrings(r)
+		return c
 	case cmdRemoveToken:
 		return &RemoveToken{r.String()}
 	case cmdSecure:

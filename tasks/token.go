@@ -10,6 +10,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/kinds"
 )
 
 // Role is the set of rights of a token.
@@ -44,6 +45,9 @@ type TokenOptions struct {
 	Namespaces, Handlers []string
 	Queues               []string // patterns of queues. Empty: all
 	Once                 bool     // for RoleNode: only one node can join
+	// Allow has the kinds of work that need a right of their own: "program" and "command". Administrators
+	// without patterns have both anyway. With RoleWork, it is what the token's handlers may submit.
+	Allow []string
 }
 
 // TokenInfo describes a token without its secret.
@@ -57,14 +61,15 @@ type TokenInfo struct {
 	Created                      time.Time
 	Expires                      time.Time // zero: never
 	Expired                      bool
-	By                           string // ID of the token that created it
+	By                           string   // ID of the token that created it
+	Allow                        []string // as in TokenOptions, sorted
 }
 
 func newTokenInfo(t *api.Token) *TokenInfo {
 	if t == nil {
 		return nil
 	}
-	return &TokenInfo{t.Id, t.Name, Role(t.Role), t.Namespaces, t.Queues, t.Handlers, t.Once, t.Used, unixTime(t.Created), unixTime(t.Expires), t.Expired, t.By}
+	return &TokenInfo{t.Id, t.Name, Role(t.Role), t.Namespaces, t.Queues, t.Handlers, t.Once, t.Used, unixTime(t.Created), unixTime(t.Expires), t.Expired, t.By, t.Allow}
 }
 
 // request returns the request for a token, with the defaults.
@@ -82,7 +87,8 @@ func (o TokenOptions) request(key credential.Fingerprint) *api.CreateToken {
 		}
 	}
 	return &api.CreateToken{Key: key[:], Lifetime: int64(max(cmp.Or(o.Lifetime, lifetime), 0)),
-		Token: &api.Token{Name: cmp.Or(o.Name, string(role)), Role: string(role), Namespaces: o.Namespaces, Queues: o.Queues, Handlers: o.Handlers, Once: o.Once}}
+		Token: &api.Token{Name: cmp.Or(o.Name, string(role)), Role: string(role), Namespaces: o.Namespaces, Queues: o.Queues, Handlers: o.Handlers, Once: o.Once,
+			Allow: slices.Compact(slices.Sorted(slices.Values(o.Allow)))}}
 }
 
 // CreateToken creates a token and returns its text, for Options.Token. The farm never receives the
@@ -90,6 +96,13 @@ func (o TokenOptions) request(key credential.Fingerprint) *api.CreateToken {
 // farm is open.
 func (c *Client) CreateToken(ctx context.Context, o TokenOptions) (token string, info *TokenInfo, err error) {
 	secret := credential.NewSecret()
+	for _, kind := range o.Allow { // older nodes would ignore it
+		if k := kinds.Of(kind, ""); k.Known() {
+			if err := c.conn.checkKind(ctx, k); err != nil {
+				return "", nil, fmt.Errorf("create a token: %w", err)
+			}
+		}
+	}
 	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_CreateToken{CreateToken: o.request(secret.Fingerprint())}}, false)
 	if err != nil {
 		return "", nil, fmt.Errorf("create a token: %w", err)

@@ -46,6 +46,8 @@ type Kind struct {
 	Parts Parts  // parts that its tasks can have
 	Needs Parts  // parts that they must have
 	Right Right
+	// Secured is set if only a farm that requires tokens accepts the kind, because no sandbox confines it.
+	Secured bool
 }
 
 // All lists the kinds.
@@ -53,7 +55,7 @@ var All = []*Kind{
 	{Name: Cell, Level: 1, Parts: Code | Function | Namespace | Files | Batch, Right: ByNamespace},
 	{Name: Handler, Level: 1, Parts: HandlerName | Input, Needs: HandlerName, Right: ByHandler},
 	{Name: Program, Level: 3, Parts: Executables | Function | Batch | Argv | Bundles | KeptFiles | Grants, Needs: Executables, Right: ByAllowance},
-	{Name: Command, Level: 3, Parts: Argv | Env | Input | Bundles | KeptFiles | Grants, Needs: Argv, Right: ByAllowance},
+	{Name: Command, Level: 3, Parts: Argv | Env | Input | Bundles | KeptFiles | Grants, Needs: Argv, Right: ByAllowance, Secured: true},
 }
 
 // Of returns the kind of a request, a record or an assignment. name is the kind that it states, and

@@ -143,7 +143,11 @@ func (f *finder) limits(owner string, list []*api.LimitUsage) {
 			if l.Object != "" {
 				name += " of " + l.Object
 			}
-			f.add(Limit, name, "remove unused objects, submit more slowly, or divide the work", "the limit %s is near: %d of %d", name, l.Used, l.Max)
+			remedy := "remove unused objects, submit more slowly, or divide the work"
+			if l.Name == "file_bytes" {
+				remedy = `fetch the output files of finished jobs, and remove them with "farm task remove --job JOB --state succeeded"`
+			}
+			f.add(Limit, name, remedy, "the limit %s is near: %d of %d", name, l.Used, l.Max)
 		}
 	}
 }

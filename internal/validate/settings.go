@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"farm/internal/kinds"
 	"farm/internal/names"
 	"farm/scheduler"
 )
@@ -68,7 +69,7 @@ func worker(c *scheduler.WorkerUp) *Refusal {
 
 var roles = []scheduler.Role{scheduler.RoleRead, scheduler.RoleRun, scheduler.RoleWork, scheduler.RoleWorker, scheduler.RoleAdmin, scheduler.RoleNode}
 
-func token(c *scheduler.CreateToken) *Refusal {
+func token(c *scheduler.CreateToken, farm Farm) *Refusal {
 	patterns := slices.Concat(c.Namespaces, c.Queues, c.Handlers)
 	switch most := max(len(c.Namespaces), len(c.Queues), len(c.Handlers)); {
 	case !slices.Contains(roles, c.Role):
@@ -91,6 +92,27 @@ func token(c *scheduler.CreateToken) *Refusal {
 		}
 	}
 	return cmp.Or(
+		allowances(&c.Grant, farm),
 		name(names.Name.UpTo(scheduler.MaxTokenName), "token name", c.Name),
 		duration("lifetime", c.Lifetime, 0, scheduler.MaxTokenLifetime))
+}
+
+func allowances(g *scheduler.Grant, farm Farm) *Refusal {
+	if len(g.Allow) == 0 {
+		return nil
+	}
+	if level, _ := farm(); level < scheduler.StatedKinds { // older nodes could not read the command
+		return invalid("a token can allow programs and commands from feature level %d on, but the farm has level %d: upgrade all nodes", scheduler.StatedKinds, level)
+	}
+	for i, kind := range g.Allow {
+		switch {
+		case kinds.Of(kind, "").Right != kinds.ByAllowance || i > 0 && g.Allow[i-1] >= kind:
+			return invalid("the token cannot allow %s: use command and program, sorted, each once", names.Quote(kind))
+		case g.Role == scheduler.RoleWorker:
+			return invalid(`a token for workers needs no allowance: start the workers with "--allow %s"`, kinds.Name(kind).Plural())
+		case g.Role == scheduler.RoleRead || g.Role == scheduler.RoleNode:
+			return invalid("a token with the role %s starts no work, so it cannot allow %s: use the role run", g.Role, kinds.Name(kind).Plural())
+		}
+	}
+	return nil
 }

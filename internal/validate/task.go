@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"farm/internal/chunk"
 	"farm/internal/kinds"
 	"farm/internal/names"
 	"farm/internal/resources"
@@ -57,6 +58,7 @@ func options(c *scheduler.Submit, farm Farm) *Refusal {
 	}
 	return cmp.Or(
 		kind(o, farm),
+		attachments(o.Attached),
 		requirements(o.Requires, c.Timeout, farm),
 		optionalName("queue name", o.Queue),
 		uniqueKey(o.Unique),
@@ -73,6 +75,34 @@ func kind(o *scheduler.TaskOptions, farm Farm) *Refusal {
 	level, _ := farm()
 	if err := kinds.OfNeeds(o.Work, o.Needs).CheckLevel(level); err != nil {
 		return invalid("%v", err)
+	}
+	return nil
+}
+
+func attachments(a *scheduler.Attachments) *Refusal {
+	if a == nil {
+		return nil
+	}
+	for i := range a.Program {
+		x := &a.Program[i]
+		if !slices.Contains(kinds.Architectures, x.Arch) || i > 0 && a.Program[i-1].Arch >= x.Arch {
+			return invalid("the program is for the architecture %s: use amd64 and arm64, sorted, each once", names.Quote(x.Arch))
+		}
+		if r := attachedValue("the program has", &x.Content); r != nil {
+			return r
+		}
+	}
+	return cmp.Or(attachedValue("the shared files have", a.Shared), attachedValue("the input files have", a.Input))
+}
+
+// attachedValue checks the size of a program or a bundle. subject begins the messages.
+func attachedValue(subject string, m *chunk.Manifest) *Refusal {
+	switch {
+	case m == nil:
+	case m.Size > scheduler.MaxAttachedBytes:
+		return overLimit("%s %d bytes; the limit is %d: put large data into a folder that the workers grant", subject, m.Size, scheduler.MaxAttachedBytes)
+	case len(m.Chunks) == 0 || uint64(len(m.Chunks)) > m.Size/chunk.MinBytes+1:
+		return invalid("%s %d bytes in %d chunks, but each chunk except the last needs %d bytes", subject, m.Size, len(m.Chunks), chunk.MinBytes)
 	}
 	return nil
 }

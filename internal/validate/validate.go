@@ -38,13 +38,13 @@ func Command(c scheduler.Command, farm Farm) *Refusal {
 	case *scheduler.Submit:
 		return cmp.Or(newID("task ID", c.ID, farm), task(c, farm))
 	case *scheduler.OpenJob:
-		return cmp.Or(newID("job ID", c.ID, farm), optionalName("namespace name", c.Fold), body("job", c.Body))
+		return cmp.Or(newID("job ID", c.ID, farm), optionalName("namespace name", c.Fold), body("job", c.Body), attachments(c.Attached))
 	case *scheduler.SetQueue:
 		return queue(c)
 	case *scheduler.PutSchedule:
 		return schedule(c, farm)
 	case *scheduler.CreateToken:
-		return token(c)
+		return token(c, farm)
 	case *scheduler.WorkerUp:
 		return worker(c)
 	case *scheduler.ChangeSchedule:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -18,7 +19,7 @@ import (
 
 // An ID stands for content. A request with the ID of an existing task, job or schedule returns
 // that one, but only if both describe the same work. The work of a task is its namespace, code,
-// handler, inputs, arguments and files. Other options, such as the queue, do not count.
+// handler, program, command line, inputs, arguments and files. Other options, such as the queue, do not count.
 
 // OtherTask compares a submission with the existing task of the same ID. It returns an error
 // message if they describe different work, and "" otherwise.
@@ -30,26 +31,29 @@ func OtherTask(t *scheduler.TaskRecord, c *scheduler.Submit) string {
 		return contentError("task", t.ID, []string{"namespace"})
 	case kindOf(t.Options).Stated() != kindOf(c.Options).Stated():
 		return contentError("task", t.ID, []string{"kind"})
-	case t.Kind != scheduler.Run || bytes.Equal(t.Body, c.Body):
+	case t.Kind != scheduler.Run:
 		return ""
 	}
-	return contentError("task", t.ID, otherWork(t.Body, c.Body))
+	return contentError("task", t.ID, append(otherWork(t.Body, c.Body), otherAttachments(attachedTo(t.Options), attachedTo(c.Options))...))
 }
 
 // otherJob compares a request with the existing job of the same ID. It returns an error message
 // if they describe different work, and "" otherwise.
 func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
 	var old, asked api.JobSpec
+	attached := otherAttachments(j.Attached, c.Attached)
 	if bytes.Equal(j.Body, c.Body) || proto.Unmarshal(j.Body, &old) != nil || proto.Unmarshal(c.Body, &asked) != nil {
-		return ""
+		return contentError("job", j.ID, attached)
 	}
-	return contentError("job", j.ID, differing(
+	return contentError("job", j.ID, append(differing(
 		difference{"kind", kinds.Of(old.Kind, old.Handler).Stated() != kinds.Of(asked.Kind, asked.Handler).Stated()},
 		difference{"handler", old.Handler != asked.Handler},
 		difference{"code", old.Source != asked.Source},
 		difference{"function", old.Call != asked.Call},
 		difference{"fold", old.FoldNamespace != asked.FoldNamespace || old.FoldCall != asked.FoldCall},
-		difference{"files", !maps.EqualFunc(old.Files, asked.Files, bytes.Equal)}))
+		difference{"command line", !slices.Equal(old.Argv, asked.Argv)},
+		difference{"choice of keeping output files", old.KeepFiles != asked.KeepFiles},
+		difference{"files", !maps.EqualFunc(old.Files, asked.Files, bytes.Equal)}), attached...))
 }
 
 // otherSchedule returns an error message that names the differences between a request and the existing
@@ -60,7 +64,7 @@ func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
 		difference{"time zone", old.Zone != c.Zone},
 		difference{"kind", kindOf(old.Task.Options).Stated() != kindOf(c.Task.Options).Stated()},
 		difference{"namespace", old.Task.Namespace != c.Task.Namespace})
-	what = append(what, otherWork(old.Task.Body, c.Task.Body)...)
+	what = slices.Concat(what, otherWork(old.Task.Body, c.Task.Body), otherAttachments(attachedTo(old.Task.Options), attachedTo(c.Task.Options)))
 	a, b := schedule(old).Task, schedule(&scheduler.Schedule{Task: c.Task}).Task
 	options := differing(
 		difference{"catch-up", old.CatchUp != c.CatchUp},
@@ -108,13 +112,16 @@ func keepBody(old *scheduler.Schedule, c *scheduler.PutSchedule) {
 // otherWork returns the names of the properties in which two encoded Work messages differ.
 func otherWork(old, asked []byte) []string {
 	var a, b api.Work
-	if proto.Unmarshal(old, &a) != nil || proto.Unmarshal(asked, &b) != nil {
-		return nil // this build cannot read them, so it cannot compare them
+	if bytes.Equal(old, asked) || proto.Unmarshal(old, &a) != nil || proto.Unmarshal(asked, &b) != nil {
+		return nil // this build cannot compare what it cannot read
 	}
 	return differing(
 		difference{"code", a.Source != b.Source},
 		difference{"function", a.Call != b.Call},
 		difference{"handler", a.Handler != b.Handler},
+		difference{"command line", !slices.Equal(a.Argv, b.Argv)},
+		difference{"environment variables", !slices.Equal(a.Env, b.Env)},
+		difference{"choice of keeping output files", a.KeepFiles != b.KeepFiles},
 		difference{"input", !sameJSON(a.Input, b.Input)},
 		difference{"inputs", !sameInputs(&a, &b)},
 		difference{"arguments", !maps.Equal(a.Args, b.Args)},

@@ -1,11 +1,13 @@
 package apiconv
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"farm/api"
+	"farm/internal/argv"
 	"farm/internal/kinds"
 	"farm/internal/names"
 	"farm/scheduler"
@@ -23,8 +25,11 @@ func kindOf(o *scheduler.TaskOptions) *kinds.Kind {
 // checkKind returns an error if the parts of a submission do not suit its kind.
 func checkKind(s *api.Submit) error {
 	w := s.Work
-	err := kinds.Of(s.Kind, w.Handler).Check(kinds.Code.If(w.Source != "" || w.Call != "" || w.Set != nil) | kinds.Namespace.If(s.Namespace != "") |
-		kinds.Files.If(len(w.Files) > 0) | kinds.Batch.If(len(w.Inputs) > 0) | kinds.HandlerName.If(w.Handler != "") | kinds.Input.If(len(w.Input) > 0))
+	k := kinds.Of(s.Kind, w.Handler)
+	err := k.Check(kinds.Code.If(w.Source != "" || w.Set != nil) | kinds.Function.If(w.Call != "") | kinds.Namespace.If(s.Namespace != "") |
+		kinds.Files.If(len(w.Files) > 0) | kinds.Batch.If(len(w.Inputs) > 0) | kinds.HandlerName.If(w.Handler != "") | kinds.Input.If(len(w.Input) > 0) |
+		kinds.Argv.If(len(w.Argv) > 0) | kinds.Env.If(len(w.Env) > 0) | kinds.KeptFiles.If(w.KeepFiles) | kinds.Grants.If(len(kinds.GrantsIn(s.Needs)) > 0) |
+		attachedParts(s.Attached) | k.Needs&kinds.Executables) // only the scheduler knows whether the task inherits a program
 	switch {
 	case err != nil:
 		return err
@@ -32,8 +37,30 @@ func checkKind(s *api.Submit) error {
 		return names.Name.Check("handler name", w.Handler)
 	case kinds.Hosted(s.Needs):
 		return errors.New("the task needs a worker with a handler, but does not call that handler")
+	case k.Has(kinds.Argv):
+		return checkProcess(k, s)
 	}
 	return nil
+}
+
+// checkProcess returns an error if no worker could start the program or command of a submission.
+func checkProcess(k *kinds.Kind, s *api.Submit) error {
+	for _, need := range kinds.GrantsIn(s.Needs) {
+		if _, ok := kinds.GrantOf(need); !ok {
+			return fmt.Errorf("the task needs %s, which is no valid grant: use network, read:NAME or write:NAME", names.Quote(need))
+		}
+	}
+	switch w := s.Work; {
+	case len(w.Inputs) > 1 && (w.KeepFiles || s.Attached.GetInput() != nil):
+		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", len(w.Inputs))
+	case !k.Has(kinds.Executables):
+		return cmp.Or(argv.Check(w.Argv), argv.CheckEnv(w.Env))
+	case w.Call != "" && len(w.Argv) > 0:
+		return fmt.Errorf("the task calls the function %s, so it cannot have arguments for the function main", names.Quote(w.Call))
+	case w.Call == "" && len(w.Inputs) > 0:
+		return errors.New("the task has inputs, but names no function of its program")
+	}
+	return argv.Check(append([]string{"program"}, s.Work.Argv...))
 }
 
 // addKind states the kind of a submission in its options, and adds the capability that it needs.
@@ -50,15 +77,18 @@ func addKind(o *scheduler.TaskOptions, s *api.Submit) {
 // checkJobKind returns an error unless a farm of the given level accepts a job with this kind of tasks.
 func checkJobKind(spec *api.JobSpec, level uint64) error {
 	k := kinds.Of(spec.Kind, spec.Handler)
+	parts := kinds.Function.If(spec.Call != "") | kinds.HandlerName.If(spec.Handler != "") | k.Needs&kinds.Input |
+		kinds.Argv.If(len(spec.Argv) > 0) | kinds.KeptFiles.If(spec.KeepFiles) | attachedParts(spec.Attached)
 	switch err := k.CheckLevel(level); {
-	case err != nil || k.Name == kinds.Cell && spec.Handler == "":
+	case err != nil:
 		return err
+	case k.Name == kinds.Cell && spec.Handler == "":
 	case level < scheduler.StatedKinds:
 		return fmt.Errorf("a job of the kind %s needs feature level %d, but the farm has level %d: upgrade all nodes", k.Name, scheduler.StatedKinds, level)
 	case spec.Handler != "" && !scheduler.ValidName(spec.Handler):
 		return names.Name.Check("handler name", spec.Handler)
 	}
-	return k.Check(kinds.Code.If(spec.Call != "") | kinds.HandlerName.If(spec.Handler != "") | k.Needs&kinds.Input)
+	return k.Check(parts)
 }
 
 // mapInputs returns the inputs of a task of a job. A task of a map has one if its kind has no batches.

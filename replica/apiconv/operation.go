@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/scheduler"
 )
 
@@ -165,7 +166,7 @@ func ShowJob(id string) View {
 		if j == nil {
 			return Failure(api.Code_NOT_FOUND, "there is no job %s", id)
 		}
-		return &api.Reply{Result: &api.Reply_Job{Job: Job(j)}}
+		return &api.Reply{Result: &api.Reply_Job{Job: JobWithWork(j)}}
 	}
 }
 
@@ -179,7 +180,15 @@ func openJob(q *api.OpenJob) *Operation {
 		if err != nil {
 			return nil, err
 		}
-		if c.Body, err = proto.Marshal(q.Spec); err != nil {
+		if c.Attached, err = attachmentsOf(q.Spec.Attached); err != nil {
+			return nil, err
+		}
+		spec := q.Spec
+		if c.Work = kinds.Of(spec.Kind, spec.Handler).Stated(); spec.Attached != nil { // the state has the manifests only once
+			spec = proto.CloneOf(spec)
+			spec.Attached = nil
+		}
+		if c.Body, err = proto.Marshal(spec); err != nil {
 			return nil, fmt.Errorf("cannot encode the job: %w", err)
 		}
 		c.Ordered = c.Fold != "" && !q.Spec.FoldAnyOrder && s.Level >= scheduler.OrderedFolds

@@ -168,6 +168,9 @@ func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*sched
 	c := &scheduler.PutSchedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: catchUp, Task: task,
 		Next: p.after(now), Replace: q.Replace}
 	keepBody(old, c)
+	if old != nil && !c.Replace && attachedTo(task.Options) != nil && otherAttachments(attachedTo(old.Task.Options), task.Options.Attached) == nil {
+		task.Options.Attached = old.Task.Options.Attached // the program can be for further architectures
+	}
 	if old != nil && old.Task.Options != nil && task.Options != nil && bytes.Equal(old.Task.Body, task.Body) {
 		task.Options.Sharing = old.Task.Options.Sharing // another release can have guessed other writes
 	}
@@ -200,7 +203,7 @@ func schedule(x *scheduler.Schedule) *api.Schedule {
 	t := x.Task
 	v := requestOf(t.Options)
 	fromCommand.Copy(v, t)
-	v.Namespace, v.Work = t.Namespace, &api.Work{}
+	v.Namespace, v.Work, v.Attached = t.Namespace, &api.Work{}, Attachments(attachedTo(t.Options))
 	if err := proto.Unmarshal(t.Body, v.Work); err != nil {
 		v.Work = nil
 	}
@@ -217,8 +220,8 @@ func ownedSchedule(s *scheduler.State, x *scheduler.Schedule) *api.Schedule {
 	return v
 }
 
-// schedules describes the schedules that the token by sees. It omits the work of their tasks, which can be
-// large.
+// schedules describes the schedules that the token by sees. It omits the work and the attachments of their
+// tasks, which can be large.
 func schedules(s *scheduler.State, by string) (list []*api.Schedule) {
 	reader := viewer(s, by)
 	for _, x := range s.Schedules() {
@@ -226,7 +229,7 @@ func schedules(s *scheduler.State, by string) (list []*api.Schedule) {
 			continue
 		}
 		v := ownedSchedule(s, x)
-		v.Task.Work = nil
+		v.Task.Work, v.Task.Attached = nil, nil
 		list = append(list, v)
 	}
 	return list

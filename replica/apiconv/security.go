@@ -62,7 +62,7 @@ func createToken(q *api.CreateToken) *Operation {
 	key, err := Fingerprint(q.GetKey())
 	t := q.GetToken()
 	c := &scheduler.CreateToken{Lifetime: q.GetLifetime(), Grant: scheduler.Grant{Name: t.GetName(), Key: key, Role: scheduler.Role(t.GetRole()),
-		Namespaces: t.GetNamespaces(), Queues: t.GetQueues(), Handlers: t.GetHandlers(), Once: t.GetOnce()}}
+		Namespaces: t.GetNamespaces(), Queues: t.GetQueues(), Handlers: t.GetHandlers(), Once: t.GetOnce(), Allow: t.GetAllow()}}
 	return &Operation{
 		Command: func(*scheduler.State, int64) (scheduler.Command, error) { return c, err },
 		Reply: func(s *scheduler.State) *api.Reply {
@@ -94,7 +94,7 @@ func token(s *scheduler.State, t *scheduler.Token) *api.Token {
 		return logTime + s.Shift
 	}
 	return &api.Token{Id: t.ID, Name: t.Name, Role: string(t.Role), Namespaces: t.Namespaces, Queues: t.Queues, Handlers: t.Handlers,
-		Once: t.Once, Used: t.Used, Created: calendar(t.Created), Expires: calendar(t.Expires), Expired: t.Expired(s.Clock), By: t.By}
+		Allow: t.Allow, Once: t.Once, Used: t.Used, Created: calendar(t.Created), Expires: calendar(t.Expires), Expired: t.Expired(s.Clock), By: t.By}
 }
 
 func readAudit(after uint64) View {

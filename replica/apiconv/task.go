@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
+	"farm/internal/kinds"
 	"farm/internal/resources"
 	"farm/scheduler"
 )
@@ -128,6 +129,7 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 		return
 	}
 	v.Kind, v.Needs, v.Key = o.Work, o.Needs, o.Key
+	v.Files = transfer.EncodeManifest(t.OutputFiles())
 	if o.Sharing != nil {
 		v.Imports, v.RerunBy, v.Blocked = o.ImportNames(), o.Sharing.RerunBy, o.Sharing.Blocked
 	}
@@ -157,6 +159,17 @@ func Job(j *scheduler.Job) *api.Job {
 		v.State = "running"
 	default:
 		v.State = "open"
+	}
+	return v
+}
+
+// JobWithWork is like Job, but adds what its tasks run unless they are cells.
+func JobWithWork(j *scheduler.Job) *api.Job {
+	v := Job(j)
+	var spec api.JobSpec
+	if proto.Unmarshal(j.Body, &spec) == nil && kinds.Of(spec.Kind, spec.Handler).Name != kinds.Cell {
+		v.Spec = &api.JobSpec{Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, KeepFiles: spec.KeepFiles,
+			Parameters: spec.Parameters, Attached: attachedSizes(j.Attached)}
 	}
 	return v
 }

@@ -40,6 +40,11 @@ func getWork(id, by string) View {
 		if err != nil {
 			return Failure(api.Code_INVALID, "%v", err)
 		}
+		if job != nil {
+			v.Attached = attachedSizes(s.AttachmentsOf(t))
+		} else {
+			v.Attached = attachedSizes(attachedTo(t.Options))
+		}
 		return &api.Reply{Result: &api.Reply_Work{Work: v}}
 	}
 }
@@ -96,7 +101,7 @@ func listMapTasks(q *api.ListMapTasks) View {
 			v := Task(t)
 			v.Inputs, v.First, v.Stdout, v.Stderr = work.Inputs, first, nil, nil
 			list.Tasks = append(list.Tasks, v)
-			first, size = first+uint64(len(work.Inputs)), size+len(t.Body)+len(t.Outcome)
+			first, size = first+uint64(len(work.Inputs)), size+len(t.Body)+len(t.Outcome)+len(v.Files.GetHashes())+len(v.LargeResult.GetHashes())
 		}
 		if t != nil || job.Sealed && first < job.Inputs { // the next request reports a missing task
 			list.Next = strconv.FormatUint(first, 10)

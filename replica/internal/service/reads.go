@@ -89,7 +89,7 @@ func (n *Service) getJob(c *route.Call, q *api.GetJob) {
 		n.show(c, apiconv.ShowJob(q.Id))
 		return
 	}
-	w := n.waiters.add(jobKey(q.Id), c.Stream, func(e ending) { n.answerJob(c, apiconv.Job(e.job)) })
+	w := n.waiters.add(jobKey(q.Id), c.Stream, func(e ending) { n.answerJob(c, apiconv.JobWithWork(e.job)) })
 	open := false
 	n.store.FSM.View(func(s *scheduler.State) {
 		j := s.Job(q.Id)

@@ -1,7 +1,10 @@
 package service
 
 import (
+	"cmp"
 	"context"
+	"math"
+	"net"
 	"time"
 
 	"farm/api"
@@ -60,6 +63,7 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	attached := n.dispatch.Attached()
 	n.store.FSM.View(func(s *scheduler.State) {
 		v.Level, v.Full, v.RestoredFrom = s.Level, s.Full(), s.RestoredFrom()
+		v.FileRoom = min(s.FileRoom(), diskRoom(v.Nodes))
 		c := s.Counts()
 		v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = c.Queued, c.Running, c.Succeeded, c.Failed, c.Cancelled
 		v.Queues = apiconv.Queues(s, "")
@@ -69,6 +73,26 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	})
 	limitLabels(v.Workers)
 	return v
+}
+
+// diskRoom returns the bytes that each node with a known disk can still store before it refuses new work.
+// Each node stores all data, so nodes with the same host, as in "farm dev", share their room.
+func diskRoom(nodes []*api.NodeInfo) uint64 {
+	host := func(x *api.NodeInfo) string {
+		name, _, _ := net.SplitHostPort(x.Raft) // a node without a valid address has a room of its own
+		return cmp.Or(name, x.Id)
+	}
+	onHost := map[string]uint64{}
+	for _, x := range nodes {
+		onHost[host(x)]++
+	}
+	room := uint64(math.MaxUint64)
+	for _, x := range nodes {
+		if x.LeastRoom > 0 {
+			room = min(room, (x.Room-min(x.Room, x.LeastRoom))/onHost[host(x)])
+		}
+	}
+	return room
 }
 
 // maxStatusLabels limits the labels, handlers and counted resources in one status, in bytes, because clients of

@@ -78,7 +78,7 @@ func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 			n.router.Retry(c, err)
 		case r.Code == scheduler.Duplicate: // another task holds the unique key
 			n.wait(c, &api.Wait{Id: r.Detail})
-		case r.Code == scheduler.Missing:
+		case r.Code == scheduler.Missing && cmd.Kind != scheduler.Run:
 			n.router.Forward(c) // the task's chunks have expired: start again
 		default:
 			n.refusedSubmit(c, r)

@@ -195,7 +195,7 @@ func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
 		n.waitingRoom.add(c, r.Detail)
 		return
 	}
-	c.Refuse(r)
+	refuse(c, r)
 }
 
 // cancelTask cancels a task and its earlier submissions. Each of them is either in the room, or in the

@@ -2,6 +2,7 @@ package service
 
 import (
 	"farm/api"
+	"farm/internal/text"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
@@ -73,6 +74,14 @@ func (n *Service) answerOperation(c *route.Call, o *apiconv.Operation, r schedul
 	case o.Accepted(r):
 		n.show(c, o.Reply)
 	default:
-		c.Refuse(o.Explain(r))
+		refuse(c, o.Explain(r))
 	}
+}
+
+// refuse answers a call that can have attachments with the refusal of its command.
+func refuse(c *route.Call, r scheduler.Result) {
+	if r.Code == scheduler.Missing {
+		r.Code, r.Detail = scheduler.Conflict, text.MissingChunks+": "+r.Detail
+	}
+	c.Refuse(r)
 }

@@ -8,13 +8,17 @@ import (
 
 // OfWorker reports for each of the chunks whether a task that is assigned to a worker refers to it.
 func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]bool {
-	f := chunkFinder{found: make(map[chunk.Hash]bool, len(hashes)), scanned: map[string]bool{}}
+	f := chunkFinder{found: make(map[chunk.Hash]bool, len(hashes)), scanned: map[string]bool{}, attached: map[*chunk.Manifest]bool{}}
 	for _, h := range hashes {
 		f.found[h] = false
 	}
 	f.left = len(f.found)
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, t := range s.Assigned(worker) {
+			if f.left == 0 {
+				break
+			}
+			f.inAttachments(s, t)
 			f.inResults(s, t)
 			if index := apiconv.ReadAt(t); index == 0 {
 				f.inNamespaces(s, t.Namespaces(), f.scanned)
@@ -31,6 +35,8 @@ type chunkFinder struct {
 	found   map[chunk.Hash]bool // has a key for each wanted chunk
 	left    int                 // wanted chunks that are not found yet
 	scanned map[string]bool     // namespaces whose present items were read
+
+	attached map[*chunk.Manifest]bool // attachments that were read
 }
 
 func (f *chunkFinder) in(m *chunk.Manifest) {
@@ -38,9 +44,22 @@ func (f *chunkFinder) in(m *chunk.Manifest) {
 		return
 	}
 	for _, h := range m.Chunks {
+		if f.left == 0 {
+			return
+		}
 		if found, wanted := f.found[h]; wanted && !found {
 			f.found[h] = true
 			f.left--
+		}
+	}
+}
+
+// inAttachments looks in the program and the files of a task. The tasks of a job share their manifests.
+func (f *chunkFinder) inAttachments(s *scheduler.State, t *scheduler.TaskRecord) {
+	for _, m := range s.AttachmentsOf(t).Manifests() {
+		if !f.attached[m] {
+			f.attached[m] = true
+			f.in(m)
 		}
 	}
 }

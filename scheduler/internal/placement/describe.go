@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/kinds"
 	"farm/internal/resources"
 )
 
@@ -85,12 +86,17 @@ func (l *limiter) reason(now int64) string {
 // missing describes which worker the tasks with these needs wait for.
 func (set *needsSet) missing(workers []*Worker) string {
 	needs := withoutBars(set.needs)
-	what := describeNeeds(needs)
+	what, notAllowed := describeNeeds(needs), ""
+	if len(set.group.workers) == 0 {
+		notAllowed = missingPermission(needs, workers)
+	}
 	switch {
-	case len(workers) == 0:
+	case len(workers) == 0 && notAllowed == "":
 		return "a worker, there is none"
 	case len(set.group.workers) == 0 && slices.ContainsFunc(workers, func(w *Worker) bool { return w.fits(needs) }):
 		return "a worker whose token applies to it, there is none"
+	case len(set.group.workers) == 0 && notAllowed != "":
+		return notAllowed
 	case len(set.group.workers) == 0 && what == "":
 		return "a worker without handlers, there is none"
 	case len(set.group.workers) == 0 && len(needs) > 1:
@@ -103,11 +109,51 @@ func (set *needsSet) missing(workers []*Worker) string {
 	return fmt.Sprintf("a worker with %s, all are busy or draining", what)
 }
 
+// missingPermission describes the first of these that no worker offers for a program or a command: the kind
+// of work, the architecture, and each grant. It adds the remedy. It returns "" if none is missing.
+func missingPermission(needs []string, workers []*Worker) string {
+	i := slices.IndexFunc(needs, func(n string) bool { return allowedKind(n) != "" })
+	if i < 0 {
+		return ""
+	}
+	kind := allowedKind(needs[i])
+	workers = slices.DeleteFunc(slices.Clone(workers), func(w *Worker) bool { return !w.fits(needs[i : i+1]) })
+	if len(workers) == 0 {
+		return fmt.Sprintf(`a worker that allows %s, there is none: start a node or a worker with "--allow %[1]s"`, kind)
+	}
+	for i, need := range needs {
+		if slices.ContainsFunc(workers, func(w *Worker) bool { return w.fits(needs[i : i+1]) }) {
+			continue
+		}
+		if arch, ok := kinds.ArchOf(need); ok {
+			return fmt.Sprintf("a worker that runs %s for %s, there is none: start one, or build the program for the architecture of the workers", kind, arch)
+		}
+		if g, ok := kinds.GrantOf(need); ok {
+			flag := g.String()
+			if g.Folder != "" {
+				flag += "=DIR"
+			}
+			return fmt.Sprintf(`a worker that grants %s, there is none: start one with "--allow %s --grant %s"`, g, kind, flag)
+		}
+	}
+	return ""
+}
+
+// allowedKind returns a word such as "programs" if a need names a kind of work that workers must allow.
+func allowedKind(need string) string {
+	if name, ok := kinds.NameOf(need); ok && kinds.Of(string(name), "").Right == kinds.ByAllowance {
+		return name.Plural()
+	}
+	return ""
+}
+
 // describeNeeds formats needs for people, for example "label gpu=1, handler resize".
 func describeNeeds(needs []string) string {
 	out := make([]string, len(needs))
 	for i, n := range needs {
-		out[i] = strings.Replace(n, ":", " ", 1)
+		if out[i] = strings.Replace(n, ":", " ", 1); allowedKind(n) != "" {
+			out[i] = "--allow " + allowedKind(n)
+		}
 	}
 	return strings.Join(out, ", ")
 }

@@ -16,6 +16,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
+	"farm/internal/kinds"
 	"farm/tasks"
 )
 
@@ -50,6 +51,8 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 		Description: "farm cannot show the token again. Its public ID begins with NAME.\n\n" +
 			"The role read can only read. The role run can also submit tasks and change namespaces. The role work can serve handlers. " +
 			"The role admin can do everything.\n\n" +
+			"Only administrators without patterns and tokens with --allow can start programs and commands. " +
+			"A command can do whatever the user of its worker can.\n\n" +
 			"A token with --worker can only run \"farm worker\", on any number of machines. Its patterns select the tasks that these workers get.\n\n" +
 			"In a pattern, * stands for any text. With --ns or --handler, the token applies only to the namespaces and handlers that you list.",
 		Flags: cmdline.ClientFlags(
@@ -58,6 +61,14 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 			&cli.BoolFlag{Name: "worker", Usage: "create a token with which workers can join"},
 			&cli.BoolFlag{Name: "once", Usage: "with --node: let only one node join", Destination: &o.Once},
 			&cli.GenericFlag{Name: "expires", Usage: "let the token expire after `TIME`, such as 12h or 30d, or never (default: 90d; with --node 1d)", Value: lifetimeSetter(&o.Lifetime)},
+			cmdline.ListFlag("allow", "let the token start work of the `KIND` programs or commands; may be repeated", func(words []string) error {
+				allowed, err := kinds.ParseAllowed(words)
+				o.Allow = nil
+				for _, name := range allowed {
+					o.Allow = append(o.Allow, string(name))
+				}
+				return err
+			}),
 			patterns("ns", "namespaces", &o.Namespaces), patterns("queue", "queues", &o.Queues), patterns("handler", "handlers", &o.Handlers)),
 		Action: a.farm.Action(0, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			switch {
@@ -77,10 +88,23 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 			}
 			return a.io.PrintObject(c, jsonToken(info, text), func() {
 				fmt.Fprintln(a.io.Out, text)
-				a.io.Message("token %s has the role %s; it expires: %s", info.ID, info.Role, view.ExpiryText(info))
+				rights := string(info.Role)
+				if len(info.Allow) > 0 {
+					rights += " and allows " + allowedText(info, " and ")
+				}
+				a.io.Message("token %s has the role %s; it expires: %s", info.ID, rights, view.ExpiryText(info))
 			})
 		}),
 	}
+}
+
+// allowedText returns the allowances of a token in the words of --allow.
+func allowedText(t *tasks.TokenInfo, separator string) string {
+	var words []string
+	for _, name := range t.Allow {
+		words = append(words, kinds.Name(name).Plural())
+	}
+	return strings.Join(words, separator)
 }
 
 func lifetimeSetter(to *time.Duration) cmdline.Setter {
@@ -109,10 +133,10 @@ func (a *actions) tokenListCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			table := a.io.Table("ID", "ROLE", "NAMESPACES", "QUEUES", "HANDLERS", "EXPIRES", "CREATED BY")
+			table := a.io.Table("ID", "ROLE", "NAMESPACES", "QUEUES", "HANDLERS", "EXPIRES", "CREATED BY", "ALLOWS")
 			for _, t := range list {
 				if err := a.io.PrintObject(c, jsonToken(t, ""), func() {
-					table.Row(t.ID, t.Role, strings.Join(t.Namespaces, ","), strings.Join(t.Queues, ","), strings.Join(t.Handlers, ","), view.ExpiryText(t), t.By)
+					table.Row(t.ID, t.Role, strings.Join(t.Namespaces, ","), strings.Join(t.Queues, ","), strings.Join(t.Handlers, ","), view.ExpiryText(t), t.By, allowedText(t, ","))
 				}); err != nil {
 					return err
 				}
@@ -140,8 +164,9 @@ type TokenJSON struct {
 	Expires    string   `json:"expires,omitempty" about:"time at which it expires; none if it never does"`
 	Expired    bool     `json:"expired" about:"whether it has expired"`
 	By         string   `json:"by,omitempty" about:"token that created it"`
+	Allow      []string `json:"allow,omitempty" about:"kinds of work that it may start by --allow: command, program"`
 }
 
 func jsonToken(t *tasks.TokenInfo, text string) TokenJSON {
-	return TokenJSON{t.ID, text, t.Name, string(t.Role), t.Namespaces, t.Queues, t.Handlers, t.Once, t.Used, view.Time(t.Created), view.Time(t.Expires), t.Expired, t.By}
+	return TokenJSON{t.ID, text, t.Name, string(t.Role), t.Namespaces, t.Queues, t.Handlers, t.Once, t.Used, view.Time(t.Created), view.Time(t.Expires), t.Expired, t.By, t.Allow}
 }

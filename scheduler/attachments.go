@@ -1,0 +1,313 @@
+package scheduler
+
+import (
+	"bytes"
+	"slices"
+
+	"farm/internal/chunk"
+	"farm/internal/kinds"
+	"farm/internal/wire"
+)
+
+// A task, a job or a schedule holds its attachments while it can still run: a task until it succeeds, a
+// retry of its job replaces it, or it is removed; a job until it succeeds or expires. Their records keep
+// the manifests, so that a repeated request can be compared. A task holds its output files until it is removed.
+//
+// A task does not hold what it gets from its job, because it runs only while that job is open.
+
+// Attachments are the stored values that a program or a command needs on its worker. They need the level
+// StatedKinds. Tasks share them, so they never change.
+type Attachments struct {
+	Program []Executable    // sorted by architecture
+	Shared  *chunk.Manifest // bundle that all inputs of a job can read
+	Input   *chunk.Manifest // bundle of one input
+}
+
+// Executable is a program for one architecture.
+type Executable struct {
+	Arch    string
+	Content chunk.Manifest
+}
+
+// attachedVersion is the mark before the format of a job's record that has attachments.
+const attachedVersion = 34
+
+// append encodes the attachments. a can be nil.
+func (a *Attachments) append(b []byte) []byte {
+	if a == nil {
+		a = &Attachments{}
+	}
+	b = wire.AppendUint(b, uint64(len(a.Program)))
+	for _, x := range a.Program {
+		b = x.Content.AppendTo(wire.AppendString(b, x.Arch))
+	}
+	for _, m := range [...]*chunk.Manifest{a.Shared, a.Input} {
+		if b = wire.AppendBool(b, m != nil); m != nil {
+			b = m.AppendTo(b)
+		}
+	}
+	return b
+}
+
+// readAttachments returns nil if there are none.
+func readAttachments(r *wire.Reader) *Attachments {
+	a := &Attachments{}
+	for range r.Count() {
+		a.Program = append(a.Program, Executable{r.String(), chunk.ReadManifest(r)})
+	}
+	for _, m := range [...]**chunk.Manifest{&a.Shared, &a.Input} {
+		if r.Bool() {
+			*m = new(chunk.ReadManifest(r))
+		}
+	}
+	if a.parts() == 0 {
+		return nil
+	}
+	return a
+}
+
+// parts returns the parts of a task that the attachments provide. a can be nil.
+func (a *Attachments) parts() kinds.Parts {
+	if a == nil {
+		return 0
+	}
+	return kinds.Executables.If(len(a.Program) > 0) | kinds.Bundles.If(a.Shared != nil || a.Input != nil)
+}
+
+// Manifests returns the manifests of all values. a can be nil.
+func (a *Attachments) Manifests() (list []*chunk.Manifest) {
+	if a == nil {
+		return nil
+	}
+	for i := range a.Program {
+		list = append(list, &a.Program[i].Content)
+	}
+	return slices.DeleteFunc(append(list, a.Shared, a.Input), func(m *chunk.Manifest) bool { return m == nil })
+}
+
+func sameAttachments(a, b *Attachments) bool {
+	return a == b || bytes.Equal(a.append(nil), b.append(nil))
+}
+
+// inherit returns the attachments with the program and the shared bundle of others, as far as they lack
+// these and their kind of work can have them. a and from can be nil.
+func (a *Attachments) inherit(from *Attachments, k *kinds.Kind) *Attachments {
+	if from == nil || !k.Has(kinds.Bundles) {
+		return a
+	}
+	var x Attachments
+	if a != nil {
+		x = *a
+	}
+	if len(x.Program) == 0 && k.Has(kinds.Executables) {
+		x.Program = from.Program
+	}
+	if x.Shared == nil {
+		x.Shared = from.Shared
+	}
+	if x.parts() == 0 {
+		return nil
+	}
+	return &x
+}
+
+// attached returns the attachments in the options. o can be nil.
+func (o *TaskOptions) attached() *Attachments {
+	if o == nil {
+		return nil
+	}
+	return o.Attached
+}
+
+// AttachmentsOf returns the attachments of a task together with those that it gets from its job, or nil.
+func (s *State) AttachmentsOf(t *TaskRecord) *Attachments {
+	if t.Options == nil || t.Options.Work == "" || t.Job == "" {
+		return t.Options.attached()
+	}
+	j := s.Job(t.Job)
+	if j == nil || j.Created > t.Submitted { // a later job can have the same ID
+		return t.Options.Attached
+	}
+	return t.Options.Attached.inherit(j.Attached, t.Options.workKind())
+}
+
+// attachmentsFor is AttachmentsOf for a submission with options.
+func (s *State) attachmentsFor(c *Submit) *Attachments {
+	if j := s.jobs[c.Job]; j != nil {
+		return c.Options.Attached.inherit(j.Attached, c.Options.workKind())
+	}
+	return c.Options.Attached
+}
+
+// withProgram returns a submission with all that follows from its program. A program that parent submits
+// inherits the attachments of parent that its job lacks too. A program for only one architecture needs that one.
+// parent can be nil.
+func (s *State) withProgram(c *Submit, parent *TaskRecord) *Submit {
+	if c.Options == nil || c.Options.Work == "" || !c.Options.workKind().Has(kinds.Executables) {
+		return c
+	}
+	x, o := *c, *c.Options
+	x.Options = &o
+	if parent != nil && parent.Options.workKind() == o.workKind() {
+		from := parent.Options.Attached
+		if c.Job != parent.Job {
+			from = s.AttachmentsOf(parent)
+		}
+		o.Attached = o.Attached.inherit(from, o.workKind())
+	}
+	if a := s.attachmentsFor(&x); a != nil && len(a.Program) == 1 {
+		need := kinds.ArchCapability(a.Program[0].Arch)
+		if i, found := slices.BinarySearch(o.Needs, need); !found {
+			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)
+		}
+	}
+	return &x
+}
+
+// attachmentsAllowed checks the attachments of a submission. b can be nil.
+func (s *State) attachmentsAllowed(c *Submit, b *batch) Result {
+	o := c.Options
+	if o == nil || o.Work == "" && o.Attached == nil {
+		return Result{Code: OK}
+	}
+	added := &newFiles{}
+	if b != nil {
+		added = &b.files
+	}
+	k := o.workKind()
+	if r := s.admitAttachments(o.Attached, k, added); r.Code != OK {
+		return r
+	}
+	if k.Needs&kinds.Executables&^s.attachmentsFor(c).parts() != 0 {
+		return refuse(Invalid, "a task of the kind %s needs a compiled program, or a job that has one", k.Name)
+	}
+	return Result{Code: OK}
+}
+
+// jobWorkAllowed checks the kind and the attachments of a new job.
+func (s *State) jobWorkAllowed(c *OpenJob) Result {
+	o := c.options()
+	if r := s.kindAllowed(o); r.Code != OK {
+		return r
+	}
+	if c.Attached != nil && c.Attached.Input != nil {
+		return refuse(Invalid, "a job cannot have input files: they belong to its tasks")
+	}
+	return s.admitAttachments(c.Attached, o.workKind(), &newFiles{})
+}
+
+// options returns options with the kind of the job's tasks.
+func (c *OpenJob) options() *TaskOptions { return &TaskOptions{Work: c.Work} }
+
+// admitAttachments checks that work of a kind can have attachments, and that the state can hold them.
+func (s *State) admitAttachments(a *Attachments, k *kinds.Kind, added *newFiles) Result {
+	if a == nil {
+		return Result{Code: OK}
+	}
+	if a.parts() == 0 || !k.Has(a.parts()) {
+		return refuse(Invalid, "work of the kind %s cannot have these attachments", k.Name)
+	}
+	for i := range a.Program {
+		x := &a.Program[i]
+		if !slices.Contains(kinds.Architectures, x.Arch) || i > 0 && a.Program[i-1].Arch >= x.Arch {
+			return refuse(Invalid, "a program cannot be for the architecture %.64q: use amd64 and arm64, sorted, each once", x.Arch)
+		}
+		if r := s.files.admit(&x.Content, "the program", added); r.Code != OK {
+			return r
+		}
+	}
+	if r := s.files.admit(a.Shared, "the shared files", added); r.Code != OK {
+		return r
+	}
+	return s.files.admit(a.Input, "the input files", added)
+}
+
+// hold adds a reference to each value of the attachments, which can be nil.
+func (s *State) hold(a *Attachments) {
+	for _, m := range a.Manifests() {
+		s.files.hold(m)
+	}
+}
+
+// release removes the references of hold.
+func (s *State) release(a *Attachments) {
+	if a == nil {
+		return
+	}
+	for i := range a.Program {
+		s.files.release(&a.Program[i].Content, s.Clock+spareTime)
+	}
+	s.files.release(a.Shared, s.Clock+spareTime)
+	s.files.release(a.Input, 0)
+}
+
+// holds reports whether a task holds attachments.
+func (t *TaskRecord) holds() bool { return t.Options.attached() != nil && !t.Options.released }
+
+// lacksAttachments reports whether a task has released its attachments, so that it cannot run again.
+func (t *TaskRecord) lacksAttachments() bool { return t.Options != nil && t.Options.released }
+
+// releaseTask releases the attachments of a task, and reports whether it held any. The caller must store
+// or remove its record.
+func (s *State) releaseTask(t *TaskRecord) bool {
+	if !t.holds() {
+		return false
+	}
+	s.release(t.Options.Attached)
+	t.Options.released = true
+	return true
+}
+
+// releaseJob is releaseTask for a job.
+func (s *State) releaseJob(j *Job) {
+	if j.Attached != nil && !j.released {
+		s.release(j.Attached)
+		j.released = true
+	}
+}
+
+// dropRepeatedInput removes the uploads of a submission that repeats a task which has released its input.
+// A job that is submitted again would otherwise reach the limits of uploads.
+func (s *State) dropRepeatedInput(t *TaskRecord, c *Submit) {
+	if a := c.Options.attached(); a != nil && a.Input != nil && t.lacksAttachments() && sameAttachments(a, t.Options.Attached) {
+		s.chunks.endLeases(a.Input)
+	}
+}
+
+// ---- output files ----
+
+// OutputFiles returns the bundle of the files that a task has created, or nil.
+func (t *TaskRecord) OutputFiles() *chunk.Manifest {
+	if t.Options == nil {
+		return nil
+	}
+	return t.Options.files
+}
+
+// outputFilesAllowed checks the files in the report of a successful attempt.
+func (s *State) outputFilesAllowed(t *TaskRecord, m *chunk.Manifest) Result {
+	if m != nil && !t.Options.workKind().Has(kinds.KeptFiles) {
+		return refuse(Invalid, "a task of this kind cannot have output files")
+	}
+	return s.files.admit(m, "the output files", &newFiles{})
+}
+
+// keepOutputFiles gives a task that succeeds its files, and releases its attachments.
+func (s *State) keepOutputFiles(t *TaskRecord, m *chunk.Manifest) {
+	if m != nil {
+		s.files.hold(m)
+		t.Options.files = m
+	}
+	s.releaseTask(t)
+}
+
+// decodeJobWork decodes the kind and the attachments of a job, and the OpenJob to which they belong.
+func decodeJobWork(r *wire.Reader) (Command, error) {
+	work, attached, t := r.String(), readAttachments(r), r.Byte()
+	if work == "" && attached == nil || t != cmdOpenJob && t != cmdOpenOrdered {
+		return nil, wire.ErrCorrupt
+	}
+	c := readPlain(t, r).(*OpenJob)
+	c.Work, c.Attached = work, attached
+	return c, r.Err()
+}
