@@ -64,7 +64,8 @@ type Agent struct {
 	outbox       *leaderstream.Outbox
 	loops        sync.WaitGroup // goroutines for which Run waits
 	drainSignal  chan struct{}  // contains a token if the state changed while the agent drains
-	uploadSignal chan struct{}  // contains a token if chunks must be uploaded
+	// uploadSignals has a channel for each lane. It contains a token if uploads wait there.
+	uploadSignals [attempts.Lanes]chan struct{}
 
 	mu        sync.Mutex // guards the fields below, and the state of the executors
 	tracker   *attempts.Tracker
@@ -87,7 +88,10 @@ type Agent struct {
 // New returns an agent without executors. It does nothing before Run.
 func New(cfg Config) *Agent {
 	g := &Agent{cfg: cfg, executors: map[kinds.Name]Executor{}, outbox: leaderstream.NewOutbox(),
-		drainSignal: make(chan struct{}, 1), uploadSignal: make(chan struct{}, 1)}
+		drainSignal: make(chan struct{}, 1)}
+	for lane := range g.uploadSignals {
+		g.uploadSignals[lane] = make(chan struct{}, 1)
+	}
 	g.tracker = attempts.New(g.outbox, cfg.Slots)
 	g.bookings = newBookings(cfg.Offers, cfg.Slots)
 	g.tracker.NoChunks = cfg.Chunks == nil
@@ -141,7 +145,9 @@ func (g *Agent) Run(ctx context.Context) error {
 	}
 	g.loops.Go(func() { g.runTicks(inner) })
 	if g.cfg.Chunks != nil {
-		g.loops.Go(func() { g.runUploads(inner) })
+		for _, lane := range uploaders {
+			g.loops.Go(func() { g.runUploads(inner, lane) })
+		}
 	}
 	connection := leaderstream.New(g.cfg.Dial, session{g, inner}, g.outbox, g.cfg.Log)
 	connection.Echo, connection.Fatal = g.cfg.Echo, g.cfg.Fatal

@@ -36,57 +36,6 @@ func WaitAndDouble(ctx context.Context, delay *time.Duration) bool {
 	return true
 }
 
-// signalUploads wakes runUploads if chunks must be uploaded. The caller must hold the lock.
-func (g *Agent) signalUploads() {
-	if g.tracker.HasUploads() {
-		signal(g.uploadSignal)
-	}
-}
-
-// runUploads uploads the chunks of one report after the other. The cluster limits the
-// unused chunks of a worker, so parallel uploads could fill this limit and then wait for
-// each other.
-func (g *Agent) runUploads(ctx context.Context) {
-	for {
-		g.mu.Lock()
-		a := g.tracker.NextUpload()
-		g.mu.Unlock()
-		if a != nil {
-			g.upload(ctx, a)
-			continue
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-g.uploadSignal:
-		}
-	}
-}
-
-func (g *Agent) upload(ctx context.Context, a *attempts.Attempt) {
-	delay := TransferDelayMin
-	for {
-		g.mu.Lock()
-		chunks := a.Chunks()
-		g.mu.Unlock()
-		if chunks == nil {
-			return // the leader does not expect the report any more
-		}
-		err := g.cfg.Chunks.Put(ctx, g.cfg.ID, chunks)
-		if err == nil {
-			break
-		}
-		g.cfg.Log.Warn("cannot upload the large values of a task; retrying", "task", a.Task, "error", err, "retry_in", delay)
-		if !WaitAndDouble(ctx, &delay) {
-			return
-		}
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.tracker.Uploaded(a)
-	g.signalDrain()
-}
-
 // fetchLargeItems fetches the large values of a namespace. No attempt in the namespace
 // starts before it has all of them.
 func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespace) {

@@ -78,5 +78,5 @@ func (r *Report) release() {
 	if r.Release != nil {
 		r.Release()
 	}
-	r.Release, r.Chunks = nil, nil
+	r.Release, r.Chunks, r.Files = nil, nil, nil
 }

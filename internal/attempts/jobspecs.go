@@ -3,6 +3,8 @@ package attempts
 import (
 	"container/list"
 
+	"google.golang.org/protobuf/proto"
+
 	"farm/api"
 )
 
@@ -55,7 +57,7 @@ func (c *jobSpecCache) remove(e *list.Element) {
 	c.bytes -= jobSpecSize(s.spec)
 }
 
-func jobSpecSize(s *api.JobSpec) int { return len(s.Source) + jobSpecOverhead }
+func jobSpecSize(s *api.JobSpec) int { return proto.Size(s) + jobSpecOverhead }
 
-// jobSpecOverhead is the estimated size of an entry without its source, in bytes.
+// jobSpecOverhead is the estimated size of an entry without its spec, in bytes.
 const jobSpecOverhead = 128

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/chunk"
 )
 
 // BusyBacklog is the number of waiting attempts per slot from which reports are not urgent.
@@ -16,7 +15,7 @@ const BusyBacklog = 32
 func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	t.now = now
 	ns, wanted := a.Namespace, a.State == Running
-	if !wanted || ns == nil && r.Chunks == nil {
+	if !wanted || ns == nil && !r.hasUpload() {
 		r.release()
 	}
 	if wanted {
@@ -76,11 +75,8 @@ func (t *Tracker) send(a *Attempt) bool {
 	switch {
 	case a.sent:
 		return true
-	case r.Chunks != nil && !a.uploaded:
-		if !a.uploadQueued {
-			a.uploadQueued = true
-			t.uploads = append(t.uploads, a)
-		}
+	case r.hasUpload() && !a.uploaded:
+		t.queueUpload(a)
 		return false
 	case r.Ending == api.Ending_SUCCESS && (t.queue.len() >= t.slots*BusyBacklog || ns != nil && len(ns.queue) >= BusyBacklog):
 		t.out.ReportSoon(r.Complete)
@@ -98,40 +94,4 @@ func (t *Tracker) repeatReport(a *Attempt) {
 		a.uploaded, a.sent = false, false
 		t.sendReport(a)
 	}
-}
-
-// HasUploads reports whether NextUpload would return an attempt.
-func (t *Tracker) HasUploads() bool { return len(t.uploads) > 0 }
-
-// NextUpload returns the next attempt whose chunks the worker must upload, or nil. The
-// worker then calls Uploaded.
-func (t *Tracker) NextUpload() *Attempt {
-	if len(t.uploads) == 0 {
-		return nil
-	}
-	a := t.uploads[0]
-	t.uploads = t.uploads[1:]
-	return a
-}
-
-// Chunks returns the chunks to which the report of an attempt refers. It returns nil if the
-// report is no longer needed.
-func (a *Attempt) Chunks() []chunk.Chunk { return a.report.Chunks }
-
-// Uploaded records that the cluster has the chunks of an attempt, and sends the report.
-func (t *Tracker) Uploaded(a *Attempt) {
-	a.uploadQueued, a.uploaded = false, true
-	if a.State == Reported {
-		t.sendReport(a)
-	}
-}
-
-// CountUploads returns the number of reports whose chunks are not uploaded.
-func (t *Tracker) CountUploads() (n int) {
-	for _, a := range t.attempts {
-		if a.Chunks() != nil && !a.uploaded {
-			n++
-		}
-	}
-	return n
 }

@@ -42,7 +42,7 @@ type Tracker struct {
 	position    uint64 // position of the last arrival or report
 	queue       slotQueue
 	jobSpecs    jobSpecCache
-	uploads     []*Attempt // attempts whose chunks must be uploaded, in order
+	uploads     [Lanes][]*Attempt // attempts whose chunks must be uploaded, in order
 	namespaces  map[string]*CachedNamespace
 	recent      list.List // of *Namespace, the most recently used one first
 	fetches     []*CachedNamespace

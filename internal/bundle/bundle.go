@@ -6,17 +6,33 @@
 package bundle
 
 import (
-	"io"
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
 )
 
 // Limits of a bundle.
 const (
 	MaxBytes      = 1 << 30                  // contents of all files
 	MaxFiles      = 100_000                  // files and empty folders
+	MaxFolders    = 100_000                  // folders that are not empty
 	MaxNameBytes  = 1000                     // one name with its folders
+	MaxPartBytes  = 255                      // a part of a name between slashes
 	MaxIndexBytes = 32 << 20                 // the list of the names
 	MaxSize       = MaxBytes + MaxIndexBytes // the whole value
 )
+
+// ErrLimit is in the errors about more files or bytes than a bundle can have.
+var ErrLimit = errors.New("the files exceed a limit")
+
+// ErrClash is in the errors about two inputs that create the same name.
+var ErrClash = errors.New("two inputs write the same name")
+
+// ErrInvalid is in the errors about bytes that are not a bundle.
+var ErrInvalid = errors.New("invalid bundle of files")
 
 // Kind is the kind of an entry.
 type Kind byte
@@ -36,57 +52,131 @@ type Entry struct {
 }
 
 // CheckName returns an error if a bundle cannot contain the name.
-func CheckName(name string) error { panic("later") }
-
-// Source is a file or a folder on disk.
-type Source struct {
-	Path string
-	Name string // in the bundle; "." puts the content of a folder at the top
+func CheckName(name string) error {
+	if len(name) > MaxNameBytes {
+		return fmt.Errorf("the file name %.100q… has %d bytes; the limit is %d", name, len(name), MaxNameBytes)
+	}
+	for part := range strings.SplitSeq(name, "/") {
+		switch {
+		case part == "" || part == "." || part == ".." || strings.IndexByte(part, 0) >= 0:
+			return fmt.Errorf(`invalid file name %q: it must be a relative path without NUL and without the parts "", "." and ".."`, name)
+		case len(part) > MaxPartBytes:
+			return fmt.Errorf("a part of the file name %q has %d bytes; the limit is %d", name, len(part), MaxPartBytes)
+		}
+	}
+	return nil
 }
 
-// List is a bundle whose files are still on disk.
-type List struct{}
+// Compare orders names as a bundle does: part by part, so the content of a folder directly follows its name.
+func Compare(a, b string) int {
+	switch n := commonPrefix(a, b); {
+	case n == len(a) || n == len(b):
+		return cmp.Compare(len(a), len(b))
+	case a[n] == '/':
+		return -1
+	case b[n] == '/':
+		return 1
+	default:
+		return cmp.Compare(a[n], b[n])
+	}
+}
 
-// Scan lists files and the content of folders, without reading the files. It follows links. It refuses
-// special files, names that clash, and more than the limits allow. The same file twice counts once.
-func Scan(sources ...Source) (*List, error) { panic("later") }
+func commonPrefix(a, b string) (n int) {
+	for n < len(a) && n < len(b) && a[n] == b[n] {
+		n++
+	}
+	return n
+}
+
+// inside reports whether name is below folder.
+func inside(name, folder string) bool {
+	return len(name) > len(folder) && name[len(folder)] == '/' && strings.HasPrefix(name, folder)
+}
+
+// Parents returns the folders of a name, the outermost first.
+func Parents(name string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for i := range len(name) {
+			if name[i] == '/' && !yield(name[:i]) {
+				return
+			}
+		}
+	}
+}
+
+// Index is the list of the entries of a bundle. The zero value is empty.
+type Index struct {
+	entries    []Entry
+	bytes      int64 // of the contents
+	indexBytes int   // of the encoded entries
+	folders    int
+}
+
+// Add appends an entry. It fails if the entry is invalid, does not follow the last one in the order of
+// Compare, or exceeds a limit.
+func (x *Index) Add(e Entry) error {
+	if err := CheckName(e.Name); err != nil {
+		return err
+	}
+	last := ""
+	if len(x.entries) > 0 {
+		last = x.entries[len(x.entries)-1].Name
+	}
+	folders := x.folders + strings.Count(e.Name[commonPrefix(last, e.Name):], "/")
+	indexBytes := x.indexBytes + entryHeadBytes + len(e.Name)
+	switch {
+	case e.Kind > Folder || e.Size < 0 || e.Kind == Folder && e.Size > 0:
+		return fmt.Errorf("%q is neither a file nor a folder", e.Name)
+	case e.Name == last:
+		return fmt.Errorf("the name %q occurs twice", e.Name)
+	case inside(e.Name, last):
+		return fmt.Errorf("%q is both a file and the folder of %q", last, e.Name)
+	case Compare(last, e.Name) > 0:
+		return fmt.Errorf("%q is not in the order of the names", e.Name)
+	case len(x.entries) == MaxFiles:
+		return limitError(e.Name, MaxFiles, "files")
+	case folders > MaxFolders:
+		return limitError(e.Name, MaxFolders, "folders")
+	case e.Size > MaxBytes-x.bytes:
+		return limitError(e.Name, MaxBytes>>20, "MiB")
+	case headBytes+indexBytes > MaxIndexBytes:
+		return limitError(e.Name, MaxIndexBytes>>20, "MiB of names")
+	}
+	x.entries, x.bytes, x.indexBytes, x.folders = append(x.entries, e), x.bytes+e.Size, indexBytes, folders
+	return nil
+}
+
+func limitError(name string, limit int, unit string) error {
+	return fmt.Errorf("%w: with %q there are more than %d %s; keep such data in a granted folder", ErrLimit, name, limit, unit)
+}
 
 // Entries returns the entries in the order of the bundle.
-func (l *List) Entries() []Entry { panic("later") }
+func (x *Index) Entries() []Entry { return x.entries }
 
-// Size returns the number of bytes that WriteTo writes.
-func (l *List) Size() int64 { panic("later") }
+// Size returns the size of the bundle, in bytes.
+func (x *Index) Size() int64 { return int64(headBytes+x.indexBytes) + x.bytes }
 
-// WriteTo writes the bundle. It fails if a file has changed since Scan.
-func (l *List) WriteTo(w io.Writer) (int64, error) { panic("later") }
-
-// Reader reads a bundle from a stream.
-type Reader struct {
-	Entries []Entry
+// CheckApart returns an error if the files of an input and the shared files cannot be in one folder. Both lists
+// are in the order of their bundles. They can have folders in common.
+func CheckApart(input, shared []Entry) error {
+	find := func(name string) (int, bool) {
+		return slices.BinarySearchFunc(shared, name, func(e Entry, name string) int { return Compare(e.Name, name) })
+	}
+	for _, e := range input {
+		for parent := range Parents(e.Name) {
+			if i, found := find(parent); found && shared[i].Kind != Folder {
+				return clashError(e.Name, parent)
+			}
+		}
+		switch i, found := find(e.Name); {
+		case found && (e.Kind != Folder || shared[i].Kind != Folder),
+			e.Kind != Folder && i < len(shared) && inside(shared[i].Name, e.Name):
+			return clashError(e.Name, shared[i].Name)
+		}
+	}
+	return nil
 }
 
-// NewReader reads and checks the index of a bundle.
-func NewReader(r io.Reader) (*Reader, error) { panic("later") }
-
-// Each calls visit for each entry, with its content. It fails if the bundle is too short or too long.
-func (r *Reader) Each(visit func(e Entry, content io.Reader) error) error { panic("later") }
-
-// CheckApart returns an error if the files of an input and the shared files cannot be in one folder.
-func CheckApart(input, shared []Entry) error { panic("later") }
-
-// OutDir writes the bundles of many inputs into one folder. It is safe for concurrent use.
-type OutDir struct{}
-
-// OpenOutDir creates the folder if necessary, and removes what a killed process has left in it.
-func OpenOutDir(path string) (*OutDir, error) { panic("later") }
-
-// Write reads a bundle. Its files appear soon afterwards, each as a whole, and replace existing ones. input
-// describes the input in errors, as in `input 3 ("a.jpg")`. Write fails without an effect if another input has
-// written one of the names.
-func (d *OutDir) Write(input string, r *Reader) error { panic("later") }
-
-// Flush returns when all files of earlier calls of Write are in the folder.
-func (d *OutDir) Flush() error { panic("later") }
-
-// Close flushes, makes the names durable, and removes the temporary files.
-func (d *OutDir) Close() error { panic("later") }
+func clashError(input, shared string) error {
+	return fmt.Errorf("the input file %q and the shared file %q need the same place in the task's folder; rename one, or leave one out", input, shared)
+}

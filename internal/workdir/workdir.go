@@ -1,10 +1,30 @@
-// Package workdir is the directory of a worker that runs programs or commands.
+// Package workdir is the directory of a worker that runs programs or commands. It has a cache of executables
+// and shared bundles, and a private [Folder] for each running call.
+//
+// A folder has its own copy of the shared files, and keeps it from one call to the next. Before each call, the
+// package compares the files with what it has written, and replaces the changed ones. So a call never sees
+// what an earlier one has done, and a large shared folder is copied once for each slot.
+//
+// The package never starts a process, never follows a link in a folder, and never trusts a folder to stay
+// unchanged while it reads.
 package workdir
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/sys/unix"
 
 	"farm/api"
 	"farm/internal/attempts"
@@ -15,6 +35,23 @@ const (
 	DefaultCacheBytes  = 4 << 30
 	DefaultFolderBytes = 16 << 30
 )
+
+// Times for which unused things stay, and the time between two checks of them.
+const (
+	CacheLifetime  = 24 * time.Hour
+	folderLifetime = time.Minute
+	expiryInterval = 30 * time.Second
+)
+
+// Names in the directory. It can have other content, which stays.
+const (
+	lockName    = "farm-worker.lock"
+	cacheName   = "farm-cache"
+	foldersName = "farm-folders"
+)
+
+// ErrInUse is returned if another process has locked the directory.
+var ErrInUse = errors.New("another worker uses this directory")
 
 // Config configures a Dir.
 type Config struct {
@@ -28,64 +65,122 @@ type Config struct {
 }
 
 // Dir is the directory of a worker. It is safe for concurrent use.
-type Dir struct{}
+type Dir struct {
+	cfg     Config
+	lock    *os.File
+	cache   *cache
+	folders string       // parent of all folders
+	names   atomic.Int64 // the last number that is a name there
+	// volatile is true if the file system does not record writes to a mapped file in the file's times.
+	volatile  bool
+	spoolRoom [attempts.Lanes]*semaphore.Weighted
+	space     func(path string) (space, error)
 
-// Open locks the directory, and removes the folders that an earlier process has left.
-func Open(cfg Config) (*Dir, error) { panic("later") }
+	closed     chan struct{}
+	background sync.WaitGroup
 
-// Close removes all folders and releases the lock. The cache stays.
-func (d *Dir) Close() error { panic("later") }
-
-// Cached is a file in the cache. It stays there until Release.
-type Cached struct{ Path string }
-
-// Release lets the cache remove the file.
-func (c *Cached) Release() { panic("later") }
-
-// Executable returns the file of a program, checked and ready to start. It downloads it if necessary.
-func (d *Dir) Executable(ctx context.Context, m *api.Manifest) (*Cached, error) { panic("later") }
-
-// Folder is the private folder of one call at a time. It is not safe for concurrent use.
-type Folder struct{}
-
-// Take returns a folder for the caller alone, if possible one that already has these shared files. shared can
-// be nil. The caller must call Prepare before each call, and Release or Remove at the end.
-func (d *Dir) Take(shared *api.Manifest) (*Folder, error) { panic("later") }
-
-// Path returns the absolute path of the working directory. It stays the same directory until Release or Remove.
-func (f *Folder) Path() string { panic("later") }
-
-// Temp is like Path, for TMPDIR. It is outside Path.
-func (f *Folder) Temp() string { panic("later") }
-
-// Contents is what a call finds in its folder.
-type Contents struct {
-	Shared, Input *api.Manifest     // bundles; can be nil
-	Links         map[string]string // paths of granted folders, by their names in the folder
+	mu    sync.Mutex
+	idle  []*Folder         // with shared files, the oldest first
+	users map[*Folder]int64 // bytes that calls had written when Watch last measured them
 }
 
-// Prepare gives the folder exactly these contents, and empties the temporary folder. After an error the
-// caller must call Remove.
-func (f *Folder) Prepare(ctx context.Context, c Contents) error { panic("later") }
+// Open locks the directory, and removes the folders that an earlier process has left.
+func Open(cfg Config) (*Dir, error) {
+	cfg.CacheBytes, cfg.FolderBytes = cmp.Or(cfg.CacheBytes, DefaultCacheBytes), cmp.Or(cfg.FolderBytes, DefaultFolderBytes)
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	d := &Dir{cfg: cfg, space: spaceOf, closed: make(chan struct{}), users: map[*Folder]int64{}}
+	for lane, bytes := range spoolBytes {
+		d.spoolRoom[lane] = semaphore.NewWeighted(bytes)
+	}
+	if err := d.open(); err != nil {
+		if d.lock != nil {
+			_ = d.lock.Close() // nothing was written
+		}
+		return nil, fmt.Errorf("work directory %s: %w", cfg.Path, err)
+	}
+	d.background.Go(d.runExpiry)
+	return d, nil
+}
 
-// Clean removes what the last call has left, and its input. Prepare does so too, so Clean only frees the
-// disk earlier. After an error the caller must call Remove.
-func (f *Folder) Clean() error { panic("later") }
+func (d *Dir) open() error {
+	path, err := filepath.Abs(d.cfg.Path)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(path, 0o700); err != nil {
+		return err
+	}
+	if path, err = filepath.EvalSymlinks(path); err != nil {
+		return err
+	}
+	if d.lock, err = os.OpenFile(filepath.Join(path, lockName), os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600); err != nil {
+		return err
+	}
+	if err := unix.Flock(int(d.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+		return ErrInUse
+	} else if err != nil {
+		return os.NewSyscallError("flock", err)
+	}
+	d.folders, d.volatile = filepath.Join(path, foldersName), isVolatile(path)
+	if err := removeAll(unix.AT_FDCWD, d.folders); err != nil {
+		d.cfg.Log.Warn("cannot remove the folders of an earlier worker", "path", d.folders, "error", err)
+	}
+	d.names.Store(time.Now().UnixMicro()) // differs from the names of such folders
+	if err := makePrivate(d.folders); err != nil {
+		return err
+	}
+	d.cache, err = openCache(filepath.Join(path, cacheName), d.cfg)
+	return err
+}
 
-// Collect adds the files that the call has created or changed to its report. It copies them, so the folder
-// is free afterwards. The report must then reach agent.Agent.Finish, or the caller must call its Release.
-func (f *Folder) Collect(ctx context.Context, r *attempts.Report) error { panic("later") }
+// makePrivate creates a directory if necessary, and checks that only this user can change it.
+func makePrivate(path string) error {
+	if err := os.MkdirAll(path, 0o700); err != nil {
+		return err
+	}
+	s, err := stampAt(unix.AT_FDCWD, path)
+	if err == nil && (!s.isFolder() || int(s.uid) != os.Geteuid()) {
+		return fmt.Errorf("%s is not a folder of this user; remove it, or choose another --work-dir", path)
+	}
+	return cmp.Or(err, os.Chmod(path, 0o700))
+}
 
-// Watch measures the folder regularly until stop is called. If the call uses more than Config.FolderBytes or
-// fills the disk, Watch calls exceeded once, in another goroutine. hidden can be nil. It returns the size of the
-// deleted files that the call keeps open.
-func (f *Folder) Watch(hidden func() int64, exceeded func(error)) (stop func()) { panic("later") }
+// Close removes all folders and releases the lock. The cache stays.
+func (d *Dir) Close() error {
+	close(d.closed)
+	d.background.Wait()
+	// A child that has not executed its program yet shares the lock, so closing alone would not release it.
+	return errors.Join(removeAll(unix.AT_FDCWD, d.folders), unix.Flock(int(d.lock.Fd()), unix.LOCK_UN), d.lock.Close())
+}
 
-// Release gives the folder back. No process may use it any more.
-func (f *Folder) Release() { panic("later") }
+func (d *Dir) runExpiry() {
+	t := time.NewTicker(expiryInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-d.closed:
+			return
+		case now := <-t.C:
+			d.expire(now)
+		}
+	}
+}
 
-// Remove removes the folder.
-func (f *Folder) Remove() { panic("later") }
+// expire removes the cached files and the folders that have been unused for too long.
+func (d *Dir) expire(now time.Time) {
+	d.cache.evict(now)
+	d.mu.Lock()
+	n := 0
+	for n < len(d.idle) && (now.Sub(d.idle[n].idleSince) > folderLifetime || len(d.idle)-n > max(d.cfg.Slots, 1)) {
+		n++
+	}
+	old := slices.Clone(d.idle[:n])
+	d.idle = slices.Delete(d.idle, 0, n)
+	d.mu.Unlock()
+	for _, f := range old {
+		f.Remove()
+	}
+}
 
 // TaskError is an error that the task has caused, in contrast to the worker's disk or the farm.
 type TaskError struct {
@@ -98,3 +193,7 @@ func (e *TaskError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
 func (e *TaskError) Unwrap() error { return e.Err }
+
+func taskErrorf(format string, args ...any) error {
+	return &TaskError{Err: fmt.Errorf(format, args...)}
+}

@@ -1,0 +1,103 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"farm/api"
+	"farm/internal/attempts"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+)
+
+// uploaders has the lane of each goroutine that uploads. The cluster limits the unused chunks of a worker, so
+// two large uploads could fill this limit and then wait for each other. One fits beside the small ones.
+var uploaders = []attempts.Lane{attempts.Small, attempts.Small, attempts.Large}
+
+// errUnwanted ends an upload whose reports the leader does not expect any more.
+var errUnwanted = errors.New("the reports are not needed")
+
+// signalUploads wakes runUploads if chunks must be uploaded. The caller must hold the lock.
+func (g *Agent) signalUploads() {
+	for lane := range attempts.Lanes {
+		if g.tracker.HasUploads(lane) {
+			signal(g.uploadSignals[lane])
+		}
+	}
+}
+
+// runUploads makes the uploads of a lane until ctx ends. Small ones that have waited share their requests.
+func (g *Agent) runUploads(ctx context.Context, lane attempts.Lane) {
+	for ctx.Err() == nil {
+		g.mu.Lock()
+		group := g.tracker.TakeUploads(lane)
+		g.signalUploads() // the rest is for another goroutine
+		g.mu.Unlock()
+		if len(group) > 0 {
+			g.upload(ctx, group)
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-g.uploadSignals[lane]:
+		}
+	}
+}
+
+// upload uploads what the reports of some attempts refer to, and then sends them.
+func (g *Agent) upload(ctx context.Context, group []*attempts.Attempt) {
+	u := transfer.NewUploader(ctx, func(ctx context.Context, chunks []chunk.Chunk) error { return g.putPatiently(ctx, group, chunks) })
+	files, errs := make([]*api.Manifest, len(group)), make([]error, len(group))
+	for i, a := range group {
+		g.mu.Lock()
+		up := a.Upload()
+		g.mu.Unlock()
+		if errs[i] = u.AddChunks(up.Chunks...); errs[i] == nil && up.Files != nil {
+			files[i], errs[i] = u.Add(wholeFile{up.Files})
+		}
+	}
+	if u.Flush() != nil {
+		return // the agent has stopped, or no report is needed
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for i, a := range group {
+		if errs[i] == nil {
+			g.tracker.Uploaded(a, files[i])
+		} else if a.State == attempts.Reported {
+			g.cfg.Log.Warn("cannot read the files that a task has created; it will run again", "task", a.Task, "error", errs[i])
+			g.tracker.Return(a)
+		}
+	}
+	g.signalDrain()
+}
+
+// putPatiently uploads chunks for a group of attempts. It fails only if ctx ends, or with errUnwanted.
+func (g *Agent) putPatiently(ctx context.Context, group []*attempts.Attempt, chunks []chunk.Chunk) error {
+	for delay := TransferDelayMin; ; {
+		g.mu.Lock()
+		wanted := slices.IndexFunc(group, func(a *attempts.Attempt) bool { return a.State == attempts.Reported })
+		g.mu.Unlock()
+		if wanted < 0 {
+			return errUnwanted
+		}
+		err := g.cfg.Chunks.Put(ctx, g.cfg.ID, chunks)
+		if err == nil {
+			return nil
+		}
+		g.cfg.Log.Warn("cannot upload the large values of a task; retrying", "task", group[wanted].Task, "error", err, "retry_in", delay)
+		if !WaitAndDouble(ctx, &delay) {
+			return ctx.Err()
+		}
+	}
+}
+
+// wholeFile writes a section from its start, as often as necessary.
+type wholeFile struct{ section *io.SectionReader }
+
+// WriteTo implements io.WriterTo. It fails if the file has become shorter.
+func (f wholeFile) WriteTo(w io.Writer) (int64, error) {
+	return io.CopyN(w, io.NewSectionReader(f.section, 0, f.section.Size()), f.section.Size())
+}

@@ -1,0 +1,155 @@
+package bundle
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+)
+
+// A bundle is the magic text and the number of entries, then the entries, then the contents in the same order.
+// An entry is its kind, its size, the length of its name and the name. Numbers are big-endian.
+const (
+	magic          = "farmfiles1"
+	headBytes      = len(magic) + 4
+	entryHeadBytes = 1 + 8 + 2
+)
+
+// bufferBytes is the greatest size of a buffer for copying.
+const bufferBytes = 128 << 10
+
+// Write writes the bundle. It calls content for each entry that is a file, with its position and a writer for
+// exactly its bytes.
+func (x *Index) Write(w io.Writer, content func(i int, w io.Writer) error) (int64, error) {
+	out := &counter{w: w}
+	buffered := bufio.NewWriterSize(out, int(min(x.Size(), bufferBytes)))
+	b := binary.BigEndian.AppendUint32([]byte(magic), uint32(len(x.entries)))
+	_, _ = buffered.Write(b) // Flush returns the errors of all writes
+	for _, e := range x.entries {
+		b = binary.BigEndian.AppendUint64(append(b[:0], byte(e.Kind)), uint64(e.Size))
+		b = append(binary.BigEndian.AppendUint16(b, uint16(len(e.Name))), e.Name...)
+		_, _ = buffered.Write(b)
+	}
+	for i, e := range x.entries {
+		if e.Kind == Folder {
+			continue
+		}
+		end := out.n + int64(buffered.Buffered()) + e.Size
+		if err := content(i, buffered); err != nil {
+			return out.n, err
+		}
+		if out.n+int64(buffered.Buffered()) != end {
+			return out.n, &ChangedError{e.Name}
+		}
+	}
+	err := buffered.Flush()
+	return out.n, err
+}
+
+// ChangedError is the error for a file that changed while it was packed.
+type ChangedError struct{ Path string }
+
+// Error implements error.
+func (e *ChangedError) Error() string {
+	return fmt.Sprintf("the file %q changed while farm read it; try again when nothing writes to it", e.Path)
+}
+
+// counter counts the bytes that pass through it.
+type counter struct {
+	w io.Writer
+	n int64
+}
+
+func (c *counter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.n += int64(n)
+	return n, err
+}
+
+// Reader reads a bundle from a stream. Create it with NewReader.
+type Reader struct {
+	Entries []Entry
+	// Offset is the position in the bundle of the next byte of content.
+	Offset int64
+
+	r    *bufio.Reader
+	left int64 // of the current content
+}
+
+// NewReader reads and checks the index of a bundle. Errors are those of r, or contain ErrInvalid.
+func NewReader(r io.Reader) (*Reader, error) {
+	br := bufio.NewReader(r)
+	b := make([]byte, MaxNameBytes)
+	if _, err := io.ReadFull(br, b[:headBytes]); err != nil {
+		return nil, tooShort(err)
+	}
+	if string(b[:len(magic)]) != magic {
+		return nil, fmt.Errorf("%w: it starts with %q", ErrInvalid, b[:len(magic)])
+	}
+	var x Index
+	for range binary.BigEndian.Uint32(b[len(magic):]) {
+		if _, err := io.ReadFull(br, b[:entryHeadBytes]); err != nil {
+			return nil, tooShort(err)
+		}
+		e := Entry{Kind: Kind(b[0]), Size: int64(binary.BigEndian.Uint64(b[1:]))}
+		n := int(binary.BigEndian.Uint16(b[9:]))
+		if n > len(b) {
+			b = make([]byte, n) // so that the error shows the name
+		}
+		if _, err := io.ReadFull(br, b[:n]); err != nil {
+			return nil, tooShort(err)
+		}
+		e.Name = string(b[:n])
+		if err := x.Add(e); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+		}
+	}
+	return &Reader{Entries: x.entries, Offset: x.Size() - x.bytes, r: br}, nil
+}
+
+// tooShort turns the end of the stream into ErrInvalid. It keeps errors that only wrap io.EOF, such as those
+// of a connection.
+func tooShort(err error) error {
+	if errors.Unwrap(err) == nil && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) {
+		return fmt.Errorf("%w: it ends too early", ErrInvalid)
+	}
+	return err
+}
+
+// Each calls visit for each entry, with its content. It fails if the bundle is too short or too long. Call it
+// only once.
+func (r *Reader) Each(visit func(e Entry, content io.Reader) error) error {
+	for _, e := range r.Entries {
+		r.left = e.Size
+		if err := visit(e, content{r}); err != nil {
+			return err
+		}
+		if _, err := io.Copy(io.Discard, content{r}); err != nil {
+			return err
+		}
+	}
+	switch _, err := r.r.ReadByte(); {
+	case err == nil:
+		return fmt.Errorf("%w: it has bytes after its last file", ErrInvalid)
+	case errors.Is(tooShort(err), ErrInvalid):
+		return nil
+	default:
+		return err
+	}
+}
+
+// content reads the current file of a Reader.
+type content struct{ *Reader }
+
+func (c content) Read(p []byte) (int, error) {
+	if c.left == 0 {
+		return 0, io.EOF
+	}
+	n, err := c.r.Read(p[:min(int64(len(p)), c.left)])
+	c.left, c.Offset = c.left-int64(n), c.Offset+int64(n)
+	if n > 0 && errors.Is(err, io.EOF) {
+		return n, nil // the next read gets it again
+	}
+	return n, tooShort(err)
+}

@@ -1,0 +1,227 @@
+package bundle
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// Source is a file or a folder on disk, or a file in memory.
+type Source struct {
+	Path    string
+	Content []byte // of the file, if Path is empty
+	Name    string // in the bundle; "." puts the content of a folder at the top
+}
+
+// List is a bundle whose files are still on disk.
+type List struct {
+	index Index
+	files []scanned // for each entry
+}
+
+// scanned is a file or an empty folder as Scan has found it.
+type scanned struct {
+	Entry
+	path    string
+	version version
+	content []byte // if path is empty
+}
+
+// Scan lists files and the content of folders, without reading the files. It follows links. It refuses
+// special files, names that clash, and more than the limits allow. The same file twice counts once.
+func Scan(sources ...Source) (*List, error) {
+	s := scanner{found: map[string]scanned{}, folders: map[string]bool{}}
+	for _, source := range sources {
+		var err error
+		if source.Path == "" {
+			err = s.add(scanned{Entry: Entry{source.Name, File, int64(len(source.Content))}, content: source.Content})
+		} else {
+			err = s.scan(source.Path, source.Name, nil)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	all := make([]scanned, 0, len(s.found))
+	for _, f := range s.found {
+		all = append(all, f)
+	}
+	slices.SortFunc(all, func(a, b scanned) int { return Compare(a.Name, b.Name) })
+	l := &List{files: all[:0]}
+	for i, f := range all {
+		if f.Kind == Folder && i+1 < len(all) && inside(all[i+1].Name, f.Name) {
+			continue // another source fills it
+		}
+		if err := l.index.Add(f.Entry); err != nil {
+			return nil, err
+		}
+		l.files = append(l.files, f)
+	}
+	return l, nil
+}
+
+type scanner struct {
+	found   map[string]scanned // by name
+	folders map[string]bool    // names of those that are not empty
+}
+
+// scan adds a file or a folder. above lists the folders through which the scan has come.
+func (s *scanner) scan(file, name string, above []fs.FileInfo) error {
+	info, err := os.Stat(file)
+	if err != nil {
+		return err
+	}
+	if name != "." || !info.IsDir() {
+		if err := CheckName(name); err != nil {
+			return err
+		}
+	}
+	switch {
+	case info.IsDir():
+		return s.scanFolder(file, name, info, above)
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%q is %s; farm sends only regular files and folders", file, Describe(info.Mode()))
+	}
+	return s.add(scanned{Entry: Entry{name, KindOf(info.Mode()), info.Size()}, path: file, version: versionOf(info)})
+}
+
+func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.FileInfo) error {
+	if slices.ContainsFunc(above, func(a fs.FileInfo) bool { return os.SameFile(a, info) }) {
+		return fmt.Errorf("%q is a link to a folder that contains it; remove the link", folder)
+	}
+	children, err := os.ReadDir(folder)
+	switch {
+	case err != nil:
+		return err
+	case name == ".":
+	case len(children) == 0:
+		return s.add(scanned{Entry: Entry{Name: name, Kind: Folder}, path: folder})
+	default:
+		if s.folders[name] = true; len(s.folders) > MaxFolders {
+			return limitError(name, MaxFolders, "folders")
+		}
+	}
+	for _, c := range children {
+		// filepath.Join would clean the path, which changes the meaning of "link/..".
+		child := folder + string(filepath.Separator) + c.Name()
+		if err := s.scan(child, path.Join(name, c.Name()), append(above, info)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *scanner) add(f scanned) error {
+	if old, ok := s.found[f.Name]; ok && (old.Entry != f.Entry || old.version != f.version || !bytes.Equal(old.content, f.content)) {
+		return fmt.Errorf("%q and %q would both have the name %q; rename one", cmp.Or(old.path, old.Name), cmp.Or(f.path, f.Name), f.Name)
+	}
+	if s.found[f.Name] = f; len(s.found) > MaxFiles {
+		return limitError(f.Name, MaxFiles, "files")
+	}
+	return nil
+}
+
+// KindOf returns the kind of a regular file.
+func KindOf(mode fs.FileMode) Kind {
+	if mode&0o100 != 0 {
+		return Executable
+	}
+	return File
+}
+
+// Describe names the type of a file for an error, as in "a named pipe".
+func Describe(mode fs.FileMode) string {
+	switch {
+	case mode.IsDir():
+		return "a folder"
+	case mode&fs.ModeSymlink != 0:
+		return "a symbolic link"
+	case mode&fs.ModeNamedPipe != 0:
+		return "a named pipe"
+	case mode&fs.ModeSocket != 0:
+		return "a socket"
+	case mode&fs.ModeDevice != 0:
+		return "a device"
+	}
+	return "a special file"
+}
+
+// Entries returns the entries in the order of the bundle.
+func (l *List) Entries() []Entry { return l.index.Entries() }
+
+// Size returns the number of bytes that WriteTo writes.
+func (l *List) Size() int64 { return l.index.Size() }
+
+// Stamp returns a hash of all that Scan has seen, and the time of the newest change of a file. Lists with the same
+// hash write the same bundle, unless a file has changed twice within the resolution of its file system's clock.
+// The time is the present if the system does not record changes.
+func (l *List) Stamp() (sum [sha256.Size]byte, changed time.Time) {
+	h := sha256.New()
+	var newest int64
+	for _, f := range l.files {
+		_, _ = fmt.Fprintf(h, "%q %d %d %d %d\n", f.Name, f.Kind, f.Size, f.version, len(f.content)) // a hash has no errors
+		_, _ = h.Write(f.content)
+		if newest = max(newest, f.version.changed); f.version.changed == 0 && f.path != "" && f.Kind != Folder {
+			newest = time.Now().UnixNano()
+		}
+	}
+	return [sha256.Size]byte(h.Sum(nil)), time.Unix(0, newest)
+}
+
+// WriteTo writes the bundle. It returns a *ChangedError if a file has changed since Scan.
+func (l *List) WriteTo(w io.Writer) (int64, error) {
+	return l.index.Write(w, func(i int, w io.Writer) error { return l.files[i].copyTo(w) })
+}
+
+func (s *scanned) copyTo(w io.Writer) error {
+	if s.path == "" {
+		_, err := w.Write(s.content)
+		return err
+	}
+	f, err := os.OpenFile(s.path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may have become a pipe
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err := s.checkUnchanged(f); err != nil {
+		return err
+	}
+	n, err := io.Copy(w, io.LimitReader(f, s.Size+1))
+	if err != nil {
+		return err
+	}
+	if n != s.Size {
+		return &ChangedError{s.path}
+	}
+	return s.checkUnchanged(f)
+}
+
+func (s *scanned) checkUnchanged(f *os.File) error {
+	info, err := f.Stat()
+	if err == nil && versionOf(info) != s.version {
+		return &ChangedError{s.path}
+	}
+	return err
+}
+
+// version identifies a file in one state. Fields that the system does not report are 0.
+type version struct {
+	device, inode     uint64
+	size              int64
+	modified, changed int64
+}
+
+func versionOf(info fs.FileInfo) version {
+	v := version{size: info.Size(), modified: info.ModTime().UnixNano()}
+	v.device, v.inode, v.changed = identify(info)
+	return v
+}

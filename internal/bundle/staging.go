@@ -1,0 +1,123 @@
+package bundle
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+)
+
+const (
+	stagingPrefix = ".farm-incomplete-"
+	stagingLock   = "/lock"
+	// maxSingleSyncs is the greatest number of files that are synced one by one. For more, one sync of the
+	// whole file system is faster.
+	maxSingleSyncs = 8
+)
+
+// staging is the folder for the incomplete files of one OutDir. Its process holds a lock in it, so others
+// recognise an abandoned one.
+type staging struct {
+	root  *os.Root
+	name  string
+	lock  *os.File
+	files atomic.Int64
+}
+
+// newStaging removes the abandoned staging folders of root, and creates a new one.
+func newStaging(root *os.Root) (*staging, error) {
+	removeAbandoned(root)
+	for {
+		name := stagingPrefix + rand.Text()[:12]
+		if err := root.Mkdir(name, 0o777); err != nil {
+			return nil, err
+		}
+		s, err := lockStaging(root, name)
+		if errors.Is(err, errLocked) || errors.Is(err, fs.ErrNotExist) {
+			continue // another process took it for abandoned
+		}
+		if s != nil { // also on a file system without locks, where nobody removes it
+			return s, nil
+		}
+		return nil, err
+	}
+}
+
+var errLocked = errors.New("another process has the lock")
+
+// lockStaging takes the lock of a staging folder. If the file system has no locks, it returns the folder and
+// an error.
+func lockStaging(root *os.Root, name string) (*staging, error) {
+	f, err := root.OpenFile(name+stagingLock, os.O_RDWR|os.O_CREATE, 0o666)
+	if err != nil {
+		return nil, err
+	}
+	if err = tryLock(f); err == nil {
+		_, err = root.Lstat(name + stagingLock) // the last holder may have removed it
+	}
+	if errors.Is(err, errLocked) || errors.Is(err, fs.ErrNotExist) {
+		return nil, cmp.Or(err, f.Close())
+	}
+	return &staging{root: root, name: name, lock: f}, err
+}
+
+// removeAbandoned ignores errors, because a folder can belong to another user.
+func removeAbandoned(root *os.Root) {
+	top, err := root.Open(".")
+	if err != nil {
+		return
+	}
+	defer top.Close()
+	for more := true; more; {
+		names, err := top.Readdirnames(1024)
+		more = err == nil
+		for _, name := range names {
+			if !strings.HasPrefix(name, stagingPrefix) {
+				continue
+			}
+			if s, err := lockStaging(root, name); err == nil {
+				_ = s.remove()
+			} else if s != nil {
+				_ = s.lock.Close()
+			}
+		}
+	}
+}
+
+func (s *staging) newName() string { return s.name + "/" + strconv.FormatInt(s.files.Add(1), 10) }
+
+// sync writes files or folders of the root to the disk. It skips those that have been removed.
+func (s *staging) sync(names []string) error {
+	if len(names) > maxSingleSyncs {
+		if err := syncFileSystem(s.lock); !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	for _, name := range names {
+		f, err := s.root.Open(name)
+		if err == nil {
+			err = cmp.Or(f.Sync(), f.Close())
+		}
+		// Some file systems cannot sync folders.
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *staging) remove() error {
+	err := s.root.RemoveAll(s.name)
+	if err := s.lock.Close(); err != nil {
+		return err
+	}
+	if err != nil { // NFS keeps a folder while a file in it is open
+		return s.root.RemoveAll(s.name)
+	}
+	return nil
+}

@@ -1,0 +1,43 @@
+package bundle
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+)
+
+// Create creates the file or folder of an entry below root, with its missing parent folders. It fails if the
+// file exists. The permissions follow the umask.
+func Create(root *os.Root, e Entry, content io.Reader) error {
+	if e.Kind == Folder {
+		return root.MkdirAll(e.Name, 0o777)
+	}
+	perm := fs.FileMode(0o666)
+	if e.Kind == Executable {
+		perm = 0o777
+	}
+	var f *os.File
+	err := withParents(root, e.Name, func() (err error) {
+		f, err = root.OpenFile(e.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	// The wrapper hides ReadFrom, which would allocate a buffer of its own for each tiny file.
+	_, err = io.CopyBuffer(struct{ io.Writer }{f}, content, make([]byte, min(e.Size+1, bufferBytes)))
+	return errors.Join(err, f.Close())
+}
+
+// withParents calls create. If the folder of name is missing, it creates that and calls create again.
+func withParents(root *os.Root, name string, create func() error) error {
+	if err := create(); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := root.MkdirAll(path.Dir(name), 0o777); err != nil {
+		return err
+	}
+	return create()
+}

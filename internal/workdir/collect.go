@@ -1,0 +1,192 @@
+package workdir
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/attempts"
+	"farm/internal/bundle"
+)
+
+// memoryBytes is the greatest size of a bundle that waits for its upload in memory.
+const memoryBytes = 32 << 10
+
+// spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits for room.
+var spoolBytes = [attempts.Lanes]int64{attempts.Small: 512 << 20, attempts.Large: 2 * bundle.MaxSize}
+
+// output is a file or an empty folder that a call has created.
+type output struct {
+	bundle.Entry
+	stamp stamp
+}
+
+// Collect adds the files that the call has created or changed to its report. It copies them, so the folder
+// is free afterwards. The report must then reach agent.Agent.Finish, or the caller must call its Release.
+func (f *Folder) Collect(ctx context.Context, r *attempts.Report) error {
+	top, err := enterOwn(f.path, f.work, toRead)
+	if err != nil {
+		return err
+	}
+	c := collector{Folder: f, ctx: ctx}
+	_, err = c.find(top, "")
+	if top.close(); err != nil || len(c.found) == 0 {
+		return err
+	}
+	slices.SortFunc(c.found, func(a, b output) int { return bundle.Compare(a.Name, b.Name) })
+	for _, o := range c.found {
+		if err := c.index.Add(o.Entry); err != nil {
+			return taskErrorf("cannot keep the created files: %w", err)
+		}
+	}
+	if c.index.Size() > memoryBytes {
+		return c.spool(r)
+	}
+	b := bytes.NewBuffer(make([]byte, 0, c.index.Size()))
+	if err := c.write(b); err != nil {
+		return err
+	}
+	r.Files = io.NewSectionReader(bytes.NewReader(b.Bytes()), 0, c.index.Size())
+	return nil
+}
+
+type collector struct {
+	*Folder
+	ctx   context.Context
+	found []output
+	index bundle.Index
+}
+
+// find lists the outputs in a folder, whose name with a slash is prefix.
+func (c *collector) find(folder openFolder, prefix string) (empty bool, err error) {
+	empty = true
+	err = folder.each(func(base string) error {
+		empty = false
+		if len(c.found) > bundle.MaxFiles {
+			return taskErrorf("cannot keep the created files: there are more than %d; keep such data in a granted folder", bundle.MaxFiles)
+		}
+		if err := c.ctx.Err(); err != nil {
+			return err
+		}
+		return c.examine(folder, base, prefix+base)
+	})
+	return empty, err
+}
+
+func (c *collector) examine(folder openFolder, base, name string) error {
+	if err := bundle.CheckName(name); err != nil {
+		return taskErrorf("cannot keep the created files: %w", err)
+	}
+	s, err := stampAt(folder.fd, base)
+	if err == nil && s.isFile() && s.mode&0o400 == 0 {
+		if err = chmodAt(folder.fd, base, s.mode&0o777|0o400); err == nil {
+			s, err = stampAt(folder.fd, base)
+		}
+	}
+	switch p := c.placedAt(name); {
+	case err != nil:
+		return err
+	case s.isFolder():
+		child, err := enter(folder.fd, base, toRead)
+		if err != nil {
+			return changedWhileRead(name, err)
+		}
+		defer child.close()
+		empty, err := c.find(child, name+"/")
+		if empty && (p == nil || p.Kind != bundle.Folder) {
+			c.found = append(c.found, output{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}})
+		}
+		return err
+	case s.isFile():
+		e := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(s.mode)), Size: s.size}
+		if p == nil || e != p.Entry || s.id != p.stamp.id || s.modified != p.stamp.modified || !c.hasContent(folder.fd, base, s, p) {
+			c.found = append(c.found, output{e, s})
+		}
+		return nil
+	case c.links[name] != "":
+		return nil
+	}
+	return taskErrorf("cannot keep %q, because it is %s; create only regular files and folders, and put other things into $TMPDIR",
+		name, bundle.Describe(s.fileType()))
+}
+
+// changedWhileRead turns the errors that a running process can cause into an error of the task.
+func changedWhileRead(name string, err error) error {
+	if err == nil || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) || errors.Is(err, unix.EACCES) {
+		return taskErrorf("%q changed after the end of the call; finish all writing before the call returns", name)
+	}
+	return err
+}
+
+// spool writes the bundle into a file without a name, which the report keeps open.
+func (c *collector) spool(r *attempts.Report) error {
+	size := c.index.Size()
+	room := c.dir.spoolRoom[attempts.LaneOf(size)]
+	// Each bundle counts with a minimum, which limits the open files.
+	weight := max(size, spoolBytes[attempts.Small]/maxSpoolFiles)
+	if err := room.Acquire(c.ctx, weight); err != nil {
+		return err
+	}
+	file, err := os.OpenFile(c.dir.newPath(), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		room.Release(weight)
+		return err
+	}
+	free := func() {
+		_ = file.Close() // nobody needs its content
+		room.Release(weight)
+	}
+	if err := cmp.Or(os.Remove(file.Name()), c.write(file)); err != nil {
+		free()
+		return err
+	}
+	previous := r.Release
+	r.Files = io.NewSectionReader(file, 0, size)
+	r.Release = func() {
+		if previous != nil {
+			previous()
+		}
+		go free() // the agent holds its lock, and freeing a large file takes a while
+	}
+	return nil
+}
+
+// maxSpoolFiles is the greatest number of small bundles on disk.
+const maxSpoolFiles = 128
+
+// write writes the bundle. Each file must still be as find has seen it.
+func (c *collector) write(w io.Writer) error {
+	root, err := c.openRoot()
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	_, err = c.index.Write(w, func(i int, w io.Writer) error { return c.copy(root, c.found[i], w) })
+	return err
+}
+
+func (c *collector) copy(root *os.Root, o output, w io.Writer) error {
+	file, err := root.OpenFile(o.Name, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
+	if err != nil {
+		return changedWhileRead(o.Name, err)
+	}
+	defer file.Close()
+	if s, err := stampOfOpen(int(file.Fd())); err != nil || s != o.stamp {
+		return changedWhileRead(o.Name, err)
+	}
+	n, err := io.Copy(w, io.LimitReader(cancellable{c.ctx, file}, o.Size))
+	if err != nil {
+		return err
+	}
+	if s, err := stampOfOpen(int(file.Fd())); err != nil || s != o.stamp || n != o.Size {
+		return changedWhileRead(o.Name, err)
+	}
+	return nil
+}

@@ -1,0 +1,13 @@
+//go:build !linux
+
+package workdir
+
+import "golang.org/x/sys/unix"
+
+func chmodAt(dir int, name string, mode uint32) error {
+	return pathError("chmod", name, unix.Fchmodat(dir, name, mode, unix.AT_SYMLINK_NOFOLLOW))
+}
+
+func isVolatile(string) bool { return true }
+
+func blockBytes(s *unix.Statfs_t) uint64 { return widen(s.Bsize) }
