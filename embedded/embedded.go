@@ -90,6 +90,8 @@ type Options struct {
 	CPUs      int
 	Memory    int64
 	Resources map[string][]string
+	// Allow lets the farm run programs and commands. They cannot reach its folder. An open farm refuses to allow commands.
+	Allow worker.Allowance
 	// Logger receives the log of the nodes. Nil discards it.
 	Logger *slog.Logger
 	// Open makes the farm accept clients without a token, so that every user of this machine can
@@ -170,6 +172,8 @@ func replicaConfig(dir string, places []nodeAddrs, i int, o Options) replica.Con
 	if c.NoResources = i > 0; i == 0 { // the replicas share one machine
 		c.CPUs, c.Memory, c.Resources = o.CPUs, o.Memory, o.Resources
 	}
+	c.Allow = o.Allow
+	c.Allow.Hidden = append([]string{dir}, o.Allow.Hidden...)
 	c.Traces.Endpoint = o.TraceEndpoint
 	if len(o.HTTP) > 0 {
 		c.HTTP.Address = o.HTTP[i]

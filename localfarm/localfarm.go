@@ -54,6 +54,10 @@ type ClusterOptions struct {
 	// Open makes the farm accept clients without a token. Otherwise Start secures it, also if it
 	// was open before, and only programs of this user find the token.
 	Open bool
+	// A secured farm runs programs and commands, see Cluster.Lacks. Grants and WorkDir are the values of the
+	// flags --grant and --work-dir of its nodes.
+	Grants  []string
+	WorkDir string
 	// OnExit, if set, is called in a new goroutine when a node ends unexpectedly. The error
 	// contains the exit status and the end of the log.
 	OnExit func(i int, err error)
@@ -70,7 +74,9 @@ type Cluster struct {
 	grace time.Duration // StopTimeout, except in tests
 
 	token    *credential.Token // nil in an open farm
-	withdraw func()            // ends the announcement of the token; can be nil
+	allowed  []string          // environment variables of the nodes for programs and commands
+	lacks    []error
+	withdraw func() // ends the announcement of the token; can be nil
 
 	writing sync.Mutex // guards cluster.json
 
@@ -151,6 +157,9 @@ func (c *Cluster) startAll(ctx context.Context) (err error) {
 	if c.token, err = credential.LocalSecret(c.opt.Dir, c.opt.Open); err != nil {
 		return err
 	}
+	if c.allowed, err = c.allow(); err != nil {
+		return err
+	}
 	if c.token != nil {
 		c.withdraw = credential.Announce(*c.token, c.opt.Dir, c.Addrs())
 	}
@@ -195,11 +204,14 @@ func (c *Cluster) startProcess(i int) error {
 	if c.token != nil {
 		args = append(args, "--secret", credential.SecretPath(c.opt.Dir))
 	}
+	for _, grant := range c.opt.Grants {
+		args = append(args, "--grant", grant)
+	}
 	if c.opt.NodeArgs != nil {
 		args = append(args, c.opt.NodeArgs(i)...)
 	}
 	cmd := exec.Command(c.binary(i), append(args, c.opt.Args...)...)
-	cmd.Env = slices.Concat(os.Environ(), []string{"FARM_NODE_HTTP=" + c.http[i]}, c.opt.Env) // older releases would refuse a flag
+	cmd.Env = slices.Concat(os.Environ(), []string{"FARM_NODE_HTTP=" + c.http[i]}, c.allowed, c.opt.Env) // older releases would refuse a flag
 	cmd.Stdout, cmd.Stderr = log, log
 	// The node gets its own process group, so that Ctrl-C in a terminal reaches only the
 	// process that runs the farm. The kernel kills the node when that process ends. (The

@@ -16,6 +16,7 @@ import (
 	"farm/replica/internal/folder"
 	"farm/replica/monitor"
 	"farm/scheduler"
+	"farm/worker"
 )
 
 // Limits of the connections to the API.
@@ -37,7 +38,7 @@ type Config struct {
 	Join            []string // API addresses of nodes of the cluster; can include this node
 	BootstrapExpect int      // number of nodes that found a new cluster together; 0: 1 if Join is empty
 	Slots           int      // attempts that the node's worker runs at once; 0: the number of CPUs
-	NoWork          bool     // the node has no worker, and leaves all cells to other workers; Slots and Labels have no effect
+	NoWork          bool     // the node has no worker, and leaves all cells to other workers; Slots, Labels and Allow have no effect
 	// CPUs, Memory in bytes, and the units of counted Resources are what the node's worker offers to tasks. 0:
 	// the CPUs that the process may use, and its memory less a reserve for the node.
 	CPUs      int
@@ -50,7 +51,9 @@ type Config struct {
 	Token *credential.Token
 	// Labels are the labels of the node's worker. Tasks that need a label run only on workers
 	// that have it. Package label defines which labels are valid.
-	Labels   map[string]string
+	Labels map[string]string
+	// Allow lets the node's worker run programs and commands. They cannot reach Data and the key of HTTP.
+	Allow    worker.Allowance
 	LogStore string // wal or boltdb; empty: the log store in Data, or wal
 	// The node takes a snapshot after SnapshotEntries new log entries (0: 8192), which it
 	// counts every SnapshotEvery (0: 20 s). Then it removes all but the newest 10,240 entries from
@@ -118,6 +121,9 @@ func (c *Config) Validate() error {
 	if err := c.completeOffer(); err != nil {
 		return bad("%v", err)
 	}
+	if err := c.allowance().Check(c.secured()); err != nil {
+		return bad("%v", err)
+	}
 	for k, v := range c.Labels {
 		if err := label.Check(k, v); err != nil {
 			return bad("%v", err)
@@ -136,6 +142,25 @@ func (c *Config) Validate() error {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return nil
+}
+
+// allowance returns Allow with the node's own secrets.
+func (c *Config) allowance() worker.Allowance {
+	if c.NoWork {
+		return worker.Allowance{}
+	}
+	a := c.Allow
+	a.Hidden = append([]string{c.Data, c.HTTP.KeyFile}, a.Hidden...)
+	return a
+}
+
+// secured reports whether the node has keys. It reads the data folder only if the answer matters for Allow.
+func (c *Config) secured() bool {
+	if c.Token != nil || len(c.Allow.Kinds) == 0 {
+		return c.Token != nil
+	}
+	secured, _ := folder.Check(c.Data, c.ID, c.LogStore) // the start reports a damaged folder
+	return secured
 }
 
 // completeOffer checks the offer of the node. It sets the defaults of the offer and of Slots.

@@ -116,6 +116,7 @@ type Setup struct {
 	// executable. Its main function must call Child first, and it must be the same build as
 	// the worker.
 	Command []string
+	Allow   Allowance // programs and commands; the caller must not allow commands in an open farm
 	Limits  Limits
 	Logger  *slog.Logger // default: no log
 }

@@ -2,9 +2,13 @@ package worker
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"farm/internal/agent"
 	"farm/internal/leaderstream"
+	"farm/internal/sandbox"
+	"farm/internal/workdir"
 )
 
 // Stream is a connection to the leader.
@@ -17,33 +21,48 @@ type Dialer = leaderstream.Dialer
 type Worker struct {
 	agent *agent.Agent
 	cells *cellExecutor
+
+	// These are nil unless Setup.Allow needs them.
+	dir      *workdir.Dir
+	commands *sandbox.Commands
 }
 
-// New checks the configuration and returns a worker that does nothing before Run. Errors
-// wrap ErrConfig.
+// New checks the configuration and returns a worker that runs nothing before Run. If it allows programs
+// or commands, it holds a folder until Run returns. Errors wrap ErrConfig.
 func New(cfg Setup) (*Worker, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
+	allowed, err := cfg.Allow.parse()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
+	}
 	log, l := cfg.Logger.With("worker", cfg.ID), cfg.Limits
-	c := agent.Config{ID: cfg.ID, Node: cfg.Node, Incarnation: cfg.Incarnation, Slots: cfg.Slots, Has: cfg.Has, Log: log, Dial: cfg.Dial,
+	c := agent.Config{ID: cfg.ID, Node: cfg.Node, Incarnation: cfg.Incarnation, Slots: cfg.Slots, Log: log, Dial: cfg.Dial,
 		Echo: cfg.Fatal != nil, Fatal: cfg.Fatal,
 		ReturnAfter: l.ReturnAfter, DrainTimeout: l.DrainTimeout, ItemBytes: uint64(l.DeltaBytes), CacheBytes: l.CacheBytes}
 	c.Patience, c.Offers = l.Patience, cfg.offer()
+	c.Has = slices.Sorted(slices.Values(slices.Concat(cfg.Has, allowed.grants.Capabilities())))
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}
 	}
 	w := &Worker{agent: agent.New(c)}
 	w.cells = newCellExecutor(w.agent, cfg, log)
 	w.agent.Add(w.cells)
+	if err := w.addAllowed(cfg, allowed, log); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
+	}
 	return w, nil
 }
 
 // Run receives and runs attempts until ctx ends. Then it returns the attempts that have not
 // started, waits up to Limits.DrainTimeout for the running ones, returns the rest, kills the children
 // and returns nil. It ends earlier with an error that Setup.Fatal reports. Call it only once.
-func (w *Worker) Run(ctx context.Context) error { return w.agent.Run(ctx) }
+func (w *Worker) Run(ctx context.Context) error {
+	defer w.closeAllowed()
+	return w.agent.Run(ctx)
+}
 
 // Stats returns the current figures. It is safe for concurrent use.
 func (w *Worker) Stats() Stats {

@@ -92,7 +92,8 @@ func (gs Grants) Links() map[string]string {
 	return links
 }
 
-// CheckApart returns an error if a granted folder contains one of the paths, or lies in it.
+// CheckApart returns an error if a granted folder contains one of the paths, or lies in it. A folder for
+// writing must not contain this binary either.
 func (gs Grants) CheckApart(private []string) error {
 	links := gs.Links()
 	for _, name := range slices.Sorted(maps.Keys(links)) {
@@ -100,6 +101,12 @@ func (gs Grants) CheckApart(private []string) error {
 			if dir, path := links[name], realPath(path); confine.Within(dir, path) || confine.Within(path, dir) {
 				return fmt.Errorf("the granted folder %s (%s) overlaps %s, which farm keeps from tasks: grant a folder beside it", name, dir, path)
 			}
+		}
+	}
+	binary, _ := os.Executable() // empty after an error
+	for g, dir := range gs {
+		if g.Access == kinds.Write && binary != "" && confine.Within(realPath(binary), dir) {
+			return fmt.Errorf("the granted folder %s (%s) contains farm's binary, which tasks could replace: grant a folder beside it", g.Folder, dir)
 		}
 	}
 	return nil

@@ -135,3 +135,9 @@ func exitOf(status syscall.WaitStatus) Exit {
 func processorTime(u *syscall.Rusage) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
+
+// executable reports whether the file system of a folder lets its files run.
+func executable(dir string) bool {
+	var st unix.Statfs_t
+	return unix.Statfs(dir, &st) == nil && st.Flags&unix.ST_NOEXEC == 0
+}

@@ -77,3 +77,5 @@ func (*Tree) HiddenBytes() int64 { return 0 }
 
 // Wait fails on this system.
 func (*Tree) Wait() (Exit, error) { return Exit{}, errSystem }
+
+func executable(string) bool { return true }

@@ -140,6 +140,9 @@ func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, er
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
 	}
+	for _, lack := range c.Lacks() {
+		f.io.Message("%v", lack)
+	}
 	conn, err := dialOr(ctx, c.Addrs(), func() {
 		// Other commands in this folder can be using the farm now.
 		if err := c.WaitUnused(ctx); err != nil && ctx.Err() == nil {

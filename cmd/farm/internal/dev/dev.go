@@ -34,6 +34,8 @@ func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command 
 type devOptions struct {
 	nodes, slots  int
 	dir, logStore string
+	workDir       string
+	grants        []string
 	open          bool
 	offer         offer.Offer
 }
@@ -48,6 +50,7 @@ func (a *actions) devCommand() *cli.Command {
 			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it. Tasks that ask for CPUs, " +
 			"memory or other resources run on the first node, because all nodes share this machine.\n\n" +
 			"The farm is secured. Your commands and Go programs find its token by themselves, and other users are refused. " +
+			"It runs programs and commands unless it is --open. " +
 			"The printed link opens the dashboard; it works once, and \"farm dashboard\" prints another.",
 		Flags: append([]cli.Flag{
 			&cli.IntFlag{Name: "n", Usage: "start `N` nodes (default: as many as the folder has, or 3)", Destination: &o.nodes},
@@ -55,6 +58,8 @@ func (a *actions) devCommand() *cli.Command {
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time on each node (default: the number of CPUs)", Destination: &o.slots},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal)", Destination: &o.logStore},
 			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token, such as programs built with an earlier version of farm", Destination: &o.open},
+			cmdline.GrantFlag(&o.grants),
+			&cli.StringFlag{Name: "work-dir", Usage: "keep the cache and the private folders of programs and commands below `FOLDER` (default: /var/tmp)", Destination: &o.workDir},
 		}, cmdline.OfferFlags(&o.offer)...),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			if o.nodes < 0 || o.slots < 0 {
@@ -78,7 +83,7 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 		err  error
 	}
 	exits := make(chan exit, 64)
-	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, Open: o.open, NodeArgs: connect.OfferOnce(o.offer), OnExit: func(i int, err error) {
+	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, Open: o.open, Grants: o.grants, WorkDir: o.workDir, NodeArgs: connect.OfferOnce(o.offer), OnExit: func(i int, err error) {
 		select {
 		case exits <- exit{i, err}:
 		case <-ctx.Done():
@@ -93,6 +98,9 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 	c, err := localfarm.Start(ctx, opt)
 	if err != nil {
 		return err
+	}
+	for _, lack := range c.Lacks() {
+		a.io.Message("%v", lack)
 	}
 	fmt.Fprintf(a.io.Out, "farm of %d nodes is ready at %s (data in %s, Ctrl-C stops it)\n", len(c.Nodes()), strings.Join(c.Addrs(), ","), o.dir)
 	defer a.startDevDashboard(ctx, c)()

@@ -80,7 +80,7 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 			&cli.IntFlag{Name: "snapshot-entries", Usage: "cut the log to its newest 10,240 entries after `N` new ones; large entries go earlier (default: 8192)", Destination: &o.SnapshotEntries},
 			&cli.DurationFlag{Name: "patience", Usage: "while this node is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", Destination: &o.Patience},
 			&cli.DurationFlag{Name: "snapshot-every", Usage: "check every `TIME` whether the log has too many entries (default: 20s)", Destination: &o.SnapshotEvery},
-		}, cmdline.OfferFlags(&o.offer), o.monitorFlags(), o.pageFlags(), o.levelFlags()),
+		}, cmdline.OfferFlags(&o.offer), allowFlags(&o.Allow), o.monitorFlags(), o.pageFlags(), o.levelFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}
 			if c.NArg() > 0 && !c.IsSet("data") {
@@ -113,6 +113,7 @@ func (a *actions) checkOrRunNode(c *cli.Context, o *nodeOptions) error {
 // validate completes Config from the flags, and returns the mistakes in them.
 func (o *nodeOptions) validate(c *cli.Context, s *console.Streams) error {
 	var tokenErr, joinErr, workErr error
+	hideToken(c, &o.Allow, "secret")
 	o.Token, tokenErr = cmdline.TokenFromFlags(c, "secret")
 	if c.String("join") != "" {
 		o.Join, joinErr = connect.SplitAddrs(c.String("join"))

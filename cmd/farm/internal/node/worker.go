@@ -46,6 +46,7 @@ type workerOptions struct {
 	drainTimeout time.Duration
 	patience     time.Duration
 	offer        offer.Offer
+	allow        worker.Allowance
 
 	// validate sets these.
 	machine offer.Machine
@@ -58,10 +59,10 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 	var o workerOptions
 	return &cli.Command{
 		Name:        "worker",
-		Usage:       "run cells on this machine, or list and drain workers",
+		Usage:       "run tasks on this machine, or list and drain workers",
 		UsageText:   "farm worker --join HOST:PORT [--token TOKEN] [flags]\nfarm worker --config FILE [--check]\nfarm worker VERB [flags] [args]",
 		Subcommands: verbs,
-		Description: "A worker runs the cells of a farm. It stores nothing, opens no port and needs no root. It waits until the farm can be " +
+		Description: "A worker runs the cells of a farm, and with --allow also programs and commands. It keeps no state, opens no port and needs no root. It waits until the farm can be " +
 			"reached, and finds the leader through any node. One token from \"farm token create --worker\" serves any number of workers.\n\n" +
 			"After SIGTERM or Ctrl-C the worker takes no new tasks, and ends when its running attempts have finished. It returns those " +
 			"that outlast --drain-timeout, which costs no retry. It does the same before the end of its --lifetime.\n\n" +
@@ -78,7 +79,7 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 			cmdline.LabelFlag("give the worker the label `KEY=VALUE`, which tasks can require; may be repeated", &o.labels),
 			&cli.StringFlag{Name: "name", Usage: "call the worker `NAME` (default: the name of the host with a random part)", Destination: &o.name},
 			&cli.DurationFlag{Name: "drain-timeout", Usage: "after SIGTERM, give running attempts this `TIME`", Value: worker.DefaultDrainTimeout, Destination: &o.drainTimeout},
-		}, cmdline.OfferFlags(&o.offer), o.lifeFlags(), o.logFlags()),
+		}, cmdline.OfferFlags(&o.offer), allowFlags(&o.allow), o.lifeFlags(), o.logFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}
 			if c.NArg() > 0 && !c.IsSet("join") {
@@ -113,7 +114,8 @@ func (a *actions) checkOrRunWorker(c *cli.Context, o *workerOptions) error {
 
 // validate completes the options from the flags, and returns the mistakes in them.
 func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
-	var tokenErr, joinErr, logErr, limitErr error
+	var tokenErr, joinErr, logErr, limitErr, allowErr error
+	hideToken(c, &o.allow, "token-file")
 	o.token, tokenErr = cmdline.TokenFromFlags(c, "token-file")
 	if o.join, joinErr = connect.SplitAddrs(c.String("join")); c.String("join") == "" {
 		joinErr = cmdline.UsageErrorf("worker: name a node of the farm with --join HOST:PORT")
@@ -134,7 +136,10 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 	case o.drainTimeout <= 0:
 		limitErr = cmdline.UsageErrorf("--drain-timeout must be more than 0, not %v", o.drainTimeout)
 	}
-	return errors.Join(tokenErr, joinErr, logErr, limitErr, o.validateLife(c), names.Name.Check("worker name", o.name))
+	if err := o.allow.Check(o.token != nil || tokenErr != nil); err != nil {
+		allowErr = cmdline.UsageErrorf("%v", err)
+	}
+	return errors.Join(tokenErr, joinErr, logErr, limitErr, allowErr, o.validateLife(c), names.Name.Check("worker name", o.name))
 }
 
 // uniqueName returns a name that no other process has, also on a host of the same name.
@@ -165,7 +170,7 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 	always := func() bool { return true } // the farm has at least the level least
 	w, err := worker.New(worker.Setup{ID: o.name, Slots: granted.Slots, MaxChildren: granted.Processes, Has: label.Capabilities(o.labels),
 		Dial: link.Dial, Parts: link, Fatal: func(err error) bool { return uplink.Refusal(err) != nil }, LargeResults: always, Messages: always,
-		CPUs: o.offer.CPUs, Memory: o.offer.Memory, Resources: o.offer.Units,
+		CPUs: o.offer.CPUs, Memory: o.offer.Memory, Resources: o.offer.Units, Allow: o.allow,
 		Limits: worker.Limits{DrainTimeout: o.drainTimeout, Patience: o.patience}, Logger: o.log})
 	if err != nil {
 		return err

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"unsafe"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/internal/resources"
+	"farm/worker"
+)
+
+// allowFlags returns the flags for programs and commands.
+func allowFlags(a *worker.Allowance) []cli.Flag {
+	size := func(name, usage string, bytes *int64) cli.Flag {
+		return &cli.GenericFlag{Name: name, Usage: usage, Value: cmdline.Setter(func(text string) (err error) {
+			if *bytes, err = resources.ParseSize(text); err != nil {
+				return fmt.Errorf("is not valid: %w", err)
+			}
+			return nil
+		})}
+	}
+	return []cli.Flag{
+		&cli.GenericFlag{Name: "allow", Usage: "also run `KIND`, programs or commands; may be repeated", Value: cmdline.Setter(func(text string) error {
+			a.Kinds = append(a.Kinds, strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })...)
+			return nil
+		})},
+		cmdline.GrantFlag(&a.Grants),
+		cmdline.RepeatedFlag("hide", "keep the file or folder at `PATH` from commands, like farm's own data and tokens; may be repeated", &a.Hidden),
+		&cli.StringFlag{Name: "work-dir", Usage: "keep the cache and the private folders of programs and commands below `FOLDER` (default: /var/tmp)", Destination: &a.WorkDir},
+		size("cache-size", "cache up to `SIZE` of programs and shared files (default: 4GiB)", &a.CacheBytes),
+		size("folder-size", "let a program or command write up to `SIZE` into its private folder (default: 16GiB)", &a.FolderBytes),
+	}
+}
+
+// hideToken keeps the token from programs and commands. tokenFile is the name of the flag with its file. The file of
+// settings can contain the token too.
+func hideToken(c *cli.Context, a *worker.Allowance, tokenFile string) {
+	a.Hidden = append(a.Hidden, c.String(tokenFile), c.String("config"))
+	token := strings.Clone(c.String("token"))
+	if token == "" || c.Context.Value(OwnProcess{}) == nil || c.Set("token", token) != nil {
+		return
+	}
+	// Every process can read the command line, and the arguments are that very memory.
+	for _, arg := range os.Args[1:] {
+		if arg == token || strings.HasSuffix(arg, "-token="+token) {
+			secret := unsafe.Slice(unsafe.StringData(arg), len(arg))[len(arg)-len(token):]
+			copy(secret, strings.Repeat("*", len(secret)))
+		}
+	}
+}

@@ -1,0 +1,25 @@
+package credential
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// packagedFolders contain the secrets and the data of the packaged services.
+var packagedFolders = []string{"/etc/farm", "/var/lib/farm"}
+
+// Places returns the files and folders in which this user keeps tokens of any farm, as far as they exist. It creates the
+// folder for logins, so that the result also covers later ones.
+func Places() []string {
+	places := slices.Concat(runningFolders(), packagedFolders, []string{os.Getenv(FileVariable)})
+	if dir, err := os.UserConfigDir(); err == nil {
+		places = append(places, filepath.Join(dir, "farm")) // also if ConfigVariable replaces it
+	}
+	if dir, err := configFolder(); err == nil {
+		_ = os.MkdirAll(dir, 0o700) // a user who cannot create it has no logins
+	}
+	places = slices.DeleteFunc(places, func(path string) bool { _, err := os.Stat(path); return err != nil })
+	slices.Sort(places)
+	return slices.Compact(places)
+}

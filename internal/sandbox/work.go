@@ -1,0 +1,58 @@
+package sandbox
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/kinds"
+)
+
+// Check returns an error that names what this system lacks for a kind of work, or nil.
+func Check(kind kinds.Name) error {
+	if kind == kinds.Command {
+		return CheckCommands()
+	}
+	return CheckPrograms()
+}
+
+// DefaultWorkDir is on a disk. It is also outside /tmp and the home folder, because commands cannot create entries in
+// the folders above their own.
+const DefaultWorkDir = "/var/tmp"
+
+// WorkRoot returns the real path of the folder in which all workers of this user keep the files of tasks. If dir is
+// empty, that is in DefaultWorkDir, or else in the temporary folder.
+func WorkRoot(dir string) string {
+	if dir == "" {
+		if dir = DefaultWorkDir; !usable(dir) && usable(os.TempDir()) {
+			dir = os.TempDir()
+		}
+	}
+	return filepath.Join(realPath(dir), fmt.Sprint("farm-", os.Geteuid()))
+}
+
+// usable reports whether this user can create and run files in a folder.
+func usable(dir string) bool { return unix.Access(dir, unix.W_OK|unix.X_OK) == nil && executable(dir) }
+
+// MakeWorkRoot creates a result of WorkRoot if necessary, and checks that nobody else has done so.
+func MakeWorkRoot(root string) error {
+	if err := os.MkdirAll(filepath.Dir(root), 0o700); err != nil {
+		return fmt.Errorf("%w: choose another --work-dir", err)
+	}
+	if err := os.Mkdir(root, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%w: choose another --work-dir", err)
+	}
+	var st syscall.Stat_t
+	if syscall.Lstat(root, &st) != nil || st.Mode&syscall.S_IFMT != syscall.S_IFDIR || int(st.Uid) != os.Geteuid() {
+		return fmt.Errorf("%s is not a folder of this user: remove it, or choose another --work-dir", root)
+	}
+	if !executable(root) {
+		return fmt.Errorf("%s is on a file system with the option noexec: choose another --work-dir", root)
+	}
+	return os.Chmod(root, 0o700)
+}

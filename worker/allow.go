@@ -1,0 +1,120 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"farm/internal/credential"
+	"farm/internal/kinds"
+	"farm/internal/sandbox"
+	"farm/internal/workdir"
+)
+
+// Allowance states what a worker runs besides cells, and what that work can reach. The zero value allows only cells.
+type Allowance struct {
+	Kinds  []string // "programs" and "commands"
+	Grants []string // "network", "read:NAME=FOLDER" and "write:NAME=FOLDER"
+	// Hidden lists files and folders that no task may reach. The places where this user keeps farm's tokens are
+	// always hidden.
+	Hidden []string
+	// WorkDir is the folder in which the worker creates one for its cache and for the private folders of tasks. Several
+	// workers can have the same. Default: /var/tmp.
+	WorkDir     string
+	CacheBytes  int64 // for executables and shared files; default: 4 GiB
+	FolderBytes int64 // that one input can write into its private folder; default: 16 GiB
+}
+
+// allowance is a valid Allowance.
+type allowance struct {
+	kinds  []kinds.Name
+	grants sandbox.Grants
+	hidden []string
+	root   string // see sandbox.WorkRoot
+}
+
+// Check returns an error if the allowance is invalid, or if this system lacks a mechanism for one of its kinds.
+// secured reports whether the farm demands tokens.
+func (a Allowance) Check(secured bool) error {
+	c, err := a.parse()
+	if err == nil && !secured && slices.Contains(c.kinds, kinds.Command) {
+		return errors.New("an open farm never runs commands, because everybody could use this machine: give a secret or token, or remove --allow commands")
+	}
+	return err
+}
+
+func (a Allowance) parse() (c allowance, err error) {
+	if c.kinds, err = kinds.ParseAllowed(a.Kinds); err != nil {
+		return c, err
+	}
+	if c.grants, err = sandbox.ParseGrants(a.Grants); err != nil {
+		return c, err
+	}
+	switch {
+	case a.CacheBytes < 0 || a.FolderBytes < 0:
+		return c, fmt.Errorf("the sizes of the cache and of folders must not be negative: %d, %d", a.CacheBytes, a.FolderBytes)
+	case len(c.kinds) == 0 && len(c.grants) > 0:
+		return c, errors.New("only programs and commands can use grants: add --allow programs")
+	case len(c.kinds) == 0:
+		return c, nil
+	}
+	for _, kind := range c.kinds {
+		if err := sandbox.Check(kind); err != nil {
+			return c, fmt.Errorf("cannot allow %s: %w", kind.Plural(), err)
+		}
+	}
+	c.root, c.hidden = sandbox.WorkRoot(a.WorkDir), credential.Places()
+	for _, path := range a.Hidden {
+		if abs, err := filepath.Abs(path); path != "" && err == nil {
+			c.hidden = append(c.hidden, abs)
+		}
+	}
+	if usual := sandbox.WorkRoot(""); usual != c.root && sandbox.MakeWorkRoot(usual) == nil {
+		c.hidden = append(c.hidden, usual) // other workers use it
+	}
+	c.hidden = slices.DeleteFunc(c.hidden, func(path string) bool { // a token can come from a pipe or a terminal
+		st, err := os.Stat(path)
+		return err == nil && !st.IsDir() && !st.Mode().IsRegular()
+	})
+	return c, c.grants.CheckApart(append([]string{c.root}, c.hidden...))
+}
+
+// addAllowed gives the agent the executors of the allowed kinds.
+func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) error {
+	if len(allowed.kinds) == 0 {
+		return nil
+	}
+	if err := sandbox.MakeWorkRoot(allowed.root); err != nil {
+		return err
+	}
+	dirConfig := workdir.Config{CacheBytes: cfg.Allow.CacheBytes, FolderBytes: cfg.Allow.FolderBytes, Slots: cfg.Slots, Log: log, Download: w.agent.Download}
+	// The worker takes the first directory that is free, and with it the cache and the remains of an earlier one.
+	for n, err := 1, workdir.ErrInUse; err != nil; n++ {
+		dirConfig.Path = filepath.Join(allowed.root, strconv.Itoa(n))
+		if w.dir, err = workdir.Open(dirConfig); err != nil && !errors.Is(err, workdir.ErrInUse) {
+			return err
+		}
+	}
+	log.Info("this worker runs more than cells", "allow", cfg.Allow.Kinds, "grants", cfg.Allow.Grants, "folder", dirConfig.Path)
+	if slices.Contains(allowed.kinds, kinds.Command) {
+		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}})
+	}
+	return nil
+}
+
+// closeAllowed releases what addAllowed has opened.
+func (w *Worker) closeAllowed() {
+	if w.commands != nil {
+		w.commands.Close()
+	}
+	if w.dir == nil {
+		return
+	}
+	if err := w.dir.Close(); err != nil {
+		w.cells.log.Warn("cannot remove the folders of tasks", "error", err)
+	}
+}
