@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"farm/internal/attempts"
+	"farm/internal/subprocess"
 )
 
 // TestChooseChild checks the order in which a worker prefers its idle children.
@@ -28,6 +29,7 @@ func TestChooseChild(t *testing.T) {
 	order := func(a *attempts.Attempt) (names []string) {
 		w := &cellExecutor{}
 		for _, c := range children {
+			c.process = &process{meter: &subprocess.Meter{}}
 			w.children = append(w.children, c)
 		}
 		for c := w.chooseChild(a); c != nil; c = w.chooseChild(a) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	celljson "farm/internal/celljson"
+	"farm/internal/program/userpackage"
 )
 
 // Encoded values describe the types of the standard library as Go 1.26 declares them, whichever Go
@@ -26,7 +27,7 @@ func storedName(rt reflect.Type) (pkg, name string) {
 	if name, ok := jsonTypeNames[rt]; ok {
 		return celljson.Path, name
 	}
-	return rt.PkgPath(), rt.Name()
+	return userpackage.InCell(rt.PkgPath(), rt.Name())
 }
 
 // storedID returns the id of a named type.

@@ -1,0 +1,12 @@
+package plainjson
+
+// Arguments returns the input for a call: null without arguments, the value of a single argument, or an array.
+func Arguments(args []any) ([]byte, error) {
+	switch len(args) {
+	case 0:
+		return Marshal(nil)
+	case 1:
+		return Marshal(args[0])
+	}
+	return Marshal(args)
+}

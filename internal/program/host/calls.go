@@ -1,0 +1,143 @@
+package host
+
+import (
+	"fmt"
+	"net/url"
+	"reflect"
+	"runtime"
+	"strings"
+	"time"
+
+	"farm/internal/gcpace"
+	"farm/internal/program/protocol"
+	"farm/internal/program/userpackage"
+)
+
+const (
+	// inputInterval is the minimum time between two frames that announce an input, so that fast inputs need none.
+	inputInterval = 5 * time.Millisecond
+	// yieldInterval is the time after which the goroutine that reads requests calls the Go scheduler. Otherwise the
+	// runtime's monitor thread takes away its processor in each read, and uses much processor time itself.
+	yieldInterval = 5 * time.Millisecond
+	// maxStackLines is the number of positions in the error for a panic.
+	maxStackLines = 10
+)
+
+// functions has the functions of the user's package by name.
+var functions = map[string]any{}
+
+// Register makes a function of the user's package available. Only init functions can call it.
+func Register(name string, function any) {
+	if len(functions) == 0 {
+		symbol := runtime.FuncForPC(reflect.ValueOf(function).Pointer()).Name()
+		path, _ := url.PathUnescape(strings.TrimSuffix(symbol, "."+name)) // the linker escapes dots in the last element
+		userpackage.Set(path)
+	}
+	functions[name] = function
+}
+
+// server answers the requests for calls.
+type server struct {
+	baseline    baseline
+	allocations gcpace.AllocationCounter
+	lastYield   time.Time
+}
+
+func serveCalls() {
+	s := &server{baseline: newBaseline()}
+	s.allocations.Take()
+	worker.ready()
+	for {
+		if now := time.Now(); now.Sub(s.lastYield) > yieldInterval {
+			runtime.Gosched()
+			s.lastYield = now
+		}
+		s.answer(worker.nextRequest())
+	}
+}
+
+// answer calls a function for the inputs of a request, and sends the response. It stops after a call that has
+// panicked or left something behind, because the next one could fail for that.
+func (s *server) answer(req *protocol.Request) {
+	resp, finished := &protocol.Response{}, false
+	defer func() {
+		if !finished {
+			resp.Results, resp.Spent = append(resp.Results, protocol.Result{Error: clip(abortion(recover()))}), true
+		}
+		worker.callMu.Lock() // no goroutine of the call may send a frame after the response
+		current.Store(nil)
+		worker.callMu.Unlock()
+		resp.Allocated = s.allocations.Take()
+		worker.send(protocol.FrameResponse, resp.Append)
+	}()
+	if function, ok := functions[req.Call]; ok {
+		s.callEach(newCaller(function, req), req, resp)
+	} else {
+		resp.Refusal = fmt.Sprintf("%.100s is not a function of the program: call a top-level function without type parameters", req.Call)
+	}
+	finished = true
+}
+
+func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Response) {
+	inputs := req.Inputs
+	if len(inputs) == 0 && len(c.args) == 0 {
+		inputs = [][]byte{nil}
+	}
+	var folders *snapshot
+	if len(inputs) > 1 {
+		folders = takeSnapshot()
+	}
+	resp.Type, resp.Results = c.resultType(), make([]protocol.Result, 0, len(inputs))
+	task, announced, size := &Task{Request: req}, time.Now(), 0
+	current.Store(task)
+	for i, input := range inputs {
+		worker.callMu.Lock()
+		task.input, task.submitted = req.Skipped+i, false
+		if i > 0 && folders.changed() {
+			_, _ = worker.call(protocol.FrameClean, emptyBody) // the worker ends the process if it fails
+			folders, announced = takeSnapshot(), time.Now()
+		} else if i > 0 && time.Since(announced) >= inputInterval {
+			worker.send(protocol.FrameNextInput, emptyBody)
+			announced = time.Now()
+		}
+		worker.callMu.Unlock()
+		r := c.call(input)
+		resp.Results = append(resp.Results, r)
+		size += len(r.JSON) + len(r.Encoded) + len(r.Error) + len(r.Missing)
+		if resp.Spent = size > protocol.MaxResults || s.baseline.leftBehind(i == len(inputs)-1 || i%filesInterval == filesInterval-1); resp.Spent {
+			return
+		}
+	}
+	returnHome()
+}
+
+// abortion describes why a call has not returned. The deferred function that has recovered must call it.
+func abortion(recovered any) string {
+	if recovered == nil {
+		return "the function ended early: it called runtime.Goexit"
+	}
+	message := fmt.Sprint("panic: ", recovered)
+	if stack := userStack(); len(stack) > 0 {
+		message += " (at " + strings.Join(stack, ", ") + ")"
+	}
+	return message
+}
+
+// userStack returns the positions between a panic and the call of the user's function, innermost first.
+func userStack() (stack []string) {
+	own := reflect.TypeFor[server]().PkgPath() + "."
+	pcs := make([]uintptr, 100)
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(0, pcs)])
+	for more := true; more && len(stack) < maxStackLines; {
+		var f runtime.Frame
+		f, more = frames.Next()
+		pkg, _, _ := strings.Cut(f.Function, ".")
+		if pkg != "runtime" && pkg != "reflect" && !strings.HasPrefix(pkg, "internal/") && !strings.HasPrefix(f.Function, own) {
+			stack = append(stack, fmt.Sprintf("%s:%d", f.File, f.Line))
+		}
+	}
+	return stack
+}
+
+// clip shortens an error message. The worker repairs a character that is cut.
+func clip(message string) string { return message[:min(len(message), protocol.MaxMessage)] }

@@ -1,0 +1,29 @@
+package host
+
+import (
+	"syscall"
+	"unsafe"
+)
+
+// watchedFiles is the number of descriptors that openFiles looks at. The kernel hands out the lowest free one.
+const watchedFiles = 128
+
+// openFiles counts the open descriptors with one system call. The sandbox hides the list in /proc.
+func openFiles() (n int) {
+	const closed = 0x20 // POLLNVAL
+	var polled [watchedFiles]struct {
+		fd               int32
+		events, returned int16
+	}
+	for i := range polled {
+		polled[i].fd = int32(i)
+	}
+	var noWait syscall.Timespec
+	_, _, _ = syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&polled)), watchedFiles, uintptr(unsafe.Pointer(&noWait)), 0, 0, 0)
+	for i := range polled {
+		if polled[i].returned&closed == 0 {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,185 @@
+package host
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"farm/internal/plainjson"
+	"farm/internal/program/protocol"
+	"farm/namespace/value"
+)
+
+// This file converts inputs and results by the rules of cells, which package live has.
+
+// badValue begins the error for an input that does not fit, as namespace.ErrBadValue does.
+const badValue = "namespace: value does not fit"
+
+// deepJSON is a size in bytes up to which JSON cannot be nested too deeply for its readers.
+const deepJSON = 2000
+
+var errorType = reflect.TypeFor[error]()
+
+// caller calls one function.
+type caller struct {
+	function reflect.Value
+	args     []reflect.Value // variables for the arguments
+	methods  []bool          // for each of them: methods of its type read JSON
+	values   int             // results without a final error
+	options  value.ReadOptions
+	forFold  bool
+}
+
+func newCaller(function any, req *protocol.Request) *caller {
+	c := &caller{function: reflect.ValueOf(function), options: value.ReadOptions{Strict: req.Strict}, forFold: req.ForFold}
+	t := c.function.Type()
+	for in := range t.Ins() {
+		c.args, c.methods = append(c.args, reflect.New(in).Elem()), append(c.methods, value.HasUnmarshaler(in))
+	}
+	if c.values = t.NumOut(); c.values > 0 && t.Out(c.values-1) == errorType {
+		c.values--
+	}
+	return c
+}
+
+// resultType returns the type of the results for a fold, if it consists of predeclared types and is no interface.
+func (c *caller) resultType() string {
+	if !c.forFold || c.values != 1 {
+		return ""
+	}
+	t := c.function.Type().Out(0)
+	if t.Kind() == reflect.Interface || !predeclared(t) {
+		return ""
+	}
+	return strings.ReplaceAll(t.String(), "interface {}", "any")
+}
+
+func predeclared(t reflect.Type) bool {
+	switch k := t.Kind(); {
+	case t.PkgPath() != "":
+		return false
+	case k == reflect.Interface:
+		return t.NumMethod() == 0
+	case k == reflect.Map:
+		return predeclared(t.Key()) && predeclared(t.Elem())
+	case k == reflect.Slice, k == reflect.Array:
+		return predeclared(t.Elem())
+	}
+	return t.Name() != ""
+}
+
+// call calls the function for an input.
+func (c *caller) call(input []byte) protocol.Result {
+	if err := c.setArgs(input); err != nil {
+		return protocol.Result{Error: clip(badValue + ": " + err.Error())}
+	}
+	var out []reflect.Value
+	if c.function.Type().IsVariadic() {
+		out = c.function.CallSlice(c.args)
+	} else {
+		out = c.function.Call(c.args)
+	}
+	if len(out) > c.values && !out[c.values].IsNil() {
+		// fmt survives a nil pointer in the interface.
+		return protocol.Result{Error: clip(cmp.Or(fmt.Sprintf("%s", out[c.values].Interface()), "the function returned an error without a text"))}
+	}
+	switch c.values {
+	case 0:
+		return protocol.Result{JSON: []byte("null")}
+	case 1:
+		return encode(out[0], c.forFold)
+	}
+	list := make([][]byte, c.values)
+	for i := range list {
+		r := encode(out[i], false)
+		if list[i] = r.JSON; r.JSON == nil {
+			return r
+		}
+	}
+	return limited(fmt.Appendf(nil, "[%s]", bytes.Join(list, []byte(","))), nil)
+}
+
+// setArgs decodes one value for a single parameter, or an array for several.
+func (c *caller) setArgs(input []byte) error {
+	switch len(c.args) {
+	case 0:
+		return nil
+	case 1:
+		return c.setArg(0, input)
+	}
+	var list []json.RawMessage
+	if err := json.Unmarshal(input, &list); err != nil {
+		return fmt.Errorf("the input must be a JSON array with %d arguments: %w", len(c.args), err)
+	}
+	if len(list) != len(c.args) {
+		return fmt.Errorf("the input has %d arguments, but the function has %d parameters", len(list), len(c.args))
+	}
+	for i, j := range list {
+		if err := c.setArg(i, j); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *caller) setArg(i int, j []byte) (err error) {
+	if c.args[i].SetZero(); c.methods[i] {
+		err = c.options.DecodeWithMethods(c.args[i], j)
+	} else {
+		err = c.options.DecodeJSON(nil, c.args[i], j)
+	}
+	if err != nil {
+		return fmt.Errorf("argument %d: %w", i, err)
+	}
+	return nil
+}
+
+// encode encodes a result. A fold gets the exact value also if its JSON lacks something.
+func encode(v reflect.Value, forFold bool) protocol.Result {
+	r := limited(marshal(v))
+	if !forFold || r.JSON != nil && (v.CanInt() || v.CanUint()) && v.Type().PkgPath() == "" {
+		return r
+	}
+	variable := reflect.New(v.Type()).Elem()
+	variable.Set(v)
+	units, err := value.Encode([]value.Root{{Name: "result", Value: variable}}, value.CodecLimits{MaxBytes: protocol.MaxResult})
+	if e, ok := errors.AsType[*value.LimitError](err); ok {
+		return protocol.Result{Missing: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}
+	}
+	if err != nil {
+		return protocol.Result{Error: clip("the fold cannot get the result: " + err.Error())}
+	}
+	j, exact, _ := value.MarshalExact(units[0].Data, 0, value.MarshalOptions{MaxBytes: protocol.MaxResult})
+	if !exact || !bytes.Equal(j, r.JSON) { // methods of the types can write other JSON
+		r.Encoded = units[0].Data
+	}
+	return r
+}
+
+// marshal returns the JSON of a value, with the notation of package value for what encoding/json refuses.
+func marshal(v reflect.Value) ([]byte, error) {
+	x := v.Interface()
+	if v.Type() == errorType && x != nil {
+		x = fmt.Sprintf("%s", x)
+	}
+	j, err := plainjson.Marshal(x) // much faster
+	if err == nil && (len(j) <= deepJSON || len(j) > protocol.MaxResult || json.Valid(j)) {
+		return j, nil
+	}
+	return value.MarshalWithMethods(x, protocol.MaxResult)
+}
+
+// limited returns the result for the JSON of a value, or for the reason why there is none.
+func limited(j []byte, err error) protocol.Result {
+	if _, large := errors.AsType[*value.LimitError](err); large || len(j) > protocol.MaxResult {
+		err = fmt.Errorf("the JSON of the value has more than %d bytes", protocol.MaxResult)
+	}
+	if err != nil {
+		return protocol.Result{Missing: clip(err.Error())}
+	}
+	return protocol.Result{JSON: j}
+}

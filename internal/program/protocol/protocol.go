@@ -1,0 +1,163 @@
+// Package protocol has the messages between a worker and the process of a program.
+//
+// Both sides exchange the frames of package frame over two pipes. The process sends Ready, and then answers one
+// Request at a time. Before its Response it can send other frames, and for some of them it waits for a Reply. A
+// process for the function main gets one Request, and answers it with its exit code.
+//
+// A program contains this package as it was at its build, and may run on a much later worker. So a worker must keep
+// speaking every Version that a release had.
+package protocol
+
+import (
+	"fmt"
+
+	"farm/internal/frame"
+	"farm/internal/wire"
+)
+
+// Version is the version of the protocol. It is the body of Ready.
+const Version = 1
+
+// Descriptors of the pipes in the process.
+const (
+	RequestFD  = 3
+	ResponseFD = 4
+)
+
+// Types of frames to the process.
+const (
+	FrameRequest = 1
+	FrameReply   = 2 // an error message, which can be empty, and data
+)
+
+// Types of frames from the process.
+const (
+	FrameReady      = 1
+	FrameResponse   = 2
+	FrameProgress   = 3 // done and total
+	FrameNextInput  = 4 // the timeout begins again
+	FrameCheckpoint = 5 // the index of the input, and data to save or none to load; the reply has the loaded data
+	FrameSubmit     = 6 // the index of the input, and the JSON of a farm.Task with its farm.Needs; the reply has the ID
+	FrameClean      = 7 // the next input needs its folder as it was at the start; the reply is empty
+)
+
+// Limits in bytes. They equal those of cells.
+const (
+	MaxResult  = 64 << 20  // the JSON of one result, and the same for its encoded form
+	MaxResults = 240 << 20 // all results of a task
+	MaxMessage = 16 << 10  // an error
+)
+
+// Variable is the name of the environment variable that has the Setting of a process.
+const Variable = "FARM_PROGRAM"
+
+// Setting is what a process knows before its first frame.
+type Setting struct {
+	Main       bool // the process runs the function main
+	StackBytes int  // limit of each goroutine
+}
+
+// String returns the value of Variable.
+func (s Setting) String() string { return fmt.Sprint(s.Main, s.StackBytes) }
+
+// ParseSetting is the opposite of String. It ignores what a later worker appends.
+func ParseSetting(text string) (s Setting, ok bool) {
+	_, err := fmt.Sscan(text, &s.Main, &s.StackBytes)
+	return s, err == nil
+}
+
+// Dependency is the result of a task after which the task runs.
+type Dependency struct {
+	JSON    []byte
+	Type    string // as in api.Dependency
+	Missing string // reason why JSON is empty
+}
+
+// Request asks the process to call a function for inputs, or describes the task of the function main.
+type Request struct {
+	Task, Job    string
+	Attempt      uint32
+	ScheduledFor int64 // Unix time in nanoseconds; 0 unless a schedule has submitted the task
+	Args         map[string]string
+	After        map[string]Dependency // by task ID
+	CPUs         int
+	Memory       int64
+	Units        map[string][]string // of counted resources
+
+	Call    string
+	Inputs  [][]byte // JSON; without any, a function without parameters is called once
+	Skipped int      // inputs of the task that other processes have answered
+	ForFold bool     // a fold gets the results
+	Strict  bool     // refuse JSON with fields that a type lacks
+}
+
+// Append appends the body of the frame.
+func (r *Request) Append(b []byte) []byte {
+	b = wire.AppendString(wire.AppendString(b, r.Task), r.Job)
+	b = wire.AppendInt(wire.AppendUint(b, uint64(r.Attempt)), r.ScheduledFor)
+	b = frame.AppendMap(b, r.Args, wire.AppendString)
+	b = frame.AppendMap(b, r.After, func(b []byte, d Dependency) []byte {
+		return wire.AppendString(wire.AppendString(wire.AppendBytes(b, d.JSON), d.Type), d.Missing)
+	})
+	b = wire.AppendInt(wire.AppendInt(b, int64(r.CPUs)), r.Memory)
+	b = frame.AppendMap(b, r.Units, frame.AppendStrings)
+	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
+	return wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict)
+}
+
+// ReadRequest is the opposite of Append. It ignores what a later worker appends.
+func ReadRequest(body []byte) (*Request, error) {
+	in := wire.NewReader(body)
+	r := &Request{Task: in.String(), Job: in.String(), Attempt: uint32(in.Uint()), ScheduledFor: in.Int()}
+	r.Args = frame.ReadMap(in, in.String)
+	r.After = frame.ReadMap(in, func() Dependency { return Dependency{in.Bytes(), in.String(), in.String()} })
+	r.CPUs, r.Memory = int(in.Int()), in.Int()
+	r.Units = frame.ReadMap(in, func() []string { return frame.ReadStrings(in) })
+	r.Call, r.Inputs = in.String(), frame.ReadBlobs(in)
+	r.Skipped, r.ForFold, r.Strict = int(in.Uint()), in.Bool(), in.Bool()
+	return r, in.Err()
+}
+
+// Result is the outcome of one call. It has JSON, Missing or Error.
+type Result struct {
+	JSON    []byte
+	Encoded []byte // for a fold: the value in the encoding of package value, unless JSON has it exactly
+	Missing string // reason why the value has no JSON
+	Error   string
+}
+
+// Response has the results of the first inputs of a request. If there are further inputs, Spent is set, and the
+// worker gives them to another process.
+type Response struct {
+	Refusal   string // reason why the program cannot run the request at all
+	Results   []Result
+	Type      string // of the results, if a fold gets them and it consists of predeclared types
+	Spent     bool   // the process must not be used again
+	Allocated int64  // bytes that it has allocated for the request
+}
+
+// Append appends the body of the frame.
+func (r *Response) Append(b []byte) []byte {
+	b = wire.AppendString(wire.AppendString(b, r.Refusal), r.Type)
+	b = wire.AppendUint(wire.AppendInt(wire.AppendBool(b, r.Spent), r.Allocated), uint64(len(r.Results)))
+	for i := range r.Results {
+		x := &r.Results[i]
+		b = wire.AppendString(wire.AppendString(wire.AppendBytes(wire.AppendBytes(b, x.JSON), x.Encoded), x.Missing), x.Error)
+	}
+	return b
+}
+
+// ReadResponse is the opposite of Append. It refuses more than most results.
+func ReadResponse(body []byte, most int) (*Response, error) {
+	in := wire.NewReader(body)
+	r := &Response{Refusal: in.String(), Type: in.String(), Spent: in.Bool(), Allocated: in.Int()}
+	n := in.Count()
+	if n > most {
+		return nil, frame.ErrInvalid
+	}
+	r.Results = make([]Result, n)
+	for i := range r.Results {
+		r.Results[i] = Result{in.Bytes(), in.Bytes(), in.String(), in.String()}
+	}
+	return r, in.Done()
+}

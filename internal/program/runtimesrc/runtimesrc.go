@@ -1,0 +1,42 @@
+// Package runtimesrc has the source that farm compiles into programs: package farm and the packages of this module
+// that it imports. Among them is the codec of namespaces, so programs treat values exactly as cells do.
+//
+// Go embeds only files below a package, so go generate collects the source in an archive. A test fails if it is stale.
+package runtimesrc
+
+//go:generate go run ./generate
+
+import (
+	"archive/zip"
+	"bytes"
+	_ "embed"
+	"io/fs"
+	"strings"
+)
+
+// MinGo is the oldest release of Go that compiles the source.
+const MinGo = "go1.26"
+
+// Placeholder stands for the import path of package farm in the archive.
+const Placeholder = "FARM_IMPORT_PATH"
+
+//go:embed source.zip
+var archive string
+
+// Files returns the source for a package farm with the given import path. The keys are paths below its folder, with
+// slashes. The files import only each other and the standard library.
+func Files(importPath string) (map[string][]byte, error) {
+	r, err := zip.NewReader(strings.NewReader(archive), int64(len(archive)))
+	if err != nil {
+		return nil, err
+	}
+	files := make(map[string][]byte, len(r.File))
+	for _, f := range r.File {
+		b, err := fs.ReadFile(r, f.Name)
+		if err != nil {
+			return nil, err
+		}
+		files[f.Name] = bytes.ReplaceAll(b, []byte(`"`+Placeholder+"/"), []byte(`"`+importPath+"/"))
+	}
+	return files, nil
+}
