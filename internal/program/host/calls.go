@@ -65,8 +65,10 @@ func (s *server) answer(req *protocol.Request) {
 			resp.Results, resp.Spent = append(resp.Results, protocol.Result{Error: clip(abortion(recover()))}), true
 		}
 		worker.callMu.Lock() // no goroutine of the call may send a frame after the response
-		current.Store(nil)
-		worker.callMu.Unlock()
+		if !resp.Spent {     // otherwise such goroutines wait for the end of the process
+			current.Store(nil)
+			worker.callMu.Unlock()
+		}
 		resp.Allocated = s.allocations.Take()
 		worker.send(protocol.FrameResponse, resp.Append)
 	}()

@@ -27,6 +27,13 @@ const (
 	below = "internal/compiled"
 )
 
+// replaced has the files whose originals need another module, by their paths in the archive.
+var replaced = map[string]string{below + "/unicode15/assigned.go": `package unicode15
+
+// Has reports true, because the names in a program follow the Unicode of its own compiler.
+func Has(rune) bool { return true }
+`}
+
 // module is the path of this module, with a final slash.
 var module = strings.TrimSuffix(reflect.TypeFor[protocol.Request]().PkgPath(), "internal/program/protocol")
 
@@ -70,14 +77,15 @@ func collect(root string) (map[string][]byte, error) {
 			if strings.HasSuffix(name, "_test.go") {
 				continue
 			}
-			source, imported, err := rewrite(name)
-			if err != nil {
-				return nil, err
+			key := filepath.Base(name)
+			if i > 0 {
+				key = path.Join(place(folders[i]), key)
 			}
-			if i == 0 {
-				files[filepath.Base(name)] = source
-			} else {
-				files[path.Join(place(folders[i]), filepath.Base(name))] = source
+			var imported []string
+			if source, ok := replaced[key]; ok {
+				files[key] = []byte(source)
+			} else if files[key], imported, err = rewrite(name); err != nil {
+				return nil, err
 			}
 			for _, folder := range imported {
 				if !slices.Contains(folders, folder) {
@@ -90,7 +98,9 @@ func collect(root string) (map[string][]byte, error) {
 }
 
 // place returns the folder of a package in the archive. Every other package there can import it.
-func place(folder string) string { return path.Join(below, strings.ReplaceAll(folder, "internal/", "")) }
+func place(folder string) string {
+	return path.Join(below, strings.ReplaceAll(folder, "internal/", ""))
+}
 
 // rewrite returns a file with the import paths of the archive, and the folders of the module that it imports.
 func rewrite(name string) (source []byte, folders []string, err error) {
