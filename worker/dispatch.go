@@ -170,9 +170,9 @@ func (e *cellExecutor) timeout(a *attempts.Attempt) time.Duration {
 }
 
 // putItem adds an item to a map, which can be nil, and returns the map.
-func putItem(m map[string][]byte, key string, value []byte) map[string][]byte {
+func putItem[V any](m map[string]V, key string, value V) map[string]V {
 	if m == nil {
-		m = map[string][]byte{}
+		m = map[string]V{}
 	}
 	m[key] = value
 	return m
@@ -191,6 +191,9 @@ func newRequest(a *attempts.Attempt) *request {
 	req.args, req.files = wk.Args, wk.Files
 	req.attempt -= min(wk.DividedAfter, a.Number-1) // attempts with other inputs do not count for the code
 	for _, d := range a.Assign.After {
+		if d.ResultType != "" {
+			req.resultTypes = putItem(req.resultTypes, d.Task, d.ResultType)
+		}
 		if d.LargeResult != nil {
 			continue // fetchInputs adds these
 		}

@@ -82,14 +82,15 @@ type request struct {
 	allotment allotment
 	units     map[string][]string // units of counted resources
 
-	task      string
-	namespace string // empty if the namespace is private
-	attempt   uint32
-	job       string
-	args      map[string]string
-	files     map[string][]byte
-	results   map[string][]byte // results of the tasks on which this one depends: JSON by task ID
-	missing   map[string][]byte // reasons why such a task has no result, by task ID
+	task        string
+	namespace   string // empty if the namespace is private
+	attempt     uint32
+	job         string
+	args        map[string]string
+	files       map[string][]byte
+	results     map[string][]byte // results of the tasks on which this one depends: JSON by task ID
+	resultTypes map[string]string // as in api.Dependency, by task ID
+	missing     map[string][]byte // reasons why such a task has no result, by task ID
 
 	source string
 	call   string
@@ -139,6 +140,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendString(frame.AppendBlobs(b, req.encoded), req.inputType)
 	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
 	b = frame.AppendMap(b, req.units, frame.AppendStrings)
+	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
 	return frame.AppendItems(frame.AppendItems(b, req.results), req.missing)
 }
 
@@ -162,6 +164,7 @@ func readRequest(body []byte) (*request, error) {
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
 	req.allotment = allotment{int(r.Int()), r.Int()}
 	req.units = frame.ReadMap(r, func() []string { return frame.ReadStrings(r) })
+	req.resultTypes = frame.ReadMap(r, r.String)
 	req.results, req.missing = frame.ReadItems(r), frame.ReadItems(r)
 	return req, r.Done()
 }

@@ -20,8 +20,8 @@ type Death struct {
 	MemoryKill    bool   // the kernel has killed a process for memory during the life of the child
 	CrashMessage  []byte // crash message at the end of standard error, nil if there is none
 
-	cpu  time.Duration // processor time of the child's whole life
-	peak int64         // the kernel's last peak of its resident memory in bytes; 0 if it is unknown
+	CPU  time.Duration // processor time of the child's whole life
+	Peak int64         // the kernel's last peak of its resident memory in bytes; 0 if it is unknown
 }
 
 // ExitProtocol is the exit status of a child that cannot read the worker's frames. Other code hardly uses it.
@@ -76,6 +76,21 @@ func (d *Death) Describe(subject string, memory int64, stack int) *outcome.Failu
 		return &outcome.Failure{Kind: outcome.Exit, Message: fmt.Sprintf("%s ended its process with exit status %d", subject, d.Status.ExitStatus())}
 	}
 	return &outcome.Failure{Kind: outcome.Crash, Message: subject + "'s process ended for an unknown reason"}
+}
+
+// tracePosition matches the position of a function in a stack trace.
+var tracePosition = regexp.MustCompile(`\n\t(\S+:\d+)`)
+
+// Stack returns the positions of the goroutine that has crashed, innermost first.
+func (d *Death) Stack() (stack []string) {
+	_, trace, _ := strings.Cut(string(d.CrashMessage), "\n\ngoroutine ")
+	trace, _, _ = strings.Cut(trace, "\n\n")
+	for _, match := range tracePosition.FindAllStringSubmatch(trace, -1) {
+		if position := match[1]; !strings.HasPrefix(position, "runtime/") && !strings.HasPrefix(position, "reflect/") && !strings.Contains(position, "/internal/compiled/") {
+			stack = append(stack, position)
+		}
+	}
+	return stack
 }
 
 // exitRuntime is the exit status of a process that the Go runtime ends.

@@ -130,6 +130,13 @@ func (l *Link) NextInput() {
 	}
 }
 
+// Deadline returns the time at which the exchange times out.
+func (l *Link) Deadline() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.deadline
+}
+
 // End ends an exchange, and returns its interruption.
 func (l *Link) End() Interruption {
 	l.mu.Lock()
@@ -226,12 +233,12 @@ func (l *Link) Close() {
 	_ = l.responses.Close()
 }
 
-// deathTimeout is the time that a child has to end after its link closed. On a busy machine, a dying child needs
+// DeathTimeout is the time that a child has to end after its link closed. On a busy machine, a dying child needs
 // time, and must not be mistaken for one that closed its link and continues.
-const deathTimeout = 2 * time.Second
+const DeathTimeout = 2 * time.Second
 
 // HasEnded reports whether the end of a child is the reason for an error of its link. Otherwise the child has
 // broken the protocol.
 func HasEnded(pid int, err error) bool {
-	return !errors.Is(err, frame.ErrInvalid) && !errors.Is(err, wire.ErrCorrupt) && EndsWithin(pid, deathTimeout)
+	return !errors.Is(err, frame.ErrInvalid) && !errors.Is(err, wire.ErrCorrupt) && EndsWithin(pid, DeathTimeout)
 }

@@ -30,9 +30,9 @@ const (
 	maxRemains = 256 << 20
 )
 
-// slack returns the bytes that a child can hold beyond the memory of its attempt. Half of them are for the
+// Slack returns the bytes that a child can hold beyond the memory of its attempt. Half of them are for the
 // runtime's own records, and half for the remains of earlier attempts.
-func slack(memory int64) int64 { return 32<<20 + memory/32 }
+func Slack(memory int64) int64 { return 32<<20 + memory/32 }
 
 // Mappable returns the bytes that an attempt with this much memory can map.
 func Mappable(memory int64) int64 { return memory + memory/4 + 96<<20 }
@@ -134,6 +134,9 @@ func (m *Meter) Begin() {
 // Allocated adds bytes that the child has allocated for the attempt.
 func (m *Meter) Allocated(bytes int64) { m.allocated += bytes }
 
+// AllocatedBytes returns the sum of the calls of Allocated for the attempt.
+func (m *Meter) AllocatedBytes() int64 { return m.allocated }
+
 // Resident estimates the resident memory of an idle child.
 func (m *Meter) Resident() int64 { return m.floor + m.unread }
 
@@ -141,7 +144,7 @@ func (m *Meter) Resident() int64 { return m.floor + m.unread }
 // its task has asked; usual applies if that is 0. kernel is the kernel's limit. An unused child does not count.
 func (m *Meter) SizeLimit(asked, usual, kernel int64) Size {
 	if asked > 0 {
-		return Size{m.Fresh.Resident + asked + slack(asked), kernel}
+		return Size{m.Fresh.Resident + asked + Slack(asked), kernel}
 	}
 	return Size{m.Fresh.Resident + usual, m.Fresh.Mapped + kernel}
 }
@@ -161,7 +164,7 @@ func (m *Meter) Exceeded() bool { return m.exceeded.Load() }
 
 // Suits reports whether an attempt that asks for this much memory would get it in the child, and no more.
 func (m *Meter) Suits(memory int64) bool {
-	return memory == 0 || m.Size().Mapped-m.Fresh.Mapped <= min(slack(memory)/2, maxRemains)
+	return memory == 0 || m.Size().Mapped-m.Fresh.Mapped <= min(Slack(memory)/2, maxRemains)
 }
 
 // Bloated reports whether the child has mapped more than the kernel's limit, or whether the attempt that has just ended
@@ -179,10 +182,10 @@ func (m *Meter) Reaped(state *os.ProcessState, err error, high int64) *Death {
 		return d
 	}
 	d.Status, _ = state.Sys().(syscall.WaitStatus)
-	d.cpu, d.peak = state.UserTime()+state.SystemTime(), high
+	d.CPU, d.Peak = state.UserTime()+state.SystemTime(), high
 	// The kernel counts pages only approximately, so a peak near the inherited one may be the inherited one.
 	if u, ok := state.SysUsage().(*syscall.Rusage); ok && high == 0 && peakOf(u) > m.inherited/8*9 {
-		d.peak = peakOf(u)
+		d.Peak = peakOf(u)
 	}
 	return d
 }
@@ -195,11 +198,11 @@ func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Siz
 		return &api.Usage{} // the system does not show it
 	}
 	if d != nil { // its allocations are unknown
-		high := max(d.peak, sampled, m.Resident())
+		high := max(d.Peak, sampled, m.Resident())
 		if high < m.Resident()/8*9 {
 			high = min(high, base+high-m.Resident())
 		}
-		return &api.Usage{Cpu: int64(max(d.cpu-cpuBefore, 0)), PeakMemory: high}
+		return &api.Usage{Cpu: int64(max(d.CPU-cpuBefore, 0)), PeakMemory: high}
 	}
 	cpu := max(m.CPU()-cpuBefore, 0)
 	if cpu < smallCPU && m.unread+allocated < smallBytes {

@@ -1,0 +1,20 @@
+// Package program is the executor for programs: it runs users' executables in the sandbox.
+//
+// # Processes
+//
+// A process calls functions for many tasks, one task at a time. It serves only tasks with the same token, executable,
+// shared files, grants and resources, and waits for the next one in a bounded pool (pool.go). It is not used again
+// after a timeout, a cancellation, a crash or a panic, or if a call has left goroutines, open files or much memory
+// behind. If that happens between two inputs, a new process gets the others, so the size of a batch changes no result.
+// The function main always gets a process of its own.
+//
+// # Trust
+//
+// A program can write anything to its pipes. The executor bounds and checks all of it, and a violation fails only
+// that task. It never decodes a result, and it sets the kind, the attachments and the grants of subtasks itself.
+//
+// # The other side
+//
+// Package host is compiled into each program, package farm is its API for users, and package protocol has their
+// messages. Package runtimesrc has their source for the build.
+package program
