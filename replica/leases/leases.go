@@ -374,6 +374,9 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}
+	if cmd.Files, err = transfer.DecodeManifest(c.Files); err != nil {
+		return nil, err
+	}
 	if cmd.Delta, err = apiconv.Delta(c.Put, c.Delete); err != nil {
 		return nil, err
 	}
@@ -484,7 +487,9 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.Last = t.Failures >= t.Retries
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	if t.Options != nil {
-		a.Kind = t.Options.Work
+		if a.Kind = t.Options.Work; a.Kind != "" {
+			a.Attached, a.By, a.Grants = apiconv.Attachments(t.Options.Attached), t.By, kinds.GrantsIn(t.Options.Needs)
+		}
 		a.Resources, a.Duration = apiconv.Required(t.Options.Requires)
 	}
 	if d := t.Deadline(); d > 0 {
@@ -493,6 +498,9 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	if t.Job != "" && !x.hasHandlers && !x.knownJobs[t.Job] { // handlers need no program
 		x.knownJobs[t.Job] = true
 		a.Spec = jobDescription(s, t.Job)
+		if j := s.Job(t.Job); j != nil {
+			a.Spec.Attached = apiconv.Attachments(j.Attached)
+		}
 	}
 	if t.FoldOf != "" {
 		a.Fold = true
