@@ -113,14 +113,15 @@ func (j *Job) counted() bool { return j.Inputs > 0 }
 
 // format returns the record format of the job.
 func (j *Job) format() byte {
+	counts := j.counted() || j.Round > 0 // a job can be cancelled and resumed before its first input
 	switch {
 	case j.AtCancel != EndUnknown || j.Resuming:
 		return cancelledVersion
 	case j.Ordered:
 		return orderedVersion
-	case j.counted() && j.Spawned > 0:
+	case counts && j.Spawned > 0:
 		return bothVersion
-	case j.counted():
+	case counts:
 		return countedVersion
 	case j.Spawned > 0:
 		return spawnedVersion
