@@ -290,14 +290,14 @@ func (s *State) removeToken(c *RemoveToken) Result {
 
 // describe returns the role, the allowances and the patterns in words.
 func (g *Grant) describe() string {
-	text := "role " + string(g.Role)
+	role := string(g.Role)
 	for _, name := range g.Allow {
-		text += ", allows " + kinds.Name(name).Plural()
+		role += ", allows " + kinds.Name(name).Plural()
 	}
 	if g.Role == RoleNode || g.Unrestricted() {
-		return text
+		return "role " + role
 	}
-	return fmt.Sprintf("%s, namespaces %v, queues %v, handlers %v", text, g.Namespaces, g.Queues, g.Handlers)
+	return fmt.Sprintf("role %s, namespaces %v, queues %v, handlers %v", role, g.Namespaces, g.Queues, g.Handlers)
 }
 
 // Expired reports whether the token has expired at a log time.

@@ -34,6 +34,8 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	submit ID [ns=N] [patch|drop] [put=K:V,K:V] [parts=K:PART+PART,K:PART] [del=K] [require=K:V,K] [when=VERSION]
 //	       [job=J] [retries=N] [inputs=N] [prio=N] [delay=SECONDS] [body=BYTES] [restore=VERSION] [fork=NS] [needs=THING,THING] [queue=Q] [key=K] [unique=KEY,queued|running|SECONDS]
 //	       [reads=NS,NS] [writes=NS,NS] [backoff=SECONDS] [within=SECONDS] [input=POSITION] [cpus=N] [gib=N] [gpu=N] [duration=SECONDS]
+//	       [work=KIND] [program=ARCH:PART,ARCH:PART] [shared=PART] [in=PART]   the kind and the attachments
+//	schedule NAME ...                   put a schedule, with the words of submit; unschedule NAME, run NAME
 //	read ID NS ...                      a client or handler reads namespaces; transactions read when they are assigned
 //	commit ID [writes=NS,NS]            submit the reads of ID with these writes
 //	reserve ID NS ...                   reserve namespaces for a commit, or renew the reservation
@@ -41,6 +43,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	complete ID [attempt=N] [worker=W] [inc=N] [epoch=N] [base=N] [took=MILLISECONDS]
 //	       [put=K:V] [parts=K:PART+PART] [del=K] [fail=CAUSE] [wrong=CAUSE] [stopped] [snooze=SECONDS] [out=BYTES]
 //	       [result=PART+PART]               a large result
+//	       [files=PART]                     output files
 //	       [submits=ID@JOB:NS,ID] [kind=N]  submitted tasks; an ID that begins with '/' is
 //	       appended to the ID of the task
 //	       [writes=NS,NS] [lacks=NS,NS] [incomplete] [blocked] [noaccess]   a write sets item "by" to ID
@@ -49,12 +52,13 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	return WORKER ID[/ATTEMPT] ...
 //	cancel ID, retry ID, discard ID
 //	level [to=N]                        raise the feature level, to the newest if N is not given
-//	open JOB [fold=N] [ordered], seal JOB [total=N], stop JOB
+//	open JOB [fold=N] [ordered] [work=KIND] [program=ARCH:PART] [shared=PART], seal JOB [total=N], stop JOB
 //	replace JOB task=ID by=ID,... [round=N] [more]
 //	tick
 //	show NAME ...                       show tasks, namespaces, workers or jobs
 //	history NAMESPACE                   show the kept versions
 //	parts                               show the chunks, and those without references
+//	files                               show the bytes of files, and the spares
 //	reload                              load the state again from its records
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
@@ -193,6 +197,8 @@ func (p *player) do() (out []string) {
 		return p.lines()
 	case "parts":
 		return p.parts()
+	case "files":
+		return []string{fmt.Sprintf("%d bytes of files, %d spares with %d bytes", MaxFileBytes-p.s.FileRoom(), len(p.s.files.spares), p.s.files.spareBytes)}
 	case "queues":
 		return p.queues()
 	case "next":
@@ -255,7 +261,13 @@ func (p *player) command() Command {
 	case "cancel":
 		return &Cancel{ID: name}
 	case "open":
-		return &OpenJob{ID: name, Fold: f.text("fold", ""), Ordered: f.has("ordered")}
+		return &OpenJob{ID: name, Fold: f.text("fold", ""), Ordered: f.has("ordered"), Work: f.text("work", ""), Attached: f.attachments()}
+	case "schedule":
+		return &PutSchedule{Name: name, CatchUp: CatchUpNone, Next: Retention * 1000, Replace: true, Task: p.submit("").(*Submit)}
+	case "unschedule":
+		return &ChangeSchedule{Name: name, Change: Remove}
+	case "run":
+		return &ChangeSchedule{Name: name, Change: RunNow, ID: "1"}
 	case "seal":
 		return &SealJob{ID: name, Total: uint64(f.number("total", 0))}
 	case "stop":
@@ -300,6 +312,26 @@ func manifestOf(list string) *chunk.Manifest {
 	return m
 }
 
+// manifest returns the manifest in a word, or nil.
+func (f fields) manifest(key string) *chunk.Manifest {
+	if list := f.text(key, ""); list != "" {
+		return manifestOf(list)
+	}
+	return nil
+}
+
+func (f fields) attachments() *Attachments {
+	a := &Attachments{Shared: f.manifest("shared"), Input: f.manifest("in")}
+	for _, w := range f.list("program") {
+		arch, list, _ := strings.Cut(w, ":")
+		a.Program = append(a.Program, Executable{arch, *manifestOf(list)})
+	}
+	if a.parts() == 0 {
+		return nil
+	}
+	return a
+}
+
 // parts lists the stored chunks by their content.
 func (p *player) parts() (out []string) {
 	p.s.rec.Scan("p/", "", func(k string, rec []byte) bool {
@@ -323,7 +355,7 @@ func (p *player) submit(id string) Command {
 		Inputs: uint64(f.number("inputs", 0)), Priority: int32(f.number("prio", 0)), Delay: f.number("delay", 0) * second, Body: make([]byte, f.number("body", 0)),
 		Options: &TaskOptions{Needs: f.list("needs"), Queue: f.text("queue", ""), Key: f.text("key", ""), Unique: f.unique()}}
 	o := c.Options
-	o.Requires = f.requirements()
+	o.Requires, o.Work, o.Attached = f.requirements(), f.text("work", ""), f.attachments()
 	o.Sharing = importing(f.list("reads"), f.list("writes"))
 	o.Backoff, o.BackoffMax, o.Within = f.number("backoff", 0)*second, f.number("backoff", 0)*second, f.number("within", 0)*second
 	if first := f.number("input", -1); first >= 0 {
@@ -364,6 +396,7 @@ func (p *player) complete(id string) Command {
 	if list := f.text("result", ""); list != "" {
 		c.LargeResult = manifestOf(list)
 	}
+	c.Files = f.manifest("files")
 	switch {
 	case f.text("fail", "") != "":
 		c.Status, c.Cause = Failure, f.text("fail", "")
