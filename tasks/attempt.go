@@ -14,6 +14,7 @@ import (
 	"farm/api"
 	"farm/internal/agent"
 	"farm/internal/attempts"
+	"farm/internal/kinds"
 	"farm/internal/names"
 	"farm/internal/taskopts"
 	"farm/internal/text"
@@ -119,7 +120,7 @@ func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
 // If t has no ID, the new task has this task's ID, a slash and a number. Repeated attempts that
 // submit in the same order get the same IDs. If a task with the ID exists, Submit refers to that
 // task; if it has other code or input, this task fails. t can run After tasks that this attempt has
-// submitted before. t.Job is empty or this task's job.
+// submitted before. t.Job is empty or this task's job. t cannot be a program or a command.
 //
 // Only the farm can check some conditions: for example, whether the tasks in After exist and
 // whether the queue has room. If it must refuse t, this task fails with the reason. One attempt can
@@ -136,6 +137,9 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 	derived := t.ID == ""
 	if derived {
 		t.ID = taskopts.ChildID(a.Task, len(l.submits)+1)
+	}
+	if k := t.kind(); k.Right == kinds.ByAllowance { // a worker for handlers must not use this right of the task's token
+		return "", fmt.Errorf("submit %s: %w: an attempt of a handler cannot submit a %s: use Client.Submit with a token that allows %s", t.ID, ErrInvalid, k.Name, k.Name.Plural())
 	}
 	m, err := t.request(false)
 	if err != nil {

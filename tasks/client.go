@@ -32,7 +32,10 @@ type Options struct {
 }
 
 // Client makes calls to a farm. It is safe for concurrent use. Close it after use.
-type Client struct{ conn *conn }
+type Client struct {
+	conn      *conn
+	transfers transfers
+}
 
 // Dial connects to a farm with the default options. Each address is the host:port of a node; one
 // node is enough, because the client learns the addresses of the others. Dial returns when a node
@@ -63,7 +66,7 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{conn: newConn(o.Timeout, addrs, d)}
+	c := &Client{conn: newConn(o.Timeout, addrs, d), transfers: transfers{turn: make(chan struct{}, 1)}}
 	if _, err := c.conn.current(ctx); err != nil {
 		c.conn.close()
 		return nil, err
@@ -130,7 +133,7 @@ func (h *Submitted) Cancel(ctx context.Context) (*Info, error) { return h.c.Canc
 func (h *Submitted) Watch(ctx context.Context) iter.Seq2[Event, error] { return h.c.Watch(ctx, h.ID) }
 
 // Submit submits a task and returns its handle. After a nil error the task is durable: farm
-// executes it even if this program ends.
+// executes it even if this program ends. Submit sends the task's program and files, unless the farm has them.
 //
 //	h, err := c.Submit(ctx, tasks.Task{ID: "report-7", Source: "6 * 7", Retries: 3})
 func (c *Client) Submit(ctx context.Context, t Task) (*Submitted, error) {
@@ -138,7 +141,7 @@ func (c *Client) Submit(ctx context.Context, t Task) (*Submitted, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.conn.do(ctx, submitCall(ctx, msg), false)
+	r, err := c.doTask(ctx, &t, msg, submitCall(ctx, msg))
 	if err != nil {
 		return nil, fmt.Errorf("submit %s: %w", t.ID, err)
 	}
@@ -169,7 +172,7 @@ func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, err
 		calls[i] = submitCall(ctx, msg)
 	}
 	out := make([]*Submitted, len(list))
-	err := c.conn.doAll(ctx, calls, func(i int, r *api.Reply) { out[i] = submitted(c, list[i], r) })
+	err := c.doTasks(ctx, list, calls, func(i int, r *api.Reply) { out[i] = submitted(c, list[i], r) })
 	if err != nil {
 		return out, fmt.Errorf("submit: %w", err)
 	}
@@ -183,7 +186,7 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.conn.do(ctx, submitCall(ctx, msg), true)
+	r, err := c.doTask(ctx, &t, msg, submitCall(ctx, msg))
 	if err != nil {
 		return nil, fmt.Errorf("run %s: %w", t.ID, err)
 	}
@@ -197,6 +200,9 @@ func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) 
 	msg, err := t.request(true)
 	if err != nil {
 		return err
+	}
+	if msg.Kind != "" {
+		return c.runAttachedAsync(ctx, &t, msg, done)
 	}
 	_, err = c.conn.start(ctx, submitCall(ctx, msg), true, func(r *api.Reply, err error) {
 		if err != nil {

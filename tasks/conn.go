@@ -219,11 +219,21 @@ func (c *conn) doAll(ctx context.Context, calls []*api.Call, each func(i int, r 
 	}
 	for i, err := range failed {
 		if err != nil {
-			return fmt.Errorf("call %d of %d: %w", i, len(calls), err)
+			return &callError{i, len(calls), err}
 		}
 	}
 	return nil
 }
+
+// callError is the error of one of several calls.
+type callError struct {
+	index, calls int
+	err          error
+}
+
+func (e *callError) Error() string { return fmt.Sprintf("call %d of %d: %v", e.index, e.calls, e.err) }
+
+func (e *callError) Unwrap() error { return e.err }
 
 // start queues a call. A goroutine of the connection calls done once with the result; done must not
 // block. start itself waits only while the pending calls have reached maxPending.

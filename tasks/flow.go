@@ -26,19 +26,21 @@ func newFlow(room int) *flow {
 
 // wait waits until another task may be submitted.
 func (f *flow) wait(ctx context.Context) error {
-	for {
-		f.mu.Lock()
-		ok := f.tasks < f.limit && f.bytes < maxAheadBytes
-		f.mu.Unlock()
-		if ok {
-			return nil
-		}
+	for !f.open() {
 		select {
 		case <-f.wake:
 		case <-ctx.Done():
 			return contextError(ctx)
 		}
 	}
+	return nil
+}
+
+// open reports whether another task may be submitted now.
+func (f *flow) open() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.tasks < f.limit && f.bytes < maxAheadBytes
 }
 
 // add counts a submitted task. It reports whether the client may await the result at once.

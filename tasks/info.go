@@ -156,10 +156,35 @@ const MaxFiles = 768 << 10
 // with its own size.
 const MaxInput = 768 << 10
 
+// kind returns the kind of work of the task.
+func (t *Task) kind() *kinds.Kind { return kindOf(t.Handler, t.Program, t.Command) }
+
+// kindOf returns the kind of work of a task or map with these fields.
+func kindOf(handler string, program *Program, command []string) *kinds.Kind {
+	switch {
+	case program != nil:
+		return kinds.Of(string(kinds.Program), "")
+	case len(command) > 0:
+		return kinds.Of(string(kinds.Command), "")
+	}
+	return kinds.Of("", handler)
+}
+
+// parts returns the parts that the task has.
+func (t *Task) parts(k *kinds.Kind) kinds.Parts {
+	files := kinds.Files
+	if k.Has(kinds.Bundles) {
+		files = kinds.Bundles
+	}
+	return kinds.Code.If(t.Source != "") | kinds.Function.If(t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
+		files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil) |
+		kinds.Executables.If(t.Program != nil) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0) | kinds.Env.If(len(t.Env) > 0) |
+		kinds.Bundles.If(len(t.Shared) > 0) | kinds.KeptFiles.If(t.KeepFiles) | kinds.Grants.If(len(t.Grants) > 0)
+}
+
 // checkWork returns an error if the parts of the task do not suit its kind of work.
-func (t *Task) checkWork() error {
-	err := kinds.Of("", t.Handler).Check(kinds.Code.If(t.Source != "" || t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
-		kinds.Files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil))
+func (t *Task) checkWork(k *kinds.Kind) error {
+	err := k.Check(t.parts(k))
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -182,14 +207,16 @@ func checkFiles(files map[string][]byte) error {
 	return nil
 }
 
+// request returns the submission of the task, without its attachments.
 func (t *Task) request(wait bool) (*api.Submit, error) {
 	if t.ID == "" {
 		t.ID = NewID()
 	}
-	if err := checkFiles(t.Files); err != nil {
+	k := t.kind()
+	if err := checkFiles(t.Files); err != nil && !k.Has(kinds.Bundles) {
 		return nil, err
 	}
-	if err := t.checkWork(); err != nil {
+	if err := t.checkWork(k); err != nil {
 		return nil, err
 	}
 	inputs := make([][]byte, len(t.Inputs))
@@ -205,6 +232,11 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 	}
 	if t.WaitForRoom {
 		s.RoomWait = int64(roomRound)
+	}
+	if k.Has(kinds.Bundles) {
+		if err := t.addProcess(s, k); err != nil {
+			return nil, err
+		}
 	}
 	return s, nil
 }
@@ -228,7 +260,7 @@ func optionsOf(i *Info, s *api.Submit) *Task {
 	t := &Task{ID: i.ID}
 	t.readOptions(s)
 	optionsOfInfo.Copy(t, i)
-	t.Unique.Key = i.UniqueKey
+	t.Unique.Key, t.Grants = i.UniqueKey, i.Grants
 	return t
 }
 
@@ -284,6 +316,7 @@ type Info struct {
 	// NotBefore takes the place of Delay and At. Only Client.Get returns it.
 	Options *Task
 
+	created *api.Manifest // bundle of the created files
 	notJSON []*InputError // for each nil in Results that is not a failed input: why the result is not JSON
 
 	By string // ID of the token whose rights the task has; empty in an open farm
@@ -351,6 +384,7 @@ func newInfo(t *api.Task) *Info {
 	i.readTimes(t)
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
+	i.Grants, i.created, i.CreatedBytes = grantsIn(t.GetNeeds()), t.GetFiles(), int64(t.GetFiles().GetSize())
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
 	if i.Handler = kinds.HandlerIn(t.GetNeeds()); i.Queue != "" {
 		i.Kind = string(kinds.Of(t.GetKind(), i.Handler).Name)
@@ -534,7 +568,7 @@ func newStatus(s *api.Status) *Status {
 			Applied: n.Applied, Hash: n.Hash, Reachable: n.Reachable, Version: n.Version, Refused: n.Refused, Withdrawn: n.Withdrawn, Goroutines: int(n.Goroutines), Level: levelOf(n),
 			ClockAhead: time.Duration(n.ClockAhead)})
 	}
-	out.Problems, out.Examined = newProblems(s), s.GetExamined()
+	out.Problems, out.Examined, out.FileRoom = newProblems(s), s.GetExamined(), fileRoom(s)
 	out.HeldBackBy, out.RestoredFrom = heldBackBy(out), unixTime(s.GetRestoredFrom())
 	for _, q := range s.GetQueues() {
 		out.Queues = append(out.Queues, newQueue(q))
@@ -576,5 +610,6 @@ func newWorker(w *api.WorkerInfo) WorkerStatus {
 	labels, handlers := label.SplitCapabilities(w.Has)
 	return WorkerStatus{ID: w.Id, Node: w.Node, Slots: int(w.Slots), Busy: int(w.Busy), State: w.State, Assigned: int(w.Assigned), Isolation: w.Isolation, By: w.By,
 		Labels: labels, Handlers: handlers, Offers: newWorkerResources(w.Offers), Booked: newWorkerResources(w.Booked),
-		UsedCPUs: float64(w.UsedMillicpus) / 1000, UsedMemory: w.UsedMemory, Ends: unixTime(w.Ends), Awaited: int(w.Awaited)}
+		UsedCPUs: float64(w.UsedMillicpus) / 1000, UsedMemory: w.UsedMemory, Ends: unixTime(w.Ends), Awaited: int(w.Awaited),
+		Allows: allowedIn(w.Has), Arch: archIn(w.Has), Grants: grantsIn(w.Has)}
 }

@@ -6,13 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"strconv"
-	"strings"
 	"time"
 
 	"farm/api"
-	"farm/internal/kinds"
-	"farm/internal/plainjson"
 	"farm/internal/taskopts"
 	"farm/internal/text"
 )
@@ -40,23 +36,31 @@ type JobSpec struct {
 
 // OpenJob creates a job and returns its ID. Then submit its tasks, with Task.Job, and call SealJob.
 func (c *Client) OpenJob(ctx context.Context, s JobSpec) (string, error) {
-	job, err := c.openJob(ctx, s, "")
+	if s.ID == "" {
+		s.ID = NewID()
+	}
+	job, err := c.openJob(ctx, s.ID, s.message(), nil)
 	if err != nil {
 		return "", err
 	}
 	return job.ID, nil
 }
 
-// openJob opens a job. handler is the handler of a map, or empty.
-func (c *Client) openJob(ctx context.Context, s JobSpec, handler string) (*Job, error) {
-	if s.ID == "" {
-		s.ID = NewID()
-	}
-	if err := checkFiles(s.Files); err != nil {
+func (s JobSpec) message() *api.JobSpec {
+	return &api.JobSpec{Source: s.Source, Call: s.Call, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict,
+		Files: s.Files, Engine: wireEngine(s.Engine)}
+}
+
+// openJob opens a job. parcels are the values to which the attachments of spec refer.
+func (c *Client) openJob(ctx context.Context, id string, spec *api.JobSpec, parcels []*parcel) (*Job, error) {
+	if err := checkFiles(spec.Files); err != nil {
 		return nil, err
 	}
-	return c.job(ctx, "open", s.ID, false, &api.Call{Op: &api.Call_OpenJob{OpenJob: &api.OpenJob{Id: s.ID,
-		Spec: &api.JobSpec{Source: s.Source, Call: s.Call, Handler: handler, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict, Files: s.Files, Engine: wireEngine(s.Engine)}}}})
+	r, err := c.doAttached(ctx, &api.Call{Op: &api.Call_OpenJob{OpenJob: &api.OpenJob{Id: id, Spec: spec}}}, parcels)
+	if err != nil {
+		return nil, fmt.Errorf("open job %s: %w", id, err)
+	}
+	return newJob(r.GetJob()), nil
 }
 
 // SealJob completes a job: it has the given number of tasks, and its client submits no more.
@@ -385,179 +389,4 @@ func (h *JobHandle) Failures(ctx context.Context) iter.Seq2[*InputError, error] 
 // Results yields the results of the job in the order of its inputs. See Client.JobResults.
 func (h *JobHandle) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	return h.c.JobResults(ctx, h.ID)
-}
-
-// JobResults yields the results of a map in the order of its inputs, and waits for results that are
-// not ready. Any program can call it with the job's ID, any number of times, while farm keeps the
-// job's tasks.
-//
-// For an input that failed, JobResults yields an *InputError and continues. Any other error is the
-// last element: ErrIncomplete, with ErrConflict, if the job lacks the end of its input; ErrNotFound
-// if farm no longer keeps the tasks or no map created them.
-func (c *Client) JobResults(ctx context.Context, id string) iter.Seq2[json.RawMessage, error] {
-	return func(yield func(json.RawMessage, error) bool) {
-		if err := c.jobResults(ctx, id, yield); err != nil {
-			yield(nil, fmt.Errorf("results of job %s: %w", id, err))
-		}
-	}
-}
-
-// jobResults yields the results of one task after the other. The ID of each task contains the
-// position of its first input, so the number of results leads to the next task.
-func (c *Client) jobResults(ctx context.Context, id string, yield func(json.RawMessage, error) bool) error {
-	job, err := c.Job(ctx, id)
-	if err != nil {
-		return err
-	}
-	first := uint64(0)
-	for n := uint64(0); job.hasMore(first, n); n++ {
-		i, err := c.Wait(ctx, mapTaskID(id, first))
-		if i == nil && errors.Is(err, ErrNotFound) {
-			// The job may have ended meanwhile, or its client may still submit tasks.
-			if job, err = c.Job(ctx, id); err != nil {
-				return err
-			}
-			if job.State != "open" && job.hasMore(first, n) {
-				return job.explain(fmt.Errorf("%w: farm does not have the task of input %d", ErrNotFound, first))
-			}
-			break
-		}
-		if i == nil {
-			return err
-		}
-		inputs, more, err := c.taskResults(ctx, i, yield)
-		if err != nil || !more {
-			return err
-		}
-		first += uint64(inputs)
-	}
-	return job.checkEnd()
-}
-
-// hasMore reports whether the job has, or can still get, inputs beyond the given number of inputs
-// and tasks.
-func (j *Job) hasMore(inputs, tasks uint64) bool {
-	switch {
-	case j.State == "open":
-		return true
-	case j.Inputs > 0:
-		return inputs < j.Inputs
-	}
-	return tasks < j.Total
-}
-
-// taskResults yields the results of a finished task of a map. If the task failed, it yields the
-// results of retries of its inputs instead. It returns the number of inputs, and whether the
-// consumer wants more.
-func (c *Client) taskResults(ctx context.Context, i *Info, yield func(json.RawMessage, error) bool) (n int, more bool, err error) {
-	if i.valueAsResult(); i.State == Succeeded {
-		for k, j := range i.Results {
-			var err error
-			if why := i.whyNotJSON(k); why != nil {
-				err = &InputError{Task: i.ID, Position: firstInput(i.ID) + uint64(k), Err: why}
-			}
-			if !yield(j, err) {
-				return 0, false, nil
-			}
-		}
-		if len(i.Results) == 0 {
-			return 0, false, fmt.Errorf("%w: task %s has no results", ErrNotFound, i.ID)
-		}
-		return len(i.Results), true, nil
-	}
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: i.ID, Inputs: true}}}, false)
-	if err != nil {
-		return 0, false, err
-	}
-	job, err := c.Job(ctx, i.Job)
-	if err != nil {
-		return 0, false, err
-	}
-	inputs := r.GetTask().GetInputs()
-	for k := range inputs {
-		j, failed, err := c.inputResult(ctx, i, r.GetTask(), k, job.Retries)
-		switch {
-		case err != nil:
-			return 0, false, err
-		case failed != nil && !yield(nil, failed), failed == nil && !yield(j, nil):
-			return 0, false, nil
-		}
-	}
-	if len(inputs) == 0 {
-		return 0, false, i.Err()
-	}
-	return len(inputs), true, nil
-}
-
-// inputResult returns the result of input k of a failed task, from the task itself or from the
-// newest retry of the input. Without a result, it returns the reason.
-func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, rounds uint64) (json.RawMessage, *InputError, error) {
-	if k < len(i.Results) && i.Results[k] != nil {
-		return i.Results[k], nil, nil
-	}
-	failed := &InputError{Task: i.ID, Position: t.GetFirst() + uint64(k), Input: t.GetInputs()[k], Err: i.Error}
-	for _, f := range t.GetFailed() {
-		if int(f.GetIndex()) == k {
-			failed.Err = newTaskError(i.ID, f.GetError())
-		}
-	}
-	if why := i.whyNotJSON(k); why != nil {
-		failed.Err = why
-		return nil, failed, nil
-	}
-	if failed.Err == nil {
-		failed.Err = &TaskError{Task: i.ID, Kind: "cancelled"}
-	}
-	for round := rounds; round > 0; round-- {
-		again, err := c.Wait(ctx, retriedID(i.ID, k, len(t.GetInputs()), round))
-		switch again.valueAsResult(); {
-		case again == nil && errors.Is(err, ErrNotFound):
-			continue
-		case again == nil:
-			return nil, nil, err
-		case again.whyNotJSON(0) != nil:
-			failed.Task, failed.Err = again.ID, again.whyNotJSON(0)
-		case again.State == Succeeded && len(again.Results) == 1:
-			return again.Results[0], nil, nil
-		case len(again.Failed) == 1:
-			failed.Task, failed.Err = again.ID, again.Failed[0].Err
-		case again.Error != nil:
-			failed.Task, failed.Err = again.ID, again.Error
-		}
-		break
-	}
-	return nil, failed, nil
-}
-
-// valueAsResult fills Results for a task of a map whose kind has one input in each task. i can be nil.
-func (i *Info) valueAsResult() {
-	if i != nil && i.State == Succeeded && !kinds.Of(i.Kind, i.Handler).Has(kinds.Batch) {
-		i.Results = []json.RawMessage{plainjson.OrNull(i.Value)}
-	}
-}
-
-// whyNotJSON returns the reason why the result of input k has no JSON, or nil. The task must come from
-// a request without its inputs, in which positions count from the task's first input.
-func (i *Info) whyNotJSON(k int) *TaskError {
-	for _, e := range i.notJSON {
-		if e.Position == uint64(k) {
-			return e.Err
-		}
-	}
-	return nil
-}
-
-// firstInput returns the position of a task's first input, which is the last part of the task's ID.
-func firstInput(id string) uint64 {
-	n, _ := strconv.ParseUint(id[strings.LastIndexByte(id, '.')+1:], 10, 64)
-	return n
-}
-
-// retriedID returns the ID of the task that retries input k of a map's task with n inputs, in the
-// given round of RetryJob. The farm creates these IDs in the same way.
-func retriedID(task string, k, n int, round uint64) string {
-	if n == 1 {
-		return fmt.Sprintf("%s/r%d", task, round)
-	}
-	return fmt.Sprintf("%s/%d/r%d", task, k, round)
 }

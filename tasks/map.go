@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/argv"
 	"farm/internal/kinds"
 	"farm/internal/plainjson"
 	"farm/internal/text"
@@ -208,15 +209,31 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 // cases a Map with the same ID and inputs continues it.
 func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
-		m := newMapper(r)
-		finished, err := m.run(ctx, yield)
-		if !finished {
-			m.cancel(err)
-		}
-		if err != nil {
+		if err := newMapper(r).execute(ctx, func(x inputEnd) bool { return yield(x.Value, x.Err()) }); err != nil {
 			yield(nil, fmt.Errorf("map %s: %w", r.ID, err))
 		}
 	}
+}
+
+// ResultsWith is like Results, but yields each input together with its result or its failure, and can
+// write the created files into a folder. An error concerns the whole map, and is the last element.
+func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[InputResult, error] {
+	return func(yield func(InputResult, error) bool) {
+		m := newMapper(r)
+		m.keepInputs = true
+		if err := r.c.deliver(ctx, o, r.spec.KeepFiles, yield, m.execute); err != nil {
+			yield(InputResult{}, fmt.Errorf("map %s: %w", r.ID, err))
+		}
+	}
+}
+
+// execute runs the map, and cancels its job if that does not end on its own.
+func (m *mapper) execute(ctx context.Context, yield func(inputEnd) bool) error {
+	finished, err := m.run(ctx, yield)
+	if !finished {
+		m.cancel(err)
+	}
+	return err
 }
 
 // mapper is the state of one call of Results or Submit.
@@ -227,6 +244,13 @@ type mapper struct {
 	slots      atomic.Int64 // of the farm, see countSlots
 	chunk      int          // fixed number of inputs in a batch, or 0
 	maxAwaited int          // number of tasks whose results may be awaited at once
+	keepInputs bool         // each result has its input
+
+	// check and load set these fields.
+	source      string         // cell of the job, or of its fold
+	template    *argv.Template // of a command
+	attachments attachments    // of the job
+	files       *inputFiles    // nil without Map.InputFiles
 
 	batchSize atomic.Int64 // intended number of inputs in a batch
 
@@ -241,6 +265,8 @@ type mapper struct {
 	tasks       int
 	foundTasks  uint64 // number of these tasks that the job already had
 	foundInputs uint64 // number of their inputs
+	found       bool   // the job already has the task of the current batch
+	pages       *mapPages // finds these tasks if there are many; can be nil
 
 	// Only the goroutine that yields results uses these fields.
 	awaited        []*mapTask
@@ -257,9 +283,12 @@ type mapper struct {
 }
 
 func newMapper(r *MapRun) *mapper {
-	m := &mapper{MapRun: r, sent: make(chan *mapTask, maxAhead), allTaken: make(chan struct{})}
-	if m.chunk = r.spec.Chunk; !r.spec.kind().Has(kinds.Batch) {
+	m := &mapper{MapRun: r, source: r.spec.Source, sent: make(chan *mapTask, maxAhead), allTaken: make(chan struct{})}
+	if m.chunk = r.spec.Chunk; r.spec.singleInputs() {
 		m.chunk = 1
+	}
+	if m.chunk == 1 && r.spec.kind().Has(kinds.Bundles) {
+		m.pages = &mapPages{c: r.c, job: r.ID}
 	}
 	m.batchSize.Store(int64(max(m.chunk, 1)))
 	m.maxBytes = maxTaskBytes
@@ -276,6 +305,7 @@ type mapTask struct {
 	first   uint64
 	n       int
 	size    int
+	inputs  []json.RawMessage // only with keepInputs
 	counted bool       // its inputs count as done: they are the rest of a divided task
 	acked   chan error // receives the answer to a submission that did not ask for the result; nil otherwise
 	done    chan mapTaskEnd
@@ -315,7 +345,7 @@ func (m *mapper) initFold(ctx context.Context) error {
 		}
 	}
 	begin := beginID(m.ID)
-	_, err := m.c.Run(ctx, Task{ID: begin, Namespace: m.spec.FoldNamespace, Source: m.spec.Source, Engine: engine, Args: m.spec.Args, Files: m.spec.Files, Timeout: m.spec.Timeout})
+	_, err := m.c.Run(ctx, Task{ID: begin, Namespace: m.spec.FoldNamespace, Source: m.source, Engine: engine, Args: m.spec.Args, Files: m.spec.cellFiles(), Timeout: m.spec.Timeout})
 	if failed := (*TaskError)(nil); errors.As(err, &failed) {
 		_ = m.c.Drop(ctx, begin) // so that a map with the same ID can start with corrected code
 	}
@@ -324,7 +354,7 @@ func (m *mapper) initFold(ctx context.Context) error {
 
 // run executes the map. One goroutine submits tasks while this one yields their results. run
 // reports whether the job has ended on its own; otherwise the caller cancels it.
-func (m *mapper) run(ctx context.Context, yield func(json.RawMessage, error) bool) (finished bool, err error) {
+func (m *mapper) run(ctx context.Context, yield func(inputEnd) bool) (finished bool, err error) {
 	if err := m.prepare(ctx); err != nil {
 		return true, err // the job does not exist yet
 	}
@@ -401,7 +431,7 @@ func (m *mapper) sealJob(ctx context.Context) (*Job, error) {
 
 // receive yields the results of the submitted tasks. It returns false for more if the consumer
 // wants no more.
-func (m *mapper) receive(ctx context.Context, yield func(json.RawMessage, error) bool) (more bool, err error) {
+func (m *mapper) receive(ctx context.Context, yield func(inputEnd) bool) (more bool, err error) {
 	sent := m.sent
 	for sent != nil || len(m.awaited) > 0 {
 		var next <-chan *mapTask
@@ -472,7 +502,7 @@ func (m *mapper) onResult(task *mapTask) func(*api.Reply, error) {
 
 // openJob creates the job, or finds the existing one to continue.
 func (m *mapper) openJob(ctx context.Context) error {
-	job, err := m.c.openJob(ctx, JobSpec{ID: m.ID, Source: m.spec.Source, Call: m.spec.Call, FoldNamespace: m.spec.FoldNamespace, FoldCall: m.spec.FoldCall, FoldAnyOrder: m.spec.FoldAnyOrder, Strict: m.spec.Strict, Files: m.spec.Files, Engine: m.spec.Engine}, m.spec.Handler)
+	job, err := m.c.openJob(ctx, m.ID, m.jobSpec(), m.attachments.parcels)
 	if err != nil {
 		return err
 	}
@@ -502,7 +532,18 @@ func (m *mapper) openOrResume(ctx context.Context) error {
 	return err
 }
 
-// readInputs reads inputs on its own goroutine, because reading can block.
+// feed reads inputs on its own goroutine, because reading can block. stop waits for the end of that goroutine.
+func feed(ctx context.Context, inputs iter.Seq2[json.RawMessage, error]) (_ <-chan mapInput, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	out := make(chan mapInput, MaxChunk)
+	var feeder sync.WaitGroup
+	feeder.Go(func() { readInputs(ctx, inputs, out) })
+	return out, func() {
+		cancel()
+		feeder.Wait()
+	}
+}
+
 func readInputs(ctx context.Context, inputs iter.Seq2[json.RawMessage, error], out chan<- mapInput) {
 	defer close(out)
 	n := 0
@@ -525,12 +566,11 @@ func readInputs(ctx context.Context, inputs iter.Seq2[json.RawMessage, error], o
 // submitAll submits all inputs in batches, as far ahead of the results as flow allows. m.sent has
 // the submitted tasks, also after an error.
 func (m *mapper) submitAll(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	inputs := make(chan mapInput, MaxChunk)
-	var feeder sync.WaitGroup
-	feeder.Go(func() { readInputs(ctx, m.inputs, inputs) })
-	defer feeder.Wait()
-	defer cancel()
+	if m.files != nil {
+		return m.submitWithFiles(ctx, func(task *mapTask) { m.sent <- task })
+	}
+	inputs, stop := feed(ctx, m.inputs)
+	defer stop()
 	m.timer = time.NewTimer(maxBatchWait)
 	defer m.timer.Stop()
 	if err := m.continueJob(ctx, inputs, m.resubmitBatch); err != nil {
@@ -633,7 +673,11 @@ func (m *mapper) submitBatch(ctx context.Context) error {
 
 // newMapTask returns a mapTask for the current batch.
 func (m *mapper) newMapTask() *mapTask {
-	return &mapTask{id: mapTaskID(m.ID, m.first), first: m.first, n: len(m.batch), size: m.batchBytes, done: make(chan mapTaskEnd, 1)}
+	task := &mapTask{id: mapTaskID(m.ID, m.first), first: m.first, n: len(m.batch), size: m.batchBytes, done: make(chan mapTaskEnd, 1)}
+	if m.keepInputs {
+		task.inputs = m.batch
+	}
+	return task
 }
 
 // request returns the submission of the current batch.
@@ -643,10 +687,16 @@ func (m *mapper) request(wait bool) (*api.Submit, error) {
 	}
 	t := &Task{
 		ID: mapTaskID(m.ID, m.first), Job: m.ID, First: m.first, Call: m.spec.Call, Inputs: m.batch, Args: m.spec.Args,
-		WaitForRoom: true,
+		WaitForRoom: true, Program: m.spec.Program, Env: m.spec.Env, KeepFiles: m.spec.KeepFiles, Grants: m.spec.Grants,
 	}
 	if !m.spec.kind().Has(kinds.Batch) {
 		t.Handler, t.Input, t.Inputs = m.spec.Handler, m.batch[0], nil
+	}
+	if m.template != nil {
+		var err error
+		if t.Command, err = m.template.Expand(t.Input, int64(m.first)+1); err != nil {
+			return nil, fmt.Errorf("input %d: %w", m.first, invalid(err))
+		}
 	}
 	optionsOfMap.Copy(t, &m.spec)
 	msg, err := t.request(wait)
@@ -677,8 +727,8 @@ func (m *mapper) nextBatch() {
 
 // ---- continuing an earlier map ----
 
-// Check returns ErrConflict if a job with the map's ID exists and has other code or inputs. It
-// submits no tasks. Results finds a different input only after it has yielded the results of
+// Check returns ErrConflict if a job with the map's ID exists and has other code, files or inputs. It
+// creates no tasks. Results finds a different input only after it has yielded the results of
 // earlier ones, so call Check first if the inputs can be read twice, as with Values.
 func (r *MapRun) Check(ctx context.Context) error {
 	_, err := r.c.Job(ctx, r.ID)
@@ -695,18 +745,17 @@ func (r *MapRun) Check(ctx context.Context) error {
 }
 
 func (m *mapper) compareWithJob(ctx context.Context) error {
-	if err := m.check(ctx); err != nil {
+	if err := m.load(ctx); err != nil {
 		return err
 	}
 	if err := m.openJob(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	inputs := make(chan mapInput, MaxChunk)
-	var feeder sync.WaitGroup
-	feeder.Go(func() { readInputs(ctx, m.inputs, inputs) })
-	defer feeder.Wait()
-	defer cancel()
+	if m.files != nil {
+		return m.compareFiles(ctx)
+	}
+	inputs, stop := feed(ctx, m.inputs)
+	defer stop()
 	return m.continueJob(ctx, inputs, func(context.Context) error {
 		m.nextBatch()
 		return nil
@@ -725,7 +774,7 @@ func (m *mapper) continueJob(ctx context.Context, inputs <-chan mapInput, submit
 		if err != nil {
 			return err
 		}
-		if t == nil { // all tasks were found, or the farm never received this one
+		if m.found = t != nil; !m.found { // all tasks were found, or the farm never received this one
 			err = m.takeMissingInputs(ctx, inputs)
 		} else {
 			err = m.takeInputsOf(ctx, inputs, t)
@@ -796,11 +845,17 @@ func (m *mapper) differentInputs(detail string, n uint64) error {
 
 // findTask returns the job's task that begins with input first, or nil.
 func (m *mapper) findTask(ctx context.Context, first uint64) (*api.Task, error) {
-	r, err := m.c.conn.do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: mapTaskID(m.ID, first), Inputs: true}}}, false)
+	var t *api.Task
+	var err error
+	if m.pages != nil {
+		t, err = m.pages.find(ctx, first)
+	} else {
+		t, err = m.c.taskWithInputs(ctx, mapTaskID(m.ID, first))
+	}
 	if errors.Is(err, ErrNotFound) {
 		return nil, nil
 	}
-	return r.GetTask(), err
+	return t, err
 }
 
 // inputsToNextTask returns the number of inputs before the job's next task, or 0 if there is none.
@@ -880,7 +935,7 @@ func (m *mapper) resubmitBatch(ctx context.Context) error {
 
 // yieldOldest yields the results of the oldest task. It returns false for more if the consumer
 // wants no more.
-func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(json.RawMessage, error) bool) (more bool, err error) {
+func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(inputEnd) bool) (more bool, err error) {
 	task := m.awaited[0]
 	if errors.Is(end.err, ErrTimeout) && ctx.Err() == nil { // one Wait request has ended without a result: repeat it
 		task.call = nil
@@ -894,10 +949,10 @@ func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(jso
 		return false, err
 	}
 	begun := time.Now()
-	n, more, err := m.c.taskResults(ctx, newInfo(end.task), func(j json.RawMessage, err error) bool {
+	n, more, err := m.c.taskResults(ctx, newInfo(end.task), task.inputs, func(x inputEnd) bool {
 		m.yieldedResults++
-		m.yieldedBytes += int64(len(j))
-		return yield(j, err)
+		m.yieldedBytes += int64(len(x.Value))
+		return yield(x)
 	})
 	m.consumerTime += time.Since(begun)
 	switch {
@@ -907,7 +962,7 @@ func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(jso
 		return false, fmt.Errorf("%w: task %s has %d inputs, not %d; give each map its own ID", ErrConflict, task.id, n, task.n)
 	case n < task.n: // farm has divided the task, and the next part has the following input
 		first := task.first + uint64(n)
-		rest := &mapTask{id: mapTaskID(m.ID, first), first: first, n: task.n - n, size: task.size, counted: true, done: task.done}
+		rest := &mapTask{id: mapTaskID(m.ID, first), first: first, n: task.n - n, size: task.size, inputs: task.inputs[min(n, len(task.inputs)):], counted: true, done: task.done}
 		m.awaited = slices.Insert(m.awaited, 0, rest)
 		return true, m.requestResult(ctx, rest)
 	}
@@ -988,12 +1043,14 @@ func (m *mapper) handOver(ctx context.Context) (*Job, error) {
 	if err := m.openOrResume(ctx); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	inputs := make(chan mapInput, MaxChunk)
-	var feeder sync.WaitGroup
-	feeder.Go(func() { readInputs(ctx, m.inputs, inputs) })
-	defer feeder.Wait()
-	defer cancel()
+	if m.files != nil {
+		if err := m.submitWithFiles(ctx, func(*mapTask) { m.completed.Add(1) }); err != nil {
+			return nil, err
+		}
+		return m.sealJob(ctx)
+	}
+	inputs, stop := feed(ctx, m.inputs)
+	defer stop()
 	// At most maxWindow submissions wait for answers. Each one takes a token from the channel, and
 	// its answer puts a new one back: nil, or the error of the submission.
 	tokens := make(chan error, maxWindow)

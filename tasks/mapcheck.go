@@ -2,32 +2,70 @@ package tasks
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
+	"farm/api"
+	"farm/internal/argv"
 	"farm/internal/kinds"
 	"farm/internal/names"
 	"farm/internal/taskopts"
 )
 
 // kind returns the kind of work of the map's tasks.
-func (s *Map) kind() *kinds.Kind { return kinds.Of("", s.Handler) }
+func (s *Map) kind() *kinds.Kind { return kindOf(s.Handler, s.Program, s.Command) }
+
+// singleInputs reports whether each input has a task of its own.
+func (s *Map) singleInputs() bool {
+	return !s.kind().Has(kinds.Batch) || s.KeepFiles || s.InputFiles != nil
+}
+
+// cellFiles returns the files that the cells of the map can read.
+func (s *Map) cellFiles() map[string][]byte {
+	if s.kind().Has(kinds.Bundles) {
+		return nil
+	}
+	return s.Files
+}
 
 // check returns an error if the fields contradict each other.
 func (s *Map) check() error {
 	k := s.kind()
+	parts := kinds.HandlerName.If(s.Handler != "") | kinds.Executables.If(s.Program != nil) | kinds.Argv.If(len(s.Command) > 0 || s.Shell) |
+		kinds.Env.If(len(s.Env) > 0) | kinds.Bundles.If(len(s.Shared) > 0 || s.InputFiles != nil) | kinds.KeptFiles.If(s.KeepFiles) | kinds.Grants.If(len(s.Grants) > 0)
+	if err := k.Check(parts); err != nil {
+		return err
+	}
 	switch {
 	case s.Chunk < 0 || s.Chunk > MaxChunk:
 		return fmt.Errorf("it has the Chunk %d: use 0 to %d", s.Chunk, MaxChunk)
 	case k.Has(kinds.Code):
 		return nil
+	case s.Program != nil:
+		return s.checkProgram()
 	case s.Call != "" || s.Chunk > 1:
 		return fmt.Errorf("a map of the kind %s has no Call and no Chunk", k.Name)
-	case s.FoldCall == "" && (s.Source != "" || len(s.Files) > 0 || s.Strict):
+	case s.FoldCall == "" && (s.Source != "" || len(s.cellFiles()) > 0 || s.Strict):
 		return fmt.Errorf("a map of the kind %s has Source, Files and Strict only for a fold", k.Name)
 	case s.Handler != "":
 		return names.Name.Check("handler name", s.Handler)
 	}
 	return nil
+}
+
+func (s *Map) checkProgram() error {
+	switch {
+	case len(s.Command) > 0 || s.Shell:
+		return errors.New("a map has either a Program or a Command")
+	case s.Call == "":
+		return errors.New("a map of a program needs Call, the function to call for each input")
+	case s.FoldCall == "" && s.Source != "":
+		return errors.New("a map of a program has Source only for a fold")
+	case s.Chunk > 1 && s.singleInputs():
+		return fmt.Errorf("it has the Chunk %d, but each input with files has a task of its own: leave Chunk out", s.Chunk)
+	}
+	return s.Program.checkCall(s.Call)
 }
 
 // check returns an error if the map is invalid, or if the farm cannot run it. An older leader would accept
@@ -50,10 +88,58 @@ func (m *mapper) check(ctx context.Context) error {
 	return nil
 }
 
-// prepare checks the map, and only then resets the variables of its fold.
-func (m *mapper) prepare(ctx context.Context) error {
-	if err := m.check(ctx); err != nil {
+// load checks the map, and reads what it needs from this machine.
+func (m *mapper) load(ctx context.Context) error {
+	s := &m.spec
+	if err := m.check(ctx); err != nil || !s.kind().Has(kinds.Bundles) {
 		return err
 	}
+	if _, err := kinds.GrantNeeds(s.Grants); err != nil {
+		return invalid(err)
+	}
+	if _, err := environment(s.Env); err != nil {
+		return err
+	}
+	var err error
+	if s.Program != nil && s.FoldCall != "" && s.Source == "" {
+		if m.source, err = s.Program.foldSource(s.FoldCall); err != nil {
+			return err
+		}
+	}
+	if len(s.Command) > 0 {
+		if m.template, err = argv.Parse(commandLine(s.Command, s.Shell), s.Shell); err != nil {
+			return invalid(err)
+		}
+	}
+	content := folderContent{program: s.Program, command: s.Command, shell: s.Shell, shared: s.Shared, files: s.Files, grants: s.Grants}
+	if m.attachments, err = content.attachments(ctx); err != nil || s.InputFiles == nil {
+		return err
+	}
+	m.files, err = m.listFiles(ctx)
+	return err
+}
+
+// prepare checks the map, and only then resets the variables of its fold.
+func (m *mapper) prepare(ctx context.Context) error {
+	if err := m.load(ctx); err != nil {
+		return err
+	}
+	if m.files != nil {
+		if err := m.checkRoom(ctx); err != nil {
+			return err
+		}
+	}
 	return m.initFold(ctx)
+}
+
+// jobSpec returns the description of the map's job.
+func (m *mapper) jobSpec() *api.JobSpec {
+	s := &m.spec
+	spec := JobSpec{Source: m.source, Call: s.Call, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict,
+		Files: s.cellFiles(), Engine: s.Engine}.message()
+	spec.Kind, spec.Handler, spec.Attached, spec.KeepFiles = s.kind().Stated(), s.Handler, m.attachments.message, s.KeepFiles
+	if spec.Argv = s.Command; s.Shell {
+		spec.Argv = []string{argv.Shell, "-c", strings.Join(s.Command, " ")}
+	}
+	return spec
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/internal/label"
 	"farm/internal/taskopts"
 )
@@ -49,6 +50,7 @@ type Schedule struct {
 type ScheduleInfo struct {
 	Name, Spec, Zone string
 	CatchUp          CatchUp
+	Kind             string // kind of work, as in Info
 	Task             Task // complete only from Client.GetSchedule; Client.Schedules omits the code, input and files
 	Paused           bool
 	Created          time.Time
@@ -83,8 +85,12 @@ func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error
 		return nil, fmt.Errorf("schedule %s: %w", s.Name, err)
 	}
 	msg.Id = ""
-	return c.schedule(ctx, s.Name, &api.Call{Op: &api.Call_PutSchedule{PutSchedule: &api.PutSchedule{Replace: s.Replace,
+	r, err := c.doTask(ctx, &task, msg, &api.Call{Op: &api.Call_PutSchedule{PutSchedule: &api.PutSchedule{Replace: s.Replace,
 		Schedule: &api.Schedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: string(s.CatchUp), Task: msg}}}})
+	if err != nil {
+		return nil, fmt.Errorf("schedule %s: %w", s.Name, err)
+	}
+	return newSchedule(r.GetSchedule()), nil
 }
 
 // GetSchedule returns a schedule.
@@ -163,7 +169,8 @@ func newSchedule(s *api.Schedule) *ScheduleInfo {
 	if !i.Paused {
 		i.Next = unixTime(s.GetNext())
 	}
-	i.Task = readTask(s.GetTask())
+	i.Task, i.SharedBytes = readTask(s.GetTask()), int64(s.GetTask().GetAttached().GetShared().GetSize())
+	i.Kind = string(kinds.Of(s.GetTask().GetKind(), i.Task.Handler).Name)
 	return i
 }
 
@@ -173,6 +180,7 @@ func readTask(s *api.Submit) Task {
 	t := Task{Namespace: s.GetNamespace(), Source: w.GetSource(), Call: w.GetCall(), Args: w.GetArgs(), Files: w.GetFiles(), Handler: w.GetHandler(), Input: w.GetInput(),
 		Engine: w.GetEngine()}
 	t.readOptions(s)
+	t.readProcess(s)
 	if _, handlers := label.SplitCapabilities(s.GetNeeds()); t.Handler == "" && len(handlers) > 0 { // a list omits the work, but the needs name the handler
 		t.Handler = handlers[0]
 	}

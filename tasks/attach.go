@@ -1,0 +1,245 @@
+package tasks
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/bundle"
+	"farm/internal/kinds"
+)
+
+// MaxBundle is the greatest size in bytes of the shared files of a program or command together, of the
+// files of one input, and of the files that one task creates.
+const MaxBundle = bundle.MaxBytes
+
+// folderContent has the fields of a task or map that decide what travels to its workers.
+type folderContent struct {
+	program *Program
+	command []string
+	shell   bool
+	shared  map[string]string
+	files   map[string][]byte
+	grants  []string
+	stored  *api.Manifest // see Task.shared
+}
+
+func (t *Task) content() folderContent {
+	return folderContent{program: t.Program, command: t.Command, shared: t.Shared, files: t.Files, grants: t.Grants, stored: t.shared}
+}
+
+// attachments are the program and the shared files of a task or job.
+type attachments struct {
+	message *api.Attachments // nil if there are none
+	parcels []*parcel        // the values to which message refers
+	shared  []bundle.Entry
+}
+
+// attachments lists and hashes the files. It sends nothing.
+func (f folderContent) attachments(ctx context.Context) (a attachments, err error) {
+	message := &api.Attachments{}
+	if f.program != nil {
+		for _, e := range f.program.executables {
+			message.Program = append(message.Program, &api.Executable{Arch: e.arch, Content: e.manifest})
+			a.parcels = append(a.parcels, e.parcel)
+		}
+	}
+	shared, err := f.sharedParcel(ctx)
+	if err != nil {
+		return a, err
+	}
+	if shared != nil {
+		message.Shared, a.parcels = shared.manifest, append(a.parcels, shared)
+		if shared.list != nil {
+			a.shared = shared.list.Entries()
+		}
+	}
+	if len(a.parcels) > 0 {
+		a.message = message
+	}
+	return a, nil
+}
+
+// sharedParcel returns the bundle of the shared files, or nil if there are none.
+func (f folderContent) sharedParcel(ctx context.Context) (*parcel, error) {
+	const what = "the shared files"
+	if f.stored != nil && len(f.shared)+len(f.files) == 0 {
+		return &parcel{what: what, size: int64(f.stored.Size), manifest: f.stored}, nil
+	}
+	sources, err := f.sources()
+	if err != nil || len(sources) == 0 {
+		return nil, err
+	}
+	p, err := scanParcel(what, sources)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.checkGrants(p.list.Entries()); err != nil {
+		return nil, err
+	}
+	return p, p.describeBundle(ctx)
+}
+
+// sources returns the shared files, with the executable of a command if that must travel.
+func (f folderContent) sources() ([]bundle.Source, error) {
+	var sources []bundle.Source
+	for _, name := range slices.Sorted(maps.Keys(f.shared)) {
+		if f.shared[name] == "" {
+			return nil, fmt.Errorf("%w: the shared file %q has no path", ErrInvalid, name)
+		}
+		sources = append(sources, bundle.Source{Name: path.Clean(name), Path: f.shared[name]})
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.files)) {
+		sources = append(sources, bundle.Source{Name: path.Clean(name), Content: f.files[name]})
+	}
+	executable := ownExecutable(f.command, f.shell)
+	name := nameInFolder(executable)
+	inside := func(folder string) bool { return name == folder || strings.HasPrefix(name, folder+"/") }
+	if executable == "" || slices.ContainsFunc(f.grantedFolders(), inside) {
+		return sources, nil
+	}
+	for _, s := range sources {
+		if s.Path != "" && name == path.Clean(executable) && (inside(s.Name) || s.Name == "." && checkExecutable(path.Join(s.Path, name)) == nil) {
+			return sources, nil
+		}
+	}
+	if err := checkExecutable(executable); err != nil {
+		return nil, invalid(err)
+	}
+	return append(sources, bundle.Source{Name: name, Path: executable}), nil
+}
+
+func (f folderContent) grantedFolders() (names []string) {
+	for _, text := range f.grants {
+		if g, err := kinds.ParseGrant(text); err == nil && g.Folder != "" {
+			names = append(names, g.Folder)
+		}
+	}
+	return names
+}
+
+// checkGrants returns an error if a file would take the place of a granted folder.
+func (f folderContent) checkGrants(entries []bundle.Entry) error {
+	for _, folder := range f.grantedFolders() {
+		for _, e := range entries {
+			if top, _, _ := strings.Cut(e.Name, "/"); top == folder {
+				return fmt.Errorf("%w: the file %s would take the place of the granted folder %s: give it another name", ErrInvalid, e.Name, folder)
+			}
+		}
+	}
+	return nil
+}
+
+// same reports whether two tasks have the same attachments, without a look at the files.
+func (f folderContent) same(g folderContent) bool {
+	return f.program == g.program && ownExecutable(f.command, f.shell) == ownExecutable(g.command, g.shell) && f.stored == g.stored &&
+		maps.Equal(f.shared, g.shared) && maps.EqualFunc(f.files, g.files, bytes.Equal) && slices.Equal(f.grants, g.grants)
+}
+
+// attach adds the attachments of a program or command to its submission.
+func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (attachments, error) {
+	if err := c.conn.checkLevel(ctx, msg); err != nil {
+		return attachments{}, err
+	}
+	a, err := t.content().attachments(ctx)
+	a.addTo(msg)
+	return a, err
+}
+
+func (a attachments) addTo(msg *api.Submit) {
+	if msg.Attached = a.message; msg.Kind == string(kinds.Command) {
+		msg.Work.Argv = commandLine(msg.Work.Argv, false)
+	}
+}
+
+// doTask makes a call that contains msg, the submission of t.
+func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api.Call) (*api.Reply, error) {
+	if msg.Kind == "" {
+		return c.conn.do(ctx, call, msg.Wait)
+	}
+	a, err := c.attach(ctx, t, msg)
+	if err != nil {
+		return nil, err
+	}
+	return c.doAttached(ctx, call, a.parcels)
+}
+
+// doAttached makes a call that refers to parcels.
+func (c *Client) doAttached(ctx context.Context, call *api.Call, parcels []*parcel) (r *api.Reply, err error) {
+	err = c.withParcels(ctx, parcels, func() (err error) {
+		r, err = c.conn.do(ctx, proto.CloneOf(call), call.GetSubmit().GetWait())
+		return err
+	})
+	return r, err
+}
+
+// doAllAttached is like conn.doAll for calls that refer to parcels. It can call each repeatedly for a call.
+func (c *Client) doAllAttached(ctx context.Context, calls []*api.Call, parcels []*parcel, each func(i int, r *api.Reply)) error {
+	return c.withParcels(ctx, parcels, func() error {
+		copies := make([]*api.Call, len(calls)) // the connection changes a call, and may still read an earlier one
+		for i, call := range calls {
+			copies[i] = proto.CloneOf(call)
+		}
+		return c.conn.doAll(ctx, copies, each)
+	})
+}
+
+// doTasks makes the calls that submit the tasks of list, in their order. Neighbours with the same attachments
+// travel together.
+func (c *Client) doTasks(ctx context.Context, list []Task, calls []*api.Call, each func(i int, r *api.Reply)) error {
+	attached := func(i int) bool { return calls[i].GetSubmit().Kind != "" }
+	for from, to := 0, 0; from < len(list); from = to {
+		for to++; to < len(list) && attached(to) == attached(from) && (!attached(to) || list[to].content().same(list[from].content())); to++ {
+		}
+		run, answered := calls[from:to], func(i int, r *api.Reply) { each(from+i, r) }
+		var err error
+		if attached(from) {
+			err = c.doNeighbours(ctx, &list[from], run, answered)
+		} else {
+			err = c.conn.doAll(ctx, run, answered)
+		}
+		switch {
+		case err != nil && len(run) < len(calls):
+			return fmt.Errorf("from task %d on: %w", from, err)
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// doNeighbours submits tasks that all have the attachments of the first one.
+func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Call, each func(i int, r *api.Reply)) error {
+	a, err := c.attach(ctx, first, calls[0].GetSubmit())
+	if err != nil {
+		return err
+	}
+	for _, call := range calls[1:] {
+		a.addTo(call.GetSubmit())
+	}
+	return c.doAllAttached(ctx, calls, a.parcels, each)
+}
+
+// runAttachedAsync is RunAsync for a program or command.
+func (c *Client) runAttachedAsync(ctx context.Context, t *Task, msg *api.Submit, done func(*Info, error)) error {
+	a, err := c.attach(ctx, t, msg)
+	if err != nil {
+		return err
+	}
+	go func() {
+		r, err := c.doAttached(ctx, submitCall(ctx, msg), a.parcels)
+		if err != nil {
+			done(nil, fmt.Errorf("run %s: %w", msg.Id, err))
+			return
+		}
+		done(c.awaitFinal(ctx, r.GetTask()))
+	}()
+	return nil
+}

@@ -1,0 +1,232 @@
+package tasks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"strconv"
+	"strings"
+
+	"farm/api"
+	"farm/internal/kinds"
+	"farm/internal/plainjson"
+)
+
+// JobResults yields the results of a map in the order of its inputs, and waits for results that are
+// not ready. Any program can call it with the job's ID, any number of times, while farm keeps the
+// job's tasks.
+//
+// For an input that failed, JobResults yields an *InputError and continues. Any other error is the
+// last element: ErrIncomplete, with ErrConflict, if the job lacks the end of its input; ErrNotFound
+// if farm no longer keeps the tasks or no map created them.
+func (c *Client) JobResults(ctx context.Context, id string) iter.Seq2[json.RawMessage, error] {
+	return func(yield func(json.RawMessage, error) bool) {
+		job, err := c.Job(ctx, id)
+		if err == nil {
+			err = c.jobResults(ctx, job, nil, func(x inputEnd) bool { return yield(x.Value, x.Err()) })
+		}
+		if err != nil {
+			yield(nil, fmt.Errorf("results of job %s: %w", id, err))
+		}
+	}
+}
+
+// ResultOptions configure MapRun.ResultsWith and Client.JobResultsWith.
+type ResultOptions struct {
+	// OutDir, if not empty, is the folder into which the files that each input has created are written,
+	// before its result is yielded. The map must have KeepFiles. Each file appears as a whole, and replaces an
+	// existing one. Two inputs that create the same name are ErrConflict.
+	OutDir string
+}
+
+// JobResultsWith is like JobResults, but yields each input together with its result or its failure. An
+// error concerns the whole job, and is the last element.
+func (c *Client) JobResultsWith(ctx context.Context, id string, o ResultOptions) iter.Seq2[InputResult, error] {
+	return func(yield func(InputResult, error) bool) {
+		job, err := c.Job(ctx, id)
+		if err == nil {
+			err = c.deliver(ctx, o, job.KeepFiles, yield, func(ctx context.Context, yield func(inputEnd) bool) error {
+				return c.jobResults(ctx, job, &mapPages{c: c, job: id}, yield)
+			})
+		}
+		if err != nil {
+			yield(InputResult{}, fmt.Errorf("results of job %s: %w", id, err))
+		}
+	}
+}
+
+// Err returns the *InputError of an input that has ended without a Value, and nil for any other one.
+func (x InputResult) Err() error {
+	if x.Error == nil {
+		return nil
+	}
+	return &InputError{Task: x.Task, Position: x.Position, Input: x.Input, Err: x.Error}
+}
+
+// inputEnd describes a finished input.
+type inputEnd struct {
+	InputResult
+	created *api.Manifest // bundle of the files that it has created, or nil
+}
+
+// jobResults yields the results of one task after the other. The ID of each task contains the
+// position of its first input, so the number of results leads to the next task. With pages, all results
+// have their inputs.
+func (c *Client) jobResults(ctx context.Context, job *Job, pages *mapPages, yield func(inputEnd) bool) error {
+	id, first := job.ID, uint64(0)
+	for n := uint64(0); job.hasMore(first, n); n++ {
+		var i *Info
+		var inputs []json.RawMessage
+		var err error
+		if pages != nil {
+			i, inputs, err = pages.wait(ctx, first)
+		} else {
+			i, err = c.Wait(ctx, mapTaskID(id, first))
+		}
+		if i == nil && errors.Is(err, ErrNotFound) {
+			// The job may have ended meanwhile, or its client may still submit tasks.
+			if job, err = c.Job(ctx, id); err != nil {
+				return err
+			}
+			if job.State != "open" && job.hasMore(first, n) {
+				return job.explain(fmt.Errorf("%w: farm does not have the task of input %d", ErrNotFound, first))
+			}
+			break
+		}
+		if i == nil {
+			return err
+		}
+		taken, more, err := c.taskResults(ctx, i, inputs, yield)
+		if err != nil || !more {
+			return err
+		}
+		first += uint64(taken)
+	}
+	return job.checkEnd()
+}
+
+// hasMore reports whether the job has, or can still get, inputs beyond the given number of inputs
+// and tasks.
+func (j *Job) hasMore(inputs, tasks uint64) bool {
+	switch {
+	case j.State == "open":
+		return true
+	case j.Inputs > 0:
+		return inputs < j.Inputs
+	}
+	return tasks < j.Total
+}
+
+// taskResults yields the results of a finished task of a map. If the task failed, it yields the
+// results of retries of its inputs instead. It returns the number of inputs, and whether the
+// consumer wants more. known has the inputs of the task, or is nil if only failures need theirs.
+func (c *Client) taskResults(ctx context.Context, i *Info, known []json.RawMessage, yield func(inputEnd) bool) (n int, more bool, err error) {
+	if i.valueAsResult(); i.State == Succeeded {
+		first := firstInput(i.ID)
+		for k, j := range i.Results {
+			x := inputEnd{InputResult{Position: first + uint64(k), Task: i.ID, State: Succeeded, Value: j, Error: i.whyNotJSON(k)}, i.created}
+			if k < len(known) {
+				x.Input = known[k]
+			}
+			if !yield(x) {
+				return 0, false, nil
+			}
+		}
+		if len(i.Results) == 0 {
+			return 0, false, fmt.Errorf("%w: task %s has no results", ErrNotFound, i.ID)
+		}
+		return len(i.Results), true, nil
+	}
+	t, err := c.taskWithInputs(ctx, i.ID)
+	if err != nil {
+		return 0, false, err
+	}
+	job, err := c.Job(ctx, i.Job)
+	if err != nil {
+		return 0, false, err
+	}
+	inputs := t.GetInputs()
+	for k := range inputs {
+		x, err := c.inputResult(ctx, i, t, k, job.Retries)
+		if err != nil || !yield(x) {
+			return 0, false, err
+		}
+	}
+	if len(inputs) == 0 {
+		return 0, false, i.Err()
+	}
+	return len(inputs), true, nil
+}
+
+// inputResult returns the end of input k of a failed task, from the task itself or from the newest
+// retry of the input.
+func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, rounds uint64) (inputEnd, error) {
+	x := inputEnd{InputResult: InputResult{Position: t.GetFirst() + uint64(k), Task: i.ID, State: i.State, Input: t.GetInputs()[k], Error: i.Error}}
+	if k < len(i.Results) && i.Results[k] != nil || i.whyNotJSON(k) != nil {
+		x.State, x.Value, x.Error = Succeeded, i.Results[k], i.whyNotJSON(k)
+		return x, nil
+	}
+	for _, f := range t.GetFailed() {
+		if int(f.GetIndex()) == k {
+			x.Error = newTaskError(i.ID, f.GetError())
+		}
+	}
+	if x.Error == nil {
+		x.Error = &TaskError{Task: i.ID, Kind: "cancelled"}
+	}
+	for round := rounds; round > 0; round-- {
+		again, err := c.Wait(ctx, retriedID(i.ID, k, len(t.GetInputs()), round))
+		switch again.valueAsResult(); {
+		case again == nil && errors.Is(err, ErrNotFound):
+			continue
+		case again == nil:
+			return x, err
+		case again.State == Succeeded && len(again.Results) == 1:
+			x.Value, x.Error, x.created = again.Results[0], again.whyNotJSON(0), again.created
+		case again.whyNotJSON(0) != nil:
+			x.Error = again.whyNotJSON(0)
+		case len(again.Failed) == 1:
+			x.Error = again.Failed[0].Err
+		case again.Error != nil:
+			x.Error = again.Error
+		}
+		x.Task, x.State = again.ID, again.State
+		break
+	}
+	return x, nil
+}
+
+// valueAsResult fills Results for a task of a map whose kind has one input in each task. i can be nil.
+func (i *Info) valueAsResult() {
+	if i != nil && i.State == Succeeded && !kinds.Of(i.Kind, i.Handler).Has(kinds.Batch) {
+		i.Results = []json.RawMessage{plainjson.OrNull(i.Value)}
+	}
+}
+
+// whyNotJSON returns the reason why the result of input k has no JSON, or nil. The task must come from
+// a request without its inputs, in which positions count from the task's first input.
+func (i *Info) whyNotJSON(k int) *TaskError {
+	for _, e := range i.notJSON {
+		if e.Position == uint64(k) {
+			return e.Err
+		}
+	}
+	return nil
+}
+
+// firstInput returns the position of a task's first input, which is the last part of the task's ID.
+func firstInput(id string) uint64 {
+	n, _ := strconv.ParseUint(id[strings.LastIndexByte(id, '.')+1:], 10, 64)
+	return n
+}
+
+// retriedID returns the ID of the task that retries input k of a map's task with n inputs, in the
+// given round of RetryJob. The farm creates these IDs in the same way.
+func retriedID(task string, k, n int, round uint64) string {
+	if n == 1 {
+		return fmt.Sprintf("%s/r%d", task, round)
+	}
+	return fmt.Sprintf("%s/%d/r%d", task, k, round)
+}

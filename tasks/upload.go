@@ -1,0 +1,280 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/bundle"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/internal/text"
+)
+
+// Limits of uploads.
+const (
+	// maxUploads is how often a request sends its parcels. The farm removes chunks that nothing has used for
+	// ten minutes, and those of a task that is dropped.
+	maxUploads = 4
+	// maxUploadWait is how long an upload waits while the unused chunks of others fill the farm's limit. It is
+	// longer than the farm keeps those.
+	maxUploadWait = 11 * time.Minute
+	// largeParcel is the size in bytes from which the client asks for a parcel before it reads it again.
+	largeParcel = 1 << 20
+)
+
+// Transfers counts the programs and files that a client has moved.
+type Transfers struct {
+	// ToSend is the number of bytes that the calls so far have to send. Sent is the part that the farm has,
+	// whether it needed them or had them before.
+	Sent, ToSend int64
+	// Waiting is the reason why the farm accepts no more bytes at present. It is usually empty.
+	Waiting string
+	// SavedFiles and SavedBytes count the created files that the client has written into folders.
+	SavedFiles, SavedBytes int64
+}
+
+// Transfers returns the present counts, for example for a progress bar. It makes no request.
+func (c *Client) Transfers() (t Transfers) {
+	c.transfers.change(func(now *Transfers) { t = *now })
+	return t
+}
+
+// transfers is the state of a client's transfers.
+type transfers struct {
+	// turn holds a token during an upload. Two large ones at once could fill the farm's limit for unused chunks,
+	// so that neither ends.
+	turn chan struct{}
+
+	mu     sync.Mutex
+	counts Transfers
+}
+
+func (t *transfers) change(fn func(*Transfers)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	fn(&t.counts)
+}
+
+// meter counts the progress of a known number of bytes.
+type meter struct {
+	transfers *transfers
+	left      int64
+}
+
+func (t *transfers) expect(bytes int64) *meter {
+	t.change(func(now *Transfers) { now.ToSend += bytes })
+	return &meter{t, bytes}
+}
+
+func (m *meter) add(bytes int64) {
+	bytes = min(bytes, m.left)
+	m.left -= bytes
+	m.transfers.change(func(now *Transfers) { now.Sent += bytes })
+}
+
+// close withdraws the bytes that were not sent.
+func (m *meter) close() {
+	m.transfers.change(func(now *Transfers) { now.ToSend -= m.left })
+}
+
+// parcel is an executable or a bundle that a request refers to.
+type parcel struct {
+	what     string // for errors
+	size     int64
+	content  io.WriterTo   // can be written repeatedly; nil if only the farm has the value
+	manifest *api.Manifest // nil before the content was read
+
+	list   *bundle.List // content, if that is a bundle
+	cached string       // file that keeps the manifest, or empty
+}
+
+// scanParcel returns the parcel of a bundle, without reading its files.
+func scanParcel(what string, sources []bundle.Source) (*parcel, error) {
+	list, err := bundle.Scan(sources...)
+	if errors.Is(err, bundle.ErrLimit) {
+		err = fmt.Errorf("%w; %s", err, useGrantedFolder)
+	}
+	if err != nil {
+		return nil, invalid(fmt.Errorf("%s: %w", what, err))
+	}
+	return &parcel{what: what, size: list.Size(), content: list, list: list}, nil
+}
+
+// describe sets the manifest.
+func (p *parcel) describe(ctx context.Context) (err error) {
+	p.manifest, err = transfer.Describe(interruptible{ctx, p.content})
+	if ctx.Err() != nil {
+		return contextError(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: %w", p.what, err)
+	}
+	return nil
+}
+
+// interruptible is a content whose reading ends with a context.
+type interruptible struct {
+	ctx     context.Context
+	content io.WriterTo
+}
+
+func (i interruptible) WriteTo(w io.Writer) (int64, error) {
+	return i.content.WriteTo(writerFunc(func(b []byte) (int, error) {
+		if err := i.ctx.Err(); err != nil {
+			return 0, err
+		}
+		return w.Write(b)
+	}))
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
+
+// withParcels calls request, which refers to parcels. If the farm lacks one, withParcels uploads them and calls
+// request again. So nothing is sent if the farm has it all, or refuses the request for another reason.
+func (c *Client) withParcels(ctx context.Context, parcels []*parcel, request func() error) error {
+	for uploads := 0; ; uploads++ {
+		err := request()
+		switch {
+		case len(parcels) == 0 || !lacksChunks(err):
+			return err
+		case uploads == maxUploads:
+			return fmt.Errorf("%w: the farm has lost the uploaded files %d times before they were used, probably because the connection is too slow; %s",
+				ErrUnavailable, uploads, useGrantedFolder)
+		}
+		progress := c.transfers.expect(sizeOf(parcels))
+		err = c.upload(ctx, parcels, progress)
+		if progress.close(); err != nil {
+			return err
+		}
+	}
+}
+
+func sizeOf(parcels []*parcel) (bytes int64) {
+	for _, p := range parcels {
+		bytes += p.size
+	}
+	return bytes
+}
+
+// upload sends the chunks that the farm lacks, and sets the manifests that are not known yet.
+func (c *Client) upload(ctx context.Context, parcels []*parcel, progress *meter) error {
+	select {
+	case c.transfers.turn <- struct{}{}:
+		defer func() { <-c.transfers.turn }()
+	case <-ctx.Done():
+		return contextError(ctx)
+	}
+	parcels, err := c.selectLacking(ctx, parcels, progress)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // ends the batch that is on its way after an error
+	u := transfer.NewUploader(ctx, c.putChunks)
+	u.Progress = progress.add
+	for _, p := range parcels {
+		m, err := u.Add(p.content)
+		switch {
+		case err != nil:
+			return fmt.Errorf("send %s: %w", p.what, err)
+		case p.manifest == nil:
+			p.manifest = m
+		case !proto.Equal(m, p.manifest):
+			forgetManifest(p)
+			return fmt.Errorf("send %s: %w: the content has changed meanwhile; try again", p.what, ErrConflict)
+		}
+	}
+	if err := u.Flush(); err != nil {
+		return fmt.Errorf("send files: %w", err)
+	}
+	return nil
+}
+
+// selectLacking leaves out the large parcels that the farm has. It returns an error if the others cannot fit.
+func (c *Client) selectLacking(ctx context.Context, parcels []*parcel, progress *meter) (lacking []*parcel, err error) {
+	var bytes int64
+	for _, p := range parcels {
+		if p.content != nil && (p.manifest == nil || p.size < largeParcel) {
+			lacking = append(lacking, p)
+			continue
+		}
+		switch n, err := c.lackingBytes(ctx, p.manifest); {
+		case err != nil:
+			return nil, err
+		case n == 0:
+			progress.add(p.size)
+		case p.content == nil:
+			return nil, fmt.Errorf("%w: the farm no longer has %s of the schedule", ErrNotFound, p.what)
+		default:
+			lacking, bytes = append(lacking, p), bytes+n
+		}
+	}
+	return lacking, c.checkRoom(ctx, bytes)
+}
+
+// lackingBytes estimates how much of a value the farm lacks. The result is 0 only if it has all of it.
+func (c *Client) lackingBytes(ctx context.Context, m *api.Manifest) (int64, error) {
+	lacking := 0
+	for hashes := range slices.Chunk(m.Hashes, transfer.MaxHashes*chunk.HashBytes) {
+		err := c.conn.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error {
+			r, err := pc.Offer(ctx, &api.OfferParts{Hashes: hashes})
+			if r.GetError() != nil {
+				return &transfer.RefusedError{Err: r.Error}
+			}
+			lacking += len(r.GetHashes())
+			return err
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return int64(m.Size) * int64(lacking) / int64(max(len(m.Hashes), 1)), nil
+}
+
+// useGrantedFolder is the remedy for files that are too large for the farm.
+const useGrantedFolder = "keep large data in a folder that the workers grant (farm worker --grant read:NAME=DIR), and ask for it with --use read:NAME or Grants"
+
+// checkRoom returns ErrLimit if the farm cannot store further files of this size.
+func (c *Client) checkRoom(ctx context.Context, bytes int64) error {
+	if bytes == 0 {
+		return nil
+	}
+	s, err := c.Status(ctx)
+	switch {
+	case err != nil:
+		return err
+	case s.Full != "":
+		return fmt.Errorf("%w: %s", ErrLimit, s.Full)
+	case bytes > s.FileRoom:
+		return fmt.Errorf("%w: the files need %s, but the farm has room for %s: drop finished tasks with files, or %s",
+			ErrLimit, text.Bytes(bytes), text.Bytes(s.FileRoom), useGrantedFolder)
+	}
+	return nil
+}
+
+func fileRoom(s *api.Status) int64 { return int64(min(s.GetFileRoom(), math.MaxInt64)) }
+
+// putChunks uploads chunks. While the unused chunks of other clients fill the farm's limit, it waits.
+func (c *Client) putChunks(ctx context.Context, chunks []chunk.Chunk) error {
+	defer c.transfers.change(func(now *Transfers) { now.Waiting = "" })
+	begun := time.Now()
+	for try := 0; ; try++ {
+		err := c.conn.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Upload(ctx, pc, "", chunks) })
+		if !tooManyUnused(err) || time.Since(begun) > maxUploadWait {
+			return err
+		}
+		c.transfers.change(func(now *Transfers) { now.Waiting = "other uploads fill the farm's limit for files that no task uses yet" })
+		c.conn.pause(ctx, backoffFor(try))
+	}
+}
