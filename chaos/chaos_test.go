@@ -89,6 +89,7 @@ func runScenarios(t *testing.T, chosen func(name string) bool) {
 		if sc.Name == "workers" { // all of its faults take minutes
 			sc.Faults = [][]string{{"kill-machine", "freeze-machine-leader"}, {"stop-machine", "cut-machine-leader"}, {"freeze-machine", "kill-machine-leader"}, {"cut-machine", "stop-machine-leader"}}[s%4]
 		}
+		sc.short = true
 		t.Run(sc.Name, func(t *testing.T) {
 			t.Parallel() // scenarios wait most of the time
 			log := *store

@@ -52,6 +52,7 @@ type clusterOptions struct {
 	nodes                 int
 	workers               int      // number of processes that serve handlers
 	machines              int      // number of processes of "farm worker"; if there are any, the nodes run no work
+	files                 bool     // the machines run programs and commands
 	args                  []string // additional arguments of farm node
 	smallDisk             bool     // put the folder of the last node on a small file system, if the system permits it
 	fixture               string   // name of an archive with the data of the first node

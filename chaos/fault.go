@@ -81,6 +81,8 @@ var faults = map[string]fault{
 	"crash-snapshot":      {"kill a node before it deletes old log entries", crashAt("snapshot.write")},
 	"leave-oldest-format": {"add nodes to a node with data of the oldest format, then remove that node", leaveOldest},
 
+	"program-job":              {"kill machines, nodes and the client during a job of a program with files", duringFileJob(&programWork)},
+	"command-job":              {"kill machines, nodes and the client during a job of commands", duringFileJob(&commandWork)},
 	"kill-machine":             {"kill a worker machine during a long task, and replace it", onMachine(endBy(syscall.SIGKILL), false)},
 	"stop-machine":             {"stop a worker machine with SIGTERM during a long task, and replace it", onMachine(endBy(syscall.SIGTERM), false)},
 	"freeze-machine":           {"stop the process of a worker machine until its long task runs elsewhere", onMachine(freezeMachine, false)},

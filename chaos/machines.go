@@ -65,6 +65,12 @@ func (c *cluster) spawnMachine(name string) error {
 	defer log.Close()
 	cmd := exec.Command(c.options.binary, "worker", "--join", strings.Join(c.proxyAddrs(), ","), "--token-file", c.machineTokenPath(),
 		"--name", name, "--slots", strconv.Itoa(machineSlots), "--drain-timeout", "1s")
+	if c.options.files {
+		if err := os.MkdirAll(c.gatesPath(), 0o700); err != nil {
+			return err
+		}
+		cmd.Args = append(cmd.Args, "--allow", "programs", "--allow", "commands", "--work-dir", c.workPath(name), "--grant", "read:gates="+c.gatesPath())
+	}
 	cmd.Stdout, cmd.Stderr = log, log
 	c.mu.Lock() // so that the proxies know the process before its first connection
 	defer c.mu.Unlock()

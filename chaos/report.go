@@ -31,6 +31,7 @@ const (
 	promiseTimes       = "times and dependencies hold"
 	promiseWaits       = "a task waits until its condition holds, and no longer"
 	promiseWork        = "long tasks keep their work"
+	promiseFiles       = "created files arrive once and whole"
 	promiseTicks       = "a schedule submits once for each of its times"
 )
 

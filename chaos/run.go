@@ -150,7 +150,7 @@ func (x *run) setUp(ctx context.Context) error {
 	if x.history, err = newHistory(filepath.Join(x.dir, "history.jsonl")); err != nil {
 		return err
 	}
-	o := clusterOptions{workers: x.scenario.workers, machines: x.scenario.machines, dir: x.dir, binary: x.options.Binary, logStore: x.options.LogStore, nodes: x.options.Nodes, args: x.scenario.args, smallDisk: x.scenario.smallDisk}
+	o := clusterOptions{workers: x.scenario.workers, machines: x.scenario.machines, files: x.scenario.files, dir: x.dir, binary: x.options.Binary, logStore: x.options.LogStore, nodes: x.options.Nodes, args: x.scenario.args, smallDisk: x.scenario.smallDisk}
 	if x.scenario.fixture != "" {
 		o.fixture = x.scenario.fixture + "-" + x.options.LogStore
 	}

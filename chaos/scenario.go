@@ -18,6 +18,8 @@ type Scenario struct {
 	args          []string // additional arguments of the nodes
 	workers       int      // number of handler workers
 	machines      int      // number of worker machines
+	files         bool     // the machines run programs and commands
+	short         bool     // its jobs with files are small
 	smallDisk     bool     // put one node's folder on a small file system
 	fixture       string   // name of an archive with the initial data
 	fromRelease   bool     // the nodes begin with the last release
@@ -79,6 +81,9 @@ func Scenarios() []Scenario {
 				"cut-machine-leader", "interrupt-machine-leader"},
 			Traffic: Traffic{Clients: 10, Mix: mixWith(banking, map[string]int{opHandlerTx: 0, opAdd: 15, opLong: 2, opTwice: 3, opRead: 15, opPay: 4, opFail: 1, opBig: 2, opBigGet: 1}),
 				Pause: 30 * time.Millisecond}, machines: 3},
+		{Name: "files", About: "worker machines, nodes and the client die during a job of a program with files, and during 10,000 commands",
+			Faults: []string{"program-job", "command-job"}, Traffic: Traffic{Clients: 6, Mix: map[string]int{opAdd: 10, opRead: 10}, Pause: 30 * time.Millisecond},
+			machines: 3, files: true},
 		{Name: "oldest", About: "a farm starts with data of the oldest supported format", Faults: []string{"leave-oldest-format"}, Traffic: busy, Nodes: 1, fixture: "format-1"},
 		{Name: "failover", About: "measures how long farm pauses when nodes die, stop or are silent", Faults: append([]string{"kill-leader", "stop-leader", "kill-node"}, silences...),
 			Traffic: Traffic{Clients: 16, Mix: map[string]int{opAdd: 10, opRead: 10, opSet: 10}, Pause: 10 * time.Millisecond}, args: spareSlots, measuresGaps: true},

@@ -23,8 +23,7 @@ const MaxBundle = bundle.MaxBytes
 // folderContent has the fields of a task or map that decide what travels to its workers.
 type folderContent struct {
 	program *Program
-	command []string
-	shell   bool
+	command string // first word of the command line
 	shared  map[string]string
 	files   map[string][]byte
 	grants  []string
@@ -32,7 +31,11 @@ type folderContent struct {
 }
 
 func (t *Task) content() folderContent {
-	return folderContent{program: t.Program, command: t.Command, shared: t.Shared, files: t.Files, grants: t.Grants, stored: t.shared}
+	f := folderContent{program: t.Program, shared: t.Shared, files: t.Files, grants: t.Grants, stored: t.shared}
+	if len(t.Command) > 0 && travels(t.Command[0]) {
+		f.command = t.Command[0]
+	}
+	return f
 }
 
 // attachments are the program and the shared files of a task or job.
@@ -99,14 +102,13 @@ func (f folderContent) sources() ([]bundle.Source, error) {
 	for _, name := range slices.Sorted(maps.Keys(f.files)) {
 		sources = append(sources, bundle.Source{Name: path.Clean(name), Content: f.files[name]})
 	}
-	executable := ownExecutable(f.command, f.shell)
-	name := nameInFolder(executable)
+	executable, name := f.command, nameInFolder(f.command)
 	inside := func(folder string) bool { return name == folder || strings.HasPrefix(name, folder+"/") }
-	if executable == "" || slices.ContainsFunc(f.grantedFolders(), inside) {
+	if !travels(executable) || slices.ContainsFunc(f.grantedFolders(), inside) {
 		return sources, nil
 	}
 	for _, s := range sources {
-		if s.Path != "" && name == path.Clean(executable) && (inside(s.Name) || s.Name == "." && checkExecutable(path.Join(s.Path, name)) == nil) {
+		if name == path.Clean(executable) && (inside(s.Name) || s.Name == "." && checkExecutable(path.Join(s.Path, name)) == nil) {
 			return sources, nil
 		}
 	}
@@ -139,13 +141,16 @@ func (f folderContent) checkGrants(entries []bundle.Entry) error {
 
 // same reports whether two tasks have the same attachments, without a look at the files.
 func (f folderContent) same(g folderContent) bool {
-	return f.program == g.program && ownExecutable(f.command, f.shell) == ownExecutable(g.command, g.shell) && f.stored == g.stored &&
+	return f.program == g.program && f.command == g.command && f.stored == g.stored &&
 		maps.Equal(f.shared, g.shared) && maps.EqualFunc(f.files, g.files, bytes.Equal) && slices.Equal(f.grants, g.grants)
 }
 
 // attach adds the attachments of a program or command to its submission.
 func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (attachments, error) {
 	if err := c.conn.checkLevel(ctx, msg); err != nil {
+		return attachments{}, err
+	}
+	if err := t.Program.checkCall(ctx, t.Call); err != nil {
 		return attachments{}, err
 	}
 	a, err := t.content().attachments(ctx)
@@ -155,7 +160,7 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (attachme
 
 func (a attachments) addTo(msg *api.Submit) {
 	if msg.Attached = a.message; msg.Kind == string(kinds.Command) {
-		msg.Work.Argv = commandLine(msg.Work.Argv, false)
+		msg.Work.Argv = commandLine(msg.Work.Argv, msg.Work.Argv[0])
 	}
 }
 
@@ -222,6 +227,9 @@ func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Cal
 		return err
 	}
 	for _, call := range calls[1:] {
+		if err := first.Program.checkCall(ctx, call.GetSubmit().Work.Call); err != nil {
+			return err
+		}
 		a.addTo(call.GetSubmit())
 	}
 	return c.doAllAttached(ctx, calls, a.parcels, each)

@@ -70,11 +70,9 @@ func (t *Task) checkProcess() error {
 	case t.KeepFiles && len(t.Inputs) > 1:
 		return fmt.Errorf("a task with KeepFiles has %d inputs, the limit is 1: use a Map", len(t.Inputs))
 	case len(t.Argv) > 0:
-		if err := argv.Check(append([]string{"main"}, t.Argv...)); err != nil {
-			return err
-		}
+		return argv.Check(append([]string{"main"}, t.Argv...))
 	}
-	return t.Program.checkCall(t.Call)
+	return nil
 }
 
 // readProcess is the reverse of addProcess. It also reads the attachments.
@@ -140,24 +138,8 @@ func allowedIn(capabilities []string) (names []string) {
 	return names
 }
 
-// ownExecutable returns the relative path with which a command line begins, or "" if the worker finds its
-// executable by itself or the input names it.
-func ownExecutable(command []string, shell bool) string {
-	if len(command) == 0 {
-		return ""
-	}
-	name, special := command[0], "{"
-	if shell {
-		name, special = strings.TrimLeft(name, " \t\n"), "{=$`'\"\\*?[~#("
-		if end := strings.IndexAny(name, " \t\n;|&<>"); end >= 0 {
-			name = name[:end]
-		}
-	}
-	if !strings.Contains(name, "/") || path.IsAbs(name) || strings.ContainsAny(name, special) {
-		return ""
-	}
-	return name
-}
+// travels reports whether the first word of a command line names a file that travels with the task.
+func travels(name string) bool { return strings.Contains(name, "/") && !path.IsAbs(name) }
 
 // nameInFolder returns the name that a command's own executable has in the private folder. A file outside the
 // current folder gets its last name.
@@ -168,13 +150,25 @@ func nameInFolder(executable string) string {
 	return path.Base(executable)
 }
 
-// commandLine returns a command line with the name that its own executable has on the worker.
-func commandLine(command []string, shell bool) []string {
-	name := ownExecutable(command, shell)
-	if name == "" || filepath.IsLocal(name) {
+// commandLine returns a command line that begins with name as the worker needs it.
+func commandLine(command []string, name string) []string {
+	if !travels(name) || filepath.IsLocal(name) {
 		return command
 	}
 	return append([]string{strings.Replace(command[0], name, "./"+nameInFolder(name), 1)}, command[1:]...)
+}
+
+// parseTemplate returns the template of a map's command line. name is its first word on this machine, or empty
+// if that depends on the input.
+func parseTemplate(command []string, shell bool) (t *argv.Template, name string, err error) {
+	if t, err = argv.Parse(command, shell); err == nil {
+		name = t.Program()
+		t, err = argv.Parse(commandLine(command, name), shell)
+	}
+	if err != nil {
+		return nil, "", invalid(err)
+	}
+	return t, name, nil
 }
 
 // checkExecutable returns an error unless a command's own executable can travel.

@@ -18,6 +18,8 @@
 //   - [Handle] registers a Go function, [Client.Serve] offers it to the farm, and [Call] calls it
 //     from any program.
 //   - [Client.Map] calls a function with each of many inputs.
+//   - [Client.Build] compiles a Go package for [Task].Program and [Map].Program, and [Map].Command
+//     runs a command line for each input. [MapRun.ResultsWith] writes their files into a folder.
 //   - [Client.Namespace] gives access to the variables of a namespace, and [Client.Select] to
 //     several namespaces at once.
 //   - [Client.Schedule] submits a task again and again.

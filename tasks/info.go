@@ -1,11 +1,14 @@
 package tasks
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"farm/api"
+	"farm/internal/argv"
 	"farm/internal/kinds"
 	"farm/internal/label"
 	"farm/internal/plainjson"
@@ -460,8 +463,10 @@ type Job struct {
 	PeakMemory int64
 	// Kind is the kind of work of its tasks, as in Info. Call is their function or handler, and Command their
 	// command line with its placeholders, as a shell would read it. KeepFiles is as in Map. ProgramBytes and
-	// SharedBytes are the sizes of the executables and the shared files. Client.Jobs leaves these fields out.
+	// SharedBytes are the sizes of the executables and the shared files. These fields are empty for a
+	// job of cells, and in the list of Client.Jobs.
 	Kind, Call, Command       string
+	Parameters                string // for a program: the names of Call's parameters with commas, if it has several
 	KeepFiles                 bool
 	ProgramBytes, SharedBytes int64
 
@@ -469,10 +474,16 @@ type Job struct {
 }
 
 func newJob(j *api.Job) *Job {
-	return &Job{ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
+	job := &Job{ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
 		Folds: j.GetFolds(), Folded: j.GetFolded(), FoldFailed: j.GetFoldFailed(), LastFold: j.GetLastFold(), FirstError: j.GetFirstError(),
 		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(), Incomplete: incompleteText(j), cancelling: j.GetCancelling(),
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
+	if s := j.GetSpec(); s != nil {
+		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
+		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
+		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())
+	}
+	return job
 }
 
 // Status describes the cluster.

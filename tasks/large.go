@@ -84,6 +84,11 @@ func (c *conn) downloadValue(ctx context.Context, m *api.Manifest) (b []byte, er
 	return b, err
 }
 
+// getChunks is a transfer.Get.
+func (c *conn) getChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	return c.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Download(ctx, pc, hashes, have) })
+}
+
 // setCall completes the request that sets a variable. q has its options. setCall uploads a large
 // value first.
 func (n *Namespace) setCall(ctx context.Context, key string, value []byte, q *api.SetKey) (*api.Call, error) {

@@ -70,7 +70,7 @@ type Map struct {
 	// Command, instead of Call, is a command line to run for each input, each time in a task of its own. {} stands
 	// for the input, and {NAME} for a member of an input that is an object; docs/commands.md lists all
 	// placeholders. With Shell, a shell runs the line, and inputs still stay text. Source and Strict are only
-	// for the fold. Task describes Env and the results.
+	// for the fold; without Source, FoldNamespace must have the function. Task describes Env and the results.
 	Command []string
 	Shell   bool
 	Env     map[string]string
@@ -263,9 +263,9 @@ type mapper struct {
 	first       uint64
 	inputsEnded bool // there are no more inputs
 	tasks       int
-	foundTasks  uint64 // number of these tasks that the job already had
-	foundInputs uint64 // number of their inputs
-	found       bool   // the job already has the task of the current batch
+	foundTasks  uint64    // number of these tasks that the job already had
+	foundInputs uint64    // number of their inputs
+	found       bool      // the job already has the task of the current batch
 	pages       *mapPages // finds these tasks if there are many; can be nil
 
 	// Only the goroutine that yields results uses these fields.
@@ -306,8 +306,8 @@ type mapTask struct {
 	n       int
 	size    int
 	inputs  []json.RawMessage // only with keepInputs
-	counted bool       // its inputs count as done: they are the rest of a divided task
-	acked   chan error // receives the answer to a submission that did not ask for the result; nil otherwise
+	counted bool              // its inputs count as done: they are the rest of a divided task
+	acked   chan error        // receives the answer to a submission that did not ask for the result; nil otherwise
 	done    chan mapTaskEnd
 	call    *pendingCall // call that waits for the result; nil before it is made
 }
@@ -325,7 +325,7 @@ type mapInput struct {
 // initFold executes the program in the fold's namespace, so that its variables have their initial
 // values. If the map continues an earlier one with the same ID, initFold changes nothing.
 func (m *mapper) initFold(ctx context.Context) error {
-	if m.spec.FoldNamespace == "" || m.spec.Continue {
+	if m.spec.FoldNamespace == "" || m.spec.Continue || m.source == "" && m.template != nil {
 		return nil
 	}
 	switch job, err := m.c.Job(ctx, m.ID); {
@@ -945,6 +945,9 @@ func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(inp
 	if end.err != nil {
 		return false, end.err
 	}
+	if m.keepInputs && end.task.GetStderrCut() && end.task.GetWhole() != nil {
+		m.c.readWholeOutput(ctx, end.task)
+	}
 	if err := m.c.readResult(ctx, end.task); err != nil {
 		return false, err
 	}
@@ -952,6 +955,9 @@ func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(inp
 	n, more, err := m.c.taskResults(ctx, newInfo(end.task), task.inputs, func(x inputEnd) bool {
 		m.yieldedResults++
 		m.yieldedBytes += int64(len(x.Value))
+		if m.keepInputs && m.template != nil && x.Task == task.id {
+			x.Stderr, x.StderrCut = string(end.task.Stderr), end.task.StderrCut
+		}
 		return yield(x)
 	})
 	m.consumerTime += time.Since(begun)

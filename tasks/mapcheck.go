@@ -65,7 +65,7 @@ func (s *Map) checkProgram() error {
 	case s.Chunk > 1 && s.singleInputs():
 		return fmt.Errorf("it has the Chunk %d, but each input with files has a task of its own: leave Chunk out", s.Chunk)
 	}
-	return s.Program.checkCall(s.Call)
+	return nil
 }
 
 // check returns an error if the map is invalid, or if the farm cannot run it. An older leader would accept
@@ -100,18 +100,21 @@ func (m *mapper) load(ctx context.Context) error {
 	if _, err := environment(s.Env); err != nil {
 		return err
 	}
-	var err error
+	err := s.Program.checkCall(ctx, s.Call)
+	if err != nil {
+		return err
+	}
 	if s.Program != nil && s.FoldCall != "" && s.Source == "" {
-		if m.source, err = s.Program.foldSource(s.FoldCall); err != nil {
+		if m.source, err = s.Program.foldSource(ctx, s.FoldCall); err != nil {
 			return err
 		}
 	}
-	if len(s.Command) > 0 {
-		if m.template, err = argv.Parse(commandLine(s.Command, s.Shell), s.Shell); err != nil {
-			return invalid(err)
+	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants}
+	if s.Program == nil {
+		if m.template, content.command, err = parseTemplate(s.Command, s.Shell); err != nil {
+			return err
 		}
 	}
-	content := folderContent{program: s.Program, command: s.Command, shell: s.Shell, shared: s.Shared, files: s.Files, grants: s.Grants}
 	if m.attachments, err = content.attachments(ctx); err != nil || s.InputFiles == nil {
 		return err
 	}
@@ -138,6 +141,7 @@ func (m *mapper) jobSpec() *api.JobSpec {
 	spec := JobSpec{Source: m.source, Call: s.Call, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict,
 		Files: s.cellFiles(), Engine: s.Engine}.message()
 	spec.Kind, spec.Handler, spec.Attached, spec.KeepFiles = s.kind().Stated(), s.Handler, m.attachments.message, s.KeepFiles
+	spec.Parameters = s.Program.parameters(s.Call)
 	if spec.Argv = s.Command; s.Shell {
 		spec.Argv = []string{argv.Shell, "-c", strings.Join(s.Command, " ")}
 	}

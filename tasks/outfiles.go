@@ -149,9 +149,8 @@ func (s *saver) save(ctx context.Context, batch []inputEnd) (int, error) {
 			manifests = append(manifests, x.created)
 		}
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	r := transfer.NewReader(ctx, s.c.getChunks, manifests...)
+	r := transfer.NewReader(ctx, s.c.conn.getChunks, manifests...)
+	defer r.Close()
 	for n, x := range batch {
 		if x.created == nil {
 			continue
@@ -172,9 +171,9 @@ func (s *saver) save(ctx context.Context, batch []inputEnd) (int, error) {
 	return len(batch), nil
 }
 
-// saveNext writes the next bundle of r.
+// saveNext writes the present bundle of r, and moves to the next one.
 func (s *saver) saveNext(r *transfer.Reader, name string) error {
-	r.Next()
+	defer r.Next()
 	files, err := bundle.NewReader(r)
 	if err != nil {
 		return err

@@ -25,8 +25,9 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 	return newInfo(r.GetTask()), nil
 }
 
-// Drop removes a failed or cancelled task before its retention period is over. Dropping a task that
-// does not exist has no effect. Errors include ErrConflict if the task is unfinished or succeeded.
+// Drop removes a failed or cancelled task before its retention period is over. It also removes a succeeded
+// task that has kept files, once its job has ended, which makes room for other files. Dropping a task that
+// does not exist has no effect. Errors include ErrConflict for any other task.
 func (c *Client) Drop(ctx context.Context, id string) error {
 	if _, err := c.conn.do(ctx, &api.Call{Op: &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}}, false); err != nil {
 		return fmt.Errorf("remove %s: %w", id, err)
@@ -46,9 +47,27 @@ func (c *Client) RetryAll(ctx context.Context, f Filter) iter.Seq2[string, error
 	return c.changeParked(ctx, "retry", f)
 }
 
-// DropAll removes all tasks that RetryAll would retry. It yields the same elements as RetryAll.
+// DropAll removes all tasks that RetryAll would retry or, if the filter's State is Succeeded, the succeeded
+// ones that have kept files. It yields the same elements as RetryAll.
 func (c *Client) DropAll(ctx context.Context, f Filter) iter.Seq2[string, error] {
-	return c.changeParked(ctx, "drop", f)
+	if f.State != Succeeded {
+		return c.changeParked(ctx, "drop", f)
+	}
+	f.Limit = 0
+	return func(yield func(string, error) bool) {
+		var ids []string
+		err := c.list(ctx, f, true, func(t *api.Task) bool {
+			if t.GetFiles() != nil {
+				ids = append(ids, t.Id)
+			}
+			return true
+		})
+		if err != nil {
+			yield("", err)
+			return
+		}
+		c.changeTasks(ctx, "drop", ids, yield)
+	}
 }
 
 // CancelAll cancels all unfinished tasks that match the filter, like Cancel. It ignores

@@ -26,6 +26,9 @@ type InputResult struct {
 	Input    json.RawMessage
 	Value    json.RawMessage // nil if it has no result, or none that JSON can represent
 	Error    *TaskError      // reason why a finished input has no Value
+	// Stderr and StderrCut are as in Info. Only MapRun.ResultsWith sets them, for commands.
+	Stderr    string
+	StderrCut bool
 }
 
 // maxResultPageBytes is the size of the results at which a page ends early.

@@ -51,7 +51,7 @@ type ScheduleInfo struct {
 	Name, Spec, Zone string
 	CatchUp          CatchUp
 	Kind             string // kind of work, as in Info
-	Task             Task // complete only from Client.GetSchedule; Client.Schedules omits the code, input and files
+	Task             Task   // complete only from Client.GetSchedule; Client.Schedules omits the code, input and files
 	Paused           bool
 	Created          time.Time
 	Next             time.Time // next time; zero while the schedule is paused

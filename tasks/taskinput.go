@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/namespace/value"
 )
 
@@ -41,6 +42,13 @@ func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
 	w := r.GetWork().GetWork()
 	in := &TaskInput{Kind: r.GetWork().GetKind(), Source: w.GetSource(), Call: w.GetCall(), First: w.GetFirst(),
 		Handler: w.GetHandler(), Input: w.GetInput(), Args: w.GetArgs(), Files: r.GetWork().GetFiles()}
+	attached := r.GetWork().GetAttached()
+	program := storedProgram(attached.GetProgram())
+	in.Env, in.KeepFiles, in.Archs = variables(w.GetEnv()), w.GetKeepFiles(), program.Archs()
+	in.ProgramBytes, in.SharedBytes, in.InputBytes = program.Size(), int64(attached.GetShared().GetSize()), int64(attached.GetInput().GetSize())
+	if in.Argv = w.GetArgv(); in.Kind == string(kinds.Command) {
+		in.Argv, in.Command = nil, in.Argv
+	}
 	if w.GetIsMessage() {
 		in.Kind = "message"
 	}

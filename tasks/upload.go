@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"farm/internal/bundle"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/resources"
 	"farm/internal/text"
 )
 
@@ -100,9 +102,6 @@ type parcel struct {
 // scanParcel returns the parcel of a bundle, without reading its files.
 func scanParcel(what string, sources []bundle.Source) (*parcel, error) {
 	list, err := bundle.Scan(sources...)
-	if errors.Is(err, bundle.ErrLimit) {
-		err = fmt.Errorf("%w; %s", err, useGrantedFolder)
-	}
 	if err != nil {
 		return nil, invalid(fmt.Errorf("%s: %w", what, err))
 	}
@@ -158,6 +157,11 @@ func (c *Client) withParcels(ctx context.Context, parcels []*parcel, request fun
 			return err
 		}
 	}
+}
+
+// lacksChunks reports whether the farm has refused a request because it lacks chunks of the attachments.
+func lacksChunks(err error) bool {
+	return errors.Is(err, ErrConflict) && strings.Contains(err.Error(), ErrConflict.Error()+": "+text.MissingChunks)
 }
 
 func sizeOf(parcels []*parcel) (bytes int64) {
@@ -258,23 +262,24 @@ func (c *Client) checkRoom(ctx context.Context, bytes int64) error {
 		return fmt.Errorf("%w: %s", ErrLimit, s.Full)
 	case bytes > s.FileRoom:
 		return fmt.Errorf("%w: the files need %s, but the farm has room for %s: drop finished tasks with files, or %s",
-			ErrLimit, text.Bytes(bytes), text.Bytes(s.FileRoom), useGrantedFolder)
+			ErrLimit, resources.FormatSize(bytes), resources.FormatSize(s.FileRoom), useGrantedFolder)
 	}
 	return nil
 }
 
 func fileRoom(s *api.Status) int64 { return int64(min(s.GetFileRoom(), math.MaxInt64)) }
 
-// putChunks uploads chunks. While the unused chunks of other clients fill the farm's limit, it waits.
+// putChunks uploads chunks. It waits while the farm has no room for them, for example because of the unused
+// chunks of other clients.
 func (c *Client) putChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	defer c.transfers.change(func(now *Transfers) { now.Waiting = "" })
 	begun := time.Now()
 	for try := 0; ; try++ {
 		err := c.conn.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Upload(ctx, pc, "", chunks) })
-		if !tooManyUnused(err) || time.Since(begun) > maxUploadWait {
+		if !errors.Is(err, ErrLimit) || !strings.HasSuffix(err.Error(), "try again later") || time.Since(begun) > maxUploadWait {
 			return err
 		}
-		c.transfers.change(func(now *Transfers) { now.Waiting = "other uploads fill the farm's limit for files that no task uses yet" })
+		c.transfers.change(func(now *Transfers) { now.Waiting = err.Error() })
 		c.conn.pause(ctx, backoffFor(try))
 	}
 }

@@ -3,6 +3,7 @@ package taskstest
 import (
 	"cmp"
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -100,6 +102,11 @@ func (n *fakeNode) One(ctx context.Context, c *api.Call) (*api.Reply, error) {
 func (n *fakeNode) handle(c *api.Call, reply func(*api.Reply)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	name := cmp.Or(c.GetSubmit().GetKind(), c.GetOpenJob().GetSpec().GetKind(), c.GetPutSchedule().GetSchedule().GetTask().GetKind())
+	if k := kinds.Of(name, ""); k.Has(kinds.Bundles) {
+		reply(apiconv.Failure(api.Code_INVALID, "a farm in memory runs no %s: start a real one with package localfarm", k.Name.Plural()))
+		return
+	}
 	switch op := c.Op.(type) {
 	case *api.Call_Submit:
 		n.submit(op.Submit, reply)
@@ -235,7 +242,7 @@ func (n *fakeNode) status() *api.Status {
 	c := n.state.Counts()
 	v := &api.Status{Leader: nodeID, Term: 1, Cluster: n.state.Cluster(), Queued: c.Queued, Running: c.Running, Succeeded: c.Succeeded, Failed: c.Failed, Cancelled: c.Cancelled,
 		Nodes: []*api.NodeInfo{{Id: nodeID, Api: n.addr, Role: "leader", Voter: true, Reachable: true, Level: scheduler.NewestLevel}}, Level: n.state.Level,
-		Queues: apiconv.Queues(n.state, "")}
+		Queues: apiconv.Queues(n.state, ""), FileRoom: math.MaxInt64} // so that a map with files gets the refusal of its kind
 	attached := n.roster.Connections()
 	for _, w := range n.state.Workers() {
 		v.Workers = append(v.Workers, apiconv.Worker(w, attached[w.ID].Up, ""))

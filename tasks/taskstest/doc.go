@@ -13,5 +13,5 @@
 //
 // The farm in memory uses the scheduler of a real farm, so queues, retries, delays and leases
 // behave in the same way; one test suite checks both. But it has only one node, no disk, no
-// namespaces, and no worker for cells: a submitted cell waits for ever.
+// namespaces, and no worker for cells: a submitted cell waits for ever. It refuses programs and commands.
 package taskstest
