@@ -30,13 +30,13 @@ const (
 )
 
 // manifestPath returns the file for the manifest of a bundle, or "" if it must not be kept.
-func manifestPath(list *bundle.List) string {
-	dir, err := os.UserCacheDir()
-	if err != nil || list.Size() < cachedBundle {
+func manifestPath(list *bundle.List, now time.Time) string {
+	if list.Size() < cachedBundle {
 		return ""
 	}
+	dir, err := os.UserCacheDir()
 	sum, changed := list.Stamp()
-	if time.Since(changed) < settleTime {
+	if err != nil || now.Sub(changed) < settleTime {
 		return ""
 	}
 	return filepath.Join(dir, "farm", "manifests", hex.EncodeToString(sum[:]))
@@ -44,7 +44,7 @@ func manifestPath(list *bundle.List) string {
 
 // describeBundle sets the manifest of a bundle's parcel, from the cache if possible.
 func (p *parcel) describeBundle(ctx context.Context) error {
-	if p.cached = manifestPath(p.list); p.cached == "" {
+	if p.cached == "" {
 		return p.describe(ctx)
 	}
 	if p.manifest = readManifest(p.cached); int64(p.manifest.GetSize()) == p.size {

@@ -105,7 +105,7 @@ func scanParcel(what string, sources []bundle.Source) (*parcel, error) {
 	if err != nil {
 		return nil, invalid(fmt.Errorf("%s: %w", what, err))
 	}
-	return &parcel{what: what, size: list.Size(), content: list, list: list}, nil
+	return &parcel{what: what, size: list.Size(), content: list, list: list, cached: manifestPath(list, time.Now())}, nil
 }
 
 // describe sets the manifest.

@@ -1,0 +1,282 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/bundle"
+	"farm/internal/chunk"
+	"farm/internal/text"
+)
+
+// fakeStore is a node that stores chunks, and accepts each task whose chunks it has.
+type fakeStore struct {
+	api.UnimplementedPartsServer
+	level, room uint64
+
+	mu         sync.Mutex
+	used       map[chunk.Hash]bool // has each chunk that the store has
+	refusals   []*api.Error        // for the next calls of Put
+	losses     int                 // number of times that the leases end just before a request uses them
+	received   int                 // bytes of all chunks that have arrived
+	mostUnused int
+	accepted   map[string]*api.Submit
+	opened     bool
+}
+
+func startStore(t *testing.T) (*fakeStore, *Client) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &fakeStore{level: 3, room: 1 << 30, used: map[chunk.Hash]bool{}, accepted: map[string]*api.Submit{}}
+	n := &fakeNode{addr: l.Addr().String(), answer: s.answer, server: newServer()}
+	api.RegisterFarmServer(n.server, n)
+	api.RegisterPartsServer(n.server, s)
+	go n.server.Serve(l)
+	t.Cleanup(n.stop)
+	return s, dialFake(t, Options{}, n)
+}
+
+func (s *fakeStore) with(fn func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	fn()
+}
+
+func (s *fakeStore) Offer(_ context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	hashes, err := chunk.ParseHashes(q.Hashes)
+	return &api.PartsNeeded{Hashes: chunk.Hashes(slices.DeleteFunc(hashes, s.has))}, err
+}
+
+func (s *fakeStore) has(h chunk.Hash) bool {
+	_, has := s.used[h]
+	return has
+}
+
+func (s *fakeStore) Put(_ context.Context, q *api.PutParts) (*api.PartsKept, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.refusals) > 0 {
+		e := s.refusals[0]
+		s.refusals = s.refusals[1:]
+		return &api.PartsKept{Error: e}, nil
+	}
+	for _, b := range q.Parts {
+		h := chunk.HashOf(b)
+		s.used[h], s.received = s.used[h], s.received+len(b)
+	}
+	s.mostUnused = max(s.mostUnused, len(s.unused()))
+	return &api.PartsKept{}, nil
+}
+
+func (s *fakeStore) unused() (list []chunk.Hash) {
+	for h, used := range s.used {
+		if !used {
+			list = append(list, h)
+		}
+	}
+	return list
+}
+
+// use reports whether the store has all chunks of some attachments, and then marks them.
+func (s *fakeStore) use(a *api.Attachments) bool {
+	if s.losses > 0 && len(s.unused()) > 0 {
+		s.losses--
+		for _, h := range s.unused() {
+			delete(s.used, h)
+		}
+	}
+	hashes, _ := chunk.ParseHashes(slices.Concat(a.GetShared().GetHashes(), a.GetInput().GetHashes()))
+	if slices.ContainsFunc(hashes, func(h chunk.Hash) bool { return !s.has(h) }) {
+		return false
+	}
+	for _, h := range hashes {
+		s.used[h] = true
+	}
+	return true
+}
+
+func (s *fakeStore) answer(_ *fakeNode, _ *fakeStream, c *api.Call) *api.Reply {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch op := c.Op.(type) {
+	case *api.Call_Status:
+		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: s.level, FileRoom: s.room}}}
+	case *api.Call_OpenJob, *api.Call_SealJob:
+		if !s.use(c.GetOpenJob().GetSpec().GetAttached()) {
+			return failure(api.Code_CONFLICT, text.MissingChunks)
+		}
+		s.opened = true
+		return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{State: "open"}}}
+	case *api.Call_Submit:
+		if !s.use(op.Submit.Attached) {
+			return failure(api.Code_CONFLICT, text.MissingChunks)
+		}
+		s.accepted[op.Submit.Id] = op.Submit
+		return done(op.Submit.Id)
+	case *api.Call_Wait:
+		return done(op.Wait.Id)
+	}
+	return failure(api.Code_NOT_FOUND, "unknown")
+}
+
+// randomFile writes a file whose content depends on the seed.
+func randomFile(t *testing.T, path string, size, seed int) string {
+	t.Helper()
+	b := make([]byte, size)
+	rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8)}).Read(b)
+	if err := os.WriteFile(path, b, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestUploadsSurviveRefusalsAndEndedLeases(t *testing.T) {
+	const size = 2 << 20
+	task := Task{Command: []string{"cat", "data"}, Shared: map[string]string{"data": randomFile(t, filepath.Join(t.TempDir(), "a"), size, 1)}}
+	later := &api.Error{Code: api.Code_LIMIT, Message: "too many chunks are not used yet: try again later"}
+	for _, c := range []struct {
+		name    string
+		prepare func(*fakeStore)
+		uploads int
+		want    error
+		says    string
+	}{
+		{"no fault", func(*fakeStore) {}, 1, nil, ""},
+		{"other uploads", func(s *fakeStore) { s.refusals = []*api.Error{later, later, later} }, 1, nil, ""},
+		{"a new leader", func(s *fakeStore) {
+			s.refusals = []*api.Error{{Code: api.Code_NOT_LEADER}, {Code: api.Code_UNAVAILABLE}}
+		}, 1, nil, ""},
+		{"ended leases", func(s *fakeStore) { s.losses = maxUploads - 1 }, maxUploads, nil, ""},
+		{"a link that is too slow", func(s *fakeStore) { s.losses = maxUploads }, maxUploads, ErrUnavailable, "--grant"},
+		{"no room", func(s *fakeStore) { s.room = size / 2 }, 0, ErrLimit, "--grant"},
+		{"an older farm", func(s *fakeStore) { s.level = 2 }, 0, ErrInvalid, "feature level 3"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s, cl := startStore(t)
+			s.with(func() { c.prepare(s) })
+			_, err := cl.Run(testContext(t), task)
+			if !errors.Is(err, c.want) || !strings.Contains(fmt.Sprint(err), c.says) {
+				t.Fatalf("got %v, want %v with %q", err, c.want, c.says)
+			}
+			if err == nil { // further tasks need no upload
+				if _, err := cl.SubmitMany(testContext(t), []Task{task, task, {Source: "1"}, task}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			s.with(func() {
+				if s.received/size != c.uploads {
+					t.Errorf("the farm has received %d bytes, want %d uploads", s.received, c.uploads)
+				}
+			})
+			if n := cl.Transfers(); n.Sent != n.ToSend || int(n.Sent/size) != c.uploads || n.Waiting != "" {
+				t.Errorf("transfers: %+v", n)
+			}
+		})
+	}
+}
+
+func TestInputFilesTravelInGroups(t *testing.T) {
+	const inputs = 2*groupTasks + 10
+	dir := t.TempDir()
+	var names []string
+	for i := range inputs {
+		names = append(names, filepath.Base(randomFile(t, filepath.Join(dir, fmt.Sprint("f", i)), 100, i)))
+	}
+	spec := Map{ID: "j", Command: []string{"cat"}, InputFiles: InputIsPath, InputDir: dir}
+	for name, execute := range map[string]func(*MapRun) error{
+		"Submit": func(r *MapRun) error { _, err := r.Submit(testContext(t)); return err },
+		"Results": func(r *MapRun) (err error) {
+			for _, err = range r.Results(testContext(t)) {
+			}
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, c := startStore(t)
+			s.with(func() { s.room = inputs * 100 })
+			if err := execute(c.Map(spec, Values(names))); !errors.Is(err, ErrLimit) || !strings.Contains(err.Error(), "--grant") {
+				t.Errorf("without room: %v", err)
+			}
+			s.with(func() {
+				if s.opened || s.received > 0 {
+					t.Errorf("the job was not refused at its start")
+				}
+				s.room, s.losses = 1<<20, 2
+			})
+			if err := execute(c.Map(spec, Values(names))); err != nil {
+				t.Fatal(err)
+			}
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if len(s.accepted) != inputs || len(s.used) != inputs || len(s.unused()) > 0 || s.mostUnused > groupTasks {
+				t.Errorf("%d tasks, %d chunks, %d of them unused, at most %d", len(s.accepted), len(s.used), len(s.unused()), s.mostUnused)
+			}
+			if got := s.accepted["j.7"].Work.Argv; !slices.Equal(got, []string{"cat", "f7"}) {
+				t.Errorf("the command of input 7 is %q", got)
+			}
+			if n := c.Transfers(); n.Sent != n.ToSend || n.Sent < inputs*100 {
+				t.Errorf("transfers: %+v", n)
+			}
+		})
+	}
+}
+
+func TestManifestsOfUnchangedFilesAreKept(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	t.Setenv("HOME", t.TempDir())
+	dir := t.TempDir()
+	path := randomFile(t, filepath.Join(dir, "a"), cachedBundle, 1)
+	// describe returns the manifest, or nil if it must not read the file but needs to.
+	describe := func(mayRead bool) *parcel {
+		p, err := scanParcel("data", []bundle.Source{{Name: "a", Path: path}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, changed := p.list.Stamp()
+		if manifestPath(p.list, changed.Add(settleTime/2)) != "" {
+			t.Error("a file that has just changed can have a cached manifest")
+		}
+		p.cached = manifestPath(p.list, changed.Add(time.Hour))
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		if !mayRead {
+			cancel()
+		}
+		if p.describeBundle(ctx) != nil {
+			return nil
+		}
+		return p
+	}
+	first := describe(true)
+	if again := describe(false); again == nil || !proto.Equal(again.manifest, first.manifest) {
+		t.Error("the unchanged file was read again")
+	}
+	b, _ := os.ReadFile(first.cached)
+	b[len(b)-1] ^= 1
+	if err := os.WriteFile(first.cached, b, 0o600); err != nil || describe(false) != nil || !proto.Equal(describe(true).manifest, first.manifest) {
+		t.Errorf("a damaged entry was used (%v)", err)
+	}
+	old, _ := os.Stat(path)
+	other := randomFile(t, filepath.Join(dir, "b"), cachedBundle, 2)
+	if err := errors.Join(os.Chtimes(other, old.ModTime(), old.ModTime()), os.Rename(other, path)); err != nil || describe(false) != nil {
+		t.Errorf("another file with the same size and time has the old manifest (%v)", err)
+	}
+}
