@@ -119,8 +119,10 @@ func (s *fakeStore) answer(_ *fakeNode, _ *fakeStream, c *api.Call) *api.Reply {
 	switch op := c.Op.(type) {
 	case *api.Call_Status:
 		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: s.level, FileRoom: s.room}}}
-	case *api.Call_OpenJob, *api.Call_SealJob:
-		if !s.use(c.GetOpenJob().GetSpec().GetAttached()) {
+	case *api.Call_SealJob:
+		return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{State: "running"}}}
+	case *api.Call_OpenJob:
+		if !s.use(op.OpenJob.Spec.Attached) {
 			return failure(api.Code_CONFLICT, text.MissingChunks)
 		}
 		s.opened = true
@@ -130,11 +132,17 @@ func (s *fakeStore) answer(_ *fakeNode, _ *fakeStream, c *api.Call) *api.Reply {
 			return failure(api.Code_CONFLICT, text.MissingChunks)
 		}
 		s.accepted[op.Submit.Id] = op.Submit
-		return done(op.Submit.Id)
+		return commandDone(op.Submit.Id)
 	case *api.Call_Wait:
-		return done(op.Wait.Id)
+		return commandDone(op.Wait.Id)
 	}
 	return failure(api.Code_NOT_FOUND, "unknown")
+}
+
+func commandDone(id string) *api.Reply {
+	r := done(id)
+	r.GetTask().Kind, r.GetTask().Queue = "command", DefaultQueue
+	return r
 }
 
 // randomFile writes a file whose content depends on the seed.
