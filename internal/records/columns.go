@@ -1,0 +1,137 @@
+package records
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Columns turns named values that are not in a file into the input of a function, like the cells
+// of a table. Unlike the columns of a file, each name must reach the function.
+type Columns struct {
+	typ   *Type
+	conv  converter
+	types []*Type  // for each name
+	keys  [][]byte // for each name: its key in an object, and a colon; nil in other records
+	order []int    // positions of the names, in the order of the record
+}
+
+// NewColumns matches names with the fields or parameters of a type. A nil type takes any value.
+// missing are the texts that mean "no value".
+func NewColumns(names []string, t *Type, missing []string) (*Columns, error) {
+	if t == nil || t.takesJSON() && len(names) > 1 {
+		t = &Type{Kind: Any}
+	}
+	c := &Columns{typ: t, conv: converter{notation{decimal: '.'}, missing}}
+	if t.Kind == Struct {
+		return c, c.matchFields(names)
+	}
+	if t.Kind == Other || t.Kind.scalar() && len(names) > 1 {
+		return nil, fmt.Errorf("the function takes %s, which cannot hold %s: give it a parameter for each name, or a struct", t.Name, strings.Join(names, ", "))
+	}
+	for i, name := range names {
+		c.types, c.order = append(c.types, cmp.Or(t.Elem, t)), append(c.order, i)
+		if t.Kind == Bytes {
+			c.types[i] = t
+		}
+		if t.Kind == Any || t.Kind == Map {
+			c.keys = append(c.keys, append(appendText(nil, name), ':'))
+		}
+	}
+	return c, nil
+}
+
+// matchFields assigns each name to a field of a struct, or to a parameter.
+func (c *Columns) matchFields(names []string) error {
+	t, what := c.typ, "field"
+	if t.Tuple {
+		what = "parameter"
+	}
+	var fields []*Field
+	for _, name := range names {
+		f := t.field(name)
+		if why := t.unsettable(name); why != "" {
+			return fmt.Errorf("the name is %s, but %s", quote(name), why)
+		}
+		if f == nil {
+			return fmt.Errorf("the function has no %s %s; its %ss are %s", what, quote(name), what, quote(strings.Join(t.Names(), ", ")))
+		}
+		if i := slices.Index(fields, f); i >= 0 {
+			return fmt.Errorf("%s and %s both mean the %s %s", quote(names[i]), quote(name), what, f.Name)
+		}
+		fields, c.types = append(fields, f), append(c.types, f.Type)
+		if !t.Tuple {
+			c.keys, c.order = append(c.keys, append(appendText(nil, f.Name), ':')), append(c.order, len(c.order))
+		}
+	}
+	for j := 0; t.Tuple && j < len(t.Fields); j++ {
+		i := slices.Index(fields, &t.Fields[j])
+		if i < 0 {
+			return fmt.Errorf("the parameter %s has no value: add %[1]s=VALUE", t.Fields[j].Name)
+		}
+		c.order = append(c.order, i)
+	}
+	return nil
+}
+
+// Names returns the names of the fields of a struct, or of the parameters.
+func (t *Type) Names() []string {
+	names := make([]string, len(t.Fields))
+	for i, f := range t.Fields {
+		names[i] = cmp.Or(f.Tag, f.Name)
+	}
+	return names
+}
+
+// Unfilled returns the fields or parameters to which none of the names belongs.
+func (t *Type) Unfilled(names []string) (fields []Field) {
+	for i := range t.Fields {
+		if !slices.ContainsFunc(names, func(name string) bool { return t.field(name) == &t.Fields[i] }) {
+			fields = append(fields, t.Fields[i])
+		}
+	}
+	return fields
+}
+
+// Type returns the type of the values of the name at position i.
+func (c *Columns) Type(i int) *Type { return c.types[i] }
+
+// Convert returns the JSON of a value of the name at position i.
+func (c *Columns) Convert(i int, value Cell) (json.RawMessage, error) {
+	return c.conv.appendCell(nil, value, c.types[i])
+}
+
+// Join returns the record that has one converted value for each name.
+func (c *Columns) Join(values []json.RawMessage) json.RawMessage {
+	if c.typ.Kind.scalar() {
+		return slices.Clone(values[0])
+	}
+	out, end := []byte{'['}, byte(']')
+	if c.keys != nil {
+		out[0], end = '{', '}'
+	}
+	for n, i := range c.order {
+		if n > 0 {
+			out = append(out, ',')
+		}
+		if c.keys != nil {
+			out = append(out, c.keys[i]...)
+		}
+		out = append(out, values[i]...)
+	}
+	return append(out, end)
+}
+
+// Value returns the value of the name at position i in a record of Join.
+func (c *Columns) Value(record json.RawMessage, i int) json.RawMessage {
+	n := 0
+	for _, value := range members(record) {
+		if c.order[n] == i {
+			return value
+		}
+		n++
+	}
+	return record
+}
