@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/manual"
 	"farm/cmd/farm/internal/node"
+	"farm/cmd/farm/internal/work"
 	"farm/localfarm"
 	"farm/namespace"
 	"farm/replica"
@@ -181,8 +182,14 @@ func refuseLateFlags(path string, raw []string, next cli.ActionFunc) cli.ActionF
 		if i := len(raw) - len(args) - 1; i >= 0 && raw[i] == "--" {
 			return next(c)
 		}
+		if path == "submit" || path == "cron add" { // the rest belongs to a program or command
+			args, _ = work.SplitArgs(args)
+		}
 		for _, arg := range args {
 			if len(arg) > 1 && arg[0] == '-' && (arg[1] < '0' || arg[1] > '9') {
+				if path == "submit" && work.IsFolder(args[0]) {
+					return cmdline.UsageErrorf("submit: %q comes after the folder; farm's flags go before it, and those of the program after --", arg)
+				}
 				return cmdline.UsageErrorf("%s: %q comes after the arguments; flags go before them (put -- before arguments that begin with a dash)", path, arg)
 			}
 		}

@@ -27,7 +27,10 @@ type Beside struct {
 // NewBeside returns an empty table. The caller must close it.
 func NewBeside() (*Beside, error) {
 	rows, err := NewTable()
-	return &Beside{rows}, err
+	if err != nil {
+		return nil, err
+	}
+	return &Beside{rows}, nil
 }
 
 // Close releases the rows.

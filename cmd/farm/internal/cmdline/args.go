@@ -62,14 +62,22 @@ func Action(least, most int, do func(c *cli.Context, args []string) error) cli.A
 // most. A negative most allows any number.
 func WantArgs(c *cli.Context, least, most int) ([]string, error) {
 	args := c.Args().Slice()
+	if err := CountArgs(c, args, least, most); err != nil {
+		return nil, err
+	}
+	return args, nil
+}
+
+// CountArgs is like WantArgs for a part of the arguments.
+func CountArgs(c *cli.Context, args []string, least, most int) error {
 	if len(args) < least || most >= 0 && len(args) > most {
 		problem := "an argument is missing"
 		if len(args) > least {
 			problem = fmt.Sprintf("%q is one argument too many", args[most])
 		}
-		return nil, UsageErrorf("%s; usage: %s", problem, c.Command.UsageText)
+		return UsageErrorf("%s; usage: %s", problem, c.Command.UsageText)
 	}
-	return args, nil
+	return nil
 }
 
 // Sleep waits for d. It returns the cause if ctx ends earlier.

@@ -100,12 +100,15 @@ func ProgressText(p *tasks.Progress) string {
 	return text
 }
 
-// Bar draws the finished part of a total.
-func Bar(done, total int64) string {
+// Bar draws the finished part of a total, and adds both numbers.
+func Bar(done, total int64) string { return fmt.Sprintf("%s %d/%d", Gauge(done, total), done, total) }
+
+// Gauge draws the finished part of a total.
+func Gauge(done, total int64) string {
 	const width = 30
 	full := int(width * done / max(total, 1))
 	full = min(full, width)
-	return fmt.Sprintf("[%s%s] %d/%d", strings.Repeat("=", full), strings.Repeat(" ", width-full), done, total)
+	return fmt.Sprintf("[%s%s]", strings.Repeat("=", full), strings.Repeat(" ", width-full))
 }
 
 // TimeLeft returns the time that the remaining work takes at a rate per second.

@@ -101,6 +101,12 @@ func (s *Streams) Message(format string, args ...any) {
 	fmt.Fprintf(s.Err, "farm: %s\n", Visible(fmt.Sprintf(format, args...)))
 }
 
+// Lines writes the lines of another program to standard error.
+func (s *Streams) Lines(text string) {
+	defer s.bar.hide()()
+	fmt.Fprintln(s.Err, Visible(text))
+}
+
 // JSONText returns a JSON value as text for standard output. For a terminal it writes control
 // characters as JSON escapes, which have the same meaning.
 func (s *Streams) JSONText(json []byte) string {

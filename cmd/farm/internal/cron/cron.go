@@ -16,7 +16,7 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/cron"
+	"farm/internal/argv"
 	"farm/internal/label"
 	"farm/internal/taskopts"
 	"farm/namespace"
@@ -95,6 +95,7 @@ func (a *actions) warnTokenExpires(i *tasks.ScheduleInfo) {
 type cronOptions struct {
 	work.TaskOptions
 	schedule tasks.Schedule
+	shell    bool // a shell runs the command
 	addr     string
 	json     bool
 }
@@ -102,19 +103,35 @@ type cronOptions struct {
 func (a *actions) cronAddCommand() *cli.Command {
 	var o cronOptions
 	return &cli.Command{
-		Name: "add", Usage: "create a schedule", UsageText: "farm cron add [flags] NAME SPEC FILE.go | -c CODE NAME SPEC | --handler HANDLER NAME SPEC",
+		Name: "add", Usage: "create a schedule", UsageText: "farm cron add [flags] NAME SPEC FILE.go | -c CODE NAME SPEC | --handler HANDLER NAME SPEC\nfarm cron add [flags] NAME SPEC FOLDER [-- ARG...]\nfarm cron add [flags] NAME SPEC -- COMMAND [ARG...]",
 		Description: "SPEC is \"MINUTE HOUR DAY MONTH WEEKDAY\" as in cron, @hourly, @daily, @weekly, @monthly, @yearly, or \"@every 90s\". " +
 			"farm submits the task exactly once for each time. Its ID contains NAME and the time in UTC, such as " +
 			"nightly.20261127T023000Z. Adding the same schedule again changes nothing.\n\n" +
+			"A FOLDER is a program (docs/programs.md): farm compiles it now, and each task runs these bytes until you replace the schedule. " +
+			"Without a FOLDER, the words after -- are a command (docs/commands.md).\n\n" +
 			"When daylight saving time begins or ends, a schedule whose minute or hour begins with * keeps its intervals. Any " +
 			"other schedule runs once for each of its times: the first time if clocks show it twice, and at the change if they " +
 			"skip it.",
 		Flags: cmdline.ClientFlags(append(o.Flags(),
+			work.EnvFlag(&o.Task.Env),
+			&cli.BoolFlag{Name: "shell", Usage: "run the command with " + argv.Shell + ", which allows pipes and redirections", Destination: &o.shell},
 			&cli.StringFlag{Name: "tz", Usage: "read the times in `ZONE`, such as Europe/Berlin (default: UTC)", Destination: &o.schedule.Zone},
 			&cli.StringFlag{Name: "catch-up", Usage: "after an interruption, submit tasks for `WHICH` of the missed times: none, one (the newest) or all. A time counts as missed after a minute", Value: "none", Destination: (*string)(&o.schedule.CatchUp)},
 			&cli.BoolFlag{Name: "replace", Usage: "replace an existing schedule", Destination: &o.schedule.Replace},
 			&cli.DurationFlag{Name: "deadline", Usage: "let the task fail if it has not finished `TIME` after its submission", Destination: &o.Task.Within})...),
-		Action: cmdline.Action(2, 3, func(c *cli.Context, args []string) error {
+		Action: cmdline.Action(2, -1, func(c *cli.Context, args []string) error {
+			args, after := work.SplitArgs(args)
+			if err := cmdline.CountArgs(c, args, 2, 3); err != nil {
+				return err
+			}
+			switch {
+			case len(args) == 3:
+				o.Task.Argv = after
+			case o.shell && len(after) > 0:
+				o.Task.Command = []string{argv.Shell, "-c", strings.Join(after, " ")}
+			default:
+				o.Task.Command = after
+			}
 			o.schedule.Name, o.schedule.Spec, o.File = args[0], args[1], strings.Join(args[2:], "")
 			o.addr, o.json = c.String("addr"), c.Bool("json")
 			if err := o.validate(); err != nil {
@@ -136,6 +153,9 @@ func (o *cronOptions) validate() error {
 	if _, err := cron.Zone(o.schedule.Zone); err != nil {
 		return cmdline.UsageErrorf("cron add: --tz: %v", err)
 	}
+	if len(o.Task.Command) == 0 && (o.shell || o.Task.Env != nil) {
+		return cmdline.UsageErrorf("cron add: --shell and --env are for a command: farm cron add NAME SPEC -- COMMAND")
+	}
 	return o.TaskOptions.Validate("cron add")
 }
 
@@ -150,9 +170,14 @@ func (a *actions) runCronAdd(ctx context.Context, o *cronOptions) error {
 		return err
 	}
 	defer conn.Close()
+	o.WarnOfLostFiles(a.io, "farm discards them unless you add --keep-files")
+	if err := o.Build(ctx, a.io, conn); err != nil {
+		return err
+	}
 	o.schedule.Task = o.Task
+	bar := work.ShowSending(a.io, conn)
 	i, err := conn.Schedule(ctx, o.schedule)
-	if err != nil {
+	if bar.End(); err != nil {
 		return err
 	}
 	defer a.warnTokenExpires(i)
@@ -242,19 +267,17 @@ func (a *actions) showSchedule(i *tasks.ScheduleInfo) {
 	line("by", i.By)
 	line("expires", view.Time(i.TokenExpires))
 	line("problem", i.Problem)
-	a.showTemplate(&i.Task, line)
+	a.showTemplate(i, line)
 }
 
 // showTemplate shows the task that a schedule submits.
-func (a *actions) showTemplate(t *tasks.Task, line func(name, text string)) {
+func (a *actions) showTemplate(i *tasks.ScheduleInfo, line func(name, text string)) {
+	t := &i.Task
 	line("namespace", t.Namespace)
 	line("engine", namespace.EngineText(t.Engine))
 	line("handler", t.Handler)
-	line("input", string(t.Input))
-	line("call", t.Call)
-	for _, in := range t.Inputs {
-		line("input", string(in))
-	}
+	view.ScheduledProcess(i).Lines(line)
+	line("uses", strings.Join(t.Grants, ", "))
 	for _, arg := range label.Format(t.Args) {
 		line("arg", arg)
 	}

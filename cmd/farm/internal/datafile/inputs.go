@@ -102,48 +102,14 @@ func (o *Reader) Read(verb string, c *cli.Context) error {
 	return nil
 }
 
-// expandPatterns replaces each pattern in o.paths with the files that it selects. A file with the
-// exact name of a pattern stands for itself.
-func (o *Reader) expandPatterns() error {
-	if o.expanded {
-		return nil
-	}
-	var out []string
-	for _, path := range o.Paths {
-		if _, err := os.Lstat(path); err == nil || !glob.IsPattern(path) {
-			out = append(out, path)
-			continue
-		}
-		found, err := glob.Expand(path, func(err error) { o.Streams.Message("%s: skipped: %v", path, err) })
-		if err != nil {
-			return cmdline.UsageErrorf("%s is not a usable pattern: %v", console.QuoteStart(path), err)
-		}
-		before, folder := len(out), ""
-		for _, name := range found {
-			if st, err := os.Stat(name); err == nil && st.IsDir() {
-				folder = cmp.Or(folder, name)
-			} else if name == records.Stdin {
-				out = append(out, "./"+name)
-			} else {
-				out = append(out, name)
-			}
-		}
-		if len(out) == before {
-			return cmdline.UsageErrorf("no file matches %q", path)
-		}
-		if folder != "" && !strings.Contains(path, "**") {
-			o.Streams.Message("%s: farm skips folders such as %s; ** in a pattern selects the files in them", path, folder)
-		}
-	}
-	o.Paths, o.expanded = out, true
-	return nil
-}
-
 // CheckInputs expands the patterns and checks that all files can be read. It reports whether all
 // of them can be read twice.
 func (o *Reader) CheckInputs() (regular bool, err error) {
-	if err := o.expandPatterns(); err != nil {
-		return false, err
+	if !o.expanded {
+		if o.Paths, err = expand(o.Streams, o.Paths); err != nil {
+			return false, err
+		}
+		o.expanded = true
 	}
 	regular = true
 	for _, path := range o.Paths {

@@ -176,6 +176,14 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task) {
 	line("id", j.ID)
 	line("state", j.State)
 	line("incomplete", j.Incomplete)
+	line("kind", j.Kind)
+	line("call", j.Call)
+	line("command", j.Command)
+	line("program", view.SizeText(j.ProgramBytes))
+	line("shared", view.SizeText(j.SharedBytes))
+	if j.KeepFiles {
+		line("keeps", "created files")
+	}
 	line("inputs", j.Inputs)
 	line("done", j.Done)
 	line("retries", j.Retries)
@@ -276,45 +284,6 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 		}
 	}
 	return err
-}
-
-func (a *actions) jobResultsCommand() *cli.Command {
-	var most int
-	var out outOptions
-	return &cli.Command{
-		Name: "results", Usage: "print the results of a job, in the order of its inputs", UsageText: "farm job results [flags] ID",
-		Description: "Print one JSON value per line, and wait for missing results. You can repeat the command while farm keeps the " +
-			"tasks of the job. It ends at the first failed input with exit code 1, unless you set --max-failures. It also fails " +
-			"if the job has not received the end of its input. Ctrl-C ends the command, not the job.",
-		Flags: append(cmdline.AddrFlags(out.flags()...), &cli.IntFlag{Name: "max-failures", Usage: "print null for up to `N` failed inputs, and stop at the next one; -1 means that any number may fail (default: 0)", Destination: &most}),
-		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
-			return a.runJobResults(ctx, conn, args[0], out, most)
-		}),
-	}
-}
-
-func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, id string, out outOptions, most int) error {
-	results, err := a.openResults(out, 0)
-	if err != nil {
-		return err
-	}
-	defer results.discard()
-	failed, err := results.addAll(outcomesOf(conn.JobResults(ctx, id)), most)
-	if err == nil {
-		err = results.commit(id)
-	}
-	switch {
-	case err != nil:
-		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm job results "+id)
-		if input, ok := errors.AsType[*tasks.InputError](err); ok {
-			a.io.Message("the results end at input %d, which has failed; --max-failures -1 prints all, with null for each failed input", input.Position)
-			a.noteJobEnd(ctx, conn, id)
-		}
-		return work.TaskEnd(a.io, work.Source{Name: "program"}, nil, err, "")
-	case failed > 0:
-		return failedInputsError(id, failed)
-	}
-	return nil
 }
 
 func (a *actions) jobFailuresCommand() *cli.Command {

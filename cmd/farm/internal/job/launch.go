@@ -18,6 +18,7 @@ import (
 	"farm/cmd/farm/internal/datafile"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/kinds"
 	"farm/tasks"
 )
 
@@ -31,8 +32,11 @@ type jobOptions struct {
 
 	maxFailures int // number of inputs that may fail before the job is cancelled; negative: any number
 
-	// warn tells the user what may keep the job from running. It can be nil.
-	warn func(context.Context, *connect.Connection)
+	folder   *work.Folder // package of a program; nil for other kinds
+	noValues bool         // the function returns nothing but an error
+
+	// check is called when the farm is connected, before the job starts. It can be nil.
+	check func(context.Context, *connect.Connection) error
 
 	stopReading func() // ends a read of the inputs that waits for a pipe
 
@@ -42,7 +46,7 @@ type jobOptions struct {
 
 // newJobOptions returns the options of a command before its flags are parsed.
 func (a *actions) newJobOptions(verb string) jobOptions {
-	return jobOptions{verb: verb, inputs: inputs{Reader: datafile.Reader{Streams: a.io}}}
+	return jobOptions{verb: verb, inputs: inputs{Reader: datafile.Reader{Streams: a.io}, sweep: sweep{asText: verb == "run"}}}
 }
 
 // flags returns the flags that fill o together with read. own are the further flags of the command.
@@ -52,6 +56,8 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		&cli.BoolFlag{Name: "fold-any-order", Usage: "with --fold: use each result as soon as it is ready, not in the order of the inputs", Destination: &o.FoldAnyOrder},
 		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},
 		work.FileFlag(&o.shared),
+		work.KeepFilesFlag(&o.KeepFiles, "farm job results --out-dir"),
+		work.UseFlag(&o.Grants),
 		&cli.IntFlag{Name: "max-failures", Usage: "cancel the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures},
 		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the job. The same command with the same ID continues the job. The same ID with other code or inputs is an error.", Destination: &o.ID},
 		&cli.BoolFlag{Name: "detach", Usage: "submit all inputs and print the ID of the job, instead of waiting for the results. \"farm job results ID\" prints them later", Destination: &o.detach},
@@ -66,10 +72,44 @@ func (o *jobOptions) read(c *cli.Context) error {
 
 // validate checks the common options without a farm.
 func (o *jobOptions) validate() error {
-	if o.detach && o.out != "" {
+	switch {
+	case o.detach && o.out != "":
 		return cmdline.UsageErrorf("%s: use either --detach or --out; \"farm job results --out\" writes the results later", o.verb)
+	case o.detach && o.withInputs:
+		return cmdline.UsageErrorf("%s: --detach prints no results; use \"farm job results --with-inputs\" later", o.verb)
+	case o.detach && o.outDir != "":
+		return cmdline.UsageErrorf("%s: --detach writes no files; use --keep-files now, and \"farm job results --out-dir\" later", o.verb)
+	case o.withInputs && o.FoldCall != "" && o.out == "":
+		return cmdline.UsageErrorf("%s: --fold prints only its own value, so --with-inputs needs --out FILE", o.verb)
 	}
 	return cmdline.CheckOptions(o.verb, &o.Map)
+}
+
+// kind returns the kind of the job's work.
+func (o *jobOptions) kind() kinds.Name {
+	switch {
+	case o.folder != nil:
+		return kinds.Program
+	case len(o.Command) > 0:
+		return kinds.Command
+	}
+	return kinds.Of("", o.Handler).Name
+}
+
+// attach puts the files of a program or command into o.Map. The inputs must be open.
+func (o *jobOptions) attach() (err error) {
+	o.InputFiles, o.InputDir = o.inputs.sweep.filesOf, o.inputs.sweep.dir
+	o.KeepFiles = o.KeepFiles || o.outDir != ""
+	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
+		return err
+	}
+	return work.CheckOutDir(o.outDir)
+}
+
+// printsResults reports whether the command writes the result of each input.
+func (o *jobOptions) printsResults() bool {
+	onlyFiles := o.noValues && o.outDir != "" && !o.withInputs && !o.json
+	return !o.detach && (o.out != "" || o.FoldCall == "" && !onlyFiles)
 }
 
 // launch starts the job that o.Map describes. Unless o.detach is set, it also writes the results
@@ -82,8 +122,16 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 	if err != nil {
 		return err
 	}
+	if kind := o.kind(); kind == kinds.Program || kind == kinds.Command {
+		if err := o.attach(); err != nil {
+			return err
+		}
+	}
+	if t := o.inputs.Type; t != nil && t.Tuple {
+		o.parameters = t.Names()
+	}
 	results := a.noResults(o.outOptions)
-	if !o.detach && (o.FoldCall == "" || o.out != "") {
+	if o.printsResults() {
 		if results, err = a.openResults(o.outOptions, in.Total); err != nil {
 			return err
 		}
@@ -94,13 +142,21 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 		return err
 	}
 	defer conn.Close()
+	if o.check != nil {
+		if err := o.check(ctx, conn); err != nil {
+			return err
+		}
+	}
+	if o.folder != nil {
+		if o.Program, err = o.folder.Build(ctx, a.io, conn); err != nil {
+			return err
+		}
+	}
 	run, err := o.prepare(ctx, conn, in.Lines, in.Total)
 	if err != nil {
 		return err
 	}
-	if o.warn != nil {
-		o.warn(ctx, conn)
-	}
+	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Grants: o.Grants})
 	if o.detach {
 		return a.submitMap(ctx, conn, src, run, in.Total, o)
 	}
@@ -110,7 +166,7 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 // completeMap submits the inputs of a map, writes the results, and waits for the end of the
 // job.
 func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, results *resultFile, total int64, o *jobOptions) error {
-	bar := a.io.Progress((&mapProgress{run: run, total: total, begun: time.Now(), end: "waiting for the end of the job"}).line)
+	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: "waiting for the end of the job"}).line)
 	defer bar.End()
 	failed, err := results.addAll(o.outcomes(ctx, run), o.maxFailures)
 	if err != nil {
@@ -122,6 +178,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 			} else {
 				a.io.Message("input %d failed, with the value %s; job %s is cancelled", input.Position, shortenText(string(input.Input)), run.ID)
+			}
+			if o.withInputs {
+				a.io.Message("with --max-failures -1 the job continues, and the output has the error beside each failed input")
 			}
 			if place := o.inputs.Locate(int64(input.Position)); place != "" {
 				a.io.Message("input %d is on %s", input.Position, place)
@@ -135,6 +194,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	if err := results.commit(run.ID); err != nil {
 		return err
 	}
+	a.tellOfFiles(conn, o, run.ID, results)
 	if failed > 0 {
 		if o.FoldCall != "" { // fold the results of the other inputs
 			if _, err := run.Handle().Wait(ctx); err != nil {
@@ -158,10 +218,27 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	return a.showFold(info, o.json)
 }
 
+// tellOfFiles tells the user what has become of the files that the inputs of a job have created.
+func (a *actions) tellOfFiles(conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
+	switch {
+	case o.outDir != "":
+		work.TellSaved(a.io, conn, o.outDir)
+	case o.KeepFiles:
+		a.tellKept(job)
+	case o.InputFiles != nil && results.empty+results.filled == 0 && !work.CanWriteElsewhere(o.Grants) && (o.folder == nil || !o.folder.Warned):
+		a.io.Message("no input has a result, and %s", work.FilesAreDiscarded)
+	}
+}
+
+// tellKept names the command that writes the created files of a job.
+func (a *actions) tellKept(job string) {
+	a.io.Message("the farm keeps the created files; \"farm job results --out-dir FOLDER %s\" writes them", job)
+}
+
 // outcomes yields the outcomes of a map. If the loop ends early, the map does not wait for its next input.
 func (o *jobOptions) outcomes(ctx context.Context, run *tasks.MapRun) iter.Seq2[tasks.InputResult, error] {
 	return func(yield func(tasks.InputResult, error) bool) {
-		for r, err := range outcomesOf(run.Results(ctx)) {
+		for r, err := range run.ResultsWith(ctx, tasks.ResultOptions{OutDir: o.outDir}) {
 			if !yield(r, err) {
 				o.stopReading()
 				return
@@ -203,7 +280,7 @@ func (a *actions) connectFor(ctx context.Context, addr string, src work.Source) 
 
 // submitMap submits all inputs of a map and names the commands that return to the job.
 func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, total int64, o *jobOptions) error {
-	bar := a.io.Progress((&mapProgress{run: run, total: total, begun: time.Now(), end: "sealing the job"}).line)
+	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: "sealing the job"}).line)
 	defer bar.End()
 	job, err := run.Submit(ctx)
 	bar.End()
@@ -212,6 +289,9 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 	}
 	submitted, _ := run.Progress()
 	a.io.Message("submitted %d inputs in %d tasks; \"farm job wait %s\" waits for them, and \"farm job results %s\" prints the results", submitted, job.Total, job.ID, job.ID)
+	if o.KeepFiles {
+		a.tellKept(job.ID)
+	}
 	a.farm.WarnLocalFarmStops(conn)
 	if o.json {
 		return a.io.PrintJSON(view.Job(job))

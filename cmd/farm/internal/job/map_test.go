@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/work"
+	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -32,7 +32,11 @@ var _ time.Time
 		}
 		var errs bytes.Buffer
 		a := &actions{io: &console.Streams{Err: &errs}}
-		got := a.reportHiddenResult(work.Source{Text: declarations + "func F(int) (r " + result + ", err error) { return }"}, "F")
+		sig, err := namespace.FunctionSignature("", declarations+"func F(int) (r "+result+", err error) { return }", "F")
+		if err != nil {
+			r.Fatal(err)
+		}
+		got := a.reportHiddenResult(sig, "F")
 		if got != want || strings.Contains(errs.String(), "no exported field") != want {
 			r.Fatalf("%s: %v, %q", result, got, &errs)
 		}

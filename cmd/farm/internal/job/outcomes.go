@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"strings"
 
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/view"
 	"farm/internal/plainjson"
+	"farm/internal/records"
 	"farm/tasks"
 )
 
@@ -20,22 +23,8 @@ type display struct {
 	text func(io.Writer, tasks.InputResult) error
 	// failure describes a failed input on standard error.
 	failure func(*tasks.InputError)
-}
-
-// outcomesOf yields the outcomes for the results of a map.
-func outcomesOf(results iter.Seq2[json.RawMessage, error]) iter.Seq2[tasks.InputResult, error] {
-	return func(yield func(tasks.InputResult, error) bool) {
-		position := uint64(0)
-		for value, err := range results {
-			r := tasks.InputResult{Position: position, Value: value}
-			if failure, ok := errors.AsType[*tasks.InputError](err); ok {
-				r.Task, r.Input, r.Error, err = failure.Task, failure.Input, failure.Err, nil
-			}
-			if position++; !yield(r, err) {
-				return
-			}
-		}
-	}
+	// each is called after the result of a successful input has been written, in whatever way.
+	each func(tasks.InputResult)
 }
 
 // addAll writes the outcomes of a job. It reports failed inputs, and ends with the error of one when
@@ -47,21 +36,25 @@ func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most i
 			return failed, err
 		case o.Error == nil:
 		case most >= 0 && failed >= most:
-			return failed, &tasks.InputError{Task: o.Task, Position: o.Position, Input: o.Input, Err: o.Error}
+			return failed, o.Err()
 		default:
 			if failed++; failed <= maxReportedInputs {
-				r.report(&tasks.InputError{Task: o.Task, Position: o.Position, Input: o.Input, Err: o.Error})
+				r.report(o)
 			}
 		}
 		if err := r.add(o); err != nil {
-			return failed, err
+			return failed, refusedIfLimit(err)
+		}
+		if o.Error == nil && r.display.each != nil {
+			r.display.each(o)
 		}
 	}
 	return failed, nil
 }
 
 // report tells the user about a failed input that does not end the job.
-func (r *resultFile) report(failure *tasks.InputError) {
+func (r *resultFile) report(o tasks.InputResult) {
+	failure, _ := errors.AsType[*tasks.InputError](o.Err())
 	if r.display.failure != nil {
 		r.display.failure(failure)
 		return
@@ -70,20 +63,36 @@ func (r *resultFile) report(failure *tasks.InputError) {
 }
 
 // add writes one outcome.
-func (r *resultFile) add(o tasks.InputResult) error {
-	if r.plain {
-		if o.Error != nil {
-			return nil
-		}
-		return r.display.text(r.to, o)
-	}
+func (r *resultFile) add(o tasks.InputResult) (err error) {
 	record := json.RawMessage(plainjson.OrNull(o.Value))
 	r.count(record)
+	switch {
+	case r.plain && o.Error == nil:
+		return r.display.text(r.to, o)
+	case r.plain:
+		return nil
+	case r.withInputs:
+		o.Input = records.NameArguments(o.Input, r.parameters)
+		if r.beside != nil {
+			return r.beside.Add(o.Input, o.Value, failureText(o.Error))
+		}
+		if record, err = plainjson.Marshal(view.Outcome(o)); err != nil {
+			return err
+		}
+	}
 	if r.io.Template != nil {
 		return console.Execute(r.to, r.io.Template, record)
 	}
-	_, err := r.to.Write(append(record, '\n'))
-	return refusedIfLimit(err)
+	_, err = r.to.Write(append(record, '\n'))
+	return err
+}
+
+// failureText returns the reason for a failure as the cell of a table, or "" for nil.
+func failureText(e *tasks.TaskError) string {
+	if e == nil {
+		return ""
+	}
+	return strings.TrimSuffix(e.Kind+": "+strings.TrimPrefix(e.Message, e.Kind+": "), ": ")
 }
 
 // maxReportedInputs is the largest number of failed inputs that the command reports one by one.

@@ -7,11 +7,13 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/work"
 	"farm/tasks"
 )
 
 // mapProgress produces the progress line of a map.
 type mapProgress struct {
+	conn  *connect.Connection
 	run   *tasks.MapRun
 	total int64 // number of inputs, 0 if unknown
 	begun time.Time
@@ -20,7 +22,11 @@ type mapProgress struct {
 
 func (p *mapProgress) line() string {
 	submitted, done := p.run.Progress()
-	return progressLine(done, submitted, p.total, time.Since(p.begun), p.end)
+	moved := p.conn.Transfers()
+	if done == 0 && moved.Sent < moved.ToSend {
+		return work.SendingLine(moved)
+	}
+	return progressLine(done, submitted, p.total, time.Since(p.begun), p.end) + work.TransferText(moved)
 }
 
 // progressLine describes the progress of a map. total is 0 if it is unknown.

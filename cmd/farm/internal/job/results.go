@@ -11,6 +11,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/work"
 	"farm/internal/atomicfile"
 	"farm/internal/records"
 	"farm/internal/tablefile"
@@ -24,6 +25,10 @@ type outOptions struct {
 	json      bool // the user has asked for JSON
 	explained bool // the user knows that the results have no exported field
 	display   display
+
+	withInputs bool
+	parameters []string // names of the function's parameters, if it has several
+	outDir     string   // folder for the files that the inputs create; "" if they are not written
 }
 
 // flags returns the flags that fill o.
@@ -31,12 +36,14 @@ func (o *outOptions) flags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "out", Usage: "write results to `FILE`, as a table if it ends in .csv, .tsv, .xlsx or .parquet (default: standard output)", Destination: &o.out},
 		&cli.BoolFlag{Name: "raw-csv", Usage: "write texts to a .csv or .tsv file unchanged, even if a spreadsheet would evaluate them as formulas", Destination: &o.rawCSV},
+		&cli.BoolFlag{Name: "with-inputs", Usage: "write each input and its error beside the result: as an object with the keys input, result and error, or as further columns of a table", Destination: &o.withInputs},
+		work.OutDirFlag(&o.outDir),
 	}
 }
 
 // asText reports whether the results are plain text in an output of a format.
 func (o *outOptions) asText(f records.Format) bool {
-	return o.display.text != nil && !o.json && (f == records.Auto || f == records.Text)
+	return o.display.text != nil && !o.json && !o.withInputs && (f == records.Auto || f == records.Text)
 }
 
 // resultFile receives the outcomes of a job.
@@ -49,22 +56,24 @@ type resultFile struct {
 
 	file       *atomicfile.File // nil if the results go to standard output or nowhere
 	buffered   *bufio.Writer
-	compressor io.WriteCloser // nil if the file is not compressed
-	content    io.Writer      // the compressor, or buffered
-	table      *records.Table // nil if the results are lines
+	compressor io.WriteCloser  // nil if the file is not compressed
+	content    io.Writer       // the compressor, or buffered
+	table      *records.Table  // nil if the results are lines
+	beside     *records.Beside // has the rows of the table until the end, if they contain the inputs
 
-	empty, filled int // numbers of the results that are {}, and of the others except null
+	empty, filled int // numbers of the results that are {}, and of the others except null and ""
 }
 
 // noResults returns a file that drops the results.
 func (a *actions) noResults(o outOptions) *resultFile {
+	o.withInputs = false
 	return &resultFile{outOptions: o, io: a.io, to: io.Discard}
 }
 
 // openResults opens the file for the results of a map. total is their number, or 0 if it is
 // unknown. It refuses a name whose format farm cannot write.
 func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
-	r := a.noResults(o)
+	r := &resultFile{outOptions: o, io: a.io}
 	if o.out == "" || o.out == "-" {
 		if r.to, r.plain = a.io.JSONOut(), o.asText(records.Auto); r.plain {
 			r.to = a.io.TextOut()
@@ -98,14 +107,25 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 		if a.io.Template != nil { // it produces the rows itself
 			break
 		}
-		if r.table, err = records.NewTable(); err != nil {
+		if err := r.openTable(); err != nil {
 			r.discard()
 			return nil, err
 		}
-		r.to = r.table
 	default:
 	}
 	return r, nil
+}
+
+// openTable makes r collect the results as rows.
+func (r *resultFile) openTable() error {
+	if r.withInputs {
+		beside, err := records.NewBeside()
+		r.beside = beside
+		return err
+	}
+	table, err := records.NewTable()
+	r.table, r.to = table, table
+	return err
 }
 
 // outputOf returns what the name of a file promises, or an error if the command cannot keep that
@@ -128,7 +148,7 @@ func (r *resultFile) count(value json.RawMessage) {
 	switch string(value) {
 	case "{}":
 		r.empty++
-	case "null":
+	case "null", `""`:
 	default:
 		r.filled++
 	}
@@ -163,6 +183,11 @@ func (r *resultFile) commit(job string) error {
 
 // writeTable writes the table, if there is one. The note tells the user about values that it changed.
 func (r *resultFile) writeTable() (note string, err error) {
+	if r.beside != nil {
+		if r.table, err = r.beside.Table(); err != nil {
+			return "", err
+		}
+	}
 	var n int
 	switch {
 	case r.table == nil:
@@ -184,6 +209,9 @@ func (r *resultFile) writeTable() (note string, err error) {
 func (r *resultFile) discard() {
 	if r.table != nil {
 		_ = r.table.Close() // nobody needs the rows
+	}
+	if r.beside != nil {
+		_ = r.beside.Close()
 	}
 	if r.file != nil {
 		r.file.Discard()

@@ -3,9 +3,6 @@ package job
 import (
 	"go/types"
 	"reflect"
-
-	"farm/cmd/farm/internal/work"
-	"farm/namespace"
 )
 
 // exportAdvice is the remedy for a result without exported fields.
@@ -13,11 +10,7 @@ const exportAdvice = "JSON has only the fields whose names begin with a capital 
 
 // reportHiddenResult tells the user if the result of a function is or contains a struct whose
 // data is lost because it has no exported field. It reports whether it did so.
-func (a *actions) reportHiddenResult(src work.Source, call string) bool {
-	sig, err := namespace.FunctionSignature(src.Engine, src.Text, call)
-	if err != nil { // the types need imported namespaces; resultFile reports empty results
-		return false
-	}
+func (a *actions) reportHiddenResult(sig *types.Signature, call string) bool {
 	for result := range sig.Results().Variables() {
 		if t := hiddenStruct(result.Type(), map[types.Type]bool{}); t != nil {
 			name := types.TypeString(t, func(p *types.Package) string {

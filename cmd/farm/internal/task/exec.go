@@ -93,7 +93,7 @@ func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src wor
 		return work.TaskEnd(a.io, src, nil, err, "")
 	}
 	id := tasks.NewID()
-	err := a.runTask(ctx, conn, src, tasks.Task{ID: id, Namespace: ns, Source: src.Text, Engine: src.Engine}, json)
+	err := a.runTask(ctx, conn, src, tasks.Task{ID: id, Namespace: ns, Source: src.Text, Engine: src.Engine}, "", json)
 	work.RemoveTypo(ctx, a.io, conn, id, err)
 	return err
 }

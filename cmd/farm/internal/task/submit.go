@@ -21,6 +21,7 @@ type submitOptions struct {
 	work.TaskOptions
 	afterAll, afterAny, afterFinished bool // at most one is the condition for --after
 
+	outDir string
 	addr   string
 	detach bool
 	json   bool
@@ -31,12 +32,21 @@ func (a *actions) submitCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "submit",
 		Usage:     "run Go code as a task, and print its result",
-		UsageText: "farm submit [flags] FILE.go | -c CODE | - | --handler NAME",
+		UsageText: "farm submit [flags] FILE.go | -c CODE | - | --handler NAME\nfarm submit [flags] FOLDER [-- ARG...]",
 		Description: "Wait for the task. Print its output, and then the value of the last expression as JSON. Without --ns the code " +
 			"starts without variables, and farm keeps none of them. With --handler the task calls a compiled function of your own worker " +
-			"(docs/handlers.md), and waits until a worker offers it. Ctrl-C cancels the task.",
+			"(docs/handlers.md), and waits until a worker offers it. Ctrl-C cancels the task.\n\n" +
+			"A FOLDER is a program (docs/programs.md): farm compiles its package main, and a worker runs it with the arguments after --. " +
+			"It starts in a private folder with the files of --file, and --out-dir brings back the files that it creates there. " +
+			"If it exits with a code other than 0, the task fails, and farm names that code and exits with 1.",
 		Flags: cmdline.ClientFlags(o.flags()...),
-		Action: cmdline.Action(0, 1, func(c *cli.Context, args []string) error {
+		Action: cmdline.Action(0, -1, func(c *cli.Context, args []string) error {
+			if args, o.Task.Argv = work.SplitArgs(args); len(args) > 1 && work.IsFolder(args[0]) {
+				return cmdline.UsageErrorf("submit: put -- between the folder %s and the arguments of the program", args[0])
+			}
+			if err := cmdline.CountArgs(c, args, 0, 1); err != nil {
+				return err
+			}
 			o.File, o.addr, o.json = strings.Join(args, ""), c.String("addr"), c.Bool("json")
 			if err := o.validate(); err != nil {
 				return err
@@ -50,6 +60,7 @@ func (a *actions) submitCommand() *cli.Command {
 func (o *submitOptions) flags() []cli.Flag {
 	t := &o.Task
 	return append(o.TaskOptions.Flags(),
+		work.OutDirFlag(&o.outDir),
 		&cli.GenericFlag{Name: "at", Usage: "start the task at `TIME`, for example " + exampleDate, Value: cmdline.Setter(o.setStart)},
 		&cli.GenericFlag{Name: "deadline", Usage: "let the task fail if it has not finished by `TIME`: a duration from now, such as 90s, or a date such as " + exampleDate, Value: cmdline.Setter(o.setDeadline)},
 		cmdline.ListFlag("after", "start the task when the tasks `ID,...` have succeeded", func(all []string) error {
@@ -108,6 +119,13 @@ func (o *submitOptions) validate() error {
 	if t.Delay > 0 && !t.At.IsZero() {
 		return cmdline.UsageErrorf("submit: use either --delay or --at")
 	}
+	if o.detach && o.outDir != "" {
+		return cmdline.UsageErrorf("submit: --detach writes no files; use --keep-files now, and \"farm task wait --out-dir\" later")
+	}
+	if err := work.CheckOutDir(o.outDir); err != nil {
+		return err
+	}
+	t.KeepFiles = t.KeepFiles || o.outDir != ""
 	return o.TaskOptions.Validate("submit")
 }
 
@@ -117,11 +135,15 @@ func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
 	if err != nil {
 		return err
 	}
+	o.WarnOfLostFiles(a.io, work.FilesAreDiscarded)
 	conn, err := a.farm.Connect(ctx, o.addr)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+	if err := o.Build(ctx, a.io, conn); err != nil {
+		return err
+	}
 	t := &o.Task
 	startsLater := t.Delay > 0 || !t.At.IsZero() || len(t.After) > 0 // then the namespace can change before the start
 	if (t.Namespace != "" || src.ImportsNamespaces()) && !startsLater {
@@ -137,12 +159,12 @@ func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
 	if o.detach {
 		return a.runDetached(ctx, conn, *t, o.json)
 	}
-	return a.runTask(ctx, conn, src, *t, o.json)
+	return a.runTask(ctx, conn, src, *t, o.outDir, o.json)
 }
 
 // runTask submits a task, follows it to its end and shows it. Ctrl-C cancels the task, even
 // if the farm has not yet confirmed the submission.
-func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src work.Source, t tasks.Task, json bool) error {
+func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src work.Source, t tasks.Task, outDir string, json bool) error {
 	if t.ID == "" {
 		t.ID = tasks.NewID()
 	}
@@ -164,7 +186,10 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		}
 		return err
 	}
-	return work.ShowOutcome(a.io, src, info, json, "")
+	if err := work.ShowOutcome(a.io, src, info, json, ""); err != nil {
+		return err
+	}
+	return work.SaveFiles(ctx, a.io, conn, info, outDir)
 }
 
 // submitTask submits a task. If the submission waits for room in the queue, it tells the
@@ -172,6 +197,9 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t tasks.Task) (*tasks.Submitted, error) {
 	if t.WaitForRoom {
 		defer callIfSlow(ctx, a.io, func(context.Context) { a.io.Message("the submission waits until its queue has room") })()
+	}
+	if t.Program != nil {
+		defer work.ShowSending(a.io, conn).End()
 	}
 	return conn.Submit(ctx, t)
 }

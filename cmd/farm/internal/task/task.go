@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/kinds"
 	"farm/internal/taskopts"
 	"farm/tasks"
 )
@@ -109,12 +110,20 @@ func (a *actions) taskShowCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return a.io.PrintObject(c, view.Task(i), func() { a.showTask(i) })
+			var process view.ProcessJSON
+			if i.Kind == string(kinds.Program) || i.Kind == string(kinds.Command) {
+				if in, err := conn.TaskInput(ctx, i.ID); err == nil { // the rest is worth showing without it
+					process = view.Process(in)
+				}
+			}
+			object := view.Task(i)
+			object.ProcessJSON = process
+			return a.io.PrintObject(c, object, func() { a.showTask(i, process) })
 		}),
 	}
 }
 
-func (a *actions) showTask(i *tasks.Info) {
+func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 	line := func(name string, v any) {
 		if s := fmt.Sprint(v); s != "" && s != "0" {
 			a.io.PrintField(10, name, s)
@@ -134,6 +143,8 @@ func (a *actions) showTask(i *tasks.Info) {
 	line("worker", i.Worker)
 	line("kind", i.Kind)
 	line("handler", i.Handler)
+	process.Lines(func(name, text string) { line(name, text) })
+	line("uses", strings.Join(i.Grants, ", "))
 	if i.Progress != nil {
 		line("progress", console.ProgressText(i.Progress))
 	}
@@ -155,8 +166,15 @@ func (a *actions) showTask(i *tasks.Info) {
 	for _, e := range view.EarlierUsage(i) {
 		line("earlier", fmt.Sprintf("attempt %d: %s", e.Number, view.UsageText(e.Usage.CPU.Seconds(), e.Usage.PeakMemory)))
 	}
-	line("type", i.Type)
-	line("value", a.io.ValueText(i.Value, i.Shown))
+	line("created", view.SizeText(i.CreatedBytes))
+	if i.Kind == string(kinds.Command) && i.Value != nil {
+		if out, err := tasks.CommandOutput(i.Value); err == nil {
+			line("output", fmt.Sprintf("%d bytes; \"farm task wait %s\" prints them", len(out), i.ID))
+		}
+	} else {
+		line("type", i.Type)
+		line("value", a.io.ValueText(i.Value, i.Shown))
+	}
 	for _, r := range i.Results {
 		line("result", string(r))
 	}
@@ -176,13 +194,18 @@ func (a *actions) showTask(i *tasks.Info) {
 
 func (a *actions) taskWaitCommand() *cli.Command {
 	var timeout time.Duration
+	var outDir string
 	return &cli.Command{
 		Name: "wait", Usage: "wait for a task and print its value", UsageText: "farm task wait [flags] ID",
-		Description: "The exit code is 1 if the task failed. Ctrl-C ends the waiting, not the task.",
-		Flags:       cmdline.ClientFlags(&cli.DurationFlag{Name: "timeout", Usage: "wait at most `TIME`, and then end with exit code 3", Destination: &timeout}),
+		Description: "The exit code is 1 if the task failed. Ctrl-C ends the waiting, not the task. --out-dir writes the files that it has " +
+			"created, if it was submitted with --out-dir or --keep-files.",
+		Flags: cmdline.ClientFlags(work.OutDirFlag(&outDir), &cli.DurationFlag{Name: "timeout", Usage: "wait at most `TIME`, and then end with exit code 3", Destination: &timeout}),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if timeout < 0 {
 				return cmdline.UsageErrorf("task wait: --timeout cannot be negative")
+			}
+			if err := work.CheckOutDir(outDir); err != nil {
+				return err
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				if timeout > 0 {
@@ -196,7 +219,10 @@ func (a *actions) taskWaitCommand() *cli.Command {
 					work.ReportWorkContinues(ctx, a.io, "task "+args[0], "farm task wait "+args[0])
 					return err
 				}
-				return work.ShowOutcome(a.io, work.Source{Name: "cell"}, i, c.Bool("json"), "")
+				if err := work.ShowOutcome(a.io, work.Source{Name: "cell"}, i, c.Bool("json"), ""); err != nil {
+					return err
+				}
+				return work.SaveFiles(ctx, a.io, conn, i, outDir)
 			})
 		}),
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -33,8 +34,9 @@ func (a *actions) taskRetryCommand() *cli.Command {
 }
 
 func (a *actions) taskRemoveCommand() *cli.Command {
-	cmd := a.bulkCommand(bulkVerb{name: "remove", usage: "remove failed or cancelled tasks", participle: "removed", states: parkedStates, defaultStates: "failed",
-		description:    "Without this command, farm removes tasks at the end of their retention period (--keep).",
+	cmd := a.bulkCommand(bulkVerb{name: "remove", usage: "remove failed or cancelled tasks", participle: "removed", states: append(slices.Clip(parkedStates), tasks.Succeeded), defaultStates: "failed",
+		description: "Without this command, farm removes tasks at the end of their retention period (--keep). It also removes a succeeded task " +
+			"that has created files, after the end of its job, to make room for other files.",
 		changeSelected: (*connect.Connection).DropAll,
 		changeOne: func(conn *connect.Connection, ctx context.Context, id string) (*tasks.Info, error) {
 			return nil, conn.Drop(ctx, id)
@@ -56,9 +58,13 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 	var f tasks.Filter
 	var every bool
 	verb := "task " + b.name
+	states := fmt.Sprintf("%s or %s", b.states[0], b.states[1])
+	if len(b.states) > 2 {
+		states = fmt.Sprintf("%s, %s or %s", b.states[0], b.states[1], b.states[2])
+	}
 	flags := append(filterFlags(&f),
 		&cli.BoolFlag{Name: "all", Usage: "select all tasks of the farm in --state", Destination: &every},
-		stateFlag(fmt.Sprintf("select only tasks in `STATE`: %s or %s (default: %s)", b.states[0], b.states[1], b.defaultStates), &f.State, b.states...))
+		stateFlag(fmt.Sprintf("select only tasks in `STATE`: %s (default: %s)", states, b.defaultStates), &f.State, b.states...))
 	return &cli.Command{
 		Name: b.name, Usage: b.usage, UsageText: fmt.Sprintf("farm task %s [flags] ID... | --queue QUEUE | --all", b.name), Flags: cmdline.ClientFlags(flags...),
 		Description: b.description + "\n\n" +

@@ -25,12 +25,12 @@ type TaskJSON struct {
 	RerunBy   string            `json:"rerun_by,omitempty" about:"namespace that caused its newest rerun"`
 	Blocked   bool              `json:"blocked,omitempty" about:"whether it waits in farm.Wait"`
 	By        string            `json:"by,omitempty" about:"token whose rights it has; none in an open farm"`
-	Kind      string            `json:"kind,omitempty" about:"kind of work: cell or handler; none for a change of a namespace"`
+	Kind      string            `json:"kind,omitempty" about:"kind of work: cell, handler, program or command; none for a change of a namespace"`
 	Handler   string            `json:"handler,omitempty" about:"handler that it calls; none for a cell"`
 	State     tasks.State       `json:"state" about:"queued, running, succeeded, failed, cancelled"`
 	Attempt   int               `json:"attempt,omitempty" about:"number of the current or last attempt, from 1"`
 	Worker    string            `json:"worker,omitempty" about:"worker that runs it, or ran it last"`
-	Value     json.RawMessage   `json:"value,omitempty" about:"value of the last expression"`
+	Value     json.RawMessage   `json:"value,omitempty" about:"value of the last expression, or the standard output of a command"`
 	Type      string            `json:"type,omitempty" about:"Go type of the value"`
 	Results   []json.RawMessage `json:"results,omitempty" about:"results of a call with several inputs, in their order"`
 	Missing   string            `json:"missing,omitempty" about:"reason why the value is missing: it is too large, or has no JSON form"`
@@ -56,6 +56,10 @@ type TaskJSON struct {
 
 	UsageJSON
 	Earlier []EarlierJSON `json:"earlier,omitempty" about:"failed attempts before the last one whose usage is known; only in task show"`
+
+	Uses         []string `json:"uses,omitempty" about:"grants that it needs, as in --use"`
+	CreatedBytes int64    `json:"created_bytes,omitempty" about:"size of the created files that farm keeps"`
+	ProcessJSON           // only in task show
 }
 
 // ProgressJSON is the progress of an attempt.
@@ -81,7 +85,7 @@ func Task(i *tasks.Info) TaskJSON {
 		Results: i.Results, Causes: i.Causes, Submitted: Time(i.Submitted), Started: Time(i.Started), Finished: Time(i.Finished),
 		Waiting: i.Waiting, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
-	t.UsageJSON = usageJSON(i.Usage)
+	t.UsageJSON, t.Uses, t.CreatedBytes = usageJSON(i.Usage), i.Grants, i.CreatedBytes
 	for _, e := range EarlierUsage(i) {
 		t.Earlier = append(t.Earlier, EarlierJSON{e.Number, usageJSON(e.Usage)})
 	}
@@ -211,6 +215,7 @@ type StatusJSON struct {
 	Full       string   `json:"full,omitempty" about:"reason why the farm accepts no new tasks: nodes, their folders and their free space"`
 	Security   string   `json:"security,omitempty" about:"open, secured, or mixed if clients with and without a token are accepted"`
 
+	FileRoom     int64         `json:"file_room,omitempty" about:"bytes of programs and files that the farm can still store"`
 	RestoredFrom string        `json:"restored_from,omitempty" about:"time of the backup from which the farm was created"`
 	Problems     []ProblemJSON `json:"problems,omitempty" about:"reasons why work fails, has stopped or is about to stop"`
 }
@@ -264,6 +269,9 @@ type WorkerJSON struct {
 	Labels    map[string]string `json:"labels,omitempty" about:"its labels"`
 	Handlers  []string          `json:"handlers,omitempty" about:"its handlers; a worker with handlers runs no cells"`
 	By        string            `json:"by,omitempty" about:"its token, unless it belongs to a node"`
+	Allows    []string          `json:"allows,omitempty" about:"kinds of work that its operator has allowed: command, program"`
+	Arch      string            `json:"arch,omitempty" about:"architecture of the programs that it runs"`
+	Grants    []string          `json:"grants,omitempty" about:"what programs and commands can ask of it with --use"`
 
 	Offers     *ResourcesJSON `json:"offers,omitempty" about:"what it has; none if it does not say"`
 	Booked     *ResourcesJSON `json:"booked,omitempty" about:"the part of its offer for which its attempts have asked"`
@@ -285,7 +293,7 @@ type CountsJSON struct {
 // Status returns the object for a confirmed status.
 func Status(s *tasks.Status) StatusJSON {
 	out := StatusJSON{Leader: s.Leader, Term: s.Term, Nodes: []NodeJSON{}, Workers: []WorkerJSON{}, Tasks: CountsJSON(s.Tasks), Queues: []QueueJSON{}, Level: s.Level, HeldBackBy: s.HeldBackBy, Confirmed: true, Full: s.Full, Security: string(s.Security.Mode)}
-	out.RestoredFrom = Time(s.RestoredFrom)
+	out.RestoredFrom, out.FileRoom = Time(s.RestoredFrom), s.FileRoom
 	for _, p := range s.Problems {
 		out.Problems = append(out.Problems, ProblemJSON(p))
 	}
@@ -311,7 +319,8 @@ func Node(n tasks.NodeStatus, labels map[string]string) NodeJSON {
 // Worker returns the object for a worker.
 func Worker(w tasks.WorkerStatus) WorkerJSON {
 	out := WorkerJSON{ID: w.ID, Node: w.Node, Slots: w.Slots, Busy: w.Busy, Assigned: w.Assigned, State: w.State, Isolation: w.Isolation, Labels: nilIfEmpty(w.Labels),
-		Handlers: w.Handlers, By: w.By, UsedCPUs: w.UsedCPUs, UsedMemory: w.UsedMemory, Ends: Time(w.Ends), Awaited: w.Awaited}
+		Handlers: w.Handlers, By: w.By, UsedCPUs: w.UsedCPUs, UsedMemory: w.UsedMemory, Ends: Time(w.Ends), Awaited: w.Awaited,
+		Allows: w.Allows, Arch: w.Arch, Grants: w.Grants}
 	if w.Offers.CPUs > 0 || w.Offers.Memory > 0 || len(w.Offers.Counted) > 0 {
 		out.Offers, out.Booked = new(ResourcesJSON(w.Offers)), new(ResourcesJSON(w.Booked))
 	}
@@ -342,6 +351,13 @@ type JobJSON struct {
 	CPUSeconds float64 `json:"cpu_seconds,omitempty" about:"processor time of all attempts of its tasks"`
 	PeakMemory int64   `json:"peak_memory,omitempty" about:"greatest peak memory of these attempts in bytes, without those of the fold"`
 
+	Kind         string `json:"kind,omitempty" about:"kind of work of its tasks; this field and the next five are not in job list"`
+	Call         string `json:"call,omitempty" about:"function or handler that they call"`
+	Command      string `json:"command,omitempty" about:"their command line, with its placeholders"`
+	KeepFiles    bool   `json:"keep_files,omitempty" about:"whether farm keeps the files that they create"`
+	ProgramBytes int64  `json:"program_bytes,omitempty" about:"size of their program for all architectures"`
+	SharedBytes  int64  `json:"shared_bytes,omitempty" about:"size of the files of --file of their program or command"`
+
 	Options *taskopts.JSON `json:"options,omitempty" about:"options of the first task of a map, while farm keeps that task; only in job show"`
 }
 
@@ -366,7 +382,8 @@ func Failure(f *tasks.InputError) FailureJSON {
 // Job returns the object for a job.
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
-		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.CPUSeconds, j.PeakMemory, nil}
+		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.CPUSeconds, j.PeakMemory,
+		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil}
 }
 
 // IDJSON is the ID of a task.
@@ -458,20 +475,20 @@ type ScheduleJSON struct {
 
 // TemplateJSON describes the task that a schedule submits.
 type TemplateJSON struct {
-	Namespace string            `json:"namespace,omitempty" about:"namespace of its task; none for a private one"`
-	Source    string            `json:"source,omitempty" about:"source of its task; not in cron list"`
-	Engine    string            `json:"engine,omitempty" about:"engine of its task: ssa, which is vm, or yaegi; not in cron list"`
-	Handler   string            `json:"handler,omitempty" about:"handler that its task calls"`
-	Input     json.RawMessage   `json:"input,omitempty" about:"input of the handler; not in cron list"`
-	Call      string            `json:"call,omitempty" about:"function that its task calls; not in cron list"`
-	Inputs    []json.RawMessage `json:"inputs,omitempty" about:"inputs of that function; not in cron list"`
-	Args      map[string]string `json:"args,omitempty" about:"arguments of its task; not in cron list"`
-	Files     []string          `json:"files,omitempty" about:"names of the files of its task; not in cron list"`
+	Namespace   string            `json:"namespace,omitempty" about:"namespace of its task; none for a private one"`
+	Source      string            `json:"source,omitempty" about:"source of its task; not in cron list"`
+	Engine      string            `json:"engine,omitempty" about:"engine of its task: ssa, which is vm, or yaegi; not in cron list"`
+	Handler     string            `json:"handler,omitempty" about:"handler that its task calls"`
+	Args        map[string]string `json:"args,omitempty" about:"arguments of its task; not in cron list"`
+	Files       []string          `json:"files,omitempty" about:"names of the files of its task; not in cron list"`
+	Uses        []string          `json:"uses,omitempty" about:"grants that its task needs, as in --use"`
+	ProcessJSON                   // not in cron list
 	taskopts.JSON
 }
 
-func jsonTemplate(t *tasks.Task) TemplateJSON {
-	return TemplateJSON{Namespace: t.Namespace, Source: t.Source, Engine: t.Engine, Handler: t.Handler, Input: t.Input, Call: t.Call, Inputs: t.Inputs,
+func jsonTemplate(i *tasks.ScheduleInfo) TemplateJSON {
+	t := &i.Task
+	return TemplateJSON{Namespace: t.Namespace, Source: t.Source, Engine: t.Engine, Handler: t.Handler, Uses: t.Grants, ProcessJSON: ScheduledProcess(i),
 		Args: t.Args, Files: slices.Sorted(maps.Keys(t.Files)), JSON: taskopts.Of(t).JSON()}
 }
 
@@ -481,7 +498,7 @@ func Schedule(i *tasks.ScheduleInfo) any {
 		return nil
 	}
 	return ScheduleJSON{i.Name, i.Spec, i.Zone, i.CatchUp, i.Paused, Time(i.Created), Time(i.Next), Time(i.Last), i.LastTask, i.Submitted, i.Problem, i.By, Time(i.TokenExpires),
-		jsonTemplate(&i.Task)}
+		jsonTemplate(i)}
 }
 
 // VerifyJSON is the result of "farm verify".

@@ -16,7 +16,7 @@ import (
 // FileFlag returns the flag for the files of a task. It appends each value to the list; ReadFiles
 // reads the files.
 func FileFlag(to *[]string) cli.Flag {
-	return &cli.GenericFlag{Name: "file", Usage: "pass `FILE` to the code, which reads it with farm.ReadFile(\"NAME\"). NAME is the name of the file without its folder; NAME=FILE sets another one; may be repeated",
+	return &cli.GenericFlag{Name: "file", Usage: "pass `FILE` to the code. A cell reads it with farm.ReadFile(\"NAME\"). A program or command finds it in its folder as NAME, and can also get a whole folder. NAME is the last part of the path; NAME=FILE sets another one; may be repeated",
 		Value: cmdline.Setter(func(text string) error {
 			*to = append(*to, text)
 			return nil
@@ -83,6 +83,9 @@ func exists(path string) bool {
 }
 
 func readAtMost(path string, limit int) ([]byte, error) {
+	if IsFolder(path) {
+		return nil, cmdline.UsageErrorf("--file: %s is a folder, which a cell cannot read; %s", path, ProgramAdvice)
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, cmdline.MissingFile(err)
@@ -93,7 +96,7 @@ func readAtMost(path string, limit int) ([]byte, error) {
 		return nil, cmdline.UsageErrorf("read %s: %v", path, err)
 	}
 	if len(b) > limit {
-		return nil, fmt.Errorf("%w: the files of a task can have at most %d bytes together, and %s exceeds this; use \"farm set\" or the inputs of \"farm map\" for larger data", tasks.ErrLimit, tasks.MaxFiles, path)
+		return nil, fmt.Errorf("%w: the files of a task can have at most %d bytes together, and %s exceeds this; for larger data use \"farm set\", the inputs of \"farm map\", or a program (docs/programs.md)", tasks.ErrLimit, tasks.MaxFiles, path)
 	}
 	return b, nil
 }

@@ -10,6 +10,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
+	"farm/internal/kinds"
 	"farm/tasks"
 )
 
@@ -164,10 +165,17 @@ func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, 
 	if err != nil {
 		return err
 	}
-	if info != nil {
-		return streams.ShowTaskValue(info, prefix)
+	switch {
+	case info == nil:
+		return nil
+	case info.Kind == string(kinds.Command):
+		out, err := tasks.CommandOutput(info.Value)
+		if err == nil {
+			_, err = streams.Out.Write(out)
+		}
+		return err
 	}
-	return nil
+	return streams.ShowTaskValue(info, prefix)
 }
 
 // PrintFailure prints the reason for a task's failure, with positions that editors and

@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/datafile"
 	"farm/internal/kinds"
@@ -20,17 +22,39 @@ import (
 // TaskOptions describe a task for "farm submit" and "farm cron add".
 type TaskOptions struct {
 	Task    tasks.Task
-	File    string // path of the source, or "-" for standard input
+	File    string // path of the source or of a program's folder, or "-" for standard input
 	Code    string // source itself, instead of file
 	HasCode bool   // whether code is set. It can be empty
 	input   string // input of a handler: JSON, or "-" for standard input
 	files   []string
+
+	build  tasks.BuildOptions
+	folder *Folder // set by LoadTask for a program
+}
+
+// SplitArgs splits the arguments of a command at "--". after is nil if there is none.
+func SplitArgs(args []string) (before, after []string) {
+	if i := slices.Index(args, "--"); i >= 0 {
+		return args[:i], args[i+1:]
+	}
+	return args, nil
+}
+
+// Kind returns the kind of the task's work.
+func (o *TaskOptions) Kind() kinds.Name {
+	switch {
+	case len(o.Task.Command) > 0:
+		return kinds.Command
+	case IsFolder(o.File):
+		return kinds.Program
+	}
+	return kinds.Of("", o.Task.Handler).Name
 }
 
 // Flags returns the flags that fill o.
 func (o *TaskOptions) Flags() []cli.Flag {
 	t := &o.Task
-	return append([]cli.Flag{
+	return slices.Concat([]cli.Flag{
 		&cli.GenericFlag{Name: "c", Usage: "run `CODE` instead of a file", Value: cmdline.Setter(func(text string) error {
 			o.Code, o.HasCode = text, true
 			return nil
@@ -43,12 +67,24 @@ func (o *TaskOptions) Flags() []cli.Flag {
 		&cli.StringFlag{Name: "json-input", Usage: "pass `JSON` to the handler; - reads it from standard input", Destination: &o.input},
 		&cli.StringFlag{Name: "unique", Usage: "if another task holds the unique `KEY`, follow that task instead of creating a new one", Destination: &t.Unique.Key},
 		uniqueWhileFlag(&t.Unique),
-	}, cmdline.OptionFlags(t)...)
+		UseFlag(&t.Grants),
+		KeepFilesFlag(&t.KeepFiles, "farm task wait --out-dir"),
+	}, BuildFlags(&o.build), cmdline.OptionFlags(t))
 }
 
 // ArgFlag returns --arg, which fills a map.
 func ArgFlag(to *map[string]string) cli.Flag {
-	return &cli.GenericFlag{Name: "arg", Usage: "pass `KEY=VALUE` to the code, which reads VALUE with farm.Arg(\"KEY\"); may be repeated", Value: cmdline.Setter(func(text string) error {
+	return &cli.GenericFlag{Name: "arg", Usage: "pass `KEY=VALUE` to the code, which reads VALUE with farm.Arg(\"KEY\"); may be repeated", Value: pairSetter(to)}
+}
+
+// EnvFlag returns --env, which fills a map.
+func EnvFlag(to *map[string]string) cli.Flag {
+	return &cli.GenericFlag{Name: "env", Usage: "set the environment variable `KEY=VALUE` for the command; may be repeated", Value: pairSetter(to)}
+}
+
+// pairSetter adds KEY=VALUE to a map.
+func pairSetter(to *map[string]string) cmdline.Setter {
+	return func(text string) error {
 		k, v, ok := strings.Cut(text, "=")
 		if !ok || k == "" {
 			return errors.New("is not KEY=VALUE")
@@ -58,7 +94,7 @@ func ArgFlag(to *map[string]string) cli.Flag {
 		}
 		(*to)[k] = v
 		return nil
-	})}
+	}
 }
 
 func uniqueWhileFlag(to *tasks.Unique) cli.Flag {
@@ -83,11 +119,14 @@ func uniqueWhileFlag(to *tasks.Unique) cli.Flag {
 // Validate checks the options without a farm. verb is the command for messages.
 func (o *TaskOptions) Validate(verb string) error {
 	t, hasCode := &o.Task, o.HasCode || o.File != ""
+	if err := o.checkKind(verb); err != nil {
+		return err
+	}
 	switch {
 	case t.Handler == "" && o.input != "":
 		return cmdline.UsageErrorf("%s: --json-input needs --handler; code receives data through --arg and --file", verb)
-	case t.Handler == "" && (!hasCode || o.HasCode && o.File != ""):
-		return cmdline.UsageErrorf("%s: give one of FILE.go, -c CODE and - (standard input), or --handler NAME", verb)
+	case t.Handler == "" && (!hasCode && len(t.Command) == 0 || o.HasCode && o.File != ""):
+		return cmdline.UsageErrorf("%s: give one of FILE.go, FOLDER, -c CODE and - (standard input), or --handler NAME", verb)
 	case t.Handler != "" && hasCode:
 		return cmdline.UsageErrorf("%s: give code or --handler, not both", verb)
 	case t.Handler != "" && (t.Namespace != "" || len(o.files) > 0 || t.Engine != ""):
@@ -102,14 +141,62 @@ func (o *TaskOptions) Validate(verb string) error {
 	return cmdline.CheckOptions(verb, t)
 }
 
+// checkKind refuses the options that the kind of the task lacks.
+func (o *TaskOptions) checkKind(verb string) error {
+	t, kind := &o.Task, o.Kind()
+	inFolder := kind == kinds.Program || kind == kinds.Command
+	switch {
+	case kind == kinds.Command && (o.HasCode || t.Handler != ""):
+		return cmdline.UsageErrorf("%s: give a command after --, or -c or --handler, not both", verb)
+	case inFolder && (t.Namespace != "" || t.Engine != ""):
+		return cmdline.UsageErrorf("%s: a %s runs in a process of its own: it has no --ns and no --engine", verb, kind)
+	case kind != kinds.Program && t.Argv != nil:
+		return cmdline.UsageErrorf("%s: arguments after -- are for the function main of a program; use --arg, or %s", verb, ProgramAdvice)
+	case kind != kinds.Program && len(o.build.Tags)+len(o.build.Archs) > 0:
+		return cmdline.UsageErrorf("%s: --tags and --arch are not for a %s; %s", verb, kind, ProgramAdvice)
+	case !inFolder && (t.KeepFiles || len(t.Grants) > 0):
+		return cmdline.UsageErrorf("%s: --out-dir, --keep-files and --use are not for a %s; %s", verb, kind, ProgramAdvice)
+	}
+	return nil
+}
+
+// Build compiles the program of the task, if it has one. It warns if no worker can run a program or
+// a command.
+func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (err error) {
+	t := &o.Task
+	if o.folder != nil {
+		if t.Program, err = o.folder.Build(ctx, streams, conn); err != nil {
+			return err
+		}
+	}
+	if t.Handler == "" { // a task for a handler explains itself when it has waited
+		WarnOfWorkers(ctx, streams, conn, Needs{Of: "task", Kind: o.Kind(), Program: t.Program, Grants: t.Grants})
+	}
+	return nil
+}
+
+// WarnOfLostFiles tells the user if a loaded program seems to create files that nobody keeps.
+func (o *TaskOptions) WarnOfLostFiles(streams *console.Streams, remedy string) {
+	if o.folder != nil && !o.Task.KeepFiles && !CanWriteElsewhere(o.Task.Grants) {
+		o.folder.WarnOfLostFiles(streams, remedy)
+	}
+}
+
 // LoadTask reads the source, the files and the input of the task into o.task. It also checks the
 // source of a task with a private namespace, so that the command finds mistakes before it connects.
 // The returned source has its name for messages.
 func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (src Source, err error) {
 	t := &o.Task
-	if t.Handler != "" {
+	switch kind := o.Kind(); kind {
+	case kinds.Handler:
 		t.Input, err = handlerInput(ctx, streams, o.input)
 		return Source{Name: kinds.Of("", t.Handler).Title(t.Handler)}, err
+	case kinds.Program, kinds.Command:
+		if t.Shared, err = SharedFiles(o.files); err == nil && kind == kinds.Program {
+			o.folder, err = LoadFolder(ctx, streams, o.File, "", o.build)
+		}
+		return Source{Name: string(kind)}, err
+	default:
 	}
 	if t.Files, err = ReadFiles(o.files); err != nil {
 		return src, err

@@ -1,0 +1,130 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/work"
+	"farm/internal/kinds"
+	"farm/internal/records"
+	"farm/namespace"
+	"farm/tasks"
+)
+
+// resultsOptions are the flags of "farm job results".
+type resultsOptions struct {
+	outOptions
+	maxFailures int
+	tag         bool
+}
+
+func (a *actions) jobResultsCommand() *cli.Command {
+	var o resultsOptions
+	return &cli.Command{
+		Name: "results", Usage: "print the results of a job, in the order of its inputs", UsageText: "farm job results [flags] ID",
+		Description: "Print one JSON value per line, or the output of each command, and wait for missing results. You can repeat the command while farm keeps the " +
+			"tasks of the job. It ends at the first failed input with exit code 1, unless you set --max-failures. It also fails " +
+			"if the job has not received the end of its input. Ctrl-C ends the command, not the job.\n\n" +
+			"--out-dir writes the files that the inputs have created, if the job was started with --out-dir or --keep-files.",
+		Flags: append(cmdline.AddrFlags(o.flags()...),
+			&cli.BoolFlag{Name: "tag", Usage: "for commands: put the input and a tab before each line of their output", Destination: &o.tag},
+			&cli.IntFlag{Name: "max-failures", Usage: "print null for up to `N` failed inputs, and stop at the next one; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures}),
+		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
+			if err := a.fitResults(ctx, conn, args[0], &o); err != nil {
+				return err
+			}
+			return a.runJobResults(ctx, conn, args[0], &o)
+		}),
+	}
+}
+
+// fitResults checks the options against a job, and adds what its kind of work needs.
+func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id string, o *resultsOptions) error {
+	j, err := conn.Job(ctx, id)
+	switch {
+	case err != nil:
+		return err
+	case o.outDir != "" && !j.KeepFiles:
+		return cmdline.UsageErrorf("job results: job %s has no files, because it was started without --out-dir and --keep-files", id)
+	case o.tag && j.Kind != string(kinds.Command):
+		return cmdline.UsageErrorf("job results: --tag is for the output of commands; for job %s use --with-inputs", id)
+	case o.outDir == "" && j.KeepFiles:
+		a.tellKept(id)
+	}
+	if j.Kind == string(kinds.Command) {
+		o.display = a.commandDisplay(o.tag)
+	}
+	if o.withInputs {
+		if o.parameters, err = parametersOf(ctx, conn, j); err != nil {
+			return err
+		}
+	}
+	return work.CheckOutDir(o.outDir)
+}
+
+// parametersOf returns the names of the parameters of a job's function, or nil if they are unknown.
+func parametersOf(ctx context.Context, conn *connect.Connection, j *tasks.Job) ([]string, error) {
+	if j.Parameters != "" {
+		return strings.Split(j.Parameters, ","), nil
+	}
+	if j.Kind != "" && j.Kind != string(kinds.Cell) {
+		return nil, nil
+	}
+	first, err := conn.MapOptions(ctx, j.ID)
+	if first == nil {
+		return nil, err
+	}
+	in, err := conn.TaskInput(ctx, first.ID)
+	if err != nil {
+		return nil, err
+	}
+	// The inputs of a function whose types are unknown stay lists, as they do in "farm map".
+	if sig, err := namespace.FunctionSignature("", in.Source, in.Call); err == nil && sig.Params().Len() > 1 {
+		return records.Parameters(sig).Names(), nil
+	}
+	return nil, nil
+}
+
+func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, id string, o *resultsOptions) error {
+	results, err := a.openResults(o.outOptions, 0)
+	if err != nil {
+		return err
+	}
+	defer results.discard()
+	endBar := func() {}
+	if o.outDir != "" {
+		watch := &jobProgress{ctx: ctx, conn: conn, id: id, begun: time.Now()}
+		endBar = a.io.Progress(func() string { return watch.line() + work.TransferText(conn.Transfers()) }).End
+	}
+	failed, err := results.addAll(conn.JobResultsWith(ctx, id, tasks.ResultOptions{OutDir: o.outDir}), o.maxFailures)
+	endBar()
+	if err == nil {
+		err = results.commit(id)
+	}
+	if err != nil {
+		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm job results "+id)
+		if input, ok := errors.AsType[*tasks.InputError](err); ok {
+			a.io.Message("the results end at input %d, which has failed; --max-failures -1 prints all, with null for each failed input", input.Position)
+			a.noteJobEnd(ctx, conn, id)
+			if o.display.failure != nil {
+				o.display.failure(input)
+				return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+			}
+		}
+		return work.TaskEnd(a.io, work.Source{Name: "program"}, nil, err, "")
+	}
+	if o.outDir != "" {
+		work.TellSaved(a.io, conn, o.outDir)
+	}
+	if failed > 0 {
+		return failedInputsError(id, failed)
+	}
+	return nil
+}

@@ -1,0 +1,145 @@
+package work
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/kinds"
+	"farm/internal/resources"
+	"farm/tasks"
+)
+
+// FilesAreDiscarded is the message for a user who may have forgotten --out-dir.
+const FilesAreDiscarded = "farm discards the files that a task creates; --out-dir FOLDER brings them here"
+
+// OutDirFlag returns the flag for the folder into which created files are written.
+func OutDirFlag(to *string) cli.Flag {
+	return &cli.StringFlag{Name: "out-dir", Usage: "write the files that a program or command has created into `FOLDER`. They replace files with the same names", Destination: to}
+}
+
+// KeepFilesFlag returns the flag that makes the farm keep created files for a later command.
+func KeepFilesFlag(to *bool, later string) cli.Flag {
+	return &cli.BoolFlag{Name: "keep-files", Usage: fmt.Sprintf("keep the files that a program or command creates, so that %q can write them later. --out-dir does this too", later), Destination: to}
+}
+
+// UseFlag returns the flag with which a task asks for grants.
+func UseFlag(to *[]string) cli.Flag {
+	return cmdline.ListFlag("use", "let a program or command use `GRANT`: network, read:NAME or write:NAME. It then runs only on workers with this --grant; may be repeated", func(all []string) error {
+		*to = all
+		if _, err := kinds.GrantNeeds(all); err != nil {
+			return fmt.Errorf("is not valid: %w", err)
+		}
+		return nil
+	})
+}
+
+// CanWriteElsewhere reports whether the grants of a task include a folder for writing.
+func CanWriteElsewhere(grants []string) bool {
+	return slices.ContainsFunc(grants, func(g string) bool { return strings.HasPrefix(g, string(kinds.Write)) })
+}
+
+// SharedFiles returns the files and folders of the --file flags of a program or command, as in tasks.Task.Shared.
+func SharedFiles(flags []string) (shared map[string]string, err error) {
+	for _, f := range flags {
+		name, path := nameOfFile(f)
+		if name == "" || path == "" {
+			return nil, cmdline.UsageErrorf("--file %q is not FILE or NAME=FILE", f)
+		}
+		if _, err := os.Stat(path); err != nil {
+			return nil, cmdline.MissingFile(err)
+		}
+		if name = filepath.Clean(name); !filepath.IsLocal(name) {
+			return nil, cmdline.UsageErrorf("--file: the name %q leads outside the folder of the task; NAME=FILE sets another one", name)
+		}
+		if _, twice := shared[name]; twice {
+			return nil, cmdline.UsageErrorf("--file: two files have the name %q; NAME=FILE gives one of them another name", name)
+		}
+		if shared == nil {
+			shared = map[string]string{}
+		}
+		shared[name] = path
+	}
+	return shared, nil
+}
+
+// CheckOutDir returns an error if the value of --out-dir, which can be "", cannot be a folder.
+func CheckOutDir(dir string) error {
+	switch st, err := os.Stat(dir); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return cmdline.UsageErrorf("--out-dir: %v", err)
+	case !st.IsDir():
+		return cmdline.UsageErrorf("--out-dir: %s is a file, not a folder", dir)
+	}
+	return nil
+}
+
+// TellSaved tells the user how many files the command has written into a folder.
+func TellSaved(streams *console.Streams, conn *connect.Connection, dir string) {
+	t := conn.Transfers()
+	if t.SavedFiles == 0 {
+		streams.Message("no file was written to %s: farm collects only the files that a task creates in its current folder", dir)
+		return
+	}
+	streams.Message("wrote %s to %s", savedText(t), dir)
+}
+
+// SaveFiles writes the files of a successful task into a folder. If dir is "", it only names the
+// command that does so.
+func SaveFiles(ctx context.Context, streams *console.Streams, conn *connect.Connection, task *tasks.Info, dir string) error {
+	if dir == "" {
+		if task.CreatedBytes > 0 {
+			streams.Message("the farm keeps the created files; \"farm task wait --out-dir FOLDER %s\" writes them", task.ID)
+		}
+		return nil
+	}
+	bar := streams.Progress(func() string {
+		return "receiving " + resources.FormatSize(task.CreatedBytes) + TransferText(conn.Transfers())
+	})
+	err := conn.SaveFiles(ctx, task.ID, dir)
+	if bar.End(); err == nil {
+		TellSaved(streams, conn, dir)
+	}
+	return err
+}
+
+// ShowSending shows the progress of sending programs and files, until the caller ends it.
+func ShowSending(streams *console.Streams, conn *connect.Connection) *console.Progress {
+	return streams.Progress(func() string {
+		if t := conn.Transfers(); t.Sent < t.ToSend {
+			return SendingLine(t)
+		}
+		return ""
+	})
+}
+
+// SendingLine returns the progress line for the time in which a command only sends files.
+func SendingLine(t tasks.Transfers) string {
+	return console.Gauge(t.Sent, t.ToSend) + TransferText(t)
+}
+
+// TransferText returns the end of a progress line, with the files that are on their way.
+func TransferText(t tasks.Transfers) (text string) {
+	if t.Sent < t.ToSend {
+		text = fmt.Sprintf("  sent %s of %s", resources.FormatSize(t.Sent), resources.FormatSize(t.ToSend))
+	}
+	if t.SavedBytes+t.SavedFiles > 0 {
+		text += "  got " + savedText(t)
+	}
+	return text
+}
+
+func savedText(t tasks.Transfers) string {
+	return fmt.Sprintf("%d %s (%s)", t.SavedFiles, console.Plural(int(t.SavedFiles), "file"), resources.FormatSize(t.SavedBytes))
+}

@@ -1,0 +1,107 @@
+package work
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/gobuild"
+	"farm/internal/kinds"
+	"farm/tasks"
+)
+
+// ProgramAdvice tells the user of a cell how to get a program.
+const ProgramAdvice = "name the folder of a Go package instead of a file, so that it runs as a program (docs/programs.md)"
+
+// IsFolder reports whether an argument names a folder, and thus a program.
+func IsFolder(path string) bool {
+	st, err := os.Stat(path)
+	return path != "-" && err == nil && st.IsDir()
+}
+
+// BuildFlags returns the flags that fill o.
+func BuildFlags(o *tasks.BuildOptions) []cli.Flag {
+	return []cli.Flag{
+		cmdline.ListFlag("tags", "build a program with the build tags `TAG,...`", func(all []string) error {
+			o.Tags = all
+			return nil
+		}),
+		cmdline.ListFlag("arch", "build a program for the architectures `ARCH,...`: "+strings.Join(kinds.Architectures, ", ")+" (default: those of the workers)", func(all []string) error {
+			if o.Archs = all; slices.ContainsFunc(all, func(a string) bool { return !slices.Contains(kinds.Architectures, a) }) {
+				return errors.New("is not one of " + strings.Join(kinds.Architectures, ", "))
+			}
+			return nil
+		}),
+	}
+}
+
+// Folder is the Go package of a program.
+type Folder struct {
+	*gobuild.Package
+	Warned bool // the user knows that created files are discarded
+
+	options tasks.BuildOptions
+}
+
+// LoadFolder reads the package in a folder, and checks that a task can call a function of it. The
+// empty call stands for main.
+func LoadFolder(ctx context.Context, streams *console.Streams, dir, call string, o tasks.BuildOptions) (*Folder, error) {
+	defer showStep(streams, "reading "+dir).End()
+	p, err := gobuild.Load(ctx, dir, gobuild.Options{Tags: o.Tags})
+	if err != nil {
+		return nil, BuildFailed(streams, err)
+	}
+	if err := p.CheckCall(ctx, call); err != nil {
+		return nil, cmdline.UsageErrorf("%v", err)
+	}
+	return &Folder{Package: p, options: o}, nil
+}
+
+// Build compiles the program for the workers of a farm.
+func (f *Folder) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (*tasks.Program, error) {
+	defer showStep(streams, "building "+f.Dir).End()
+	p, err := conn.Build(ctx, f.Dir, f.options)
+	return p, BuildFailed(streams, err)
+}
+
+// showStep shows the name and the duration of a step, until the caller ends it.
+func showStep(streams *console.Streams, step string) *console.Progress {
+	begun := time.Now()
+	return streams.Progress(func() string { return fmt.Sprintf("%s  %v", step, time.Since(begun).Round(time.Second)) })
+}
+
+// BuildFailed prints the errors of the go command as they are, so that editors can open their
+// positions. It returns other errors, and nil, unchanged.
+func BuildFailed(streams *console.Streams, err error) error {
+	compile, ok := errors.AsType[*gobuild.CompileError](err)
+	if !ok {
+		return err
+	}
+	if compile.Output != "" {
+		streams.Lines(compile.Output)
+	}
+	if compile.Advice != "" {
+		streams.Message("%s", compile.Advice)
+	}
+	return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+}
+
+// createsFile matches the usual calls that create a file.
+var createsFile = regexp.MustCompile(`\bos\.(Create|WriteFile)\(|\bos\.O_CREATE\b`)
+
+// WarnOfLostFiles tells the user if the package seems to create files. The caller knows that nobody keeps them.
+func (f *Folder) WarnOfLostFiles(streams *console.Streams, remedy string) {
+	if f.Warned = slices.ContainsFunc(f.Files, func(file *gobuild.File) bool { return createsFile.Match(file.Text) }); f.Warned {
+		streams.Message("%s can create files, but %s", f.Dir, remedy)
+	}
+}

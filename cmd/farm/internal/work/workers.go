@@ -1,0 +1,68 @@
+package work
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/kinds"
+	"farm/tasks"
+)
+
+// Needs is the part of a task or job that decides which workers can run it.
+type Needs struct {
+	Of      string // "task" or "job", for messages
+	Kind    kinds.Name
+	Handler string
+	Program *tasks.Program
+	Grants  []string
+}
+
+// WarnOfWorkers tells the user at once if no present worker can run the work.
+func WarnOfWorkers(ctx context.Context, streams *console.Streams, conn *connect.Connection, n Needs) {
+	if n.Kind == kinds.Cell {
+		return
+	}
+	if s, err := conn.Status(ctx); err == nil { // the submission reports a farm that does not answer
+		if text := n.lacking(s.Workers); text != "" {
+			streams.Message("%s", text)
+		}
+	}
+}
+
+// lacking returns the warning for the first need that none of the workers meets, or "".
+func (n Needs) lacking(workers []tasks.WorkerStatus) string {
+	workers = slices.Clone(workers)
+	none := func(suits func(tasks.WorkerStatus) bool) bool {
+		workers = slices.DeleteFunc(workers, func(w tasks.WorkerStatus) bool { return !suits(w) })
+		return len(workers) == 0
+	}
+	waits := fmt.Sprintf("so the %s waits until one connects", n.Of)
+	if n.Kind == kinds.Handler {
+		if none(func(w tasks.WorkerStatus) bool { return slices.Contains(w.Handlers, n.Handler) }) {
+			return fmt.Sprintf("no worker has the handler %s, %s", n.Handler, waits)
+		}
+		return ""
+	}
+	if none(func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, string(n.Kind)) }) {
+		return fmt.Sprintf("no worker allows %s, %s; start one with --allow %[1]s", n.Kind.Plural(), waits)
+	}
+	if arch := workers[0].Arch; n.Program != nil && none(func(w tasks.WorkerStatus) bool { return slices.Contains(n.Program.Archs(), w.Arch) }) {
+		return fmt.Sprintf("no worker has the architecture %s, %s; --arch %s builds for a present one", strings.Join(n.Program.Archs(), " or "), waits, arch)
+	}
+	for _, grant := range n.Grants {
+		writing := strings.Replace(grant, string(kinds.Read)+":", string(kinds.Write)+":", 1)
+		if none(func(w tasks.WorkerStatus) bool {
+			return slices.Contains(w.Grants, grant) || slices.Contains(w.Grants, writing)
+		}) {
+			if grant != string(kinds.Network) {
+				grant += "=FOLDER"
+			}
+			return fmt.Sprintf("no worker grants %s, %s; start one with --grant %s", strings.Join(n.Grants, " and "), waits, grant)
+		}
+	}
+	return ""
+}
