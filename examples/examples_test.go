@@ -3,6 +3,7 @@ package examples
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,6 +20,10 @@ var answers = []string{"broken.png: failed: broken.png is not a PNG picture", "w
 	`strip2: "[86.6 73.7 61.7 `, "weights after 60 rounds: [3.00 2.00 -1.00]", "after 1600 orders the accounts hold 100000",
 	"/checkout          340      8 ", `"5000 rows: [3.00 2.00 -1.00]"`, `"5000"`, "\n624\t", "takes 4 values\nat r = 3.83 x takes 3 values\ncomputed before\n"}
 
+// answersOfPrograms is like answers for the examples that need a kernel with a sandbox. The lengths of
+// the cycles follow from the equations of Lotka and Volterra.
+var answersOfPrograms = []string{" 100 0.1,63\n", " 100 0.2,45\n", "drew 20 pictures", "wrote 20 files", "\nthumbs/photos/album1/005.small.jpg\n"}
+
 func TestExamples(t *testing.T) {
 	farm, err := localfarm.Build(t.TempDir())
 	if err != nil {
@@ -30,7 +35,11 @@ func TestExamples(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for _, a := range answers {
+	want := answers
+	if !strings.Contains(string(out), "== no programs") || os.Getenv("FARM_TEST_TOOLS") == "required" {
+		want = slices.Concat(want, answersOfPrograms)
+	}
+	for _, a := range want {
 		if !strings.Contains(string(out), a) {
 			t.Errorf("the output does not have %q", a)
 		}

@@ -37,6 +37,17 @@ echo "== wordcount"
 "$FARM" map --call Count --fold total:Merge --in "$here/wordcount/texts.jsonl" "$here/wordcount/wordcount.go"
 echo "== pi"
 "$FARM" map --call Samples --fold pi:Add --in "$here/pi/seeds.jsonl" "$here/pi/pi.go"
+if "$FARM" worker list -o '{{.allows}}' | grep -q program; then
+	echo "== cycles"
+	"$FARM" map --call Simulate --grid rate=0.1,0.2 --grid seed=1..100 --with-inputs --out sweep.csv "$here/cycles"
+	cut -d, -f1,3 sweep.csv | uniq -c
+	echo "== pictures"
+	"$FARM" submit --out-dir photos "$here/pictures" -- -count 20
+	"$FARM" map --call Thumb --files 'photos/**/*.jpg' --out-dir thumbs "$here/pictures"
+	ls thumbs/photos/album1/005.small.jpg
+else
+	echo "== no programs: this machine cannot confine them"
+fi
 echo "== namespaces"
 sh "$here/namespaces/run.sh"
 echo "== crawler-sim"

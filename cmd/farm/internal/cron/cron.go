@@ -17,6 +17,7 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/argv"
+	"farm/internal/cron"
 	"farm/internal/label"
 	"farm/internal/taskopts"
 	"farm/namespace"
