@@ -154,8 +154,8 @@ var argKinds = map[string][]string{
 
 // flagKinds has the kinds of flag values. Where verbs differ, the key begins with the verb.
 var flagKinds = map[string]string{
-	"ns": "ns", "job": "job", "parent": "task", "queue": "queue", "unique-while": "while", "engine": "engine", "handler": "handler", "submit label": "label", "cron add label": "label", "task list label": "label", "task retry label": "label", "task remove label": "label", "task cancel label": "label", "task list state": "task state", "task retry state": "parked state", "task remove state": "parked state", "task cancel state": "live state", "after": "task", "cron add catch-up": "catch up", "job list state": "job state", "log-store": "log store", "log-level": "log level",
-	"log-format": "log format", "format": "format", "separator": "separator",
+	"ns": "ns", "job": "job", "parent": "task", "queue": "queue", "unique-while": "while", "engine": "engine", "handler": "handler", "submit label": "label", "cron add label": "label", "task list label": "label", "task retry label": "label", "task remove label": "label", "task cancel label": "label", "task list state": "task state", "task retry state": "parked state", "task remove state": "final state", "task cancel state": "live state", "after": "task", "cron add catch-up": "catch up", "job list state": "job state", "log-store": "log store", "log-level": "log level",
+	"log-format": "log format", "format": "format", "separator": "separator", "arch": "arch", "use": "grant",
 }
 
 // fixedWords has the kinds whose words never change.
@@ -164,6 +164,7 @@ var fixedWords = map[string][]string{
 	"task state":   {"queued", "running", "succeeded", "failed", "cancelled", "retrying"},
 	"catch up":     {"none", "one", "all"},
 	"parked state": {"failed", "cancelled"},
+	"final state": {"failed", "cancelled", "succeeded"},
 	"live state":   {"queued", "running"},
 	"engine":       {"vm", "yaegi"},
 	"job state":    view.JobStates,
@@ -174,6 +175,7 @@ var fixedWords = map[string][]string{
 	"while":        {"queued", "running"},
 	"format":       records.Formats(),
 	"separator":    {"tab"},
+	"arch":         kinds.Architectures,
 }
 
 // completions returns the proposals for the last word.

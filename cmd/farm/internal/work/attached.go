@@ -134,6 +134,9 @@ func TransferText(t tasks.Transfers) (text string) {
 	if t.Sent < t.ToSend {
 		text = fmt.Sprintf("  sent %s of %s", resources.FormatSize(t.Sent), resources.FormatSize(t.ToSend))
 	}
+	if t.Waiting != "" {
+		text += "  " + t.Waiting
+	}
 	if t.SavedBytes+t.SavedFiles > 0 {
 		text += "  got " + savedText(t)
 	}

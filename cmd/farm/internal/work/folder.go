@@ -70,7 +70,7 @@ func LoadFolder(ctx context.Context, streams *console.Streams, dir, call string,
 // Build compiles the program for the workers of a farm.
 func (f *Folder) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (*tasks.Program, error) {
 	defer showStep(streams, "building "+f.Dir).End()
-	p, err := conn.Build(ctx, f.Dir, f.options)
+	p, err := conn.Build(gobuild.WithLoaded(ctx, f.Package), f.Dir, f.options)
 	return p, BuildFailed(streams, err)
 }
 

@@ -1,0 +1,32 @@
+package work
+
+import (
+	"strings"
+	"testing"
+
+	"farm/internal/kinds"
+	"farm/tasks"
+)
+
+func TestWarningsOfWorkers(t *testing.T) {
+	workers := []tasks.WorkerStatus{
+		{Handlers: []string{"resize"}},
+		{Allows: []string{"program"}, Grants: []string{"network"}},
+		{Allows: []string{"program"}, Grants: []string{"write:data"}},
+	}
+	for _, c := range []struct {
+		needs Needs
+		want  string
+	}{
+		{Needs{Kind: kinds.Handler, Handler: "resize"}, ""},
+		{Needs{Kind: kinds.Handler, Handler: "resise"}, "no worker has the handler resise"},
+		{Needs{Kind: kinds.Command}, "--allow commands"},
+		{Needs{Kind: kinds.Program, Grants: []string{"read:data"}}, ""},
+		{Needs{Kind: kinds.Program, Grants: []string{"read:other"}}, "--grant read:other=FOLDER"},
+		{Needs{Kind: kinds.Program, Grants: []string{"network", "read:data"}}, "no worker grants network and read:data"},
+	} {
+		if got := c.needs.lacking(workers); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%+v: %q, want %q", c.needs, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// toolsOfModel is the second file of the program with sweepModel.
+const toolsOfModel = `package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+)
+
+func main() {
+	fmt.Printf("%q\n", os.Args[1:])
+	if len(os.Args) == 1 {
+		os.Exit(7)
+	}
+	os.WriteFile("report.txt", []byte(os.Args[1]), 0o666)
+}
+
+func Repeat(path string, times int) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	end, err := os.ReadFile("shared/end")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(fmt.Sprint(path, ".", times), []byte(strings.Repeat(string(text), times)+string(end)), 0o666)
+}
+
+func Size(path string) (int, error) {
+	text, err := os.ReadFile(path)
+	return len(text), err
+}
+
+func Clash(n int) error { return os.WriteFile("same", []byte{byte(n)}, 0o666) }
+
+var total int
+
+func Add(n int) int { total += n; return total }
+`
+
+// One program on one farm goes through all commands that take a folder.
+func TestProgramsOnARealFarm(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	startFarm(t, dir)
+	run := func(line string) commandResult { t.Helper(); return runProcess(t, dir, "", strings.Fields(line)...) }
+	// expect checks the exit code, and that each text is in standard output or standard error.
+	expect := func(line string, code int, texts ...string) {
+		t.Helper()
+		r := run(line)
+		for _, text := range append(texts, "") {
+			if r.code != code || !strings.Contains(r.out+r.err, text) {
+				t.Errorf("%s: %+v; want %q", line, r, text)
+				return
+			}
+		}
+	}
+	if !strings.Contains(run("worker list -o {{.allows}}").out, "program") && os.Getenv("FARM_TEST_TOOLS") != "required" {
+		t.Skip("this machine cannot confine programs")
+	}
+	writeTree(t, dir, map[string]string{
+		"model/model.go": strings.Replace(sweepModel, "package model", "package main", 1), "model/tools.go": toolsOfModel,
+		"in/a.txt": "a", "in/sub/b.txt": "bc", "in/-c.txt": "", "shared/end": "!", "broken/x.go": "package x\n\nfunc F(int) int { return y }\n",
+	})
+	checkSweep(t, dir, "model")
+
+	run("map --call Repeat --files in/**/*.txt --grid times=1,3 --file shared --out-dir out model").check(t, 0, "", "farm: wrote 6 files (18B) to out\n")
+	wantFile(t, filepath.Join(dir, "out/in/sub/b.txt.3"), "bcbcbc!")
+	expect("map --call Size --files "+dir+"/in/**/*.txt --with-inputs model", 0, "--out-dir FOLDER brings them here",
+		`{"input":"./-c.txt","result":0,"error":null}`+"\n"+`{"input":"a.txt","result":1,"error":null}`+"\n"+`{"input":"sub/b.txt","result":2,"error":null}`)
+	if r := run("map --call Size --files in/**/*.txt --fold sizes:Add model"); r.out != "3\n" {
+		t.Errorf("fold: %+v", r)
+	}
+	expect("map --call Clash --grid n=1,2 --out-dir out model", exitRefused, "same")
+	expect("map --call Clash --files in/*.txt model", exitUsage)
+	expect("map --call Sise --grid n=1 model", exitUsage, "Sise")
+	expect("map --call F --grid n=1 broken", exitFailed, "broken/x.go:3:26: undefined: y\n")
+
+	expect("map --id later --detach --keep-files --call Repeat --files in/a.txt --grid times=2 --file shared model", 0, "farm job results --out-dir FOLDER later")
+	expect("job results --out-dir later later", 0, "wrote 1 file ")
+	wantFile(t, filepath.Join(dir, "later/in/a.txt.2"), "aa!")
+	expect("job show later", 0, "kind         program\n", "call         Repeat\n", "created files")
+	expect("job results --out-dir none sweep", exitUsage, "without --out-dir")
+	expect("map --id lacking --call Repeat --files in/a.txt --grid times=2 --out-dir out model", exitFailed, "shared/end")
+	expect("job failures lacking", 0, `["in/a.txt",2]`)
+	expect("task show lacking.0", 0, "call       Repeat\n", `input      ["in/a.txt",2]`)
+
+	run("submit --id report --out-dir reports model -- --month -- {}").check(t, 0, `["--month" "--" "{}"]`+"\n", "farm: wrote 1 file (7B) to reports\n")
+	expect("task wait report", 0, "farm task wait --out-dir FOLDER report")
+	expect("task wait --out-dir again report", 0)
+	wantFile(t, filepath.Join(dir, "again/report.txt"), "--month")
+	expect("task show --json report", 0, `"argv":["--month","--","{}"]`, `"kind":"program"`)
+	expect("task remove report", 0)
+	expect("submit model", exitFailed, "[]\n", "7")
+	expect("submit --detach --use read:maps model", 0, "--grant read:maps=FOLDER")
+
+	expect("cron add --keep-files monthly @monthly model -- May", 0)
+	expect("cron show monthly", 0, "arguments  May\n", "program ")
+	expect("task wait --out-dir scheduled "+run("cron run-now monthly").out, 0)
+	wantFile(t, filepath.Join(dir, "scheduled/report.txt"), "May")
+	expect("cron add --shell --env WHO=you greeting @monthly -- echo $WHO | tr a-z A-Z", 0)
+	run("task wait "+run("cron run-now greeting").out).check(t, 0, "YOU\n", "")
+}

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// writeTree creates files with their folders.
+func writeTree(t *testing.T, dir string, files map[string]string) {
+	t.Helper()
+	for name, text := range files {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// wantFile checks the content of a file.
+func wantFile(t *testing.T, path, want string) {
+	t.Helper()
+	if got, err := os.ReadFile(path); err != nil || string(got) != want {
+		t.Errorf("%s: %v, %q; want %q", path, err, got, want)
+	}
+}
+
+// sweepModel is a cell, and the file of a program.
+const sweepModel = `package model
+
+import "errors"
+
+type Result struct {
+	Seed  int
+	Value float64
+}
+
+func Simulate(rate float64, seed int) (Result, error) {
+	if seed == 1 && rate == 0.5 {
+		return Result{}, errors.New("=unlucky")
+	}
+	return Result{seed, rate * float64(seed)}, nil
+}
+`
+
+// checkSweep runs sweepModel from a file or a folder, and reads the results in each format.
+func checkSweep(t *testing.T, dir, code string) {
+	t.Helper()
+	run := func(line string) commandResult { t.Helper(); return runProcess(t, dir, "", strings.Fields(line)...) }
+	const table = "rate,seed,result_Seed,Value,error\n0.5,1,,,call: =unlucky\n0.5,2,2,1,\n1.25,1,1,1.25,\n1.25,2,2,2.5,\n"
+	if r := run("map --id sweep --call Simulate --grid rate=0.5,1.25 --grid seed=1..2 --with-inputs --max-failures -1 --out now.csv " + code); r.code != exitFailed || r.out != "" {
+		t.Fatalf("%+v", r)
+	}
+	wantFile(t, filepath.Join(dir, "now.csv"), table)
+	run("job results --with-inputs --max-failures -1 --out later.csv sweep")
+	wantFile(t, filepath.Join(dir, "later.csv"), table)
+	lines := strings.Split(run("job results --with-inputs --max-failures -1 sweep").out, "\n")
+	if len(lines) != 5 || !strings.HasPrefix(lines[0], `{"input":{"rate":0.5,"seed":1},"result":null,"error":{"kind":"call","message":"=unlucky"`) ||
+		lines[1] != `{"input":{"rate":0.5,"seed":2},"result":{"Seed":2,"Value":1},"error":null}` {
+		t.Errorf("JSON lines: %q", lines)
+	}
+	for _, file := range []string{"later.xlsx", "later.parquet"} {
+		run("job results --with-inputs --max-failures -1 --out " + file + " sweep")
+		const want = `{"rate":0.5,"seed":1,"error":"call: =unlucky"}` + "\n" + `{"rate":0.5,"seed":2,"result_Seed":2,"Value":1,"error":null}` + "\n"
+		if r := run("map --preview --in " + file); !strings.HasPrefix(r.out, want) {
+			t.Errorf("%s: %+v", file, r)
+		}
+	}
+	run("map --call Simulate --grid seed=2..3 --grid rate=2 --with-inputs -o {{.input.seed}}:{{.result.Value}} "+code).check(t, 0, "2:4\n3:6\n", "")
+	run("map --preview --call Simulate --grid seed=08..09 --grid rate=1 "+code).check(t, 0, "[1,8]\n[1,9]\n", "farm: the job has 2 inputs\n")
+}
+
+func TestSweepOfACell(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	startFarm(t, dir)
+	writeTree(t, dir, map[string]string{"model.go": sweepModel})
+	checkSweep(t, dir, "model.go")
+}
