@@ -77,13 +77,16 @@ func runPage(t *testing.T, page, bin string) {
 	} else {
 		bin = t.TempDir()
 	}
+	if filepath.Base(page) == "programs.md" && os.Getenv("FARM_TEST_TOOLS") != "required" {
+		fmt.Fprintf(&script, "farm worker list -o '{{.allows}}' | grep -q program || exit %d\n", exitNoSandbox)
+	}
 	want := map[string]string{} // expected output, by the name of the file with the real output
 	last := ""
 	for _, b := range blocks(t, page) {
 		kind, name, _ := strings.Cut(b.info, " ")
 		switch {
 		case kind == "go" && name != "":
-			fmt.Fprintf(&script, "cat >%s <<'END_OF_FILE'\n%sEND_OF_FILE\n", filepath.Join(dir, name), b.text)
+			fmt.Fprintf(&script, "mkdir -p %s\ncat >%s <<'END_OF_FILE'\n%sEND_OF_FILE\n", filepath.Dir(filepath.Join(dir, name)), filepath.Join(dir, name), b.text)
 		case kind == "text":
 			if last == "" {
 				t.Fatalf("%s:%d: nothing was run before", page, b.line)
@@ -112,7 +115,9 @@ func runPage(t *testing.T, page, bin string) {
 	cmd.WaitDelay = time.Minute
 	var told strings.Builder
 	cmd.Stderr = &told
-	if err := cmd.Run(); err != nil {
+	if err := cmd.Run(); cmd.ProcessState.ExitCode() == exitNoSandbox {
+		t.Skip("this machine cannot confine programs")
+	} else if err != nil {
 		t.Fatalf("%s: %v\n%s", page, err, told.String())
 	}
 	for file, text := range want {
@@ -125,6 +130,9 @@ func runPage(t *testing.T, page, bin string) {
 		t.Error("nothing was compared")
 	}
 }
+
+// exitNoSandbox ends the shell of a page that needs programs if no worker allows them.
+const exitNoSandbox = 77
 
 // ready waits for the file that farm dev writes when its nodes are ready.
 const ready = `for i in $(seq 300); do [ -s .farm/cluster.json ] && break; sleep 0.1; done
@@ -141,7 +149,7 @@ func TestPagesOnAFarm(t *testing.T) {
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "transactions", "backup", "security",
+	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "transactions", "backup", "security",
 		"coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}

@@ -18,6 +18,7 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/manual"
 	"farm/cmd/farm/internal/view"
+	"farm/internal/kinds"
 	"farm/internal/label"
 	"farm/internal/records"
 	"farm/tasks"
@@ -164,7 +165,7 @@ var fixedWords = map[string][]string{
 	"task state":   {"queued", "running", "succeeded", "failed", "cancelled", "retrying"},
 	"catch up":     {"none", "one", "all"},
 	"parked state": {"failed", "cancelled"},
-	"final state": {"failed", "cancelled", "succeeded"},
+	"final state":  {"failed", "cancelled", "succeeded"},
 	"live state":   {"queued", "running"},
 	"engine":       {"vm", "yaegi"},
 	"job state":    view.JobStates,
@@ -307,8 +308,8 @@ func (a *actions) completionsOfKind(ctx context.Context, l *typedWords, kind, la
 		return queueCompletions(ctx, conn)
 	case "cron":
 		return scheduleCompletions(ctx, conn)
-	case "handler", "label":
-		return workerCompletions(ctx, conn, kind == "handler")
+	case "handler", "label", "grant":
+		return workerCompletions(ctx, conn, kind)
 	case "worker":
 		return workerNameCompletions(ctx, conn)
 	}
@@ -326,8 +327,8 @@ func queueCompletions(ctx context.Context, conn *connect.Connection) (out []comp
 	return out
 }
 
-// workerCompletions returns the handlers or the labels of all workers.
-func workerCompletions(ctx context.Context, conn *connect.Connection, handlers bool) (out []completion) {
+// workerCompletions returns the handlers, the grants or the labels of all workers.
+func workerCompletions(ctx context.Context, conn *connect.Connection, kind string) (out []completion) {
 	s, err := conn.Status(ctx)
 	if err != nil {
 		return nil
@@ -335,8 +336,11 @@ func workerCompletions(ctx context.Context, conn *connect.Connection, handlers b
 	about := map[string]string{}
 	for _, w := range s.Workers {
 		names := label.Format(w.Labels)
-		if handlers {
+		switch kind {
+		case "handler":
 			names = w.Handlers
+		case "grant":
+			names = w.Grants
 		}
 		for _, name := range names {
 			about[name] = "worker " + w.ID
