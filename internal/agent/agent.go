@@ -72,9 +72,10 @@ type Agent struct {
 	bookings  *bookings
 	blocked   bool     // an attempt waits for resources, although a slot is free
 	use       *api.Use // as the leader knows it; nil before the first change
-	running   int      // slots with an attempt
-	withheld  int      // slots that executors occupy without an attempt
-	resized   bool     // the leader has been told another number of slots
+	uses      map[kinds.Name]kindUse
+	running   int  // slots with an attempt
+	withheld  int  // slots that executors occupy without an attempt
+	resized   bool // the leader has been told another number of slots
 	isolation string
 	connected bool
 	awaySince time.Time // when the agent lost the leader; zero while it has one
@@ -87,7 +88,7 @@ type Agent struct {
 
 // New returns an agent without executors. It does nothing before Run.
 func New(cfg Config) *Agent {
-	g := &Agent{cfg: cfg, executors: map[kinds.Name]Executor{}, outbox: leaderstream.NewOutbox(),
+	g := &Agent{cfg: cfg, executors: map[kinds.Name]Executor{}, uses: map[kinds.Name]kindUse{}, outbox: leaderstream.NewOutbox(),
 		drainSignal: make(chan struct{}, 1)}
 	for lane := range g.uploadSignals {
 		g.uploadSignals[lane] = make(chan struct{}, 1)

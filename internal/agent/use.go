@@ -1,6 +1,9 @@
 package agent
 
-import "farm/api"
+import (
+	"farm/api"
+	"farm/internal/kinds"
+)
 
 // The leader learns of a change of use that exceeds a tenth of the last figure, and also these amounts.
 const (
@@ -8,9 +11,23 @@ const (
 	noticeableMemory    = 16 << 20
 )
 
-// SetUse records what the running attempts use at present. If this has changed noticeably, the next heartbeat
-// tells the leader. The caller must hold the lock.
-func (g *Agent) SetUse(millicpus uint32, memory int64) {
+// kindUse is what the running attempts of one kind use.
+type kindUse struct {
+	millicpus uint32
+	memory    int64
+}
+
+// SetUse is SetUseOf for cells.
+func (g *Agent) SetUse(millicpus uint32, memory int64) { g.SetUseOf(kinds.Cell, millicpus, memory) }
+
+// SetUseOf records what the running attempts of a kind use at present. If the sum of all kinds has changed
+// noticeably, the next heartbeat tells the leader. The caller must hold the lock.
+func (g *Agent) SetUseOf(kind kinds.Name, millicpus uint32, memory int64) {
+	g.uses[kind] = kindUse{millicpus, memory}
+	millicpus, memory = 0, 0
+	for _, u := range g.uses {
+		millicpus, memory = millicpus+u.millicpus, memory+u.memory
+	}
 	if noticeable(int64(g.use.GetMillicpus()), int64(millicpus), noticeableMillicpus) || noticeable(g.use.GetMemory(), memory, noticeableMemory) {
 		g.use = &api.Use{Millicpus: millicpus, Memory: memory}
 		g.outbox.Use(g.use)
