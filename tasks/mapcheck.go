@@ -127,7 +127,7 @@ func (m *mapper) prepare(ctx context.Context) error {
 	if err := m.load(ctx); err != nil {
 		return err
 	}
-	if m.files != nil {
+	if m.files != nil || len(m.attachments.parcels) > 0 {
 		if err := m.checkRoom(ctx); err != nil {
 			return err
 		}

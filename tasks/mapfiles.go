@@ -111,7 +111,10 @@ func (m *mapper) scanInput(position uint64, input json.RawMessage) (*parcel, []b
 // checkRoom returns ErrLimit if the farm cannot store the files that the job does not have yet.
 func (m *mapper) checkRoom(ctx context.Context) error {
 	var bytes int64
-	stored := m.files.stored
+	var stored []int64
+	if m.files != nil {
+		stored = m.files.stored
+	}
 	switch job, err := m.c.Job(ctx, m.ID); {
 	case err == nil:
 		stored = stored[min(job.Inputs, uint64(len(stored))):]

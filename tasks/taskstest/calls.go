@@ -97,6 +97,12 @@ func (n *fakeNode) One(ctx context.Context, c *api.Call) (*api.Reply, error) {
 	}
 }
 
+// Offer implements api.PartsServer. It refuses each upload.
+func (n *fakeNode) Offer(context.Context, *api.OfferParts) (*api.PartsNeeded, error) {
+	return &api.PartsNeeded{Error: &api.Error{Code: api.Code_INVALID,
+		Message: "a farm in memory stores no programs, files or large values: start a real one with package localfarm"}}, nil
+}
+
 // handle answers a call at once, or when the event has happened for which the call waits. It calls
 // reply while it holds mu, so reply must not block.
 func (n *fakeNode) handle(c *api.Call, reply func(*api.Reply)) {

@@ -57,6 +57,7 @@ func Start() (*Farm, error) {
 		server: grpc.NewServer(grpc.ForceServerCodecV2(text.NewCodec(text.Repair)), grpc.MaxRecvMsgSize(api.MaxWorkerMessage), grpc.MaxSendMsgSize(api.MaxWorkerMessage))}
 	api.RegisterFarmServer(f.server, f.node)
 	api.RegisterWorkersServer(f.server, f.node)
+	api.RegisterPartsServer(f.server, f.node)
 	f.stopped.Go(func() { _ = f.server.Serve(l) }) // Serve returns after Stop
 	f.stopped.Go(f.node.tick)
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)

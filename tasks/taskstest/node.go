@@ -30,6 +30,7 @@ const nodeID = "memory"
 type fakeNode struct {
 	api.UnimplementedFarmServer
 	api.UnimplementedWorkersServer
+	api.UnimplementedPartsServer
 	addr   string
 	ctx    context.Context
 	cancel context.CancelFunc
