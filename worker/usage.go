@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/internal/subprocess"
 )
 
@@ -38,7 +39,7 @@ func (e *cellExecutor) sampleUse(now time.Time) {
 		}
 	}
 	if passed := now.Sub(e.usedSince); passed >= subprocess.UseInterval {
-		e.agent.SetUse(uint32(1000*e.usedCPU/passed), memory)
+		e.agent.SetUseOf(kinds.Cell, uint32(1000*e.usedCPU/passed), memory)
 		e.usedCPU, e.usedSince = 0, now
 	}
 }

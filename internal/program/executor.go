@@ -102,7 +102,7 @@ func (e *Executor) Tick(now time.Time) {
 		}
 	}
 	if passed := now.Sub(e.usedSince); passed >= subprocess.UseInterval {
-		e.agent.SetUse(kinds.Program, uint32(1000*e.usedCPU/passed), memory)
+		e.agent.SetUseOf(kinds.Program, uint32(1000*e.usedCPU/passed), memory)
 		e.usedCPU, e.usedSince = 0, now
 	}
 	e.agent.Unlock()

@@ -19,6 +19,9 @@ import (
 // maxSubmitFrame is the greatest size of the description of a subtask, in bytes. JSON needs up to six bytes for one.
 const maxSubmitFrame = 6*taskopts.MaxSubmissionBytes + 4<<10
 
+// storedVM is the name of the engine vm in messages, as in namespace.EngineVM.
+const storedVM = "ssa"
+
 // subtask is a farm.Task with its farm.Needs. It has no field for a kind, an attachment or a grant.
 type subtask struct {
 	ID, Namespace, Source, Call string
@@ -90,6 +93,9 @@ func (x *execution) requestFor(t *subtask) (*api.Submit, error) {
 	}
 	m := &api.Submit{Id: t.ID, Namespace: t.Namespace,
 		Work: &api.Work{Source: t.Source, Call: t.Call, Args: t.Args, Files: t.Files, Engine: t.Engine, Handler: t.Handler, Input: []byte(t.Input)}}
+	if t.Engine == "vm" {
+		m.Work.Engine = storedVM
+	}
 	for _, in := range t.Inputs {
 		m.Work.Inputs = append(m.Work.Inputs, []byte(in))
 	}

@@ -197,14 +197,7 @@ func (s *submissions) close() []ns.Submission {
 // encodeInput implements farm.Input. It returns JSON: null without arguments, the value of
 // a single argument, or an array.
 func encodeInput(args ...any) string {
-	var v any = args
-	switch len(args) {
-	case 0:
-		v = nil
-	case 1:
-		v = args[0]
-	}
-	b, err := plainjson.Marshal(v)
+	b, err := plainjson.Arguments(args)
 	if err != nil {
 		panic("farm.Input: " + err.Error())
 	}

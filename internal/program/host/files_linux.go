@@ -27,3 +27,12 @@ func openFiles() (n int) {
 	}
 	return n
 }
+
+// stampOf does not follow a link.
+func stampOf(path string) stamp {
+	var s syscall.Stat_t
+	if syscall.Lstat(path, &s) != nil {
+		return stamp{}
+	}
+	return stamp{s.Ino, s.Mode, s.Size, s.Mtim.Nano(), s.Ctim.Nano()}
+}

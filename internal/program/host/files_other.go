@@ -2,5 +2,8 @@
 
 package host
 
-// openFiles returns 0, because programs run only on Linux. Other systems compile this package for the user's tests.
+// Programs run only on Linux. Other systems compile this package for the user's tests, which never call these functions.
+
 func openFiles() int { return 0 }
+
+func stampOf(string) stamp { return stamp{} }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"time"
 )
 
@@ -54,8 +55,15 @@ func returnHome() { _ = os.Chdir(home) }
 
 // entry is a file or a folder, as it was when the snapshot was taken.
 type entry struct {
-	path string
-	info fs.FileInfo
+	path  string
+	stamp stamp
+}
+
+// stamp is the state of an inode. It is zero for a missing file.
+type stamp struct {
+	inode                   uint64
+	mode                    uint32
+	size, modified, changed int64
 }
 
 // snapshot describes the folders of a call at its start. A new or removed file changes the time of its folder.
@@ -77,31 +85,19 @@ func (s *snapshot) add(path string, d fs.DirEntry, err error) error {
 	if err != nil {
 		return err
 	}
-	info, err := d.Info()
-	if err != nil {
-		return err
+	// A change right now might leave a recent time as it is. The worker has already given its files an earlier one.
+	now := stampOf(path)
+	if d.IsDir() && time.Since(time.Unix(0, now.modified)).Abs() < clockStep {
+		err = os.Chtimes(path, time.Time{}, time.Now().Add(-time.Hour))
+		now = stampOf(path)
 	}
-	if d.Type()&fs.ModeSymlink == 0 && time.Since(info.ModTime()).Abs() < clockStep { // a change might leave the time as it is
-		if err := os.Chtimes(path, time.Time{}, time.Now().Add(-time.Hour)); err != nil {
-			return err
-		}
-		if info, err = os.Lstat(path); err != nil {
-			return err
-		}
-	}
-	s.entries = append(s.entries, entry{path, info})
-	return nil
+	s.entries = append(s.entries, entry{path, now})
+	return err
 }
 
 // changed reports whether a call has changed the folders or the working directory.
 func (s *snapshot) changed() bool {
-	for _, e := range s.entries {
-		now, err := os.Lstat(e.path)
-		if err != nil || !os.SameFile(now, e.info) || !now.ModTime().Equal(e.info.ModTime()) || now.Size() != e.info.Size() || now.Mode() != e.info.Mode() {
-			return true
-		}
-	}
-	return s.failed
+	return s.failed || slices.ContainsFunc(s.entries, func(e entry) bool { return stampOf(e.path) != e.stamp })
 }
 
 // Home returns the path of the private folder.
