@@ -30,14 +30,14 @@ type liveEngine struct {
 	loadedFold string
 	// programs contains the analysed fold programs by source. An entry is nil if the
 	// program does not compile alone.
-	programs map[string]*program
+	programs map[string]*foldProgram
 }
 
 // maxPrograms is the number of analysed programs after which a child discards all of them.
 const maxPrograms = 64
 
 func newLiveEngine(h host) engine {
-	e := &liveEngine{programs: map[string]*program{}}
+	e := &liveEngine{programs: map[string]*foldProgram{}}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits: namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {

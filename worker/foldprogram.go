@@ -11,8 +11,8 @@ import (
 	"farm/namespace"
 )
 
-// program lists the declarations of a fold program.
-type program struct {
+// foldProgram lists the declarations of a fold program.
+type foldProgram struct {
 	imports map[string]string // paths by local name
 	decls   map[string]string // sources by item key
 	order   []string          // keys of decls in the order of the source
@@ -23,7 +23,7 @@ type program struct {
 // called. This is nothing if the namespace already contains the program, and the whole
 // program if the namespace has none of its variables. Otherwise it is only the
 // declarations, so that existing variables keep their values.
-func (e *liveEngine) missingSource(req *request, p *program) string {
+func (e *liveEngine) missingSource(req *request, p *foldProgram) string {
 	if e.loadedFold == req.source {
 		return ""
 	}
@@ -65,7 +65,7 @@ func (e *liveEngine) missingSource(req *request, p *program) string {
 	return p.declarations()
 }
 
-func (p *program) declarations() string {
+func (p *foldProgram) declarations() string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(p.imports)) {
 		fmt.Fprintf(&b, "import %s %q\n", name, p.imports[name])
@@ -79,7 +79,7 @@ func (p *program) declarations() string {
 
 // analyse returns the declarations of the fold program. It returns nil if the program does
 // not compile without the namespace, and an error if it needs other namespaces first.
-func (e *liveEngine) analyse(req *request) (*program, error) {
+func (e *liveEngine) analyse(req *request) (*foldProgram, error) {
 	source := req.source
 	if p, ok := e.programs[source]; ok {
 		return p, nil
@@ -101,7 +101,7 @@ func (e *liveEngine) analyse(req *request) (*program, error) {
 		}
 		return nil, nil
 	}
-	p := &program{imports: u.Env.Imports, decls: map[string]string{}, vars: slices.Sorted(maps.Keys(u.Env.Vars))}
+	p := &foldProgram{imports: u.Env.Imports, decls: map[string]string{}, vars: slices.Sorted(maps.Keys(u.Env.Vars))}
 	for _, d := range u.Env.Decls {
 		p.decls[d.Key] = d.Source
 		p.order = append(p.order, d.Key)
