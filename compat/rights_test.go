@@ -10,7 +10,7 @@ import (
 	"farm/tasks"
 )
 
-// The rules of level 3 for IDs, expired tokens, unique keys, schedules and backups begin when all nodes know them.
+// The rules of level 3 for IDs, expired tokens, unique keys, schedules, backups and commands begin when all nodes know them.
 func TestRightsAndIDsWaitForTheUpgrade(t *testing.T) {
 	m := startMixed(t, released.Level2)
 	m.lead(newNode)
@@ -46,13 +46,18 @@ func TestRightsAndIDsWaitForTheUpgrade(t *testing.T) {
 	if err := m.ConfirmBackup(m.ctx, time.Now()); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("the date of a backup: %v", err)
 	}
+	m.checkNoCommands()
 	m.lead(oldNode) // it puts these requests into the log
+	m.checkNoCommands()
+	earlier, _, err := m.CreateToken(m.ctx, tasks.TokenOptions{Role: tasks.RoleRun})
+	m.must(err)
 	if _, wide, child, handOver := try("before"); wide == nil || child == nil || handOver == nil {
 		t.Errorf("with the old leader: %v, %v, %v", wide, child, handOver)
 	}
 	m.upgradeAll()
 	m.must(errors.Join(try("after")))
 	m.must(m.ConfirmBackup(m.ctx, time.Now()))
+	m.checkCommands(earlier)
 	m.compare()
 	m.replay()
 }

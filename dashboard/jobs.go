@@ -72,6 +72,14 @@ type jobData struct {
 	Results  *jobResults // nil if the job is not a map, or farm no longer keeps its tasks
 }
 
+// Line returns the command line of a job of commands.
+func (d *jobData) Line() string { return clip(d.Command, maxText) }
+
+// Attachments returns what all tasks of the job receive.
+func (d *jobData) Attachments() []attachment {
+	return attachmentsOf(attachment{"Program", d.ProgramBytes}, attachment{"Shared files", d.SharedBytes})
+}
+
 func jobPage(ctx context.Context, v *visit) (*screen, error) {
 	from, err := v.number("from")
 	if err != nil {

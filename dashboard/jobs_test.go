@@ -20,3 +20,26 @@ func TestIncompleteJobSaysSo(t *testing.T) {
 		}
 	}
 }
+
+// No worker has the grant, so the test needs no sandbox.
+func TestPagesShowCommands(t *testing.T) {
+	f := sharedFarm(t)
+	id := "commands-" + tasks.NewID()
+	m := tasks.Map{ID: id, Command: []string{"grep", "<b>", "{}"}, Env: map[string]string{"KEY": "hidden"}, Files: map[string][]byte{"a": {1}},
+		KeepFiles: true, Grants: []string{"read:nowhere"}}
+	must(f.Map(m, tasks.Values([]string{"first"})).Submit(t.Context()))(t)
+	defer f.CancelJob(t.Context(), id)
+	token, _ := f.newToken(t, tasks.TokenOptions{})
+	u := f.signIn(t, token)
+	for path, texts := range map[string][]string{
+		"job?id=" + id:         {"grep &#39;&lt;b&gt;&#39;", "Shared files: ", "--out-dir DIR " + id},
+		"task?id=" + id + ".0": {"grep &#39;&lt;b&gt;&#39; first", "Shared files: ", "<code>KEY</code>", "read:nowhere", "--allow commands"},
+	} {
+		_, page := u.get(path)
+		for _, text := range texts {
+			if !strings.Contains(page, text) || strings.Contains(page, "KEY=") {
+				t.Errorf("%s lacks %s, or shows the value of a variable:\n%s", path, text, page)
+			}
+		}
+	}
+}

@@ -136,7 +136,7 @@ func workOf(a tasks.AttemptSpan) string {
 	case a.Job != "":
 		return "job " + a.Job
 	}
-	return "cells"
+	return "other tasks"
 }
 
 // colourBars gives each kind of work a colour, and returns the legend.

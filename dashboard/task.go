@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"farm/internal/argv"
 	"farm/tasks"
 )
 
@@ -51,9 +53,12 @@ func (v *visit) outcomeOf(t *tasks.Info, textLimit int) taskOutcome {
 	if t.Error != nil {
 		o.Error = clip(strings.Join(append([]string{t.Error.Error()}, t.Error.Stack...), "\n    "), textLimit)
 	}
+	var text string
 	switch value := shownJSON(&tasks.Variable{JSON: resultOf(t), Type: t.Type, Shown: t.Shown}); {
 	case t.Missing != "":
 		o.Result = &display{Text: clip(t.Shown, maxMessage), Note: t.Missing}
+	case t.Kind == "command" && json.Unmarshal(value, &text) == nil:
+		o.Result = &display{Text: clip(text, textLimit)}
 	case len(value) > maxPreviewBytes && !isPicture(value, t.Type):
 		o.Result = &display{Text: jsonText(value, maxLine), Note: "The result has " + byteSize(int64(len(value))) + "."}
 	case value != nil:
@@ -78,6 +83,21 @@ type shownInput struct {
 	Omitted                   int // inputs that Inputs lacks
 	Args                      []string
 	Files                     map[string]uint64
+
+	Line        string // command line, or the arguments of a program's function main
+	Env         []string
+	Attachments []attachment
+}
+
+// attachment is a program or a set of files, with its size.
+type attachment struct {
+	Name  string
+	Bytes int64
+}
+
+// attachmentsOf returns those of the attachments that exist.
+func attachmentsOf(list ...attachment) []attachment {
+	return slices.DeleteFunc(list, func(a attachment) bool { return a.Bytes == 0 })
 }
 
 func (v *visit) inputOf(ctx context.Context, t *tasks.Info) (*shownInput, error) {
@@ -87,6 +107,9 @@ func (v *visit) inputOf(ctx context.Context, t *tasks.Info) (*shownInput, error)
 			return nil, optional(err)
 		}
 		s := &shownInput{Kind: in.Kind, Call: in.Call, Source: clip(in.Source, maxText), Input: jsonText(in.Input, maxText), Args: labelTexts(in.Args), Files: in.Files}
+		s.Line, s.Env = clip(argv.Quote(slices.Concat(in.Command, in.Argv)), maxText), slices.Sorted(maps.Keys(in.Env)) // values can be secrets
+		s.Attachments = attachmentsOf(attachment{"Program for " + strings.Join(in.Archs, " and "), in.ProgramBytes},
+			attachment{"Shared files", in.SharedBytes}, attachment{"Input files", in.InputBytes})
 		if n := min(len(in.Inputs), tasks.MaxChunk); n > 0 {
 			s.Inputs, s.Omitted = newGrid(int(in.First), in.Inputs[:n]), len(in.Inputs)-n
 		}

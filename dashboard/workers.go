@@ -75,7 +75,7 @@ func (w workerRow) Counted() (texts []string) {
 }
 
 func (w workerRow) mentions(text string) bool {
-	words := slices.Concat([]string{w.ID, w.By}, w.Handlers, labelTexts(w.Labels), slices.Collect(maps.Keys(w.Offers.Counted)))
+	words := slices.Concat([]string{w.ID, w.By}, w.Handlers, w.Allows, w.Grants, labelTexts(w.Labels), slices.Collect(maps.Keys(w.Offers.Counted)))
 	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(word, text) })
 }
 

@@ -25,3 +25,18 @@ func TestStatusOfManyHandlers(t *testing.T) {
 		t.Errorf("%d bytes, and the first worker has %d handlers", n, len(st.Workers[0].Has))
 	}
 }
+
+func TestNodesOfOneHostShareTheirDisk(t *testing.T) {
+	node := func(address string, room uint64) *api.NodeInfo {
+		return &api.NodeInfo{Raft: address, Room: room, LeastRoom: 100}
+	}
+	for want, nodes := range map[uint64][]*api.NodeInfo{
+		300: {node("a:1", 1000), node("a:2", 1000), {Raft: "a:3"}},
+		600: {node("a:1", 1000), node("b:1", 700), {Raft: "c:1"}},
+		0:   {node("a:1", 1000), node("b:1", 50)},
+	} {
+		if got := diskRoom(nodes); got != want {
+			t.Errorf("%v: %d, want %d", nodes, got, want)
+		}
+	}
+}

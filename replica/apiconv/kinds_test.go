@@ -1,0 +1,50 @@
+package apiconv
+
+import (
+	"strings"
+	"testing"
+
+	"farm/api"
+	"farm/internal/bundle"
+	"farm/scheduler"
+)
+
+func TestEveryBundleCanBeAttached(t *testing.T) {
+	if bundle.MaxSize != scheduler.MaxAttachedBytes {
+		t.Errorf("a bundle can have %d bytes, but an attachment %d", bundle.MaxSize, scheduler.MaxAttachedBytes)
+	}
+}
+
+func TestMistakesInProgramsAndCommands(t *testing.T) {
+	value, two := &api.Manifest{Size: 1, Hashes: make([]byte, 32)}, [][]byte{{'1'}, {'2'}}
+	for want, s := range map[string]*api.Submit{
+		"cell cannot have attached files":           {Work: &api.Work{Source: "1"}, Attached: &api.Attachments{Shared: value}},
+		"cell cannot have grants":                   {Work: &api.Work{Source: "1"}, Needs: []string{"grant:network"}},
+		"handler cannot have output files":          {Work: &api.Work{Handler: "h", KeepFiles: true}},
+		"program cannot have a namespace":           {Kind: "program", Namespace: "n", Work: &api.Work{}},
+		"program cannot have environment variables": {Kind: "program", Work: &api.Work{Env: []string{"A=1"}}},
+		"arguments for the function main":           {Kind: "program", Work: &api.Work{Call: "F", Argv: []string{"a"}}},
+		"names no function":                         {Kind: "program", Work: &api.Work{Inputs: two}},
+		"can have only one":                         {Kind: "program", Work: &api.Work{Call: "F", Inputs: two, KeepFiles: true}},
+		"no valid manifest":                         {Kind: "program", Work: &api.Work{}, Attached: &api.Attachments{Program: []*api.Executable{{Arch: "amd64"}}}},
+		"invalid input files":                       {Kind: "program", Work: &api.Work{}, Attached: &api.Attachments{Input: &api.Manifest{}}},
+		"no valid grant":                            {Kind: "program", Work: &api.Work{}, Needs: []string{"grant:read:.."}},
+		"needs a command line":                      {Kind: "command", Work: &api.Work{}},
+		"NUL byte":                                  {Kind: "command", Work: &api.Work{Argv: []string{"a\x00"}}},
+		"does not call that handler":                {Kind: "command", Work: &api.Work{Argv: []string{"a"}}, Needs: []string{"handler:h"}},
+	} {
+		if _, err := Submit(s); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("want %q: %v", want, err)
+		}
+	}
+}
+
+// A node of an earlier release could not read the command.
+func TestJobsWithAttachmentsNeedTheirLevel(t *testing.T) {
+	shared := &api.Attachments{Shared: &api.Manifest{Size: 1, Hashes: make([]byte, 32)}}
+	for _, spec := range []*api.JobSpec{{Attached: shared}, {Handler: "h", Attached: shared}, {Kind: "command", Argv: []string{"a"}}} {
+		if checkJobKind(spec, scheduler.StatedKinds-1) == nil {
+			t.Errorf("%v is accepted", spec)
+		}
+	}
+}
