@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -239,6 +240,13 @@ func TestFilesAreReleased(t *testing.T) {
 				twin = mustLoad(twin.settled())
 			}
 			s.Effects()
+		}
+		if seed%2 == 0 { // as "farm restore" does
+			err := s.Refound(&Refounding{Cluster: "new", Now: s.Today() + second, FailRunning: true, Member: Member{Node: "n2"},
+				NextTime: func(_ *Schedule, after int64) (int64, error) { return after + second, nil }})
+			if err := errors.Join(err, checkFiles(s)); err != nil {
+				t.Fatalf("seed %d: restored: %v", seed, err)
+			}
 		}
 		endEverything(s)
 		for key := range s.settled() {

@@ -353,10 +353,10 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	owed := mustUnfinished(key, s.rec.Get(key)).Owed
 	onlyUnfolded := s.OnlyUnfolded(t)
 	s.checkpoints.remove(t.ID)
-	s.rec.Delete(key)
 	if s.releaseTask(t) {
 		s.rec.Put("t/"+t.ID, s.record(t))
 	}
+	s.rec.Delete(key)
 	switch {
 	case onlyUnfolded:
 	case t.FoldOf != "":
