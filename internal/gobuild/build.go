@@ -1,0 +1,70 @@
+package gobuild
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// Executable is a program for Linux on one architecture.
+type Executable struct {
+	Arch string
+	// File keeps its content, whatever happens to the source or the cache. Its name may not exist.
+	File *os.File
+	Size int64
+}
+
+// Build compiles the program for each architecture, and returns the executables sorted by architecture.
+// The caller closes their files. The same source, Go and flags give the same bytes in every folder. The
+// errors of the go command are a *CompileError.
+func (p *Package) Build(ctx context.Context, archs []string) ([]Executable, error) {
+	var list []Executable
+	for _, arch := range slices.Compact(slices.Sorted(slices.Values(archs))) {
+		e, err := p.build(ctx, arch)
+		if err != nil {
+			for _, e := range list {
+				e.File.Close()
+			}
+			return nil, err
+		}
+		list = append(list, e)
+	}
+	return list, nil
+}
+
+func (p *Package) build(ctx context.Context, arch string) (Executable, error) {
+	// Build constraints can give each architecture other files, and the files may have changed since Load.
+	list, err := p.list(ctx, arch, nil, "-find", ".")
+	if err != nil {
+		return Executable{}, p.compileError(err)
+	}
+	source, err := p.ownSource(ctx, arch, list[0])
+	if err != nil {
+		return Executable{}, err
+	}
+	generated, mainDir, err := p.generate(source)
+	if err != nil {
+		return Executable{}, err
+	}
+	temp, err := p.cache.tempDir()
+	if err != nil {
+		return Executable{}, err
+	}
+	defer os.RemoveAll(temp)
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", p.dir, arch, p.tags))
+	e, out := Executable{Arch: arch}, filepath.Join(temp, "program")
+	e.File, e.Size, err = p.cache.update(p.cache.path(executablePrefix, key[:]), out, func() error {
+		_, err := p.run(ctx, invocation{verb: "build", arch: arch, generated: generated, args: append(p.tool.linkFlags(), "-o", out, "./"+mainDir)})
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if own := p.diagnose(ctx, arch); own != nil {
+			return own
+		}
+		return p.compileError(err)
+	})
+	return e, err
+}

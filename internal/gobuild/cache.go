@@ -1,0 +1,122 @@
+package gobuild
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Limits of the cache. The entries that were used last stay.
+const (
+	// MaxCacheBytes is the size of the executables that the cache keeps, beside the newest one.
+	MaxCacheBytes = 512 << 20
+	maxRoots      = 32
+	maxTempAge    = 24 * time.Hour // an older temporary folder belongs to a command that was killed
+)
+
+// The beginnings of the names in the cache.
+const (
+	executablePrefix = "program-"
+	rootPrefix       = "goroot-"
+	tempPrefix       = "temp-"
+)
+
+// cache is the folder with the last executable of each package, and with the GOROOTs. It needs no lock: a
+// build works on its own link to an executable, and replaces the entry as a whole.
+type cache struct {
+	dir      string
+	maxBytes int64
+}
+
+// openCache creates the cache in dir. By default it is in the user's cache folder, or else in that of Go.
+func openCache(dir string, t *toolchain) (cache, error) {
+	if dir == "" {
+		base, err := os.UserCacheDir()
+		if dir = filepath.Join(base, "farm", "build"); err != nil || os.MkdirAll(dir, 0o700) != nil {
+			if !filepath.IsAbs(t.GOCACHE) {
+				return cache{}, fmt.Errorf("there is no folder for the cache of programs: set XDG_CACHE_HOME or HOME to a folder that you can write")
+			}
+			dir = filepath.Join(t.GOCACHE, "farm")
+		}
+	}
+	dir, err := filepath.Abs(dir)
+	if err == nil {
+		err = os.MkdirAll(dir, 0o700)
+	}
+	if err != nil {
+		return cache{}, fmt.Errorf("create the cache of programs: %w", err)
+	}
+	return cache{dir: dir, maxBytes: MaxCacheBytes}, nil
+}
+
+func (c cache) path(prefix string, hash []byte) string {
+	return filepath.Join(c.dir, fmt.Sprintf("%s%x", prefix, hash[:12]))
+}
+
+func (c cache) tempDir() (string, error) {
+	dir, err := os.MkdirTemp(c.dir, tempPrefix)
+	if err != nil {
+		return "", fmt.Errorf("write to the cache of programs: %w", err)
+	}
+	return dir, nil
+}
+
+// update returns the executable that build writes to out. Before that, out gets the entry's executable,
+// which the go command leaves in place if nothing has changed.
+func (c cache) update(entry, out string, build func() error) (*os.File, int64, error) {
+	_ = os.Link(entry, out) // without an earlier executable, the go command links a new one
+	if err := build(); err != nil {
+		return nil, 0, err
+	}
+	f, err := os.Open(out)
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		f.Close()
+		return nil, 0, err
+	}
+	if old, err := os.Stat(entry); err != nil || !os.SameFile(old, info) {
+		// The go command reads only the beginning of an executable, so the entry must be whole after a crash.
+		if f.Sync() == nil && os.Rename(out, entry) == nil {
+			c.trim()
+		}
+	}
+	return f, info.Size(), nil
+}
+
+// trim removes the entries beyond the limits. The next call repeats a removal that fails.
+func (c cache) trim() {
+	list, _ := os.ReadDir(c.dir)
+	var entries []fs.FileInfo
+	for _, e := range list {
+		if info, err := e.Info(); err == nil {
+			entries = append(entries, info)
+		}
+	}
+	slices.SortFunc(entries, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	var executables, roots, size int64
+	for _, e := range entries {
+		remove := false
+		switch name := e.Name(); {
+		case strings.HasPrefix(name, executablePrefix):
+			if executables++; executables > 1 {
+				size += e.Size()
+			}
+			remove = size > c.maxBytes
+		case strings.HasPrefix(name, rootPrefix):
+			roots++
+			remove = roots > maxRoots
+		case strings.HasPrefix(name, tempPrefix):
+			remove = time.Since(e.ModTime()) > maxTempAge
+		}
+		if remove {
+			_ = os.RemoveAll(filepath.Join(c.dir, e.Name()))
+		}
+	}
+}

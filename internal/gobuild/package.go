@@ -1,0 +1,300 @@
+package gobuild
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/token"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+// implicitModule is the path of the module that a folder without go.mod gets.
+const implicitModule = "program"
+
+// Options configure Load. The zero value has the defaults.
+type Options struct {
+	// Tags are build tags. As for go build, they replace those of GOFLAGS.
+	Tags []string
+	// Cache is the folder of the cache. Empty: farm/build in the user's cache folder.
+	Cache string
+}
+
+// Package is the user's package, with the go command that compiles it. It is safe for concurrent use.
+type Package struct {
+	// Source has the files for Linux on this machine's architecture.
+	*Source
+	// Dir is the folder as the user has named it.
+	Dir string
+
+	dir         string // absolute
+	tags        []string
+	tool        *toolchain
+	cache       cache
+	root        string            // GOROOT
+	runtimePath string            // import path of the runtime
+	replaced    map[string]string // the user's own overlay
+	added       map[string][]byte // files that every go command gets through the overlay
+	fset        *token.FileSet
+}
+
+// Source is the syntax of a package.
+type Source struct {
+	Path, Name string // import path and package name
+	Standard   bool   // it belongs to the standard library, or is package farm
+	Fset       *token.FileSet
+	Files      []*File // in the order in which Go initializes them
+
+	listed listed
+}
+
+// File is a file of a package. A function has no body in it if farm cannot parse the body, which happens
+// if the user's Go is newer than farm's.
+type File struct {
+	Syntax *ast.File
+	Text   []byte
+
+	err error // the first syntax error
+}
+
+// listed is what "go list" says about a package.
+type listed struct {
+	Dir, ImportPath, Name                            string
+	Standard                                         bool
+	GoFiles, CgoFiles, IgnoredGoFiles, EmbedPatterns []string
+	Error                                            *struct{ Err string }
+}
+
+const listedFields = "-json=Dir,ImportPath,Name,Standard,GoFiles,CgoFiles,IgnoredGoFiles,EmbedPatterns,Error"
+
+// Load reads the package in a folder. It compiles nothing unless it finds an error, so the package can have
+// further errors. The errors of the go command are a *CompileError.
+func Load(ctx context.Context, dir string, o Options) (*Package, error) {
+	p := &Package{Dir: dir, tags: o.Tags, runtimePath: runtimePath, added: map[string][]byte{}, fset: token.NewFileSet()}
+	err := p.locate(ctx)
+	if err != nil {
+		return nil, p.compileError(err)
+	}
+	if p.cache, err = openCache(o.Cache, p.tool); err != nil {
+		return nil, err
+	}
+	if p.root, err = p.cache.goroot(p.tool, p.runtimePath); err != nil {
+		return nil, err
+	}
+	if err := p.prepareOverlay(); err != nil {
+		return nil, err
+	}
+	list, err := p.list(ctx, hostArch, nil, "-find", ".", runtimePath)
+	if err == nil && slices.ContainsFunc(list, clashesWithRuntime) {
+		p.runtimePath = otherRuntimePath
+		if p.root, err = p.cache.goroot(p.tool, p.runtimePath); err == nil {
+			list, err = p.list(ctx, hostArch, nil, "-find", ".")
+		}
+	}
+	if err != nil {
+		return nil, p.compileError(err)
+	}
+	if p.Source, err = p.ownSource(ctx, hostArch, list[0]); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+const hostArch = runtime.GOARCH
+
+// clashesWithRuntime reports whether a module has a package with the import path of the runtime.
+func clashesWithRuntime(l listed) bool {
+	return l.ImportPath == runtimePath && (!l.Standard || l.Error != nil)
+}
+
+// locate finds the folder and its toolchain. If the path has links, the module is the one around their
+// target, or else the one around the links.
+func (p *Package) locate(ctx context.Context) error {
+	named, err := filepath.Abs(p.Dir)
+	if err != nil {
+		return err
+	}
+	if info, err := os.Stat(p.Dir); err != nil {
+		return err
+	} else if !info.IsDir() {
+		return fmt.Errorf("%s is a file, but a program is a folder with a Go package", p.Dir)
+	}
+	if p.dir, err = filepath.EvalSymlinks(named); err != nil {
+		return err
+	}
+	if p.tool, err = findToolchain(ctx, p.dir); err != nil || p.tool.hasModule() || named == p.dir {
+		return err
+	}
+	if around, err := findToolchain(ctx, named); err == nil && around.hasModule() {
+		p.dir, p.tool = named, around
+	}
+	return nil
+}
+
+// prepareOverlay collects the files that every go command needs.
+func (p *Package) prepareOverlay() error {
+	if paths := p.tool.flag("overlay"); len(paths) > 0 && paths[len(paths)-1] != "" {
+		var overlay struct{ Replace map[string]string }
+		text, err := os.ReadFile(p.absolute(paths[len(paths)-1]))
+		if err == nil {
+			err = json.Unmarshal(text, &overlay)
+		}
+		if err != nil {
+			return fmt.Errorf("read the overlay of GOFLAGS: %w", err)
+		}
+		p.replaced = map[string]string{}
+		for from, to := range overlay.Replace {
+			if to != "" {
+				to = p.absolute(to)
+			}
+			p.replaced[p.absolute(from)] = to
+		}
+	}
+	switch work := p.tool.GOWORK; {
+	case !p.tool.hasModule():
+		p.added[filepath.Join(p.dir, "go.mod")] = fmt.Appendf(nil, "module %s\n\ngo %s\n", implicitModule, p.tool.language()[2:])
+	case work != "" && work != "off":
+		// The go command adds missing checksums to go.work.sum, unless the file is in the overlay.
+		sums, err := os.ReadFile(work + ".sum")
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		p.added[work+".sum"] = sums
+	}
+	return nil
+}
+
+func (p *Package) absolute(path string) string {
+	if filepath.IsAbs(path) {
+		return filepath.Clean(path)
+	}
+	return filepath.Join(p.dir, path)
+}
+
+// invocation is a run of the go command for the workers.
+type invocation struct {
+	verb      string
+	arch      string
+	env, args []string
+	generated map[string][]byte // further files of the overlay
+}
+
+func (p *Package) run(ctx context.Context, in invocation) ([]byte, error) {
+	args := []string{in.verb, "-trimpath", "-buildvcs=false", "-buildmode=exe", "-race=false"}
+	if len(p.tags) > 0 {
+		args = append(args, "-tags="+strings.Join(p.tags, ","))
+	}
+	if modes := p.tool.flag("mod"); len(modes) > 0 && modes[len(modes)-1] == "mod" {
+		args = append(args, "-mod=readonly")
+	}
+	if len(p.added)+len(in.generated) > 0 {
+		temp, err := p.cache.tempDir()
+		if err != nil {
+			return nil, err
+		}
+		defer os.RemoveAll(temp)
+		overlay, err := p.writeOverlay(temp, in.generated)
+		if err != nil {
+			return nil, fmt.Errorf("write to the cache of programs: %w", err)
+		}
+		args = append(args, "-overlay="+overlay)
+	}
+	env := append(rootEnv(p.root), "GOOS=linux", "GOARCH="+in.arch, "CGO_ENABLED=0")
+	if !p.tool.hasModule() {
+		env = append(env, "GOWORK=off")
+	}
+	return p.tool.run(ctx, p.dir, append(env, in.env...), append(args, in.args...)...)
+}
+
+// writeOverlay writes an overlay and its files into temp, and returns its path.
+func (p *Package) writeOverlay(temp string, generated map[string][]byte) (string, error) {
+	replace := map[string]string{}
+	maps.Copy(replace, p.replaced)
+	for i, files := range []map[string][]byte{p.added, generated} {
+		for path, content := range files {
+			actual := filepath.Join(temp, fmt.Sprintf("%d-%s", i, filepath.Base(path)))
+			if err := os.WriteFile(actual, content, 0o600); err != nil {
+				return "", err
+			}
+			replace[path] = actual
+		}
+	}
+	text, err := json.Marshal(struct{ Replace map[string]string }{replace})
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(temp, "overlay.json")
+	return path, os.WriteFile(path, text, 0o600)
+}
+
+// list runs "go list", and returns at least one package.
+func (p *Package) list(ctx context.Context, arch string, env []string, args ...string) ([]listed, error) {
+	out, err := p.run(ctx, invocation{verb: "list", arch: arch, env: env, args: append([]string{"-e", listedFields}, args...)})
+	if err != nil {
+		return nil, err
+	}
+	var list []listed
+	for d := json.NewDecoder(bytes.NewReader(out)); len(list) == 0 || d.More(); {
+		var l listed
+		if err := d.Decode(&l); err != nil {
+			return nil, fmt.Errorf("read the output of \"go list\": %w", err)
+		}
+		list = append(list, l)
+	}
+	return list, nil
+}
+
+// ownSource parses the user's package. If that has an error, the compiler decides.
+func (p *Package) ownSource(ctx context.Context, arch string, l listed) (*Source, error) {
+	s, err := p.parse(l)
+	if err != nil {
+		return nil, err
+	}
+	if l.Error != nil || len(s.Files) == 0 || slices.ContainsFunc(s.Files, func(f *File) bool { return f.err != nil }) {
+		if err := p.diagnose(ctx, arch); err != nil {
+			return nil, err
+		}
+	}
+	if len(s.Files) == 0 {
+		return nil, fmt.Errorf("%s has no Go files other than tests", p.Dir)
+	}
+	return s, nil
+}
+
+// Imports returns the packages with these import paths, as the program would contain them. A package
+// that Go cannot find has no files.
+func (p *Package) Imports(ctx context.Context, paths []string) (map[string]*Source, error) {
+	list, err := p.list(ctx, hostArch, nil, append([]string{"-find", "--"}, paths...)...)
+	if err != nil {
+		return nil, p.compileError(err)
+	}
+	sources := map[string]*Source{}
+	for _, l := range list {
+		if sources[l.ImportPath], err = p.parse(l); err != nil {
+			return nil, err
+		}
+	}
+	return sources, nil
+}
+
+// userPath returns the path of a file as the user would write it.
+func (p *Package) userPath(path string) string {
+	path = p.absolute(path)
+	if rel, err := filepath.Rel(p.dir, path); err == nil && filepath.IsLocal(rel) {
+		return filepath.Join(p.Dir, rel)
+	}
+	if here, err := os.Getwd(); err == nil {
+		if rel, err := filepath.Rel(here, path); err == nil && filepath.IsLocal(rel) {
+			return rel
+		}
+	}
+	return path
+}
