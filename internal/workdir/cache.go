@@ -178,7 +178,7 @@ func (c *cache) ensure(ctx context.Context, path string, m *api.Manifest, truste
 		c.cfg.Log.Warn("a file in the cache is damaged; downloading it again", "path", path)
 	}
 	partial := path + partialSuffix
-	if err := cmp.Or(makePrivate(c.path), removeAll(unix.AT_FDCWD, path)); err != nil {
+	if err := cmp.Or(ctx.Err(), makePrivate(c.path), removeAll(unix.AT_FDCWD, path)); err != nil {
 		return stamp{}, err
 	}
 	err := c.download(ctx, partial, m)

@@ -16,8 +16,11 @@ import (
 	"farm/internal/bundle"
 )
 
-// memoryBytes is the greatest size of a bundle that waits for its upload in memory.
-const memoryBytes = 32 << 10
+// Limits of the bundles that wait for their uploads.
+const (
+	memoryBytes   = 32 << 10 // size of one that waits in memory
+	maxSpoolFiles = 128      // number of small ones on disk
+)
 
 // spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits for room.
 var spoolBytes = [attempts.Lanes]int64{attempts.Small: 512 << 20, attempts.Large: 2 * bundle.MaxSize}
@@ -31,20 +34,9 @@ type output struct {
 // Collect adds the files that the call has created or changed to its report. It copies them, so the folder
 // is free afterwards. The report must then reach agent.Agent.Finish, or the caller must call its Release.
 func (f *Folder) Collect(ctx context.Context, r *attempts.Report) error {
-	top, err := enterOwn(f.path, f.work, toRead)
-	if err != nil {
-		return err
-	}
 	c := collector{Folder: f, ctx: ctx}
-	_, err = c.find(top, "")
-	if top.close(); err != nil || len(c.found) == 0 {
+	if err := c.list(); err != nil || len(c.found) == 0 {
 		return err
-	}
-	slices.SortFunc(c.found, func(a, b output) int { return bundle.Compare(a.Name, b.Name) })
-	for _, o := range c.found {
-		if err := c.index.Add(o.Entry); err != nil {
-			return taskErrorf("cannot keep the created files: %w", err)
-		}
 	}
 	if c.index.Size() > memoryBytes {
 		return c.spool(r)
@@ -62,6 +54,25 @@ type collector struct {
 	ctx   context.Context
 	found []output
 	index bundle.Index
+}
+
+// list fills found and index.
+func (c *collector) list() error {
+	top, err := enterOwn(c.path, c.work, toRead)
+	if err != nil {
+		return err
+	}
+	defer top.close()
+	if _, err := c.find(top, ""); err != nil {
+		return err
+	}
+	slices.SortFunc(c.found, func(a, b output) int { return bundle.Compare(a.Name, b.Name) })
+	for _, o := range c.found {
+		if err := c.index.Add(o.Entry); err != nil {
+			return taskErrorf("cannot keep the created files: %w", err)
+		}
+	}
+	return nil
 }
 
 // find lists the outputs in a folder, whose name with a slash is prefix.
@@ -117,12 +128,13 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 		name, bundle.Describe(s.fileType()))
 }
 
-// changedWhileRead turns the errors that a running process can cause into an error of the task.
+// changedWhileRead returns the error of the task for a file that is not as it was listed. It keeps an err that no
+// change of the folder explains, such as one of the disk.
 func changedWhileRead(name string, err error) error {
-	if err == nil || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) || errors.Is(err, unix.EACCES) {
-		return taskErrorf("%q changed after the end of the call; finish all writing before the call returns", name)
+	if errno, ok := errors.AsType[unix.Errno](err); ok && !slices.Contains([]unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.EACCES, unix.ENXIO}, errno) {
+		return err
 	}
-	return err
+	return taskErrorf("%q changed after the end of the call; finish all writing before the call returns", name)
 }
 
 // spool writes the bundle into a file without a name, which the report keeps open.
@@ -157,9 +169,6 @@ func (c *collector) spool(r *attempts.Report) error {
 	}
 	return nil
 }
-
-// maxSpoolFiles is the greatest number of small bundles on disk.
-const maxSpoolFiles = 128
 
 // write writes the bundle. Each file must still be as find has seen it.
 func (c *collector) write(w io.Writer) error {

@@ -19,12 +19,17 @@ import (
 // tempSuffix turns the path of a folder into that of its temporary folder.
 const tempSuffix = ".tmp"
 
+// bloatedBytes is the size of a directory from which it is not used again. It would stay slow, because some file
+// systems never shrink one.
+const bloatedBytes = 64 << 10
+
 // Folder is the private folder of one call at a time. It is not safe for concurrent use.
 type Folder struct {
 	dir        *Dir
 	path       string
 	work, temp stamp // of the two directories when they were new
 	swept      bool  // no process has had the folder since the last sweep
+	bloated    bool  // see bloatedBytes
 	idleSince  time.Time
 
 	sharedKey     string
@@ -133,6 +138,7 @@ func (f *Folder) sweepOwn(path string, created stamp, keep map[string]*placed) e
 		return err
 	}
 	defer top.close()
+	f.bloated = f.bloated || keep == nil && top.size > bloatedBytes
 	return f.sweep(top, "", keep)
 }
 
@@ -167,9 +173,11 @@ func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed
 	})
 }
 
-// Release gives the folder back. No process may use it any more. Its paths no longer exist afterwards.
+// Release gives the folder back. No process may use it any more. Its paths and the files of its call no longer
+// exist afterwards. The directories wait for another call under a new name, which is much faster than removing and
+// creating them.
 func (f *Folder) Release() {
-	if f.sharedKey == "" || f.Clean() != nil {
+	if f.Clean() != nil || f.bloated {
 		f.Remove()
 		return
 	}
@@ -184,7 +192,7 @@ func (f *Folder) Release() {
 	f.swept, f.idleSince = true, now
 	d.mu.Lock()
 	d.idle = append(d.idle, f)
-	crowded := len(d.idle) > d.cfg.Slots
+	crowded := f.sharedKey != "" && len(d.idle) > d.cfg.Slots
 	d.mu.Unlock()
 	if crowded {
 		d.expire(now)

@@ -57,6 +57,7 @@ func (f *Folder) Prepare(ctx context.Context, c Contents) error {
 	}
 	f.swept = false
 	if err := f.placeBundles(ctx, c); err != nil {
+		f.sharedKey, f.sharedEntries, f.shared = "", nil, nil // they may be incomplete
 		if errors.Is(err, bundle.ErrInvalid) {
 			return &TaskError{err, true}
 		}

@@ -80,14 +80,14 @@ type Dir struct {
 	background sync.WaitGroup
 
 	mu    sync.Mutex
-	idle  []*Folder         // with shared files, the oldest first
+	idle  []*Folder         // the oldest first
 	users map[*Folder]int64 // bytes that calls had written when Watch last measured them
 }
 
 // Open locks the directory, and removes the folders that an earlier process has left.
 func Open(cfg Config) (*Dir, error) {
 	cfg.CacheBytes, cfg.FolderBytes = cmp.Or(cfg.CacheBytes, DefaultCacheBytes), cmp.Or(cfg.FolderBytes, DefaultFolderBytes)
-	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Log, cfg.Slots = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)), max(cfg.Slots, 1)
 	d := &Dir{cfg: cfg, space: spaceOf, closed: make(chan struct{}), users: map[*Folder]int64{}}
 	for lane, bytes := range spoolBytes {
 		d.spoolRoom[lane] = semaphore.NewWeighted(bytes)
@@ -170,12 +170,16 @@ func (d *Dir) runExpiry() {
 func (d *Dir) expire(now time.Time) {
 	d.cache.evict(now)
 	d.mu.Lock()
-	n := 0
-	for n < len(d.idle) && (now.Sub(d.idle[n].idleSince) > folderLifetime || len(d.idle)-n > max(d.cfg.Slots, 1)) {
-		n++
+	var old []*Folder
+	copies := 0 // of shared files
+	for i, f := range slices.Backward(d.idle) {
+		if f.sharedKey != "" {
+			copies++
+		}
+		if now.Sub(f.idleSince) > folderLifetime || f.sharedKey != "" && copies > d.cfg.Slots {
+			old, d.idle = append(old, f), slices.Delete(d.idle, i, i+1)
+		}
 	}
-	old := slices.Clone(d.idle[:n])
-	d.idle = slices.Delete(d.idle, 0, n)
 	d.mu.Unlock()
 	for _, f := range old {
 		f.Remove()
