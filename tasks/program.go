@@ -3,93 +3,30 @@ package tasks
 import (
 	"context"
 	"fmt"
-	"io"
-	"runtime"
-	"slices"
-	"strings"
 
 	"farm/api"
-	"farm/internal/gobuild"
 	"farm/internal/kinds"
 )
 
 // Program is a compiled Go package, for Task.Program and Map.Program. Later changes of its folder do not
 // change it. It is safe for concurrent use, also with other clients, and needs no Close.
 type Program struct {
-	executables []executable     // sorted by architecture
-	source      *gobuild.Package // nil for the program of a ScheduleInfo
+	executables []executable  // sorted by architecture
+	source      programSource // nil for the program of a ScheduleInfo
+}
+
+// programSource answers questions about the package of a program. It is an interface, so that only the
+// users of Client.Build link a parser.
+type programSource interface {
+	CheckCall(ctx context.Context, name string) error
+	FoldSource(ctx context.Context, name string) (string, error)
+	parameters(function string) []string
 }
 
 // executable is a program for one architecture.
 type executable struct {
 	arch string
 	*parcel
-}
-
-// BuildOptions configure Client.Build. The zero value has the defaults.
-type BuildOptions struct {
-	// Archs are the architectures to compile for: "amd64", "arm64" or both. Empty: those of the workers that
-	// allow programs, or this machine's if there is no such worker.
-	Archs []string
-	// Tags are build tags, as for go build.
-	Tags []string
-}
-
-// Build compiles the Go package in a folder for the workers, with the go command of this machine and without
-// cgo. It sends nothing: the first task with the program does that, unless the farm has the same bytes.
-//
-//	program, err := c.Build(ctx, "./model", tasks.BuildOptions{})
-//	…
-//	run := c.Map(tasks.Map{Program: program, Call: "Simulate"}, tasks.Values(seeds))
-//
-// If the package does not compile, the error has the messages of the go command.
-func (c *Client) Build(ctx context.Context, dir string, o BuildOptions) (*Program, error) {
-	archs, err := c.chooseArchs(ctx, o.Archs)
-	if err != nil {
-		return nil, fmt.Errorf("build %s: %w", dir, err)
-	}
-	p := &Program{source: gobuild.Loaded(ctx)}
-	if p.source == nil {
-		if p.source, err = gobuild.Load(ctx, dir, gobuild.Options{Tags: o.Tags}); err != nil {
-			return nil, err
-		}
-	}
-	built, err := p.source.Build(ctx, archs)
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range built { // the garbage collector closes their files
-		content := &parcel{what: "the program", size: e.Size, content: fileContent{e.File, e.Size}}
-		if err := content.describe(ctx); err != nil {
-			return nil, fmt.Errorf("build %s: %w", dir, err)
-		}
-		p.executables = append(p.executables, executable{e.Arch, content})
-	}
-	return p, nil
-}
-
-// chooseArchs returns the architectures for BuildOptions.Archs.
-func (c *Client) chooseArchs(ctx context.Context, archs []string) ([]string, error) {
-	if len(archs) == 0 {
-		s, err := c.Status(ctx)
-		if err != nil {
-			return nil, err
-		}
-		for _, w := range s.Workers {
-			if slices.Contains(kinds.Architectures, w.Arch) {
-				archs = append(archs, w.Arch)
-			}
-		}
-	}
-	if len(archs) == 0 {
-		archs = []string{runtime.GOARCH}
-	}
-	for _, arch := range archs {
-		if !slices.Contains(kinds.Architectures, arch) {
-			return nil, fmt.Errorf("%w: workers run no programs for the architecture %.64q: use %s", ErrInvalid, arch, strings.Join(kinds.Architectures, " or "))
-		}
-	}
-	return archs, nil
 }
 
 // archIn returns the architecture among the capabilities of a worker, or "".
@@ -100,16 +37,6 @@ func archIn(capabilities []string) string {
 		}
 	}
 	return ""
-}
-
-// fileContent writes a file from its start each time.
-type fileContent struct {
-	file io.ReaderAt
-	size int64
-}
-
-func (f fileContent) WriteTo(w io.Writer) (int64, error) {
-	return io.Copy(w, io.NewSectionReader(f.file, 0, f.size))
 }
 
 // storedProgram returns a program of which only the farm has the bytes.
@@ -154,15 +81,10 @@ func (p *Program) checkCall(ctx context.Context, name string) error {
 
 // parameters returns the names of a function's parameters if it has several. p can be nil.
 func (p *Program) parameters(function string) (names []string) {
-	if p == nil || p.source == nil || p.source.Function(function) == nil {
+	if p == nil || p.source == nil {
 		return nil
 	}
-	for _, field := range p.source.Function(function).Type.Params.List {
-		for _, name := range field.Names {
-			names = append(names, name.Name)
-		}
-	}
-	if len(names) < 2 {
+	if names = p.source.parameters(function); len(names) < 2 {
 		return nil
 	}
 	return names
@@ -173,5 +95,9 @@ func (p *Program) foldSource(ctx context.Context, function string) (string, erro
 	if p.source == nil {
 		return "", fmt.Errorf("%w: the program of a schedule has no source for the fold %s: give it in Source", ErrInvalid, function)
 	}
-	return "", invalid(fmt.Errorf("later"))
+	source, err := p.source.FoldSource(ctx, function)
+	if err != nil {
+		return "", invalid(err)
+	}
+	return source, nil
 }
