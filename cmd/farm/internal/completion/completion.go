@@ -18,6 +18,7 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/manual"
 	"farm/cmd/farm/internal/view"
+	"farm/internal/kinds"
 	"farm/internal/label"
 	"farm/internal/records"
 	"farm/tasks"
@@ -154,8 +155,8 @@ var argKinds = map[string][]string{
 
 // flagKinds has the kinds of flag values. Where verbs differ, the key begins with the verb.
 var flagKinds = map[string]string{
-	"ns": "ns", "job": "job", "parent": "task", "queue": "queue", "unique-while": "while", "engine": "engine", "handler": "handler", "submit label": "label", "cron add label": "label", "task list label": "label", "task retry label": "label", "task remove label": "label", "task cancel label": "label", "task list state": "task state", "task retry state": "parked state", "task remove state": "parked state", "task cancel state": "live state", "after": "task", "cron add catch-up": "catch up", "job list state": "job state", "log-store": "log store", "log-level": "log level",
-	"log-format": "log format", "format": "format", "separator": "separator",
+	"ns": "ns", "job": "job", "parent": "task", "queue": "queue", "unique-while": "while", "engine": "engine", "handler": "handler", "submit label": "label", "cron add label": "label", "task list label": "label", "task retry label": "label", "task remove label": "label", "task cancel label": "label", "task list state": "task state", "task retry state": "parked state", "task remove state": "final state", "task cancel state": "live state", "after": "task", "cron add catch-up": "catch up", "job list state": "job state", "log-store": "log store", "log-level": "log level",
+	"log-format": "log format", "format": "format", "separator": "separator", "arch": "arch", "use": "grant",
 }
 
 // fixedWords has the kinds whose words never change.
@@ -164,6 +165,7 @@ var fixedWords = map[string][]string{
 	"task state":   {"queued", "running", "succeeded", "failed", "cancelled", "retrying"},
 	"catch up":     {"none", "one", "all"},
 	"parked state": {"failed", "cancelled"},
+	"final state":  {"failed", "cancelled", "succeeded"},
 	"live state":   {"queued", "running"},
 	"engine":       {"vm", "yaegi"},
 	"job state":    view.JobStates,
@@ -174,6 +176,7 @@ var fixedWords = map[string][]string{
 	"while":        {"queued", "running"},
 	"format":       records.Formats(),
 	"separator":    {"tab"},
+	"arch":         kinds.Architectures,
 }
 
 // completions returns the proposals for the last word.
@@ -305,8 +308,8 @@ func (a *actions) completionsOfKind(ctx context.Context, l *typedWords, kind, la
 		return queueCompletions(ctx, conn)
 	case "cron":
 		return scheduleCompletions(ctx, conn)
-	case "handler", "label":
-		return workerCompletions(ctx, conn, kind == "handler")
+	case "handler", "label", "grant":
+		return workerCompletions(ctx, conn, kind)
 	case "worker":
 		return workerNameCompletions(ctx, conn)
 	}
@@ -324,8 +327,8 @@ func queueCompletions(ctx context.Context, conn *connect.Connection) (out []comp
 	return out
 }
 
-// workerCompletions returns the handlers or the labels of all workers.
-func workerCompletions(ctx context.Context, conn *connect.Connection, handlers bool) (out []completion) {
+// workerCompletions returns the handlers, the grants or the labels of all workers.
+func workerCompletions(ctx context.Context, conn *connect.Connection, kind string) (out []completion) {
 	s, err := conn.Status(ctx)
 	if err != nil {
 		return nil
@@ -333,8 +336,11 @@ func workerCompletions(ctx context.Context, conn *connect.Connection, handlers b
 	about := map[string]string{}
 	for _, w := range s.Workers {
 		names := label.Format(w.Labels)
-		if handlers {
+		switch kind {
+		case "handler":
 			names = w.Handlers
+		case "grant":
+			names = w.Grants
 		}
 		for _, name := range names {
 			about[name] = "worker " + w.ID
