@@ -2,7 +2,14 @@ package tasks
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"slices"
+	"strings"
+
+	"farm/internal/gobuild"
+	"farm/internal/kinds"
 )
 
 // BuildOptions configure Client.Build. The zero value has the defaults.
@@ -23,5 +30,79 @@ type BuildOptions struct {
 //
 // If the package does not compile, the error has the messages of the go command.
 func (c *Client) Build(ctx context.Context, dir string, o BuildOptions) (*Program, error) {
-	return nil, errors.ErrUnsupported
+	archs, err := c.chooseArchs(ctx, o.Archs)
+	if err != nil {
+		return nil, fmt.Errorf("build %s: %w", dir, err)
+	}
+	source := gobuild.Loaded(ctx)
+	if source == nil {
+		if source, err = gobuild.Load(ctx, dir, gobuild.Options{Tags: o.Tags}); err != nil {
+			return nil, err
+		}
+	}
+	built, err := source.Build(ctx, archs)
+	if err != nil {
+		return nil, err
+	}
+	p := &Program{source: loadedSource{source}}
+	for _, e := range built { // the garbage collector closes their files
+		content := &parcel{what: "the program", size: e.Size, content: fileContent{e.File, e.Size}}
+		if err := content.describe(ctx); err != nil {
+			return nil, fmt.Errorf("build %s: %w", dir, err)
+		}
+		p.executables = append(p.executables, executable{e.Arch, content})
+	}
+	return p, nil
+}
+
+// chooseArchs returns the architectures for BuildOptions.Archs.
+func (c *Client) chooseArchs(ctx context.Context, archs []string) ([]string, error) {
+	if len(archs) == 0 {
+		s, err := c.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, w := range s.Workers {
+			if slices.Contains(kinds.Architectures, w.Arch) {
+				archs = append(archs, w.Arch)
+			}
+		}
+	}
+	if len(archs) == 0 {
+		archs = []string{runtime.GOARCH}
+	}
+	for _, arch := range archs {
+		if !slices.Contains(kinds.Architectures, arch) {
+			return nil, fmt.Errorf("%w: workers run no programs for the architecture %.64q: use %s", ErrInvalid, arch, strings.Join(kinds.Architectures, " or "))
+		}
+	}
+	return archs, nil
+}
+
+// fileContent writes a file from its start each time.
+type fileContent struct {
+	file io.ReaderAt
+	size int64
+}
+
+func (f fileContent) WriteTo(w io.Writer) (int64, error) {
+	return io.Copy(w, io.NewSectionReader(f.file, 0, f.size))
+}
+
+// loadedSource is the programSource of a folder.
+type loadedSource struct{ *gobuild.Package }
+
+func (s loadedSource) parameters(function string) (names []string) {
+	if fn := s.Function(function); fn != nil {
+		for _, field := range fn.Type.Params.List {
+			for _, name := range field.Names {
+				names = append(names, name.Name)
+			}
+		}
+	}
+	return names
+}
+
+func (s loadedSource) FoldSource(context.Context, string) (string, error) {
+	return "", fmt.Errorf("give the fold in Source")
 }
