@@ -36,7 +36,7 @@ func (a *actions) loadCode(ctx context.Context, o *mapOptions) (work.Source, err
 	case o.file == "" && o.Handler != "":
 		return work.Source{Name: kinds.Of("", o.Handler).Title(o.Handler)}, nil
 	case work.IsFolder(o.file):
-		return work.Source{Name: o.file}, a.loadFolder(ctx, o)
+		return a.loadFolder(ctx, o)
 	}
 	src, err := a.readCell(o, o.FoldCall)
 	if err != nil {
@@ -77,12 +77,19 @@ func (a *actions) readFolder(ctx context.Context, o *mapOptions) (sig *types.Sig
 	return sig, nil
 }
 
-// loadFolder reads and checks the package of a program.
-func (a *actions) loadFolder(ctx context.Context, o *mapOptions) error {
+// loadFolder reads and checks the package of a program. It returns the cell of the fold, which is empty
+// without one.
+func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, error) {
+	fold := work.Source{Name: o.file}
 	sig, err := a.readFolder(ctx, o)
-	if err != nil {
-		return err
+	if err == nil && o.FoldCall != "" {
+		fold, err = o.folder.Fold(ctx, a.io, o.Engine, o.FoldCall)
 	}
+	if err != nil {
+		return fold, err
+	}
+	o.Source = fold.Text
+	o.folder.WarnOfVariables(ctx, a.io, o.Call)
 	o.explained = a.reportHiddenResult(sig, o.Call)
 	results := sig.Results()
 	o.noValues = results.Len() == 0 || results.Len() == 1 && results.At(0).Type().String() == "error"
@@ -93,7 +100,7 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) error {
 		}
 		o.folder.WarnOfLostFiles(a.io, remedy)
 	}
-	return nil
+	return fold, nil
 }
 
 // warnOfVariables names the package variables that the function of a map changes.
