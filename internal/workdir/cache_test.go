@@ -39,8 +39,10 @@ func TestOpenLocksAndRemovesWhatACrashHasLeft(t *testing.T) {
 	})
 	expectTree(t, r.cfg.Path, tree{foldersName + "/": "", cacheName + "/": "", lockName: "", "cache/mine": "stays"})
 
-	must(t, os.Remove(r.folders), os.Remove(r.cache.path)) // as a cleaner of /var/tmp does
-	expectTree(t, r.prepared(Contents{Shared: r.bundle(tree{"a": "1"})}).Path(), tree{"a": "1"})
+	c := Contents{Shared: r.bundle(tree{"a": "1"})}
+	r.prepared(c).Release()
+	must(t, os.RemoveAll(r.folders), os.RemoveAll(r.cache.path)) // as a cleaner of /var/tmp does
+	expectTree(t, r.prepared(c).Path(), tree{"a": "1"})
 }
 
 func TestDamagedFilesAreDownloadedAgain(t *testing.T) {

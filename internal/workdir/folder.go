@@ -31,6 +31,7 @@ type Folder struct {
 	swept      bool  // no process has had the folder since the last sweep
 	bloated    bool  // see bloatedBytes
 	idleSince  time.Time
+	idleStamps [2]stamp
 
 	sharedKey     string
 	sharedEntries []bundle.Entry
@@ -46,7 +47,10 @@ type Folder struct {
 // be nil. The caller must call Prepare before each call, and Release or Remove at the end.
 func (d *Dir) Take(shared *api.Manifest) (*Folder, error) {
 	if f := d.takeIdle(keyOf(shared)); f != nil {
-		return f, nil
+		if f.stamps() == f.idleStamps {
+			return f, nil
+		}
+		f.Remove() // somebody has touched it meanwhile
 	}
 	f := &Folder{dir: d, path: d.newPath(), swept: true}
 	err := f.create()
@@ -70,6 +74,13 @@ func (d *Dir) takeIdle(key string) *Folder {
 		}
 	}
 	return nil
+}
+
+// stamps returns the stamps of the two directories. That of a missing one is zero.
+func (f *Folder) stamps() [2]stamp {
+	work, _ := stampAt(unix.AT_FDCWD, f.Path())
+	temp, _ := stampAt(unix.AT_FDCWD, f.Temp())
+	return [2]stamp{work, temp}
 }
 
 func (d *Dir) newPath() string {
@@ -189,7 +200,7 @@ func (f *Folder) Release() {
 		return
 	}
 	now := time.Now()
-	f.swept, f.idleSince = true, now
+	f.swept, f.idleSince, f.idleStamps = true, now, f.stamps()
 	d.mu.Lock()
 	d.idle = append(d.idle, f)
 	crowded := f.sharedKey != "" && len(d.idle) > d.cfg.Slots
