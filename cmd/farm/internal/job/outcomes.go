@@ -1,0 +1,104 @@
+package job
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"strings"
+
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/view"
+	"farm/internal/plainjson"
+	"farm/internal/records"
+	"farm/tasks"
+)
+
+// display is the way in which a kind of work shows its outcomes. With the zero value, each result
+// is a line of JSON, and each failure a line of standard error.
+type display struct {
+	// text writes a result as plain text. It is used unless a flag or the name of the output file
+	// asks for records. A failed input then writes nothing.
+	text func(io.Writer, tasks.InputResult) error
+	// failure describes a failed input on standard error.
+	failure func(*tasks.InputError)
+	// each is called after the result of a successful input has been written, in whatever way.
+	each func(tasks.InputResult)
+}
+
+// addAll writes the outcomes of a job. It reports failed inputs, and ends with the error of one when
+// more than most have failed. A negative most allows any number.
+func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most int) (failed int, err error) {
+	for o, err := range outcomes {
+		switch {
+		case err != nil:
+			return failed, err
+		case o.Error == nil:
+		case most >= 0 && failed >= most:
+			return failed, o.Err()
+		default:
+			if failed++; failed <= maxReportedInputs {
+				r.report(o)
+			}
+		}
+		if err := r.add(o); err != nil {
+			return failed, refusedIfLimit(err)
+		}
+		if o.Error == nil && r.display.each != nil {
+			r.display.each(o)
+		}
+	}
+	return failed, nil
+}
+
+// report tells the user about a failed input that does not end the job.
+func (r *resultFile) report(o tasks.InputResult) {
+	failure, _ := errors.AsType[*tasks.InputError](o.Err())
+	if r.display.failure != nil {
+		r.display.failure(failure)
+		return
+	}
+	r.io.Message("%v; its value is %s", failure, shortenText(string(failure.Input)))
+}
+
+// add writes one outcome.
+func (r *resultFile) add(o tasks.InputResult) (err error) {
+	record := json.RawMessage(plainjson.OrNull(o.Value))
+	r.count(record)
+	switch {
+	case r.plain && o.Error == nil:
+		return r.display.text(r.to, o)
+	case r.plain:
+		return nil
+	case r.withInputs:
+		o.Input = records.NameArguments(o.Input, r.parameters)
+		if r.beside != nil {
+			return r.beside.Add(o.Input, o.Value, failureText(o.Error))
+		}
+		if record, err = plainjson.Marshal(view.Outcome(o)); err != nil {
+			return err
+		}
+	}
+	if r.io.Template != nil {
+		return console.Execute(r.to, r.io.Template, record)
+	}
+	_, err = r.to.Write(append(record, '\n'))
+	return err
+}
+
+// failureText returns the reason for a failure as the cell of a table, or "" for nil.
+func failureText(e *tasks.TaskError) string {
+	if e == nil {
+		return ""
+	}
+	return strings.TrimSuffix(e.Kind+": "+strings.TrimPrefix(e.Message, e.Kind+": "), ": ")
+}
+
+// maxReportedInputs is the largest number of failed inputs that the command reports one by one.
+const maxReportedInputs = 10
+
+// failedInputsError returns the error of a job in which n inputs failed.
+func failedInputsError(job string, n int) error {
+	return fmt.Errorf("%d %s failed: \"farm job failures %s\" lists the reasons, and \"farm job retry %s\" runs failed inputs again", n, console.Plural(n, "input"), job, job)
+}

@@ -1,0 +1,81 @@
+//go:build !linux || !(amd64 || arm64)
+
+package sandbox
+
+import (
+	"errors"
+	"os"
+)
+
+var errSystem = errors.New("the sandbox needs Linux on amd64 or arm64")
+
+// CheckPrograms fails on this system.
+func CheckPrograms() error { return errSystem }
+
+// CheckCommands fails on this system.
+func CheckCommands() error { return errSystem }
+
+// Process is unused on this system.
+type Process struct{}
+
+// StartProgram fails on this system.
+func StartProgram(Program) (*Process, error) { return nil, errSystem }
+
+// Pid does nothing on this system.
+func (*Process) Pid() int { return 0 }
+
+// SetLimits fails on this system.
+func (*Process) SetLimits(Limits) error { return errSystem }
+
+// Usage does nothing on this system.
+func (*Process) Usage() Usage { return Usage{} }
+
+// ResetPeak does nothing on this system.
+func (*Process) ResetPeak() {}
+
+// HiddenBytes does nothing on this system.
+func (*Process) HiddenBytes() int64 { return 0 }
+
+// Signal does nothing on this system.
+func (*Process) Signal(os.Signal) {}
+
+// Kill does nothing on this system.
+func (*Process) Kill() {}
+
+// Done does nothing on this system.
+func (*Process) Done() <-chan struct{} { return nil }
+
+// Wait does nothing on this system.
+func (*Process) Wait() Exit { return Exit{} }
+
+// Commands is unused on this system.
+type Commands struct{}
+
+// NewCommands does nothing on this system.
+func NewCommands(CommandRules) *Commands { return &Commands{} }
+
+// Start fails on this system.
+func (*Commands) Start(Command) (*Tree, error) { return nil, errSystem }
+
+// Close does nothing on this system.
+func (*Commands) Close() {}
+
+// Tree is unused on this system.
+type Tree struct{}
+
+// Stop does nothing on this system.
+func (*Tree) Stop() {}
+
+// Kill does nothing on this system.
+func (*Tree) Kill() {}
+
+// Usage does nothing on this system.
+func (*Tree) Usage() Usage { return Usage{} }
+
+// HiddenBytes does nothing on this system.
+func (*Tree) HiddenBytes() int64 { return 0 }
+
+// Wait fails on this system.
+func (*Tree) Wait() (Exit, error) { return Exit{}, errSystem }
+
+func executable(string) bool { return true }
