@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 
 	"farm/internal/credential"
 	"farm/internal/kinds"
+	"farm/internal/program"
 	"farm/internal/sandbox"
 	"farm/internal/workdir"
 )
@@ -100,6 +102,12 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 		}
 	}
 	log.Info("this worker runs more than cells", "allow", cfg.Allow.Kinds, "grants", cfg.Allow.Grants, "folder", dirConfig.Path)
+	l := cfg.Limits
+	if slices.Contains(allowed.kinds, kinds.Program) {
+		w.agent.Add(program.New(w.agent, program.Config{Log: log, Slots: cfg.Slots, Dir: w.dir, Grants: allowed.grants,
+			FileBytes: cmp.Or(cfg.Allow.FolderBytes, workdir.DefaultFolderBytes), Stored: w.cells.stored(), Budget: w.cells.responseMemory,
+			Limits: program.Limits{MemoryBytes: l.MemoryBytes, StackBytes: l.StackBytes, RecycleBytes: l.RecycleBytes, Timeout: l.Timeout, StartTimeout: l.StartTimeout}}))
+	}
 	if slices.Contains(allowed.kinds, kinds.Command) {
 		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}})
 	}
