@@ -7,7 +7,6 @@ import (
 
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/datafile"
-	"farm/cmd/farm/internal/results"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/kinds"
 	"farm/internal/records"
