@@ -1,0 +1,68 @@
+package farm
+
+import (
+	"go/ast"
+	"go/importer"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"slices"
+	"testing"
+
+	"farm/engine/cell"
+)
+
+// TestSameMembersAsInCells compares the declarations of this package with those that cells have.
+func TestSameMembersAsInCells(t *testing.T) {
+	fset := token.NewFileSet()
+	imports := importer.ForCompiler(fset, "source", nil)
+	var files []*ast.File
+	for _, name := range []string{"farm.go", "submit.go"} {
+		f, err := parser.ParseFile(fset, name, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// Only time is in signatures, and other imports take long.
+		for _, d := range f.Decls {
+			if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.IMPORT {
+				g.Specs = slices.DeleteFunc(g.Specs, func(s ast.Spec) bool { return s.(*ast.ImportSpec).Path.Value != `"time"` })
+			}
+		}
+		files = append(files, f)
+	}
+	own, err := (&types.Config{IgnoreFuncBodies: true, Importer: imports}).Check("farm", fset, files, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	members := func(p *types.Package, except ...string) (list []string) {
+		for _, name := range p.Scope().Names() {
+			if token.IsExported(name) && !slices.Contains(except, name) {
+				list = append(list, p.Scope().Lookup(name).String())
+			}
+		}
+		return list
+	}
+	cells, programs := members(cell.FarmPackage(imports), "Send", "Wait"), members(own, "InternalRegister", "InternalServe")
+	if !slices.Equal(cells, programs) {
+		t.Errorf("cells have\n%q\nbut programs\n%q", cells, programs)
+	}
+}
+
+// Users test their functions in a process that no worker has started.
+func TestWithoutWorker(t *testing.T) {
+	Progress(1, 2)
+	n := 1
+	found, err := LoadCheckpoint(&n)
+	if TaskID() != "" || Arg("a") != "" || Attempt() != 1 || found || err != nil || SaveCheckpoint(n) != nil || Result("a", &n) == nil {
+		t.Error("the task is not empty")
+	}
+	if _, err := ReadFile("farm.go"); err != nil || !slices.Contains(Files(), "farm.go") {
+		t.Errorf("%v, %v", err, Files())
+	}
+	defer func() {
+		if r := recover(); r != "farm.Submit: no task is running" {
+			t.Error(r)
+		}
+	}()
+	Submit(Task{Call: "F"})
+}

@@ -1,0 +1,171 @@
+// Command sample has the functions that only a program can have.
+package main
+
+import (
+	"encoding/binary"
+	"farm"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+var (
+	started = time.Now().UnixNano()
+	kept    []any
+)
+
+func init() {
+	switch text, _ := os.ReadFile("init"); string(text) {
+	case "panic":
+		panic("in init")
+	case "print":
+		fmt.Println("in init")
+	case "arg":
+		fmt.Println(farm.Arg("a"))
+	}
+}
+
+func main() {
+	fmt.Printf("%q %s\n", os.Args[1:], process())
+	switch os.Args[1] {
+	case "exit":
+		code, _ := strconv.Atoi(os.Args[2])
+		os.Exit(code)
+	case "panic":
+		panic("in main")
+	case "flood":
+		fmt.Print(strings.Repeat("0123456\n", 1<<17))
+	case "submit":
+		farm.Submit(farm.Task{ID: os.Args[2], Call: "Leave", Inputs: []string{farm.Input("")}})
+		code, _ := strconv.Atoi(os.Args[3])
+		os.Exit(code)
+	case "close":
+		os.NewFile(4, "").Close()
+		Wait()
+	}
+}
+
+func process() string { return fmt.Sprint(os.Getpid(), "-", started) }
+
+// Leave leaves something behind, and returns the name of its process.
+func Leave(what string) string {
+	switch what {
+	case "goroutine":
+		go func() {
+			for {
+				farm.Progress(1, 1)
+				farm.TaskID()
+				time.Sleep(time.Microsecond)
+			}
+		}()
+	case "file":
+		f, _ := os.Open(".")
+		kept = append(kept, f)
+	case "memory":
+		kept = append(kept, strings.Repeat("x", 300<<20))
+	case "ended goroutines":
+		done := make(chan bool)
+		go close(done)
+		<-done
+	}
+	return process()
+}
+
+// Soil describes its folders, and then changes them.
+func Soil(how string) (string, error) {
+	var names []string
+	for _, root := range []string{".", os.TempDir()} {
+		filepath.WalkDir(root, func(path string, d os.DirEntry, _ error) error {
+			if content, _ := os.ReadFile(path); path != root {
+				names = append(names, path+"="+string(content))
+			}
+			return nil
+		})
+	}
+	var err error
+	switch how {
+	case "create":
+		err = os.WriteFile("new", nil, 0o600)
+	case "below":
+		err = os.WriteFile("d/new", nil, 0o600)
+	case "temp":
+		_, err = os.MkdirTemp("", "")
+	case "change":
+		info, _ := os.Stat("d/f")
+		os.Chmod("d/f", 0o600)
+		err = os.WriteFile("d/f", []byte("y"), 0o600)
+		os.Chmod("d/f", info.Mode())
+		os.Chtimes("d/f", time.Time{}, info.ModTime())
+	case "remove":
+		err = os.RemoveAll("d")
+	case "chdir":
+		err = os.Chdir("d")
+	}
+	return strings.Join(names, " "), err
+}
+
+// Wait shows that it runs, and never returns.
+func Wait() {
+	fmt.Println("waiting")
+	for {
+		farm.Progress(1, 2)
+		time.Sleep(time.Millisecond)
+	}
+}
+
+type state struct {
+	step int
+	last float64
+}
+
+// Resume crashes after each checkpoint until it has three.
+func Resume(n int) (string, error) {
+	var s state
+	if _, err := farm.LoadCheckpoint(&s); err != nil || s.step == 2 {
+		return fmt.Sprint(n, s, farm.Attempt()), err
+	}
+	if err := farm.SaveCheckpoint(state{s.step + 1, math.NaN()}); err != nil {
+		return "", err
+	}
+	os.Exit(1)
+	return "", nil
+}
+
+// Split submits a task for each smaller number, and returns their IDs.
+func Split(n int) (ids []string) {
+	for i := range n {
+		ids = append(ids, farm.Submit(farm.Task{Call: "Split", Inputs: []string{farm.Input(i)}, InJob: farm.Job() != ""}))
+	}
+	return ids
+}
+
+// Submit submits its input, and then tries to save a checkpoint.
+func Submit(t farm.Task) (string, string) { return farm.Submit(t), fmt.Sprint(farm.SaveCheckpoint(1)) }
+
+func After(id string) (n int, err error) { return n, farm.Result(id, &n) }
+
+// Forge writes a frame to the worker, and then returns.
+func Forge(kind byte, body []byte, times int) int {
+	b := append(append(binary.LittleEndian.AppendUint32(nil, uint32(len(body)+1)), kind), body...)
+	f := os.NewFile(4, "")
+	kept = append(kept, f)
+	for range times {
+		f.Write(b)
+	}
+	return 1
+}
+
+// Scribble writes bytes to the worker, and ends its process.
+func Scribble(b []byte) {
+	os.NewFile(4, "").Write(b)
+	os.Exit(0)
+}
+
+// Touch uses this many MiB.
+func Touch(n int) int { return len(strings.Repeat("x", n<<20)) >> 20 }
+
+func Square(n int) int { return n * n }
