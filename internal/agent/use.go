@@ -17,9 +17,6 @@ type kindUse struct {
 	memory    int64
 }
 
-// SetUse is SetUseOf for cells.
-func (g *Agent) SetUse(millicpus uint32, memory int64) { g.SetUseOf(kinds.Cell, millicpus, memory) }
-
 // SetUseOf records what the running attempts of a kind use at present. If the sum of all kinds has changed
 // noticeably, the next heartbeat tells the leader. The caller must hold the lock.
 func (g *Agent) SetUseOf(kind kinds.Name, millicpus uint32, memory int64) {
