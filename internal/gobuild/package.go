@@ -15,6 +15,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // implicitModule is the path of the module that a folder without go.mod gets.
@@ -44,12 +45,14 @@ type Package struct {
 	replaced    map[string]string // the user's own overlay
 	added       map[string][]byte // files that every go command gets through the overlay
 	fset        *token.FileSet
+
+	mu      sync.Mutex
+	imports map[string]listed // by import path
 }
 
 // Source is the syntax of a package.
 type Source struct {
 	Path, Name string // import path and package name
-	Standard   bool   // it belongs to the standard library, or is package farm
 	Fset       *token.FileSet
 	Files      []*File // in the order in which Go initializes them
 
@@ -78,7 +81,7 @@ const listedFields = "-json=Dir,ImportPath,Name,Standard,GoFiles,CgoFiles,Ignore
 // Load reads the package in a folder. It compiles nothing unless it finds an error, so the package can have
 // further errors. The errors of the go command are a *CompileError.
 func Load(ctx context.Context, dir string, o Options) (*Package, error) {
-	p := &Package{Dir: dir, tags: o.Tags, runtimePath: runtimePath, added: map[string][]byte{}, fset: token.NewFileSet()}
+	p := &Package{Dir: dir, tags: o.Tags, runtimePath: runtimePath, added: map[string][]byte{}, fset: token.NewFileSet(), imports: map[string]listed{}}
 	err := p.locate(ctx)
 	if err != nil {
 		return nil, p.compileError(err)
@@ -269,20 +272,22 @@ func (p *Package) ownSource(ctx context.Context, arch string, l listed) (*Source
 	return s, nil
 }
 
-// Imports returns the packages with these import paths, as the program would contain them. A package
-// that Go cannot find has no files.
-func (p *Package) Imports(ctx context.Context, paths []string) (map[string]*Source, error) {
-	list, err := p.list(ctx, hostArch, nil, append([]string{"-find", "--"}, paths...)...)
-	if err != nil {
-		return nil, p.compileError(err)
-	}
-	sources := map[string]*Source{}
-	for _, l := range list {
-		if sources[l.ImportPath], err = p.parse(l); err != nil {
-			return nil, err
+// imported returns what the go command knows about the packages with these import paths. A package that
+// it cannot find has no name and no files.
+func (p *Package) imported(ctx context.Context, paths []string) (map[string]listed, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	unknown := slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return p.imports[path].ImportPath != "" })
+	if len(unknown) > 0 {
+		list, err := p.list(ctx, hostArch, nil, append([]string{"-find", "--"}, unknown...)...)
+		if err != nil {
+			return nil, p.compileError(err)
+		}
+		for _, l := range list {
+			p.imports[l.ImportPath] = l
 		}
 	}
-	return sources, nil
+	return maps.Clone(p.imports), nil
 }
 
 // userPath returns the path of a file as the user would write it.

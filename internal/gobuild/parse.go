@@ -12,7 +12,7 @@ import (
 )
 
 func (p *Package) parse(l listed) (*Source, error) {
-	s := &Source{Path: l.ImportPath, Name: l.Name, Standard: l.Standard, Fset: p.fset, listed: l}
+	s := &Source{Path: l.ImportPath, Name: l.Name, Fset: p.fset, listed: l}
 	for _, name := range l.GoFiles {
 		path := filepath.Join(l.Dir, name)
 		text, err := os.ReadFile(cmp.Or(p.replaced[path], path))

@@ -1,0 +1,316 @@
+package gobuild
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"go/ast"
+	"go/token"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Fold is a cell with a function of the user's package, and with the declarations that it needs.
+type Fold struct {
+	// Text is the cell. It stays the same when other declarations of the package change.
+	Text string
+
+	pieces []piece // in the order of Text
+}
+
+// piece is an import or a declaration in a cell.
+type piece struct {
+	line   int            // in the cell
+	origin token.Position // of its first character; for an import, of the first use
+	title  string         // of a declaration
+	reason string         // why the fold needs it
+}
+
+// FoldSource returns the Text of Fold.
+func (p *Package) FoldSource(ctx context.Context, name string) (string, error) {
+	f, err := p.Fold(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	return f.Text, nil
+}
+
+// Fold returns the cell for a fold with this function. It refuses what a cell cannot express, such as the
+// import of another module. The caller checks the other rules of cells.
+func (p *Package) Fold(ctx context.Context, name string) (*Fold, error) {
+	n, err := p.needsOf(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	n.addHeldTypes(n.list[0])
+	n.addInitializers()
+	for _, d := range n.list {
+		if pos, what := p.obstacle(n.graph, d); what != "" {
+			if err := p.diagnose(ctx, hostArch); err != nil {
+				return nil, err
+			}
+			return nil, fmt.Errorf("%s: the fold %s runs as a cell, which %s%s", p.Fset.Position(pos), name, what, n.reason(d))
+		}
+	}
+	w := newCellWriter(p, n)
+	w.text = append(w.text, "package main\n"...) // in a whole program, a cell initializes variables as Go does
+	w.writeImports(func(string) bool { return true })
+	for _, d := range n.all {
+		if n.has(d) {
+			w.writeDecl(d)
+		}
+	}
+	return &Fold{Text: string(w.text) + "\nfunc main() {}\n", pieces: w.pieces}, nil
+}
+
+func (p *Package) needsOf(ctx context.Context, name string) (*needs, error) {
+	if err := p.CheckCall(ctx, name); err != nil {
+		return nil, err
+	}
+	g, err := p.newGraph(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return g.needsOf(g.byName[cmp.Or(name, "main")]), nil
+}
+
+// obstacle describes what keeps a declaration out of a cell, as the end of "a cell, which …".
+func (p *Package) obstacle(g *graph, d *decl) (token.Pos, string) {
+	for _, i := range g.usesOf(d).imports {
+		if !g.packages[i.path].Standard && !strings.HasPrefix(i.path, "gonum.org/v1/gonum/") && i.path != "farm/coord" {
+			return i.Pos(), fmt.Sprintf("cannot import %s: cells have only the standard library and gonum. Declare what the fold needs in %s, or use the package in the function of the map", i.path, p.Dir)
+		}
+	}
+	if fn := d.function(); fn != nil && fn.Body == nil {
+		return fn.Pos(), fmt.Sprintf("cannot contain %s: it is not written in a version of Go that cells support", d.title())
+	}
+	if !d.is(token.VAR) {
+		return token.NoPos, ""
+	}
+	spec := d.node.(*ast.GenDecl).Specs[0].(*ast.ValueSpec)
+	for _, group := range d.file.Syntax.Comments {
+		for _, c := range group.List {
+			if strings.HasPrefix(c.Text, "//go:embed") && d.isNextAfter(c.Pos()) {
+				return spec.Pos(), fmt.Sprintf("cannot embed files, as the variable %s does: write the content as a constant", d.title())
+			}
+		}
+	}
+	for _, name := range d.names {
+		if flags := strings.Join(p.tool.flag("ldflags"), " "); strings.Contains(flags, "main."+name+"=") || strings.Contains(flags, p.Path+"."+name+"=") {
+			return spec.Pos(), fmt.Sprintf("does not get the value that -ldflags gives to %s: pass it with --arg", name)
+		}
+	}
+	return token.NoPos, ""
+}
+
+// isNextAfter reports whether a variable is the first declaration after a position in its file.
+func (d *decl) isNextAfter(pos token.Pos) bool {
+	spec := d.node.(*ast.GenDecl).Specs[0]
+	if i := slices.Index(d.group.Specs, spec); i > 0 {
+		return d.group.Specs[i-1].End() <= pos && pos < spec.Pos()
+	}
+	decls := d.file.Syntax.Decls
+	i := slices.Index(decls, ast.Decl(d.group))
+	return pos < spec.Pos() && (i == 0 || decls[i-1].End() <= pos)
+}
+
+// reason explains why a declaration is in the set. It returns "" for a root.
+func (n *needs) reason(d *decl) string {
+	var chain []string
+	for ; d != nil; d = n.by[d] {
+		chain = append(chain, d.title())
+	}
+	if len(chain) < 2 {
+		return ""
+	}
+	slices.Reverse(chain)
+	return " (" + chain[0] + " needs " + strings.Join(chain[1:], ", which needs ") + ")"
+}
+
+// cellPosition matches a position in the cell at the start of a text, or one in a declaration of a namespace.
+var cellPosition = regexp.MustCompile(`^(?:cell |in (\S+) )?(\d+):(\d+)\b`)
+
+// Locate replaces the position in the cell at the start of each line of a message with that in the user's
+// file. It also returns why the fold needs the code at the first position, in brackets, or "".
+func (f *Fold) Locate(message string) (located, reason string) {
+	lines := strings.Split(message, "\n")
+	for i, text := range slices.Backward(lines) {
+		m := cellPosition.FindStringSubmatch(text)
+		if m == nil {
+			continue
+		}
+		line, _ := strconv.Atoi(m[2]) // a number that is too large is beyond all pieces
+		column, _ := strconv.Atoi(m[3])
+		for _, pc := range slices.Backward(f.pieces) {
+			if m[1] == "" && pc.line <= line {
+				line -= pc.line - 1
+			} else if m[1] == "" || m[1] != pc.title {
+				continue
+			}
+			at := pc.origin
+			if line > 1 {
+				at.Line, at.Column = at.Line+line-1, column
+			} else if pc.title != "" {
+				at.Column += column - 1
+			}
+			lines[i], reason = at.String()+text[len(m[0]):], pc.reason
+			break
+		}
+	}
+	return strings.Join(lines, "\n"), reason
+}
+
+// Sketch returns a function and the declarations that it needs in the form of a cell, so that tools for
+// cells can analyse them. It is no valid cell, because it has only the imports that most cells use.
+// Sketch returns "" if the function reaches no package variable.
+func (p *Package) Sketch(ctx context.Context, name string) (string, error) {
+	if !slices.ContainsFunc(newIndex(p.Source).all, func(d *decl) bool { return d.is(token.VAR) }) {
+		return "", nil
+	}
+	n, err := p.needsOf(ctx, name)
+	if err != nil || !slices.ContainsFunc(n.list, func(d *decl) bool { return d.is(token.VAR) }) {
+		return "", err
+	}
+	w := newCellWriter(p, n)
+	w.writeImports(plainPackage.MatchString)
+	written := map[*decl]bool{}
+	var write func(d *decl)
+	write = func(d *decl) {
+		if written[d] {
+			return
+		}
+		written[d] = true
+		for _, other := range n.usesOf(d).decls { // a cell needs its variables in order
+			write(other)
+		}
+		if fn := d.function(); fn != nil && (fn.Body == nil || d.title() == "main") {
+			return
+		}
+		if d.is(token.VAR) {
+			if own := n.needsOf(d); own.exported || own.imports("os") || own.imports("log") { // the cell may not know its type
+				w.text = fmt.Appendf(w.text, "var %s any\n", strings.Join(d.names, ", "))
+				return
+			}
+		}
+		w.writeDecl(d)
+	}
+	for _, d := range n.list {
+		write(d)
+	}
+	return string(w.text), nil
+}
+
+// cellWriter writes declarations of several files into one text.
+type cellWriter struct {
+	p      *Package
+	n      *needs
+	names  map[*ast.Ident]string // name of the import for each use
+	first  map[string]firstUse   // by the name of the import
+	text   []byte
+	pieces []piece
+}
+
+type firstUse struct {
+	importUse
+	in *decl
+}
+
+// newCellWriter chooses the names of imports. An import keeps its name unless another file uses that for
+// another package.
+func newCellWriter(p *Package, n *needs) *cellWriter {
+	w := &cellWriter{p: p, n: n, names: map[*ast.Ident]string{}, first: map[string]firstUse{}}
+	invented := map[string]string{} // by import path
+	for _, d := range n.list {
+		for _, use := range n.usesOf(d).imports {
+			name := use.Name
+			if other, taken := w.first[name]; use.dot || taken && other.path != use.path {
+				if invented[use.path] == "" {
+					invented[use.path] = w.unusedName(n.packages[use.path].Name)
+				}
+				name = invented[use.path]
+			}
+			if _, taken := w.first[name]; !taken {
+				w.first[name] = firstUse{use, d}
+			}
+			w.names[use.Ident] = name
+		}
+	}
+	return w
+}
+
+func (w *cellWriter) unusedName(base string) string {
+	for i := 2; ; i++ {
+		name := base + strconv.Itoa(i)
+		_, taken := w.first[name]
+		if !taken && !slices.ContainsFunc(w.n.list, func(d *decl) bool { return bytes.Contains(w.source(d), []byte(name)) }) {
+			return name
+		}
+	}
+}
+
+// extent returns the part of the file that belongs to a declaration, and the keyword that it lacks.
+func (d *decl) extent() (keyword string, n ast.Node) {
+	if g, ok := d.node.(*ast.GenDecl); ok && g != d.group {
+		return g.Tok.String() + " ", g.Specs[0]
+	}
+	return "", d.node
+}
+
+func (f *File) offset(pos token.Pos) int { return min(int(pos-f.Syntax.FileStart), len(f.Text)) }
+
+func (w *cellWriter) source(d *decl) []byte {
+	_, n := d.extent()
+	return d.file.Text[d.file.offset(n.Pos()):d.file.offset(n.End())]
+}
+
+func (w *cellWriter) begin(pc piece) {
+	pc.line = bytes.Count(w.text, []byte("\n")) + 1
+	w.pieces = append(w.pieces, pc)
+}
+
+func (w *cellWriter) writeImports(wanted func(path string) bool) {
+	for _, name := range slices.Sorted(maps.Keys(w.first)) {
+		use := w.first[name]
+		if !wanted(use.path) {
+			continue
+		}
+		w.begin(piece{origin: w.p.Fset.Position(use.Pos()), reason: w.n.reason(use.in)})
+		if w.text = append(w.text, "import "...); name != w.n.packages[use.path].Name {
+			w.text = append(w.text, name+" "...)
+		}
+		w.text = fmt.Appendf(w.text, "%q\n", use.path)
+	}
+}
+
+// lineDirective matches the start of a comment that would change the positions in the cell.
+var lineDirective = regexp.MustCompile(`^/[/*]line `)
+
+func (w *cellWriter) writeDecl(d *decl) {
+	keyword, node := d.extent()
+	origin := w.p.Fset.Position(node.Pos())
+	origin.Column -= len(keyword)
+	w.text = append(w.text, '\n')
+	w.begin(piece{origin: origin, title: d.title(), reason: w.n.reason(d)})
+	w.text = append(w.text, keyword...)
+	start, source := d.file.offset(node.Pos()), bytes.Clone(w.source(d))
+	for _, group := range d.file.Syntax.Comments {
+		for _, c := range group.List {
+			if node.Pos() < c.Pos() && c.Pos() < node.End() && lineDirective.MatchString(c.Text) {
+				source[d.file.offset(c.Pos())-start+2] = 'L'
+			}
+		}
+	}
+	done := 0
+	for _, use := range w.n.usesOf(d).imports {
+		at := d.file.offset(use.Pos()) - start
+		w.text = append(append(w.text, source[done:at]...), w.names[use.Ident]...)
+		if done = at + len(use.Name); use.dot {
+			w.text = append(w.text, "."+use.Name...)
+		}
+	}
+	w.text = append(append(w.text, source[done:]...), '\n')
+}

@@ -1,0 +1,288 @@
+package gobuild
+
+import (
+	"context"
+	"go/ast"
+	"go/token"
+	"go/types"
+	"regexp"
+	"slices"
+)
+
+// graph knows what each declaration of the user's package mentions. It resolves names without the
+// contents of other packages, and finds methods by their names.
+type graph struct {
+	*index
+	packages map[string]listed
+	info     *types.Info
+	scope    *types.Scope
+	dotted   map[string]*index // packages that a file imports with a dot
+	uses     map[*decl]*uses
+}
+
+// uses is what one declaration mentions.
+type uses struct {
+	decls   []*decl
+	changed []*decl // variables that it may change
+	methods []string
+	imports []importUse
+	calls   bool // it contains a call
+}
+
+// importUse is the name of a package in the source, or a name that comes from an import with a dot.
+type importUse struct {
+	*ast.Ident
+	path string
+	dot  bool
+}
+
+func (p *Package) newGraph(ctx context.Context) (*graph, error) {
+	packages, err := p.imported(ctx, importPaths(p.Files...))
+	if err != nil {
+		return nil, err
+	}
+	g := &graph{index: newIndex(p.Source), packages: packages, dotted: map[string]*index{}, uses: map[*decl]*uses{},
+		info: &types.Info{Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}}}
+	var files []*ast.File
+	for _, f := range p.Files {
+		files = append(files, f.Syntax)
+		for _, spec := range f.Syntax.Imports {
+			if path := importPath(spec); localName(spec, packages) == "." && g.dotted[path] == nil {
+				s, err := p.parse(packages[path])
+				if err != nil {
+					return nil, err
+				}
+				g.dotted[path] = newIndex(s)
+			}
+		}
+	}
+	pkg, _ := (&types.Config{Importer: g, Error: func(error) {}}).Check(p.Path, p.fset, files, g.info) // each use of an import is an error
+	g.scope = pkg.Scope()
+	return g, nil
+}
+
+// Import returns an empty package.
+func (g *graph) Import(path string) (*types.Package, error) {
+	pkg := types.NewPackage(path, g.packages[path].Name)
+	pkg.MarkComplete()
+	return pkg, nil
+}
+
+func (g *graph) usesOf(d *decl) *uses {
+	if u := g.uses[d]; u != nil {
+		return u
+	}
+	u := &uses{}
+	g.uses[d] = u
+	ast.PreorderStack(d.node, nil, func(n ast.Node, stack []ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.CallExpr:
+			u.calls = true
+		case *ast.InterfaceType:
+			u.methods = append(u.methods, methodNames(n)...)
+		case *ast.Ident:
+			if sel, ok := stack[len(stack)-1].(*ast.SelectorExpr); ok && sel.Sel == n {
+				u.methods = append(u.methods, n.Name)
+			} else {
+				g.resolve(d.file, n, stack, u)
+			}
+		}
+		return true
+	})
+	return u
+}
+
+func methodNames(t *ast.InterfaceType) (names []string) {
+	for _, f := range t.Methods.List {
+		for _, id := range f.Names {
+			names = append(names, id.Name)
+		}
+	}
+	return names
+}
+
+// resolve adds what an identifier refers to. The type checker skips parts of expressions with unknown
+// types, and there the name alone decides.
+func (g *graph) resolve(f *File, id *ast.Ident, stack []ast.Node, u *uses) {
+	o := g.info.Uses[id]
+	if _, defines := g.info.Defs[id]; o == nil && defines {
+		return
+	}
+	if name, ok := o.(*types.PkgName); ok {
+		u.imports = append(u.imports, importUse{Ident: id, path: name.Imported().Path()})
+		return
+	}
+	if d := g.byName[id.Name]; d != nil && (o == nil || o.Parent() == g.scope) {
+		if u.decls = append(u.decls, d); d.is(token.VAR) && mayChange(g.scope.Lookup(id.Name), id, stack) {
+			u.changed = append(u.changed, d)
+		}
+		return
+	}
+	if o != nil {
+		return
+	}
+	_, qualifies := stack[len(stack)-1].(*ast.SelectorExpr)
+	for _, spec := range f.Syntax.Imports {
+		path, name := importPath(spec), localName(spec, g.packages)
+		if name == id.Name && qualifies || name == "." && id.IsExported() && g.dotted[path].byName[id.Name] != nil {
+			u.imports = append(u.imports, importUse{id, path, name == "."})
+		}
+	}
+}
+
+// mayChange reports whether a mention of a variable may change it. That is true of each mention, unless
+// the variable is a number, a string or a bool.
+func mayChange(v types.Object, id ast.Expr, stack []ast.Node) bool {
+	if b, ok := v.Type().Underlying().(*types.Basic); !ok || b.Kind() == types.Invalid {
+		return true
+	}
+	switch parent := stack[len(stack)-1].(type) {
+	case *ast.AssignStmt:
+		return slices.Contains(parent.Lhs, id)
+	case *ast.UnaryExpr:
+		return parent.Op == token.AND
+	case *ast.RangeStmt:
+		return parent.X != id
+	case *ast.ParenExpr:
+		return mayChange(v, parent, stack[:len(stack)-1])
+	case *ast.IncDecStmt, *ast.SelectorExpr:
+		return true
+	}
+	return false
+}
+
+var (
+	// plainPackage matches packages that call only those methods of other types that knownMethod matches.
+	plainPackage = regexp.MustCompile(`^(bufio|bytes|cmp|container/\w+|encoding/(csv|hex|base64|json)|errors|farm|fmt|io|iter|log|maps|math(/.+)?|os|` +
+		`path(/filepath)?|regexp|slices|sort|strconv|strings|sync(/atomic)?|text/tabwriter|time|unicode(/.+)?)$`)
+	knownMethod = regexp.MustCompile(`^(Error|String|GoString|Format|Scan|Unwrap|Is|As|IsZero|(Marshal|Unmarshal|Append)(JSON|JSONTo|JSONFrom|Text|Binary)|` +
+		`Len|Less|Swap|Push|Pop|Lock|Unlock|Int63|Uint64|Seed|Close|Seek|Read(At|From|Byte|Rune)?|Unread(Byte|Rune)|Write(At|To|Byte|String)?)$`)
+)
+
+// needs is a set of declarations that has all that they mention, and the methods that may be called.
+type needs struct {
+	*graph
+	by       map[*decl]*decl // the declaration that needs it; nil for a root
+	list     []*decl
+	called   map[string]bool // names of methods
+	exported bool            // a package may call any exported method
+}
+
+func (g *graph) needsOf(root *decl) *needs {
+	n := &needs{graph: g, by: map[*decl]*decl{}, called: map[string]bool{}}
+	n.add(root, nil)
+	return n
+}
+
+func (n *needs) has(d *decl) bool {
+	_, ok := n.by[d]
+	return ok
+}
+
+func (n *needs) add(d, by *decl) {
+	push := func(d, by *decl) {
+		if !n.has(d) {
+			n.by[d], n.list = by, append(n.list, d)
+		}
+	}
+	next := len(n.list)
+	for push(d, by); next < len(n.list); {
+		for ; next < len(n.list); next++ {
+			u := n.usesOf(n.list[next])
+			for _, other := range u.decls {
+				push(other, n.list[next])
+			}
+			for _, name := range u.methods {
+				n.called[name] = true
+			}
+			n.exported = n.exported || slices.ContainsFunc(u.imports, func(i importUse) bool { return !plainPackage.MatchString(i.path) })
+		}
+		for _, t := range n.list {
+			for _, m := range n.methods[t.title()] {
+				if name := m.names[0]; n.called[name] || knownMethod.MatchString(name) || n.exported && token.IsExported(name) {
+					push(m, t)
+				}
+			}
+		}
+	}
+}
+
+// addInitializers adds the init functions, and the variables with calls in their values, that may change a
+// variable of the set.
+func (n *needs) addInitializers() {
+	changes := map[*decl][]*decl{}
+	for _, d := range n.all {
+		if !n.has(d) && (d.isInit() || d.is(token.VAR) && n.usesOf(d).calls) {
+			for _, reached := range n.needsOf(d).list {
+				changes[d] = append(changes[d], n.usesOf(reached).changed...)
+			}
+		}
+	}
+	for before := 0; before < len(n.list); {
+		before = len(n.list)
+		for _, d := range n.all {
+			if i := slices.IndexFunc(changes[d], n.has); i >= 0 {
+				n.add(d, changes[d][i])
+			}
+		}
+	}
+}
+
+// addHeldTypes adds the types that an interface in the parameters of a function may hold. It leaves out
+// those that need more than plain packages, of which a value can hardly be stored.
+func (n *needs) addHeldTypes(fn *decl) {
+	o, ok := n.scope.Lookup(fn.title()).(*types.Func)
+	if !ok {
+		return
+	}
+	var interfaces []*types.Interface
+	seen := map[types.Type]bool{}
+	for v := range o.Signature().Params().Variables() {
+		interfaces = appendInterfaces(interfaces, v.Type(), seen)
+	}
+	for _, d := range n.all {
+		t, ok := n.scope.Lookup(d.title()).(*types.TypeName)
+		if !ok || !slices.ContainsFunc(interfaces, func(i *types.Interface) bool { return hasMethodsOf(t, i) }) {
+			continue
+		}
+		if own := n.needsOf(d); !own.exported && !own.imports("os") {
+			n.add(d, fn)
+		}
+	}
+}
+
+func (n *needs) imports(path string) bool {
+	return slices.ContainsFunc(n.list, func(d *decl) bool {
+		return slices.ContainsFunc(n.usesOf(d).imports, func(i importUse) bool { return i.path == path })
+	})
+}
+
+func hasMethodsOf(t *types.TypeName, i *types.Interface) bool {
+	for m := range i.Methods() {
+		if found, _, _ := types.LookupFieldOrMethod(t.Type(), true, t.Pkg(), m.Name()); found == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// appendInterfaces appends the interfaces among the parts of a type.
+func appendInterfaces(list []*types.Interface, t types.Type, seen map[types.Type]bool) []*types.Interface {
+	if seen[t] {
+		return list
+	}
+	seen[t] = true
+	switch u := t.Underlying().(type) {
+	case *types.Interface:
+		return append(list, u)
+	case *types.Map:
+		return appendInterfaces(appendInterfaces(list, u.Key(), seen), u.Elem(), seen)
+	case interface{ Elem() types.Type }:
+		return appendInterfaces(list, u.Elem(), seen)
+	case *types.Struct:
+		for f := range u.Fields() {
+			list = appendInterfaces(list, f.Type(), seen)
+		}
+	}
+	return list
+}
