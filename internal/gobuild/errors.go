@@ -135,3 +135,6 @@ func (p *Package) cgoDeclares(ctx context.Context, name string) error {
 	}
 	return nil
 }
+
+// Check compiles the package for this machine's architecture, and returns its errors.
+func (p *Package) Check(ctx context.Context) error { return p.diagnose(ctx, hostArch) }

@@ -50,7 +50,7 @@ func (p *Package) Fold(ctx context.Context, name string) (*Fold, error) {
 	n.addInitializers()
 	for _, d := range n.list {
 		if pos, what := p.obstacle(n.graph, d); what != "" {
-			if err := p.diagnose(ctx, hostArch); err != nil {
+			if err := p.Check(ctx); err != nil {
 				return nil, err
 			}
 			return nil, fmt.Errorf("%s: the fold %s runs as a cell, which %s%s", p.Fset.Position(pos), name, what, n.reason(d))

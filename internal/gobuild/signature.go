@@ -29,7 +29,7 @@ func (p *Package) Signature(ctx context.Context, name string) (*types.Signature,
 	pkg, _ := o.Import(p.Path) // never fails
 	fn, ok := pkg.Scope().Lookup(name).(*types.Func)
 	if !ok || isIncomplete(fn) {
-		if err := p.diagnose(ctx, hostArch); err != nil {
+		if err := p.Check(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -1,0 +1,64 @@
+package work
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"go/types"
+	"strings"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
+	"farm/internal/gobuild"
+	"farm/namespace"
+	"farm/tasks"
+)
+
+// Signature returns the type of a function that tasks can call.
+func (f *Folder) Signature(ctx context.Context, streams *console.Streams, call string) (*types.Signature, error) {
+	sig, err := f.Package.Signature(ctx, call)
+	return sig, sourceFailed(ctx, streams, err)
+}
+
+// sourceFailed reports an error of the source: those of the compiler as they are, and others as wrong usage.
+func sourceFailed(ctx context.Context, streams *console.Streams, err error) error {
+	if _, compile := errors.AsType[*gobuild.CompileError](err); compile || err == nil || ctx.Err() != nil {
+		return BuildFailed(streams, err)
+	}
+	return cmdline.UsageErrorf("%v", err)
+}
+
+// WarnOfVariables names the package variables that the function of a map changes.
+func (f *Folder) WarnOfVariables(ctx context.Context, streams *console.Streams, call string) {
+	sketch, _ := f.Sketch(ctx, call) // the build reports the error
+	if sketch == "" {
+		return
+	}
+	if names := namespace.ChangedVariables(sketch, call); len(names) > 0 {
+		streams.Message("warning: %s changes the package %s %s. Each process of a program keeps its own variables from call to call, so the results "+
+			"can depend on which inputs it had before; use local variables, or sync.OnceValue for a cache (see docs/programs.md)",
+			call, console.Plural(len(names), "variable"), strings.Join(names, ", "))
+	}
+}
+
+// Fold returns the cell with the function of a fold and the declarations that it needs. If a cell cannot
+// run them, Fold prints the reason with the position in the package.
+func (f *Folder) Fold(ctx context.Context, streams *console.Streams, engine, name string) (Source, error) {
+	src := Source{Name: f.Dir, Engine: engine}
+	fold, err := f.Package.Fold(ctx, name)
+	if err != nil {
+		return src, sourceFailed(ctx, streams, err)
+	}
+	src.Text = fold.Text
+	refusal, refused := errors.AsType[*tasks.TaskError](src.check(nil))
+	if !refused {
+		return src, nil
+	}
+	if err := f.Check(ctx); err != nil { // the compiler has the last word on what is Go
+		return src, sourceFailed(ctx, streams, err)
+	}
+	message, reason := fold.Locate(refusal.Message)
+	streams.Lines(message)
+	streams.Message("the fold %s keeps its variables in a namespace, so it runs as a cell%s. Move such code into the function of the map, which runs as a program", name, reason)
+	return src, fmt.Errorf("%w (%w)", cmdline.ErrSilent, refusal)
+}
