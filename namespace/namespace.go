@@ -139,6 +139,7 @@ type TaskInfo struct {
 type TaskResult struct {
 	JSON    json.RawMessage `json:"json,omitempty"`
 	Missing string          `json:"missing,omitempty"` // reason why the result has no JSON
+	Type    string          `json:"type,omitempty"`    // "command output" for the result of a command
 }
 
 // Run describes one execution in a live namespace: a cell, or calls of a function.

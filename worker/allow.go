@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"farm/internal/command"
 	"farm/internal/credential"
 	"farm/internal/kinds"
 	"farm/internal/program"
@@ -110,6 +111,8 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 	}
 	if slices.Contains(allowed.kinds, kinds.Command) {
 		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}})
+		w.agent.Add(command.New(w.agent, command.Config{Worker: cfg.ID, HasGPUs: len(cfg.offer().Units["gpu"]) > 0, Log: log, Dir: w.dir,
+			Grants: allowed.grants, Commands: w.commands, Stored: w.cells.stored(), Budget: w.cells.responseMemory}))
 	}
 	return nil
 }

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
 
 	"farm/engine/cell"
+	"farm/internal/argv"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )
@@ -21,14 +23,38 @@ func (t *tx) setArgs(ctx context.Context, u *unit, i int) error {
 	if len(u.In) == 0 {
 		return nil
 	}
+	if t.run.InputType == argv.OutputType {
+		return t.setOutputArgs(ctx, u, t.run.Inputs[i])
+	}
 	if len(u.In) == 1 && t.run.InputType+string(t.encodedInput(i)) != "" {
 		if done, err := t.setEncodedArg(u.In[0], i); done || err != nil {
 			return err
 		}
 	}
-	args := []json.RawMessage{t.run.Inputs[i]}
+	return t.setJSONArgs(ctx, u, t.run.Inputs[i])
+}
+
+// setOutputArgs sets the parameters of a fold from the result of a command.
+func (t *tx) setOutputArgs(ctx context.Context, u *unit, result json.RawMessage) error {
+	var to reflect.Value
+	if len(u.In) == 1 {
+		s := t.inst.vars[u.In[0].Name]
+		s.clear()
+		to = s.v
+	}
+	err := argv.ReadOutput(result, to, func(j []byte) error { return t.setJSONArgs(ctx, u, j) })
+	if err != nil && !errors.Is(err, ns.ErrBadValue) {
+		err = fmt.Errorf("%w: %w", ns.ErrBadValue, err)
+	}
+	return err
+}
+
+// setJSONArgs decodes one value for a single parameter, or an array for several.
+func (t *tx) setJSONArgs(ctx context.Context, u *unit, input json.RawMessage) error {
+	args := []json.RawMessage{input}
 	if len(u.In) > 1 {
-		if err := json.Unmarshal(t.run.Inputs[i], &args); err != nil {
+		args = nil // decoding must not overwrite the input
+		if err := json.Unmarshal(input, &args); err != nil {
 			return fmt.Errorf("%w: the input must be a JSON array with %d arguments: %w", ns.ErrBadValue, len(u.In), err)
 		}
 	}

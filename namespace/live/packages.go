@@ -18,6 +18,7 @@ import (
 
 	"farm/internal/nsimport"
 	"farm/internal/taskopts"
+	"farm/internal/argv"
 	ns "farm/namespace"
 	"farm/namespace/internal/farm"
 	"farm/namespace/internal/os"
@@ -143,7 +144,11 @@ func (s *hostPackages) result(id string, v any) error {
 	case r.Missing != "":
 		return fmt.Errorf("task %s has no result: %s", id, r.Missing)
 	}
-	if err := json.Unmarshal(r.JSON, v); err != nil {
+	decode := json.Unmarshal
+	if r.Type == argv.OutputType {
+		decode = argv.UnmarshalOutput
+	}
+	if err := decode(r.JSON, v); err != nil {
 		return fmt.Errorf("the result of task %s: %s", id, err.Error()) // a namespace cannot keep errors of json
 	}
 	return nil

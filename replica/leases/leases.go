@@ -23,6 +23,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/argv"
 	"farm/internal/chunk/transfer"
 	"farm/internal/kinds"
 	"farm/internal/plainjson"
@@ -551,6 +552,9 @@ func dependencies(s *scheduler.State, t *scheduler.TaskRecord) (out []*api.Depen
 			v := apiconv.Task(x)
 			d.Value, d.Missing = v.Value, v.ValueMissing
 			size += len(v.Value)
+			if x.Options != nil && x.Options.Work == string(kinds.Command) {
+				d.ResultType = argv.OutputType
+			}
 			if x.LargeResult != nil {
 				large += x.LargeResult.Size
 			}

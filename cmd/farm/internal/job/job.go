@@ -28,7 +28,7 @@ type actions struct {
 // Commands returns the commands of this package.
 func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
 	a := &actions{streams, farm}
-	return []*cli.Command{a.mapCommand(), a.jobCommand()}
+	return []*cli.Command{a.mapCommand(), a.runCommand(), a.jobCommand()}
 }
 
 func (a *actions) jobCommand() *cli.Command {

@@ -1,0 +1,193 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/work"
+	"farm/internal/argv"
+	"farm/internal/records"
+	"farm/namespace"
+	"farm/tasks"
+)
+
+// runOptions are the flags and arguments of "farm run".
+type runOptions struct {
+	jobOptions
+	template *argv.Template
+	foldFile string
+	tag      bool
+}
+
+func (a *actions) runCommand() *cli.Command {
+	o := runOptions{jobOptions: a.newJobOptions("run")}
+	return &cli.Command{
+		Name:      "run",
+		Usage:     "run a command for each input, and print the outputs in order",
+		UsageText: "farm run [--in FILE | --files PATTERN | --grid NAME=VALUES] [flags] -- COMMAND [ARG...]",
+		Description: "In the command, {} stands for the input, {.} for the input without its extension, {/} for its last name, {//} for its folder, " +
+			"{/.} for its last name without the extension, {#} for its number, and {NAME} for a column. {{NAME}} is the text {NAME}. " +
+			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell.\n\n" +
+			"Without --in, --files and --grid, a command with a placeholder runs for each line of standard input, and any other command runs once.\n\n" +
+			"Each run has an empty folder of its own, with the files of --files and --file. A program with a relative path, such as ./simulate, " +
+			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create.\n\n" +
+			"An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +
+			"time limit unless --timeout sets one. Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
+			"Workers need --allow commands, and tokens need that right. docs/commands.md describes the environment and the limits.",
+		Flags: o.flags(
+			&cli.BoolFlag{Name: "shell", Usage: "run the command with /bin/sh, so that it can have pipes and redirections", Destination: &o.Shell},
+			work.EnvFlag(&o.Env),
+			&cli.BoolFlag{Name: "tag", Usage: "put the input and a tab before each line of its output", Destination: &o.tag},
+			&cli.StringFlag{Name: "fold-source", Usage: "with --fold: first run `FILE.go` in the namespace, to declare the function and its variables (default: the namespace already has them)", Destination: &o.foldFile},
+			&cli.BoolFlag{Name: "strict", Usage: "with --fold: refuse JSON output with fields that the type of the parameter does not have", Destination: &o.Strict}),
+		Action: func(c *cli.Context) error {
+			if err := o.read(c); err != nil {
+				return err
+			}
+			o.Command = c.Args().Slice()
+			if err := o.validate(); err != nil {
+				return err
+			}
+			a.chooseInputs(&o)
+			if o.inputs.Preview {
+				return a.previewRun(c.Context, &o)
+			}
+			src, err := a.loadFold(&o)
+			if err != nil {
+				return err
+			}
+			o.display = a.commandDisplay(o.tag)
+			return a.launch(c.Context, &o.jobOptions, src)
+		},
+	}
+}
+
+// validate checks the options without a farm, and parses the command.
+func (o *runOptions) validate() (err error) {
+	switch {
+	case len(o.Command) == 0:
+		return cmdline.UsageErrorf("run: the command is missing; write it after --, as in: farm run -- uname -a")
+	case slices.Contains(o.Command, ":::") || slices.Contains(o.Command, "::::"):
+		return cmdline.UsageErrorf("run: farm has no :::; name the inputs before the command, with --files PATTERN, --grid NAME=a,b,c or --in FILE")
+	case o.FoldCall == "" && (o.foldFile != "" || o.Strict):
+		return cmdline.UsageErrorf("run: --fold-source and --strict are only for --fold NS:FUNC")
+	case o.foldFile == "-":
+		return cmdline.UsageErrorf("run: --fold-source needs a file")
+	case o.tag && (o.json || o.withInputs):
+		return cmdline.UsageErrorf("run: --tag is for plain output; --with-inputs puts the inputs into JSON and tables")
+	case o.tag && o.detach:
+		return cmdline.UsageErrorf("run: --detach prints no results; use \"farm job results --tag\" later")
+	}
+	if o.template, err = argv.Parse(o.Command, o.Shell); err != nil {
+		return templateError(err)
+	}
+	return o.jobOptions.validate()
+}
+
+// templateError gives an error of a command line the right exit code.
+func templateError(err error) error {
+	if errors.Is(err, argv.ErrLimit) {
+		return fmt.Errorf("%w: %w", tasks.ErrLimit, err)
+	}
+	return cmdline.UsageErrorf("run: %v", err)
+}
+
+// chooseInputs decides whether the command has inputs, and how to read them. Only the command line decides, and
+// never the state of standard input, so a script does the same on a terminal, in cron and over ssh.
+func (a *actions) chooseInputs(o *runOptions) {
+	in := &o.inputs
+	detect := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
+	switch {
+	case !in.named && detect && !o.template.NeedsInput():
+		in.once = true
+		if mayHaveData(a.io) {
+			a.io.Message("the command has no placeholder, so it runs once; add {} or --in - to run it for each line of standard input")
+		}
+	case in.sweep.given():
+	case o.template.NeedsColumns():
+		in.Type = &records.Type{Kind: records.Map, Name: "a row", Elem: &records.Type{}}
+	case detect && !slices.ContainsFunc(in.Paths, func(path string) bool { return records.FormatOf(path) != records.Auto }):
+		in.Format = records.Text
+	}
+	if names := o.template.Names(); len(names) > 0 && !o.template.NeedsColumns() && (in.Format == records.Text || in.sweep.given() && in.sweep.flag() == "--files" && len(in.sweep.grid) == 0) {
+		a.io.Message("%s stays as it is, because the inputs have no columns; write {%s} to say that you mean this", names[0], names[0])
+	}
+}
+
+// mayHaveData reports whether standard input is a pipe, or a file that is not empty.
+func mayHaveData(streams *console.Streams) bool {
+	f, ok := streams.In.(*os.File)
+	if !ok {
+		return false
+	}
+	st, err := f.Stat()
+	return err == nil && (st.Mode()&os.ModeNamedPipe != 0 || st.Mode().IsRegular() && st.Size() > 0)
+}
+
+// previewRun prints the command lines of the first inputs.
+func (a *actions) previewRun(ctx context.Context, o *runOptions) error {
+	number := int64(0)
+	for input, err := range o.inputs.first(ctx) {
+		if err != nil {
+			return err
+		}
+		line, err := o.template.Preview(input, number+1)
+		if err != nil {
+			return templateError(fmt.Errorf("input %d: %w", number, err))
+		}
+		if number++; a.io.OutTerm {
+			line = console.Visible(line)
+		}
+		fmt.Fprintln(a.io.Out, line)
+	}
+	return nil
+}
+
+// loadFold reads and checks the source of the fold. Without one, the namespace must have the function.
+func (a *actions) loadFold(o *runOptions) (work.Source, error) {
+	if o.foldFile == "" {
+		if o.FoldCall != "" {
+			o.check = o.checkFoldFunction
+		}
+		return work.Source{Name: "command"}, nil
+	}
+	src, err := work.ReadSource(a.io, o.foldFile)
+	if err != nil {
+		return src, err
+	}
+	if _, err := src.CheckProgram("", o.FoldCall); err != nil {
+		return src, work.TaskEnd(a.io, src, nil, err, "")
+	}
+	o.Source = src.Text
+	return src, nil
+}
+
+// checkFoldFunction returns an error if the namespace of the fold lacks its function.
+func (o *runOptions) checkFoldFunction(ctx context.Context, conn *connect.Connection) error {
+	items, err := conn.Namespace(o.FoldNamespace).Items(ctx)
+	switch {
+	case errors.Is(err, tasks.ErrLimit): // the fold itself finds out
+		return nil
+	case err != nil && !errors.Is(err, tasks.ErrNotFound):
+		return err
+	}
+	declarations, err := namespace.Declarations(items)
+	if err != nil || slices.ContainsFunc(declarations, func(d namespace.DeclInfo) bool { return d.Key == o.FoldCall }) {
+		return err
+	}
+	variables, err := namespace.List(items)
+	if err != nil || slices.ContainsFunc(variables, func(v namespace.VarInfo) bool { return v.Name == o.FoldCall && strings.HasPrefix(v.Type, "func") }) {
+		return err
+	}
+	return cmdline.UsageErrorf("run: namespace %s has no function %s; name the file that declares it with --fold-source FILE.go, or first run \"farm submit --ns %s FILE.go\"",
+		o.FoldNamespace, o.FoldCall, o.FoldNamespace)
+}

@@ -1,0 +1,61 @@
+package job
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"io"
+
+	"farm/internal/argv"
+	"farm/tasks"
+)
+
+// commandDisplay returns the display for commands. It passes both streams of each command on. With
+// tag, each line begins with the input.
+func (a *actions) commandDisplay(tag bool) display {
+	write := func(w io.Writer, input json.RawMessage, data []byte) error {
+		if tag {
+			return writeTagged(w, input, data)
+		}
+		_, err := w.Write(data)
+		return err
+	}
+	return display{
+		text: func(w io.Writer, r tasks.InputResult) error {
+			out, err := tasks.CommandOutput(r.Value)
+			if err != nil || len(out) == 0 {
+				return err
+			}
+			return write(w, r.Input, out)
+		},
+		each: func(r tasks.InputResult) {
+			if r.Stderr != "" {
+				_ = write(a.io.TextErr(), r.Input, []byte(r.Stderr)) // there is no other place to report this
+			}
+			if r.StderrCut {
+				a.io.Message("input %d wrote more to standard error than farm keeps; redirect it to a file, and get that with --out-dir", r.Position)
+			}
+		},
+		failure: func(e *tasks.InputError) {
+			if len(e.Input) == 0 || string(e.Input) == "null" {
+				a.io.Message("task %s failed: %s", e.Task, e.Err.Message)
+				return
+			}
+			a.io.Message("input %d, %s, failed in task %s: %s", e.Position, shortenText(string(e.Input)), e.Task, e.Err.Message)
+		},
+	}
+}
+
+// writeTagged writes each line of data after the values of its input and a tab.
+func writeTagged(to io.Writer, input json.RawMessage, data []byte) error {
+	tag, err := argv.Tag(input)
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriter(to)
+	for line := range bytes.Lines(data) { // Flush reports the first error
+		_, _ = w.WriteString(tag + "\t")
+		_, _ = w.Write(line)
+	}
+	return w.Flush()
+}
