@@ -375,8 +375,40 @@ func TestFullDisksLimitOutputFiles(t *testing.T) {
 			t.Fatalf("chunk %d: %v", n, code)
 		}
 	}
-	if files, result := send("w", fit), send("cells", fit); files != Limit || result != OK {
-		t.Errorf("further output files: %v; a result: %v", files, result)
+	if files, client, result := send("w", fit), send("client", fit), send("cells", fit); files != Limit || client != Limit || result != OK {
+		t.Errorf("further output files: %v; a client: %v; a result: %v", files, client, result)
+	}
+}
+
+// Workers send output files in turn, which together exceed the limit of unused chunks. All of them finish.
+func TestUploadsDoNotWaitForEachOther(t *testing.T) {
+	const workers, chunks = 5, 8
+	s := mustLoad(plainRecords{})
+	s.chunks.addLease(&lease{owner: "others", until: UploadLease, size: MaxUploadBytes - 2*chunks*chunk.MaxBytes})
+	s.Step(&RaiseLevel{NewestLevel})
+	s.Step(uploadOf("exe"))
+	for i := range workers {
+		s.Step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: 1, Has: runsEverything})
+	}
+	for i := range workers {
+		s.Step(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Options: workOptions(kinds.Program, programOf("exe"))})
+	}
+	sent, content := map[string]chunk.Manifest{}, make([]byte, chunk.MaxBytes)
+	for progress := true; progress; {
+		progress = false
+		for _, x := range s.Live("", "", workers) {
+			m := sent[x.ID]
+			h := chunk.HashOf(fmt.Append(nil, x.ID, " ", m.Size))
+			if s.Step(&Upload{Owner: x.Worker, Hash: h, Bytes: content}).Code == OK {
+				m, progress = chunk.Manifest{Size: m.Size + chunk.MaxBytes, Chunks: append(m.Chunks, h)}, true
+			}
+			if sent[x.ID] = m; len(m.Chunks) == chunks {
+				s.Step(&Complete{Task: x.ID, Attempt: 1, Worker: x.Worker, Incarnation: 1, Status: Success, Files: &m})
+			}
+		}
+	}
+	if s.Succeeded != workers {
+		t.Errorf("%d tasks have succeeded", s.Succeeded)
 	}
 }
 

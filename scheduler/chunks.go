@@ -17,7 +17,7 @@ const (
 	MaxImportBytes   = 1 << 30   // the same for a patch, which can import a whole namespace
 	MaxPastBytes     = 256 << 20 // bytes of previous values in chunks that the undo records of a namespace keep
 	MaxUploads       = 65_536    // chunks without references
-	MaxUploadBytes   = 4 << 30   // bytes of all chunks without references
+	MaxUploadBytes   = 4 << 30   // bytes of all chunks without references; see also uploadLimit
 	MaxUploaderBytes = 5 << 28   // the same for one uploader: enough for one change of MaxImportBytes and a quarter more
 	// UploadLease is the time for which a chunk without references is kept after its last
 	// upload, in nanoseconds of log time.
@@ -128,8 +128,28 @@ func (c *chunkStore) putCount(h chunk.Hash, n counted) {
 	c.rec.Put(countKey(h), wire.AppendUint(wire.AppendUint([]byte{recordVersion}, n.refs), n.size))
 }
 
-// upload stores a chunk, or extends the lease of an existing one.
-func (c *chunkStore) upload(u *Upload, now int64) Result {
+// uploadLimit returns the bytes of unused chunks up to which the farm accepts a chunk of an uploader. Many
+// workers could fill MaxUploadBytes with the beginnings of their values, and then wait for each other. So
+// the worker that has sent the most can go beyond it.
+func (s *State) uploadLimit(owner string) uint64 {
+	busy := func(id string) bool {
+		w := s.workers.get(id)
+		return w != nil && w.Assigned() > 0 && !w.Silent()
+	}
+	if s.Level < StatedKinds || s.chunks.leasedBytes+chunk.MaxBytes <= MaxUploadBytes || !busy(owner) {
+		return MaxUploadBytes
+	}
+	own := s.chunks.uploaders[owner]
+	for id, sent := range s.chunks.uploaders { // only maxima
+		if (sent > own || sent == own && id < owner) && busy(id) {
+			return MaxUploadBytes
+		}
+	}
+	return MaxUploadBytes + MaxUploaderBytes
+}
+
+// upload stores a chunk, or extends the lease of an existing one. limit is the result of uploadLimit.
+func (c *chunkStore) upload(u *Upload, now int64, limit uint64) Result {
 	switch {
 	case u.Owner != "" && !ValidName(u.Owner):
 		return refuse(Invalid, "%q is not a valid name of an uploader", u.Owner)
@@ -145,7 +165,7 @@ func (c *chunkStore) upload(u *Upload, now int64) Result {
 		if _, there := c.count(u.Hash); there {
 			return Result{Code: Duplicate}
 		}
-		if r := c.uploadFits(u); r.Code != OK {
+		if r := c.uploadFits(u, limit); r.Code != OK {
 			return r
 		}
 		c.rec.Put(chunkKey(u.Hash), append([]byte{recordVersion}, u.Bytes...))
@@ -158,13 +178,13 @@ func (c *chunkStore) upload(u *Upload, now int64) Result {
 	return Result{Code: OK}
 }
 
-func (c *chunkStore) uploadFits(u *Upload) Result {
+func (c *chunkStore) uploadFits(u *Upload, limit uint64) Result {
 	n := uint64(len(u.Bytes))
 	switch {
 	case len(c.leases) >= MaxUploads:
 		return refuse(Limit, "%d uploaded chunks are not used yet, which is the limit: try again later", len(c.leases))
-	case c.leasedBytes+n > MaxUploadBytes:
-		return refuse(Limit, "uploaded chunks with %d bytes are not used yet, the limit is %d: try again later", c.leasedBytes, uint64(MaxUploadBytes))
+	case c.leasedBytes+n > limit:
+		return refuse(Limit, "uploaded chunks with %d bytes are not used yet, the limit is %d: try again later", c.leasedBytes, limit)
 	case c.uploaders[u.Owner]+n > MaxUploaderBytes:
 		return refuse(Limit, "chunks with %d bytes from %q are not used yet, the limit is %d: try again later", c.uploaders[u.Owner], u.Owner, MaxUploaderBytes)
 	}

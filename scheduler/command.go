@@ -243,7 +243,7 @@ type Tick struct{}
 // checked that Hash is the hash of Bytes. Repeating an upload extends the lease of the chunk. A
 // chunk without references is removed after UploadLease.
 type Upload struct {
-	Owner string // worker that sends the chunk; empty for clients
+	Owner string // worker that sends the chunk; for clients empty, or from the level StatedKinds any other name
 	Hash  chunk.Hash
 	Bytes []byte
 }

@@ -81,7 +81,7 @@ func (s *State) adds(c Command) bool {
 		return s.Job(c.ID) == nil
 	case *Upload:
 		_, there := s.chunks.count(c.Hash)
-		return !there && (c.Owner == "" || s.floodsDisks(c.Owner)) // other chunks of running attempts are still accepted
+		return !there && !s.uploadsWhenFull(c.Owner)
 	case *Retry:
 		t := s.Task(c.ID)
 		return t != nil && t.State.Final() && t.State != Succeeded
@@ -97,12 +97,15 @@ func (s *State) adds(c Command) bool {
 // maxUploadBytesWhenFull limits the unused chunks up to which a farm with full disks accepts output files.
 const maxUploadBytesWhenFull = 64 << 20
 
-// floodsDisks reports whether a worker may be sending output files that exceed the space that nodes
-// keep for running attempts.
-func (s *State) floodsDisks(worker string) bool {
-	w := s.workers.get(worker)
-	return w != nil && s.chunks.leasedBytes >= maxUploadBytesWhenFull &&
-		slices.ContainsFunc(w.tasks, func(t *TaskRecord) bool { return t != nil && t.Options.workKind().Has(kinds.KeptFiles) })
+// uploadsWhenFull reports whether a farm with full disks accepts a chunk of an uploader. It accepts those of
+// running attempts, unless they may be output files that exceed the space that nodes keep for them.
+func (s *State) uploadsWhenFull(owner string) bool {
+	if s.Level < StatedKinds {
+		return owner != ""
+	}
+	w := s.workers.get(owner)
+	return w != nil && (s.chunks.leasedBytes < maxUploadBytesWhenFull ||
+		!slices.ContainsFunc(w.tasks, func(t *TaskRecord) bool { return t != nil && t.Options.workKind().Has(kinds.KeptFiles) }))
 }
 
 // grows reports whether a submitted task can add data. Removing cannot, and neither can a patch
