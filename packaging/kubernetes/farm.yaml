@@ -96,10 +96,14 @@ spec:
             - {name: data, mountPath: /var/lib/farm}
             - {name: secret, mountPath: /etc/farm, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            - {name: work, mountPath: /var/tmp}
       volumes:
         - name: secret
           secret: {secretName: farm, defaultMode: 0440}
         - name: tmp
+          emptyDir: {}
+        # For the files of programs and commands, if FARM_NODE_ALLOW allows them.
+        - name: work
           emptyDir: {}
   volumeClaimTemplates:
     - metadata: {name: data}

@@ -37,6 +37,8 @@ spec:
             - {name: FARM_WORKER_TOKEN_FILE, value: /etc/farm/worker.token}
             - {name: FARM_WORKER_DRAIN_TIMEOUT, value: 1m}
             - {name: FARM_WORKER_LOG_FORMAT, value: json}
+            # Remove the sign to run more than cells. Their files are in /var/tmp.
+            #- {name: FARM_WORKER_ALLOW, value: "programs,commands"}
             # The defaults would be the CPUs and the memory of the whole machine.
             - {name: FARM_WORKER_SLOTS, value: "4"}
             - {name: FARM_WORKER_CPUS, value: "4"}
@@ -52,8 +54,11 @@ spec:
           volumeMounts:
             - {name: token, mountPath: /etc/farm, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            - {name: work, mountPath: /var/tmp}
       volumes:
         - name: token
           secret: {secretName: farm-worker, defaultMode: 0440}
         - name: tmp
+          emptyDir: {}
+        - name: work
           emptyDir: {}

@@ -66,10 +66,10 @@ func (a *actions) showStatus(s *tasks.Status) {
 	fmt.Fprintln(a.io.Out)
 	a.nodeTable(s).Print()
 	fmt.Fprintln(a.io.Out)
-	workers := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "HAS")
+	workers := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "HAS", "ALLOWS")
 	shown, omitted := statusWorkers(s.Workers, a.io.OutTerm)
 	for _, w := range shown {
-		workers.Row(w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, view.LabelsAndHandlers(w.Labels, w.Handlers))
+		workers.Row(w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, view.LabelsAndHandlers(w.Labels, w.Handlers), allows(w))
 	}
 	workers.Print()
 	if omitted > 0 {

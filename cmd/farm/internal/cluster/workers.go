@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
+	"farm/internal/kinds"
 	"farm/internal/resources"
 	"farm/tasks"
 )
@@ -30,18 +31,19 @@ func (a *actions) workerListCommand() *cli.Command {
 		Name: "list", Aliases: []string{"ls"}, Usage: "list the workers", UsageText: "farm worker list [flags]", Flags: cmdline.ClientFlags(),
 		Description: "The list has the workers of nodes, worker machines, and programs that serve handlers. A worker leaves it when it ends or is lost. " +
 			"CPUS, MEMORY and RESOURCES show for how much its attempts have asked, and how much it offers. USED is what they use at present. " +
-			"AWAITED counts the attempts of a silent worker for which the farm still waits. A narrow terminal leaves out some columns.",
+			"AWAITED counts the attempts of a silent worker for which the farm still waits. ALLOWS has the kinds of work besides cells, and the grants. " +
+			"A narrow terminal leaves out some columns.",
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
 			s, err := conn.Status(ctx)
 			if err != nil {
 				return err
 			}
-			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS", "CPUS", "MEMORY", "RESOURCES", "USED", "ENDS IN", "AWAITED").
-				KeepReadable("USED", "NODE", "TOKEN", "ISOLATION", "AWAITED", "HAS", "RESOURCES", "ENDS IN", "MEMORY", "CPUS")
+			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS", "CPUS", "MEMORY", "RESOURCES", "USED", "ENDS IN", "AWAITED", "ALLOWS").
+				KeepReadable("USED", "NODE", "TOKEN", "ISOLATION", "AWAITED", "ALLOWS", "HAS", "RESOURCES", "ENDS IN", "MEMORY", "CPUS")
 			for _, w := range s.Workers {
 				if err := a.io.PrintObject(c, view.Worker(w), func() {
-					table.Row(append([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, w.By, view.LabelsAndHandlers(w.Labels, w.Handlers)},
-						resourceCells(w, time.Now())...)...)
+					table.Row(slices.Concat([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, w.By, view.LabelsAndHandlers(w.Labels, w.Handlers)},
+						resourceCells(w, time.Now()), []any{allows(w)})...)
 				}); err != nil {
 					return err
 				}
@@ -54,7 +56,16 @@ func (a *actions) workerListCommand() *cli.Command {
 	}
 }
 
-// resourceCells returns the cells of a worker from the column CPUS on. Unknown figures are empty.
+// allows returns the values of a worker's flags --allow and --grant, without the paths.
+func allows(w tasks.WorkerStatus) string {
+	var words []string
+	for _, kind := range w.Allows {
+		words = append(words, kinds.Name(kind).Plural())
+	}
+	return strings.Join(append(words, w.Grants...), ",")
+}
+
+// resourceCells returns the cells of a worker from CPUS to AWAITED. Unknown figures are empty.
 func resourceCells(w tasks.WorkerStatus, now time.Time) []any {
 	var cpus, memory, used, ends, awaited string
 	if w.Offers.CPUs > 0 {
