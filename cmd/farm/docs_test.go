@@ -154,7 +154,7 @@ func wrongCommand(commands []*cli.Command, words []string) string {
 // the arguments.
 func wrongFlags(verb *cli.Command, words []string) string {
 	args := false
-	for i := 0; i < len(words); i++ {
+	for i := 0; i < len(words) && words[i] != "--"; i++ {
 		w := words[i]
 		if len(w) < 2 || w[0] != '-' || w[1] >= '0' && w[1] <= '9' {
 			args = true

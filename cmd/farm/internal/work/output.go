@@ -189,8 +189,7 @@ func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, pr
 	var b strings.Builder
 	fmt.Fprintln(&b, msg)
 	for _, frame := range err.Stack {
-		frame = barePosition.ReplaceAllString(frame, strings.ReplaceAll(src.Name, "$", "$$")+":$1")
-		fmt.Fprintf(&b, "\tat %s\n", frame)
+		fmt.Fprintf(&b, "\tat %s\n", src.nameFrame(frame))
 	}
 	if prefix == "" {
 		fmt.Fprint(streams.Err, console.Visible(b.String()))

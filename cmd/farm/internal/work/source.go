@@ -17,6 +17,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/internal/gobuild"
 	"farm/internal/nsimport"
 	"farm/internal/records"
 	"farm/namespace"
@@ -31,6 +32,8 @@ const MaxSource = 4 << 20
 type Source struct {
 	Name, Text string
 	Engine     string // engine that the user has set, or ""
+
+	fold *gobuild.Fold // set if Text is a part of a program's package
 }
 
 // ReadSource reads a file, or standard input if path is "-".
@@ -63,7 +66,19 @@ var (
 
 // addName puts the name of the source before each position in msg.
 func (s Source) addName(msg string) string {
+	if s.fold != nil {
+		msg, _ = s.fold.Locate(msg)
+		return msg
+	}
 	return leadingPosition.ReplaceAllString(msg, strings.ReplaceAll(s.Name, "$", "$$")+":$1")
+}
+
+// nameFrame puts the name of the source before the position in a frame of a stack.
+func (s Source) nameFrame(frame string) string {
+	if s.fold != nil {
+		return s.addName(frame)
+	}
+	return barePosition.ReplaceAllString(frame, strings.ReplaceAll(s.Name, "$", "$$")+":$1")
 }
 
 // check checks the source as the farm would, before anything is submitted. It returns the
