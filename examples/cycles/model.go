@@ -11,7 +11,7 @@ import (
 
 const (
 	months       = 4096
-	stepsInMonth = 200
+	stepsInMonth = 20
 	lynxDeaths   = 0.1 // part of the lynxes that dies in a month without hares
 )
 

@@ -256,6 +256,9 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 	if err := a.jobError(ctx, conn, j, true); err != nil {
 		return err
 	}
+	if j.KeepFiles {
+		a.tellKept(j.ID)
+	}
 	if j.LastFold == "" {
 		return nil
 	}
