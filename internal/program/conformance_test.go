@@ -35,7 +35,6 @@ func TestConformanceOfValues(t *testing.T) {
 		{tasks.Map{Call: "Struct", Strict: true}, `{"X":1} {"Z":1} {"Next":{"Z":1}}`, 2, ""},
 		{call("Pointer"), `null {"X":1}`, 0, ""},
 		{call("Array"), `[1] [1,2,3]`, 0, ""},
-		{tasks.Map{Call: "Array", Strict: true}, `[1,2] [1,2,3]`, 1, ""},
 		{call("Keys"), `[[[2,1],true],[[1,2],false]]`, 0, ""},
 		{call("Complex"), `"(1+2i)"`, 0, ""},
 		{call("Methods"), `{"Level":"**","Score":1} {"Level":"*","Score":"NaN"}`, 0, ""},

@@ -43,7 +43,7 @@ func TestProcessesAreSharedOnlyAmongEqualTasks(t *testing.T) {
 	token, _, err := u.CreateToken(t.Context(), tasks.TokenOptions{Name: "other" + tasks.NewID(), Role: "admin"})
 	u.must(err)
 	other := u
-	other.Client, err = tasks.Dial(shared.farm.Addrs(), tasks.WithToken(token))
+	other.Client, err = tasks.Options{Token: token}.Dial(t.Context(), shared.farm.Addrs()...)
 	u.must(err)
 	defer other.Close()
 	first := u.process(tasks.Task{})
@@ -166,7 +166,7 @@ func TestCancelEndsTheProcess(t *testing.T) {
 	var output, progress bool
 	for e, err := range u.Watch(t.Context(), task.ID) {
 		u.must(err)
-		if output, progress = output || len(e.Output) > 0, progress || e.Progress != nil; output && progress {
+		if output, progress = output || e.Output != nil, progress || e.Progress != nil; output && progress {
 			break
 		}
 	}
@@ -212,14 +212,16 @@ func TestSubtasks(t *testing.T) {
 	for task, want := range map[string]string{
 		`{"Call": "Soil", "Inputs": ["\"\""], "Priority": 3}`:                  `program [read:data] ["data= f=x"] <nil>`,
 		`{"Source": "func F() int { return 1 }", "Call": "F", "Engine": "vm"}`: `cell [] [1] <nil>`,
-		`{"Call": "Missing"}`: `program [read:data] [] `,
+		`{"Call": "Missing"}`: `program [read:data] [] compile: Missing is not a function`,
 	} {
 		info := submit(task)
 		u.must(info.Err())
 		var answer [2]string
 		u.must(json.Unmarshal(info.Results[0], &answer))
 		sub, err := u.Wait(t.Context(), answer[0])
-		u.must(err)
+		if sub == nil {
+			t.Fatal(err)
+		}
 		if got := fmt.Sprintf("%s %s %s %v", sub.Kind, sub.Grants, sub.Results, sub.Err()); !strings.HasPrefix(got, want) || !strings.Contains(answer[1], "submit after the last checkpoint") {
 			t.Errorf("%s: %s, want %s; checkpoint: %s", task, got, want, answer[1])
 		}

@@ -2,7 +2,6 @@ package farm
 
 import (
 	"go/ast"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
@@ -12,17 +11,31 @@ import (
 	"farm/engine/cell"
 )
 
+// timeImporter has a package time with the two types that package farm mentions.
+type timeImporter struct{ time *types.Package }
+
+func newTimeImporter() timeImporter {
+	p := types.NewPackage("time", "time")
+	for _, name := range []string{"Time", "Duration"} {
+		p.Scope().Insert(types.NewNamed(types.NewTypeName(token.NoPos, p, name, nil), types.Typ[types.Int64], nil).Obj())
+	}
+	p.MarkComplete()
+	return timeImporter{p}
+}
+
+func (i timeImporter) Import(string) (*types.Package, error) { return i.time, nil }
+
 // TestSameMembersAsInCells compares the declarations of this package with those that cells have.
 func TestSameMembersAsInCells(t *testing.T) {
 	fset := token.NewFileSet()
-	imports := importer.ForCompiler(fset, "source", nil)
+	imports := newTimeImporter()
 	var files []*ast.File
 	for _, name := range []string{"farm.go", "submit.go"} {
 		f, err := parser.ParseFile(fset, name, nil, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Only time is in signatures, and other imports take long.
+		// Only time is in signatures.
 		for _, d := range f.Decls {
 			if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.IMPORT {
 				g.Specs = slices.DeleteFunc(g.Specs, func(s ast.Spec) bool { return s.(*ast.ImportSpec).Path.Value != `"time"` })

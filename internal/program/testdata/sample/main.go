@@ -45,7 +45,7 @@ func main() {
 		os.Exit(code)
 	case "close":
 		os.NewFile(4, "").Close()
-		Wait()
+		time.Sleep(time.Hour)
 	}
 }
 
@@ -67,10 +67,6 @@ func Leave(what string) string {
 		kept = append(kept, f)
 	case "memory":
 		kept = append(kept, strings.Repeat("x", 300<<20))
-	case "ended goroutines":
-		done := make(chan bool)
-		go close(done)
-		<-done
 	}
 	return process()
 }
