@@ -24,7 +24,7 @@ import (
 
 // groups has the order of the commands in the help, the man page and the reference.
 var groups = []struct{ title, commands string }{
-	{"Run work", "submit map exec repl cron"},
+	{"Run work", "submit map run exec repl cron"},
 	{"Watch and control work", "status dashboard task logs job queue"},
 	{"Keep data in namespaces", "get set remove scatter gather ns"},
 	{"Operate a farm", "dev node worker backup restore verify"},

@@ -22,7 +22,7 @@ func UnmarshalOutput(result []byte, v any) error {
 // ReadOutput stores the output of a command in to. A string or a slice of bytes gets it unchanged, and a
 // number gets it without the space around it. For other types, and if to is not valid, it calls fromJSON.
 func ReadOutput(result json.RawMessage, to reflect.Value, fromJSON func([]byte) error) error {
-	out, err := argv.DecodeOutput(result)
+	out, err := DecodeOutput(result)
 	switch {
 	case err != nil:
 		return err

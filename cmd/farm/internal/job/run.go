@@ -118,7 +118,7 @@ func (a *actions) chooseInputs(o *runOptions) {
 	case detect && !slices.ContainsFunc(in.Paths, func(path string) bool { return records.FormatOf(path) != records.Auto }):
 		in.Format = records.Text
 	}
-	if names := o.template.Names(); len(names) > 0 && !o.template.NeedsColumns() && (in.Format == records.Text || in.sweep.given() && in.sweep.flag() == "--files" && len(in.sweep.grid) == 0) {
+	if names := o.template.Names(); len(names) > 0 && !o.template.NeedsColumns() && (in.Format == records.Text || in.sweep.given() && len(in.sweep.axes) == 0) {
 		a.io.Message("%s stays as it is, because the inputs have no columns; write {%s} to say that you mean this", names[0], names[0])
 	}
 }
