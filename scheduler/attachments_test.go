@@ -412,6 +412,22 @@ func TestUploadsDoNotWaitForEachOther(t *testing.T) {
 	}
 }
 
+// The upload of a cancelled task does not block the next one of its worker.
+func TestAbandonedUploadsMakeRoom(t *testing.T) {
+	for level, want := range map[uint64]Code{StatedKinds - 1: Limit, StatedKinds: OK} {
+		s := mustLoad(plainRecords{})
+		s.Step(&RaiseLevel{level})
+		s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+		recent, next := uploadOf("recent"), &Upload{Owner: "w", Bytes: make([]byte, chunk.MaxBytes)}
+		recent.Owner = "w"
+		s.Step(recent)
+		s.chunks.addLease(&lease{hash: chunk.Hash{1}, owner: "w", until: second, size: MaxUploaderBytes - 100})
+		if r := s.Step(next); r.Code != want || s.Needed(recent.Hash) {
+			t.Errorf("level %d: %v; the recent chunk is lost: %v", level, r, s.Needed(recent.Hash))
+		}
+	}
+}
+
 func TestAllowances(t *testing.T) {
 	s := newSecuredState(t)
 	grant := func(name string, role Role, allow ...string) Grant {

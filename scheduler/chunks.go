@@ -2,7 +2,9 @@ package scheduler
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"slices"
 
 	"farm/internal/chunk"
 	"farm/internal/wire"
@@ -59,11 +61,10 @@ type lease struct {
 }
 
 // Before orders leases by their end.
-func (l *lease) Before(o *lease) bool {
-	if l.until != o.until {
-		return l.until < o.until
-	}
-	return bytes.Compare(l.hash[:], o.hash[:]) < 0
+func (l *lease) Before(o *lease) bool { return compareLeases(l, o) < 0 }
+
+func compareLeases(a, b *lease) int {
+	return cmp.Or(cmp.Compare(a.until, b.until), bytes.Compare(a.hash[:], b.hash[:]))
 }
 
 func (l *lease) Position() *heap.Position { return &l.heapIndex }
@@ -126,6 +127,33 @@ func (c *chunkStore) count(h chunk.Hash) (n counted, ok bool) {
 
 func (c *chunkStore) putCount(h chunk.Hash, n counted) {
 	c.rec.Put(countKey(h), wire.AppendUint(wire.AppendUint([]byte{recordVersion}, n.refs), n.size))
+}
+
+// upload stores a chunk. A worker never needs all of MaxUploaderBytes at once, so at this limit its oldest
+// chunks are those of attempts that have ended without a result. They make room. A report that still
+// needs one of them gets the answer Missing.
+func (s *State) upload(u *Upload) Result {
+	if s.Level >= StatedKinds && s.chunks.uploaders[u.Owner]+chunk.MaxBytes > MaxUploaderBytes && s.workers.get(u.Owner) != nil {
+		s.chunks.endOldestLeases(u.Owner)
+	}
+	return s.chunks.upload(u, s.Clock, s.uploadLimit(u.Owner))
+}
+
+// endedLeaseBytes is the room that endOldestLeases makes, so that few uploads examine all leases.
+const endedLeaseBytes = 32 << 20
+
+func (c *chunkStore) endOldestLeases(owner string) {
+	own := slices.DeleteFunc(slices.Clone(c.leasesByEnd.Items()), func(l *lease) bool { return l.owner != owner })
+	slices.SortFunc(own, compareLeases)
+	for i := 0; c.uploaders[owner] > MaxUploaderBytes-endedLeaseBytes; i++ {
+		c.endLease(own[i])
+	}
+}
+
+// endLease ends a lease. The next removeOrphans removes its chunk.
+func (c *chunkStore) endLease(l *lease) {
+	c.removeLease(l)
+	c.orphans = append(c.orphans, l.hash)
 }
 
 // uploadLimit returns the bytes of unused chunks up to which the farm accepts a chunk of an uploader. Many
@@ -194,9 +222,7 @@ func (c *chunkStore) uploadFits(u *Upload, limit uint64) Result {
 // expire ends the leases whose time is over, and removes their chunks.
 func (c *chunkStore) expire(now int64) {
 	for c.leasesByEnd.Len() > 0 && c.leasesByEnd.Min().until <= now {
-		l := c.leasesByEnd.Min()
-		c.removeLease(l)
-		c.orphans = append(c.orphans, l.hash)
+		c.endLease(c.leasesByEnd.Min())
 	}
 	c.removeOrphans()
 }
@@ -205,8 +231,7 @@ func (c *chunkStore) expire(now int64) {
 func (c *chunkStore) endLeases(m *chunk.Manifest) {
 	for _, h := range m.Chunks {
 		if l := c.leases[h]; l != nil {
-			c.removeLease(l)
-			c.orphans = append(c.orphans, h)
+			c.endLease(l)
 		}
 	}
 }

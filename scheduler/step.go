@@ -183,7 +183,7 @@ func (s *State) Step(c Command) Result {
 	case *FoundCluster:
 		r = s.foundCluster(c)
 	case *Upload:
-		r = s.chunks.upload(c, s.Clock, s.uploadLimit(c.Owner))
+		r = s.upload(c)
 	case *SetQueue:
 		r = s.queues.setQueue(c, s.actor)
 	case *Retry:
