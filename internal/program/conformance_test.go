@@ -67,7 +67,7 @@ func TestConformanceOfValues(t *testing.T) {
 
 func TestConformanceOfLimits(t *testing.T) {
 	conform(t, []conformance{
-		{tasks.Map{Call: "Act", Timeout: 2 * time.Second}, `"a" "hang"`, 1, ""},
+		{tasks.Map{Call: "Act", Timeout: time.Second}, `"a" "hang"`, 1, ""},
 		{call("Act"), `"stack" "a"`, 1, "stack"},
 		{call("Act"), `"memory" "a"`, 1, ""},
 		{call("Large"), `1 67108864`, 1, "67108864 bytes"},
@@ -143,7 +143,7 @@ func TestConformanceOfOutput(t *testing.T) {
 // BenchmarkShortCalls compares the time of an input for cells and programs.
 func BenchmarkShortCalls(b *testing.B) {
 	u := use(b, both)
-	for _, chunk := range []int{1, 1000} {
+	for _, chunk := range []int{1, tasks.MaxChunk} {
 		for _, kind := range []string{"cell", "program"} {
 			m := tasks.Map{Call: "Int", Chunk: chunk, Program: u.program}
 			if kind == "cell" {

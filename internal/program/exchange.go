@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"sync/atomic"
 	"syscall"
 	"time"
 	"unicode/utf8"
@@ -41,8 +40,6 @@ type exchange struct {
 	*execution
 	*process
 	checkpoints subprocess.Relay
-	stopWatch   func()
-	exceeded    atomic.Pointer[error] // the program has written too much
 }
 
 // refusal is an error for which the worker ends an exchange, although the process has kept to the protocol.
@@ -63,21 +60,12 @@ func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err er
 	if f != nil || err != nil {
 		p.kill() // a reply to a checkpoint may wait for it
 	}
-	c.stopWatch()
 	spent = !c.checkpoints.Stop() || spent
 	p.link.End()
 	if e := c.exceeded.Load(); e != nil && x.ctx.Err() == nil {
 		return x.failureOf(*e), true, nil
 	}
 	return f, spent, err
-}
-
-// watch begins to limit what the program writes into its folder.
-func (c *exchange) watch() {
-	c.stopWatch = c.folder.Watch(c.child.HiddenBytes, func(err error) {
-		c.exceeded.Store(&err)
-		c.child.Kill()
-	})
 }
 
 // converse sends the request, and handles frames up to the response. The function main has no response, so it
@@ -179,8 +167,7 @@ func (c *exchange) handle(t byte, body []byte) error {
 		}
 		return c.link.Reply(protocol.FrameReply, []byte(id), nil)
 	case protocol.FrameClean:
-		c.stopWatch()
-		err := c.folder.Prepare(c.ctx, c.contents())
+		err := c.ownFolder().Prepare(c.ctx, c.contents())
 		c.watch()
 		if err != nil {
 			return &refusal{err: err}
@@ -219,7 +206,7 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 	if c.resultBytes > outcome.MaxLargeResults {
 		return true, &refusal{failure: outcome.TooManyResults(c.resultBytes, outcome.MaxLargeResults)}
 	}
-	c.results.Type = resp.Type
+	c.results.Type, c.tidy = resp.Type, resp.Tidy && c.request.Folder != protocol.FolderForOneCall
 	c.request.Inputs, c.request.Skipped = c.request.Inputs[min(len(resp.Results), waiting):], len(c.results.JSON)
 	return resp.Spent, nil
 }

@@ -122,7 +122,7 @@ func (x *execution) run() {
 			}
 		}
 	}
-	if p := x.process; p != nil && (p.death != nil || p.folder.Clean() != nil) {
+	if p := x.process; p != nil && !p.rest() {
 		x.dropProcess()
 	}
 	x.agent.Lock()
@@ -188,11 +188,19 @@ func (x *execution) contents() workdir.Contents {
 
 // prepare gives the attempt a process with a prepared folder.
 func (x *execution) prepare() (err error) {
-	if p := x.process; p != nil {
-		if err := p.folder.Prepare(x.ctx, x.contents()); err != nil || p.alive() {
-			return err
-		}
+	forOneCall := x.attached.Input != nil || x.attempt.Work.KeepFiles
+	if x.request.Folder = protocol.FolderPrepared; forOneCall {
+		x.request.Folder = protocol.FolderForOneCall
+	}
+	switch p := x.process; {
+	case p == nil:
+	case !p.alive():
 		x.dropProcess()
+	case p.tidy && !forOneCall:
+		x.request.Folder = protocol.FolderUnchanged
+		return nil
+	default:
+		return p.ownFolder().Prepare(x.ctx, x.contents())
 	}
 	p := &process{identity: x.identity}
 	defer func() {

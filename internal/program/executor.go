@@ -86,13 +86,13 @@ func (e *Executor) Run(ctx context.Context) {
 	e.busy.Wait()
 }
 
-// Tick implements agent.Service. It ends processes that have waited too long, measures the busy ones, and sends their
+// Tick implements agent.Service. It ends processes that have waited too long or do not rest, measures the busy ones, and sends their
 // new output.
 func (e *Executor) Tick(now time.Time) {
 	var outputs []*subprocess.Output
 	var memory int64
 	e.agent.Lock()
-	e.dropIdle(func(p *process) bool { return now.Sub(p.idleSince) > IdleTime })
+	e.dropIdle(func(p *process) bool { return now.Sub(p.idleSince) > IdleTime || p.meter.CPU()-p.cpu > idleCPU })
 	for x := range e.running {
 		if p := x.process; p != nil {
 			used := p.child.Usage()

@@ -11,6 +11,8 @@ const (
 	IdleTime = time.Minute
 	// IdlePerSlot is the number of waiting processes for each slot of the worker.
 	IdlePerSlot = 2
+	// idleCPU is the processor time after which a waiting process ends. It has concealed a goroutine, or init has started one.
+	idleCPU = 200 * time.Millisecond
 	// idleBytes is the resident memory that a waiting process can hold while an attempt has booked memory.
 	idleBytes = 48 << 20
 )

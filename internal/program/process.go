@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -37,7 +38,14 @@ type process struct {
 	death       *subprocess.Death // nil while it lives
 	killsBefore uint64            // result of confine.MemoryKills at its start
 	cpu         time.Duration     // its processor time up to which attempts have reported it
+	tidy        bool              // it claims that its folder needs no preparation for a task without input files
 	buf         []byte            // for requests
+
+	// The worker watches the folder whenever it does not use it itself, also between tasks.
+	fileBytes int64                 // as in Config
+	stopWatch func()                // nil while it does not
+	hiddenAt  time.Time             // when watch has last measured the deleted files
+	exceeded  atomic.Pointer[error] // the program has written too much, and was killed
 
 	// The agent's lock guards these fields.
 	idleSince  time.Time
@@ -69,6 +77,7 @@ func (x *execution) start(p *process) error {
 		return err
 	}
 	p.link, p.output, p.meter = pipes.Link, pipes.Output, subprocess.NewMeter(p.child.Pid())
+	p.fileBytes, p.hiddenAt = x.cfg.FileBytes, time.Now()
 	return nil
 }
 
@@ -78,6 +87,41 @@ const runtimeBytes = 64 << 20
 // sizeLimit returns the size of the process beyond which the attempt fails.
 func (x *execution) sizeLimit() subprocess.Size {
 	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory), Mapped: runtimeBytes + subprocess.Mappable(x.memory)}
+}
+
+// watch begins to limit what the program writes into its folder, unless it already does.
+func (p *process) watch() {
+	if p.stopWatch != nil {
+		return
+	}
+	exceeded := func(err error) {
+		p.exceeded.Store(&err)
+		p.child.Kill()
+	}
+	p.stopWatch = p.folder.Watch(p.child.HiddenBytes, exceeded)
+	if time.Since(p.hiddenAt) > time.Second { // short watches end before their first measurement, and cleaning frees no open file
+		if p.hiddenAt = time.Now(); p.fileBytes > 0 && p.child.HiddenBytes() > p.fileBytes {
+			exceeded(&workdir.TaskError{Err: fmt.Errorf("the program keeps more than %d MiB of deleted files open (--folder-size)", p.fileBytes>>20)})
+		}
+	}
+}
+
+// ownFolder ends the watch, and returns the folder for the worker's use.
+func (p *process) ownFolder() *workdir.Folder {
+	if p.stopWatch != nil {
+		p.stopWatch()
+		p.stopWatch = nil
+	}
+	return p.folder
+}
+
+// rest prepares a process for the pool. It reports whether the process can be used again.
+func (p *process) rest() bool {
+	if p.death != nil || !p.tidy && p.ownFolder().Clean() != nil {
+		return false
+	}
+	p.watch()
+	return true
 }
 
 // alive reports whether the child has not ended yet.
@@ -116,7 +160,7 @@ func (p *process) close() {
 		p.meter.Close()
 	}
 	if p.folder != nil {
-		p.folder.Release()
+		p.ownFolder().Release()
 	}
 	if p.executable != nil {
 		p.executable.Release()

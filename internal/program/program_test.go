@@ -86,6 +86,17 @@ func TestProcessThatDiesInThePoolFailsNoTask(t *testing.T) {
 	}
 }
 
+func TestProcessThatComputesInThePoolEnds(t *testing.T) {
+	u := use(t, sample)
+	first := u.process(tasks.Task{})
+	u.must(u.run(tasks.Task{Call: "Conceal", Inputs: encode((&protocol.Response{Results: []protocol.Result{{JSON: []byte("1")}}}).Append(nil))}).Err())
+	for began := time.Now(); syscall.Kill(pidOf(first), 0) == nil; time.Sleep(time.Millisecond) {
+		if time.Since(began) > program.IdleTime-time.Second {
+			t.Fatal("the process still runs")
+		}
+	}
+}
+
 func TestRemainsEndAProcess(t *testing.T) {
 	u := use(t, sample)
 	for _, what := range []string{"goroutine", "file", "memory"} {
@@ -106,7 +117,11 @@ func TestEachInputStartsInTheSameFolder(t *testing.T) {
 		"d= d/f=x": {Inputs: encode("create", "below", "change", "", "remove", "chdir", "temp", "chdir"), Files: map[string][]byte{"d/f": []byte("x")}},
 	} {
 		task.Call = "Soil"
-		for i, got := range append(u.texts(task), u.texts(task)...) {
+		found := u.texts(task)
+		for _, in := range task.Inputs { // the same across tasks
+			found = append(found, u.texts(tasks.Task{Call: "Soil", Inputs: []json.RawMessage{in}, Files: task.Files})...)
+		}
+		for i, got := range found {
 			if got != want {
 				t.Errorf("input %d finds %q, want %q", i, got, want)
 			}

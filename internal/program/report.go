@@ -31,7 +31,7 @@ func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 		report.Release = func() { budget.Release(n) }
 	}
 	if r.Ending == api.Ending_SUCCESS && a.Work.KeepFiles {
-		if err := x.process.folder.Collect(x.ctx, &report); err != nil {
+		if err := x.process.ownFolder().Collect(x.ctx, &report); err != nil {
 			return attempts.Report{}, err
 		}
 	}

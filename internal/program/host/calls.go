@@ -39,6 +39,7 @@ func Register(name string, function any) {
 // server answers the requests for calls.
 type server struct {
 	baseline    baseline
+	folders     *snapshot // nil if the worker prepares them for the next call anyway
 	allocations gcpace.AllocationCounter
 	lastYield   time.Time
 }
@@ -85,9 +86,13 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 	if len(inputs) == 0 && len(c.args) == 0 {
 		inputs = [][]byte{nil}
 	}
-	var folders *snapshot
-	if len(inputs) > 1 {
-		folders = takeSnapshot()
+	switch req.Folder {
+	case protocol.FolderPrepared:
+		s.folders = takeSnapshot()
+	case protocol.FolderForOneCall:
+		s.folders = nil
+		returnHome()
+	case protocol.FolderUnchanged:
 	}
 	resp.Type, resp.Results = c.resultType(), make([]protocol.Result, 0, len(inputs))
 	task, announced, size := &Task{Request: req}, time.Now(), 0
@@ -95,9 +100,9 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 	for i, input := range inputs {
 		worker.callMu.Lock()
 		task.input, task.submitted = req.Skipped+i, false
-		if i > 0 && folders.changed() {
+		if i > 0 && s.folders.changed() {
 			_, _ = worker.call(protocol.FrameClean, emptyBody) // the worker ends the process if it fails
-			folders, announced = takeSnapshot(), time.Now()
+			s.folders, announced = takeSnapshot(), time.Now()
 		} else if i > 0 && time.Since(announced) >= inputInterval {
 			worker.send(protocol.FrameNextInput, emptyBody)
 			announced = time.Now()
@@ -110,7 +115,7 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 			return
 		}
 	}
-	returnHome()
+	resp.Tidy = !s.folders.changed()
 }
 
 // abortion describes why a call has not returned. The deferred function that has recovered must call it.

@@ -95,9 +95,9 @@ func (s *snapshot) add(path string, d fs.DirEntry, err error) error {
 	return err
 }
 
-// changed reports whether a call has changed the folders or the working directory.
+// changed reports whether a call has changed the folders or the working directory, or whether that is unknown.
 func (s *snapshot) changed() bool {
-	return s.failed || slices.ContainsFunc(s.entries, func(e entry) bool { return stampOf(e.path) != e.stamp })
+	return s == nil || s.failed || slices.ContainsFunc(s.entries, func(e entry) bool { return stampOf(e.path) != e.stamp })
 }
 
 // Home returns the path of the private folder.

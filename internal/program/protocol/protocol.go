@@ -73,6 +73,16 @@ type Dependency struct {
 	Missing string // reason why JSON is empty
 }
 
+// FolderState describes the private folder at the start of a request.
+type FolderState byte
+
+// States of the private folder.
+const (
+	FolderUnchanged  FolderState = iota // it is as the last request has left it
+	FolderPrepared                      // the worker has filled it anew
+	FolderForOneCall                    // the same, and it will do so again, so the process need not look for changes
+)
+
 // Request asks the process to call a function for inputs, or describes the task of the function main.
 type Request struct {
 	Task, Job    string
@@ -89,6 +99,7 @@ type Request struct {
 	Skipped int      // inputs of the task that other processes have answered
 	ForFold bool     // a fold gets the results
 	Strict  bool     // refuse JSON with fields that a type lacks
+	Folder  FolderState
 }
 
 // Append appends the body of the frame.
@@ -102,7 +113,7 @@ func (r *Request) Append(b []byte) []byte {
 	b = wire.AppendInt(wire.AppendInt(b, int64(r.CPUs)), r.Memory)
 	b = frame.AppendMap(b, r.Units, frame.AppendStrings)
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
-	return wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict)
+	return append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
 }
 
 // ReadRequest is the opposite of Append. It ignores what a later worker appends.
@@ -114,7 +125,7 @@ func ReadRequest(body []byte) (*Request, error) {
 	r.CPUs, r.Memory = int(in.Int()), in.Int()
 	r.Units = frame.ReadMap(in, func() []string { return frame.ReadStrings(in) })
 	r.Call, r.Inputs = in.String(), frame.ReadBlobs(in)
-	r.Skipped, r.ForFold, r.Strict = int(in.Uint()), in.Bool(), in.Bool()
+	r.Skipped, r.ForFold, r.Strict, r.Folder = int(in.Uint()), in.Bool(), in.Bool(), FolderState(in.Byte())
 	return r, in.Err()
 }
 
@@ -133,13 +144,14 @@ type Response struct {
 	Results   []Result
 	Type      string // of the results, if a fold gets them and it consists of predeclared types
 	Spent     bool   // the process must not be used again
+	Tidy      bool   // the folders are as the worker has prepared them
 	Allocated int64  // bytes that it has allocated for the request
 }
 
 // Append appends the body of the frame.
 func (r *Response) Append(b []byte) []byte {
 	b = wire.AppendString(wire.AppendString(b, r.Refusal), r.Type)
-	b = wire.AppendUint(wire.AppendInt(wire.AppendBool(b, r.Spent), r.Allocated), uint64(len(r.Results)))
+	b = wire.AppendUint(wire.AppendInt(wire.AppendBool(wire.AppendBool(b, r.Spent), r.Tidy), r.Allocated), uint64(len(r.Results)))
 	for i := range r.Results {
 		x := &r.Results[i]
 		b = wire.AppendString(wire.AppendString(wire.AppendBytes(wire.AppendBytes(b, x.JSON), x.Encoded), x.Missing), x.Error)
@@ -150,7 +162,7 @@ func (r *Response) Append(b []byte) []byte {
 // ReadResponse is the opposite of Append. It refuses more than most results.
 func ReadResponse(body []byte, most int) (*Response, error) {
 	in := wire.NewReader(body)
-	r := &Response{Refusal: in.String(), Type: in.String(), Spent: in.Bool(), Allocated: in.Int()}
+	r := &Response{Refusal: in.String(), Type: in.String(), Spent: in.Bool(), Tidy: in.Bool(), Allocated: in.Int()}
 	n := in.Count()
 	if n > most {
 		return nil, frame.ErrInvalid

@@ -155,6 +155,13 @@ func Forge(kind byte, body []byte, times int) int {
 	return 1
 }
 
+// Conceal answers for itself, and then computes for ever.
+func Conceal(response []byte) {
+	Forge(2, response, 1)
+	for {
+	}
+}
+
 // Scribble writes bytes to the worker, and ends its process.
 func Scribble(b []byte) {
 	os.NewFile(4, "").Write(b)
