@@ -43,7 +43,7 @@ func TestProcessesAreSharedOnlyAmongEqualTasks(t *testing.T) {
 	token, _, err := u.CreateToken(t.Context(), tasks.TokenOptions{Name: "other" + tasks.NewID(), Role: "admin"})
 	u.must(err)
 	other := u
-	other.Client, err = tasks.Dial(shared.farm.Addrs(), tasks.WithToken(token))
+	other.Client, err = tasks.Options{Token: token}.Dial(t.Context(), shared.farm.Addrs()...)
 	u.must(err)
 	defer other.Close()
 	first := u.process(tasks.Task{})
@@ -86,6 +86,17 @@ func TestProcessThatDiesInThePoolFailsNoTask(t *testing.T) {
 	}
 }
 
+func TestProcessThatComputesInThePoolEnds(t *testing.T) {
+	u := use(t, sample)
+	first := u.process(tasks.Task{})
+	u.must(u.run(tasks.Task{Call: "Conceal", Inputs: encode((&protocol.Response{Results: []protocol.Result{{JSON: []byte("1")}}}).Append(nil))}).Err())
+	for began := time.Now(); syscall.Kill(pidOf(first), 0) == nil; time.Sleep(time.Millisecond) {
+		if time.Since(began) > program.IdleTime-time.Second {
+			t.Fatal("the process still runs")
+		}
+	}
+}
+
 func TestRemainsEndAProcess(t *testing.T) {
 	u := use(t, sample)
 	for _, what := range []string{"goroutine", "file", "memory"} {
@@ -106,7 +117,11 @@ func TestEachInputStartsInTheSameFolder(t *testing.T) {
 		"d= d/f=x": {Inputs: encode("create", "below", "change", "", "remove", "chdir", "temp", "chdir"), Files: map[string][]byte{"d/f": []byte("x")}},
 	} {
 		task.Call = "Soil"
-		for i, got := range append(u.texts(task), u.texts(task)...) {
+		found := u.texts(task)
+		for _, in := range task.Inputs { // the same across tasks
+			found = append(found, u.texts(tasks.Task{Call: "Soil", Inputs: []json.RawMessage{in}, Files: task.Files})...)
+		}
+		for i, got := range found {
 			if got != want {
 				t.Errorf("input %d finds %q, want %q", i, got, want)
 			}
@@ -166,7 +181,7 @@ func TestCancelEndsTheProcess(t *testing.T) {
 	var output, progress bool
 	for e, err := range u.Watch(t.Context(), task.ID) {
 		u.must(err)
-		if output, progress = output || len(e.Output) > 0, progress || e.Progress != nil; output && progress {
+		if output, progress = output || e.Output != nil, progress || e.Progress != nil; output && progress {
 			break
 		}
 	}
@@ -212,14 +227,16 @@ func TestSubtasks(t *testing.T) {
 	for task, want := range map[string]string{
 		`{"Call": "Soil", "Inputs": ["\"\""], "Priority": 3}`:                  `program [read:data] ["data= f=x"] <nil>`,
 		`{"Source": "func F() int { return 1 }", "Call": "F", "Engine": "vm"}`: `cell [] [1] <nil>`,
-		`{"Call": "Missing"}`: `program [read:data] [] `,
+		`{"Call": "Missing"}`: `program [read:data] [] compile: Missing is not a function`,
 	} {
 		info := submit(task)
 		u.must(info.Err())
 		var answer [2]string
 		u.must(json.Unmarshal(info.Results[0], &answer))
 		sub, err := u.Wait(t.Context(), answer[0])
-		u.must(err)
+		if sub == nil {
+			t.Fatal(err)
+		}
 		if got := fmt.Sprintf("%s %s %s %v", sub.Kind, sub.Grants, sub.Results, sub.Err()); !strings.HasPrefix(got, want) || !strings.Contains(answer[1], "submit after the last checkpoint") {
 			t.Errorf("%s: %s, want %s; checkpoint: %s", task, got, want, answer[1])
 		}

@@ -28,7 +28,7 @@ type actions struct {
 // Commands returns the commands of this package.
 func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
 	a := &actions{streams, farm}
-	return []*cli.Command{a.mapCommand(), a.jobCommand()}
+	return []*cli.Command{a.mapCommand(), a.runCommand(), a.jobCommand()}
 }
 
 func (a *actions) jobCommand() *cli.Command {
@@ -255,6 +255,9 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 	}
 	if err := a.jobError(ctx, conn, j, true); err != nil {
 		return err
+	}
+	if j.KeepFiles {
+		a.tellKept(j.ID)
 	}
 	if j.LastFold == "" {
 		return nil
