@@ -121,7 +121,7 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 func (req *request) taskResults() map[string]namespace.TaskResult {
 	out := make(map[string]namespace.TaskResult, len(req.results)+len(req.missing))
 	for id, b := range req.results {
-		out[id] = namespace.TaskResult{JSON: b}
+		out[id] = namespace.TaskResult{JSON: b, Type: req.resultTypes[id]}
 	}
 	for id, why := range req.missing {
 		out[id] = namespace.TaskResult{Missing: string(why)}

@@ -68,7 +68,7 @@ func (t *Task) Result(id string, v any) error {
 	}
 	decode := json.Unmarshal
 	if d.Type == argv.OutputType {
-		decode = json.Unmarshal
+		decode = argv.UnmarshalOutput
 	}
 	if err := decode(d.JSON, v); err != nil {
 		return fmt.Errorf("the result of task %s: %w", id, err)
