@@ -11,7 +11,9 @@ import (
 )
 
 const (
-	noFiles        = "a cell has no files"
+	// useProgram ends the reason for a refusal that does not apply to programs.
+	useProgram     = "; a program can use it (docs/programs.md)"
+	noFiles        = "a cell has no files" + useProgram
 	affectsProcess = "it changes the whole process, which also runs other cells"
 	runsLater      = "it runs code after the cell has returned"
 )
@@ -40,7 +42,7 @@ var forbiddenMembers = map[string]string{
 	"path/filepath.Glob":                noFiles,
 	"path/filepath.Walk":                noFiles,
 	"path/filepath.WalkDir":             noFiles,
-	"archive/zip.OpenReader":            noFiles + ": use zip.NewReader",
+	"archive/zip.OpenReader":            "a cell has no files: use zip.NewReader",
 	"archive/zip.RegisterCompressor":    affectsProcess + ": use the method of Writer",
 	"archive/zip.RegisterDecompressor":  affectsProcess + ": use the method of Reader",
 	"encoding/gob.Register":             affectsProcess,
@@ -88,22 +90,25 @@ func whyMemberForbidden(path, name string) string {
 func whyPackageForbidden(path string) string {
 	switch {
 	case packages.IsGonum(path):
-		return "cells can import these packages of gonum: " + strings.ReplaceAll(strings.Join(packages.Gonum, ", "), packages.GonumPath, "")
+		return "cells can import these packages of gonum: " + strings.ReplaceAll(strings.Join(packages.Gonum, ", "), packages.GonumPath, "") + useProgram
+	case path == "os/exec":
+		return `a cell has no files and no processes; "farm run" runs commands (docs/commands.md)`
 	case path == "os" || strings.HasPrefix(path, "os/") || path == "io/ioutil" || path == "embed":
-		return "a cell has no files and no processes"
+		return "a cell has no files and no processes" + useProgram
 	case path == "net" || strings.HasPrefix(path, "net/"):
-		return "a cell has no network"
+		return "a cell has no network" + useProgram
 	case path == "reflect":
-		return "it would return the types of the engine, not of the cell"
-	case path == "unsafe" || path == "syscall" || path == "plugin" || path == "C" ||
-		path == "runtime" || strings.HasPrefix(path, "runtime/") || strings.HasPrefix(path, "debug/"):
+		return "it would return the types of the engine, not of the cell" + useProgram
+	case path == "plugin" || path == "C":
 		return "it can reach the memory or the process of the worker"
+	case path == "unsafe" || path == "syscall" || path == "runtime" || strings.HasPrefix(path, "runtime/") || strings.HasPrefix(path, "debug/"):
+		return "it can reach the memory or the process of the worker" + useProgram
 	case path == "log" || strings.HasPrefix(path, "log/"):
 		return `it affects the whole process: import "farm" and use farm.Logf`
 	case strings.Contains(path, "."):
-		return "cells can import only packages of the standard library and, with --engine vm, of gonum"
+		return "cells can import only packages of the standard library and, with --engine vm, of gonum" + useProgram
 	}
-	return "cells cannot import this package"
+	return "cells cannot import this package" + useProgram
 }
 
 // checkAllowed refuses members of packages that cells may not use or that the engine does not have.

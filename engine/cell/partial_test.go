@@ -72,7 +72,7 @@ func TestHiddenMemberFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	for src, want := range map[string]string{
-		"import \"os\"\nf, err := os.Open(\"x\")\nf.Close()":                                                                 "2:14: os.Open is not allowed: a cell has no files and no processes",
+		"import \"os\"\nf, err := os.Open(\"x\")\nf.Close()":                                                                 "2:14: os.Open is not allowed: a cell has no files and no processes; a program can use it (docs/programs.md)",
 		"package main\nimport \"os\"\nfunc main() {\n\tos.Remove(\"x\")\n}":                                                  "4:5: os.Remove is not allowed: a cell has no files and no processes",
 		"import \"os\"\nfunc f() { os := struct{ Open int }{1}; _ = os.Open }":                                               "",
 		"import o \"os\"\no.Chdir(\"/\")":                                                                                    "2:3: os.Chdir is not allowed: a cell has no files and no processes",
@@ -82,6 +82,7 @@ func TestHiddenMemberFirst(t *testing.T) {
 		"import \"os\"\nos.Args = nil":                                                                                       "2:1: changing os.Args is not allowed: all cells share this variable",
 		"import \"os\"\nfor os.Stdout = range map[*os.File]int{} {\n}":                                                       "2:5: changing os.Stdout is not allowed: all cells share this variable",
 		"import \"reflect\"\nreflect.ValueOf(1).Pointer()":                                                                   "2:9: reflect.ValueOf is not allowed: it would return the types of the engine, not of the cell",
+		"import \"example.com/x\"":                                                                                           "1:8: package \"example.com/x\" is not allowed: cells can import only packages of the standard library and, with --engine vm, of gonum; a program can",
 		"import \"runtime/debug\"":                                                                                           "1:8: package \"runtime/debug\" is not allowed",
 		"import \"unsafe\"\ntype T[E any] struct{ p E }\nfunc f[E any]() uintptr { return unsafe.Sizeof(T[E]{}) }\nf[int]()": "",
 	} {

@@ -14,6 +14,9 @@ import (
 	"farm/tasks"
 )
 
+// programPointer ends those refusals of cells that do not apply to programs. It would confuse the author of one.
+const programPointer = "; a program can use it (docs/programs.md)"
+
 // Signature returns the type of a function that tasks can call.
 func (f *Folder) Signature(ctx context.Context, streams *console.Streams, call string) (*types.Signature, error) {
 	sig, err := f.Package.Signature(ctx, call)
@@ -58,7 +61,7 @@ func (f *Folder) Fold(ctx context.Context, streams *console.Streams, engine, nam
 		return src, sourceFailed(ctx, streams, err)
 	}
 	message, reason := fold.Locate(refusal.Message)
-	streams.Lines(message)
+	streams.Lines(strings.ReplaceAll(message, programPointer, ""))
 	streams.Message("the fold %s keeps its variables in a namespace, so it runs as a cell%s. Move such code into the function of the map, which runs as a program", name, reason)
 	return src, fmt.Errorf("%w (%w)", cmdline.ErrSilent, refusal)
 }
