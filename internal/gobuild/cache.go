@@ -1,6 +1,7 @@
 package gobuild
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -38,7 +39,7 @@ func openCache(dir string, t *toolchain) (cache, error) {
 		base, err := os.UserCacheDir()
 		if dir = filepath.Join(base, "farm", "build"); err != nil || os.MkdirAll(dir, 0o700) != nil {
 			if !filepath.IsAbs(t.GOCACHE) {
-				return cache{}, fmt.Errorf("there is no folder for the cache of programs: set XDG_CACHE_HOME or HOME to a folder that you can write")
+				return cache{}, errors.New("there is no folder for the cache of programs: set XDG_CACHE_HOME or HOME to a folder that you can write")
 			}
 			dir = filepath.Join(t.GOCACHE, "farm")
 		}

@@ -68,15 +68,20 @@ func (p *Package) CheckCall(ctx context.Context, name string) error {
 	return fmt.Errorf("%s declares no function %s; %s", p.Dir, wanted, p.candidates(name))
 }
 
-// candidates names the functions that the user may have meant, the most likely ones first.
-func (s *Source) candidates(wanted string) string {
-	var names []string
+// Callable returns the sorted names of the functions that tasks can call.
+func (s *Source) Callable() (names []string) {
 	for fn := range s.functions() {
 		if s.callable(fn) {
 			names = append(names, fn.Name.Name)
 		}
 	}
 	slices.Sort(names)
+	return names
+}
+
+// candidates names the functions that the user may have meant.
+func (s *Source) candidates(wanted string) string {
+	names := s.Callable()
 	if i := slices.IndexFunc(names, func(n string) bool { return strings.EqualFold(n, wanted) }); i >= 0 {
 		return "did you mean " + names[i] + "?"
 	}

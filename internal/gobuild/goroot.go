@@ -36,9 +36,7 @@ func Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, t.command, args...)
-	cmd.Env = append(cmd.Environ(), rootEnv(root)...)
-	return cmd, nil
+	return t.prepare(ctx, "", rootEnv(root), args...), nil
 }
 
 // rootEnv returns the variables that make the go command use a GOROOT, and not switch to another one.

@@ -191,7 +191,7 @@ type invocation struct {
 }
 
 func (p *Package) run(ctx context.Context, in invocation) ([]byte, error) {
-	args := []string{in.verb, "-trimpath", "-buildvcs=false", "-buildmode=exe", "-race=false"}
+	args := []string{in.verb, "-trimpath", "-buildvcs=false", "-buildmode=default", "-race=false"}
 	if len(p.tags) > 0 {
 		args = append(args, "-tags="+strings.Join(p.tags, ","))
 	}

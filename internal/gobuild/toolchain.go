@@ -94,13 +94,19 @@ type goError string
 
 func (e goError) Error() string { return string(e) }
 
-// run runs the go command, and returns its standard output.
-func (t *toolchain) run(ctx context.Context, dir string, env []string, args ...string) ([]byte, error) {
+// prepare returns a go command with further variables.
+func (t *toolchain) prepare(ctx context.Context, dir string, env []string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, t.command, args...)
 	cmd.Dir = dir
 	cmd.Env = slices.Concat(cmd.Environ(), []string{"GO111MODULE=on"}, env)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = stopDelay
+	return cmd
+}
+
+// run runs the go command, and returns its standard output.
+func (t *toolchain) run(ctx context.Context, dir string, env []string, args ...string) ([]byte, error) {
+	cmd := t.prepare(ctx, dir, env, args...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

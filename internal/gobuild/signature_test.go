@@ -1,0 +1,84 @@
+package gobuild
+
+import (
+	"fmt"
+	"go/token"
+	"reflect"
+	"testing"
+
+	"farm/internal/records"
+)
+
+const rowTypes = `
+type Row struct {
+	Base
+	When   time.Time ` + "`json:\"when\"`" + `
+	Sizes  [size]uint8
+	Big    *big.Int
+	Level  Level
+	Pair   Pair[time.Duration]
+	Next   *Row
+	secret *big.Float
+}
+type Base struct{ ID int16 }
+type Pair[T any] struct{ A, B T }
+type Level int
+type alias = Level
+
+const (
+	_ = iota
+	_
+	size
+)
+
+func (*alias) UnmarshalText([]byte) error { return nil }
+`
+
+func TestSignatureWithTypesOfOtherPackages(t *testing.T) {
+	t.Parallel()
+	const imports = "\n\nimport (\n\t\"math/big\"\n\t\"time\"\n)\n"
+	p := load(t, tree{"go.mod": goMod, "go-rows/a.go": "package rows" + imports + rowTypes, "dot/a.go": "package dot\n\ntype Rate float32\n",
+		"a.go": `package m
+
+import (
+	"context"
+	"iter"
+
+	. "example.com/m/dot"
+	"example.com/m/go-rows"
+)
+
+type Own struct{ N int }
+
+func F(row rows.Row, rate Rate, own Own) {}
+func Wait(ctx context.Context)           {}
+func Lazy() iter.Seq[int]                { return nil }
+`}.write(t, t.TempDir()))
+	sig, err := p.Signature(t.Context(), "F")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	params := records.Parameters(sig).Fields
+	for _, f := range append(params, params[0].Type.Fields...) {
+		got = append(got, fmt.Sprint(f.Name, " ", f.Type.Name, " ", f.Type.Kind))
+	}
+	want := []string{fmt.Sprint("row rows.Row ", records.Struct), fmt.Sprint("rate dot.Rate ", records.Float), fmt.Sprint("own Own ", records.Struct),
+		fmt.Sprint("ID int16 ", records.Integer), fmt.Sprint("when time.Time ", records.Time), fmt.Sprint("Sizes [2]uint8 ", records.Bytes), fmt.Sprint("Big *big.Int ", records.Integer),
+		fmt.Sprint("Level rows.Level ", records.String), fmt.Sprint("Pair rows.Pair[time.Duration] ", records.Struct), fmt.Sprint("Next *rows.Row ", records.Struct)}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
+	for name, want := range map[string]string{"Wait": "a.go:14:11: Wait has a parameter of the type context.Context", "Lazy": "Lazy returns a iter.Seq[int]"} {
+		_, err := p.Signature(t.Context(), name)
+		wantParts(t, fmt.Sprint(err), want)
+	}
+}
+
+func TestSyntaxOfALaterGoHidesNoFunction(t *testing.T) {
+	f := parseFile(token.NewFileSet(), "a.go", []byte("package m\n\nfunc A() struct{} {\n\tx := f()?\n\tmatch x { _ => { `}` } }\n}\n\nfunc (T) M[U any]() {}\n\nfunc B(n int) { n++ }\n"))
+	s := &Source{Files: []*File{f}}
+	if a, b := s.Function("A"), s.Function("B"); a == nil || a.Body != nil || b == nil || len(b.Body.List) != 1 {
+		t.Errorf("got %v and %v, want A without a body and B with one", a, b)
+	}
+}
