@@ -52,7 +52,7 @@ func (f *Folder) Fold(ctx context.Context, streams *console.Streams, engine, nam
 	if err != nil {
 		return src, sourceFailed(ctx, streams, err)
 	}
-	src.Text = fold.Text
+	src.Text, src.fold = fold.Text, fold
 	refusal, refused := errors.AsType[*tasks.TaskError](src.check(nil))
 	if !refused {
 		return src, nil
