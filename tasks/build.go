@@ -102,7 +102,3 @@ func (s loadedSource) parameters(function string) (names []string) {
 	}
 	return names
 }
-
-func (s loadedSource) FoldSource(context.Context, string) (string, error) {
-	return "", fmt.Errorf("give the fold in Source")
-}

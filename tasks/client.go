@@ -66,7 +66,8 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{conn: newConn(o.Timeout, addrs, d), transfers: transfers{turn: make(chan struct{}, 1)}}
+	c := &Client{conn: newConn(o.Timeout, addrs, d)}
+	c.transfers.init()
 	if _, err := c.conn.current(ctx); err != nil {
 		c.conn.close()
 		return nil, err

@@ -52,6 +52,7 @@ func (c *Client) Transfers() (t Transfers) {
 
 // transfers is the state of a client's transfers.
 type transfers struct {
+	owner string // name under which the farm counts the unused chunks of this client
 	// turn holds a token during an upload. Two large ones at once could fill the farm's limit for unused chunks,
 	// so that neither ends.
 	turn chan struct{}
@@ -59,6 +60,8 @@ type transfers struct {
 	mu     sync.Mutex
 	counts Transfers
 }
+
+func (t *transfers) init() { t.owner, t.turn = "client-"+NewID(), make(chan struct{}, 1) }
 
 func (t *transfers) change(fn func(*Transfers)) {
 	t.mu.Lock()
@@ -275,7 +278,9 @@ func (c *Client) putChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	defer c.transfers.change(func(now *Transfers) { now.Waiting = "" })
 	begun := time.Now()
 	for try := 0; ; try++ {
-		err := c.conn.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Upload(ctx, pc, "", chunks) })
+		err := c.conn.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error {
+			return transfer.Upload(ctx, pc, c.transfers.owner, chunks)
+		})
 		if !errors.Is(err, ErrLimit) || !strings.HasSuffix(err.Error(), "try again later") || time.Since(begun) > maxUploadWait {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"farm/localfarm"
 	"farm/tasks"
@@ -41,7 +42,7 @@ func TestProgramsAndCommands(t *testing.T) {
 	}
 	defer c.Close()
 	f := programFarm{c, ctx}
-	for s := (&tasks.Status{}); s.Level < 3 || len(s.Workers) == 0 || len(s.Workers[0].Allows) < 2; {
+	for s := (&tasks.Status{}); s.Level < 3 || len(s.Workers) == 0 || s.Workers[0].Arch == ""; time.Sleep(10 * time.Millisecond) {
 		s = must(c.Status(ctx))(t)
 	}
 	t.Run("command", f.testCommand)
