@@ -375,8 +375,56 @@ func TestFullDisksLimitOutputFiles(t *testing.T) {
 			t.Fatalf("chunk %d: %v", n, code)
 		}
 	}
-	if files, result := send("w", fit), send("cells", fit); files != Limit || result != OK {
-		t.Errorf("further output files: %v; a result: %v", files, result)
+	if files, client, result := send("w", fit), send("client", fit), send("cells", fit); files != Limit || client != Limit || result != OK {
+		t.Errorf("further output files: %v; a client: %v; a result: %v", files, client, result)
+	}
+}
+
+// Workers send output files in turn, which together exceed the limit of unused chunks. All of them finish.
+func TestUploadsDoNotWaitForEachOther(t *testing.T) {
+	const workers, chunks = 5, 8
+	s := mustLoad(plainRecords{})
+	s.chunks.addLease(&lease{owner: "others", until: UploadLease, size: MaxUploadBytes - 2*chunks*chunk.MaxBytes})
+	s.Step(&RaiseLevel{NewestLevel})
+	s.Step(uploadOf("exe"))
+	for i := range workers {
+		s.Step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: 1, Has: runsEverything})
+	}
+	for i := range workers {
+		s.Step(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Options: workOptions(kinds.Program, programOf("exe"))})
+	}
+	sent, content := map[string]chunk.Manifest{}, make([]byte, chunk.MaxBytes)
+	for progress := true; progress; {
+		progress = false
+		for _, x := range s.Live("", "", workers) {
+			m := sent[x.ID]
+			h := chunk.HashOf(fmt.Append(nil, x.ID, " ", m.Size))
+			if s.Step(&Upload{Owner: x.Worker, Hash: h, Bytes: content}).Code == OK {
+				m, progress = chunk.Manifest{Size: m.Size + chunk.MaxBytes, Chunks: append(m.Chunks, h)}, true
+			}
+			if sent[x.ID] = m; len(m.Chunks) == chunks {
+				s.Step(&Complete{Task: x.ID, Attempt: 1, Worker: x.Worker, Incarnation: 1, Status: Success, Files: &m})
+			}
+		}
+	}
+	if s.Succeeded != workers {
+		t.Errorf("%d tasks have succeeded", s.Succeeded)
+	}
+}
+
+// The upload of a cancelled task does not block the next one of its worker.
+func TestAbandonedUploadsMakeRoom(t *testing.T) {
+	for level, want := range map[uint64]Code{StatedKinds - 1: Limit, StatedKinds: OK} {
+		s := mustLoad(plainRecords{})
+		s.Step(&RaiseLevel{level})
+		s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+		recent, next := uploadOf("recent"), &Upload{Owner: "w", Bytes: make([]byte, chunk.MaxBytes)}
+		recent.Owner = "w"
+		s.Step(recent)
+		s.chunks.addLease(&lease{hash: chunk.Hash{1}, owner: "w", until: second, size: MaxUploaderBytes - 100})
+		if r := s.Step(next); r.Code != want || s.Needed(recent.Hash) {
+			t.Errorf("level %d: %v; the recent chunk is lost: %v", level, r, s.Needed(recent.Hash))
+		}
 	}
 }
 
