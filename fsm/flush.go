@@ -48,11 +48,7 @@ func (m *Machine) writeGeneration() error {
 	if number == 0 {
 		return nil
 	}
-	stop := m.watchCommit(len(m.overlay.frozen.records), m.overlay.frozen.bytes)
-	m.hook("flush: writing")
-	err := m.store.commit(p, m.overlay.frozen)
-	stop()
-	if err != nil {
+	if err := m.commit(m.store, p, m.overlay.frozen); err != nil {
 		return err
 	}
 	m.hook("flush: committed")
@@ -78,6 +74,18 @@ func (m *Machine) freeze() (uint64, position) {
 	m.dirty = false
 	m.generation++
 	return m.generation - 1, m.pos
+}
+
+// commit writes a generation to a store, and ends the process if the disk hangs. A few records can remove
+// many GiB, so the time begins again whenever the store has read some of them.
+func (m *Machine) commit(to *store, p position, g *generation) error {
+	stop := m.watchCommit(len(g.records), g.bytes)
+	defer func() { stop() }()
+	m.hook("flush: writing")
+	return to.commit(p, g, func() {
+		stop()
+		stop = m.watchCommit(len(g.records), g.bytes)
+	})
 }
 
 // watchCommit ends the process if the caller does not call the returned function in time.

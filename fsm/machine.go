@@ -28,7 +28,7 @@ const (
 	defaultFlushRecords = 1 << 18
 	// flushBytes is the number of changed bytes, keys and values, that starts a flush before
 	// FlushEvery is over.
-	flushBytes = 32 << 20
+	flushBytes = 16 << 20
 	// Applying an entry blocks while FlushRecords or flushBytes is exceeded by this factor.
 	backlogFactor = 4
 	// FatalExit is the exit code of the default MachineOptions.Fatal.

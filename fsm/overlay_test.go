@@ -46,7 +46,7 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 				if o.frozen == nil {
 					return
 				}
-				if err := st.commit(position{}, o.frozen); err != nil {
+				if err := st.commit(position{}, o.frozen, func() {}); err != nil {
 					t.Fatal(err)
 				}
 				if rapid.Bool().Draw(t, "forgotten") {
@@ -74,11 +74,11 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 			total.add(k, v)
 		}
 		if o.frozen != nil {
-			if err := st.commit(position{}, o.frozen); err != nil {
+			if err := st.commit(position{}, o.frozen, func() {}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := st.commit(position{}, o.current); err != nil {
+		if err := st.commit(position{}, o.current, func() {}); err != nil {
 			t.Fatal(err)
 		}
 		if got := st.durable.Load().totals; got != total {

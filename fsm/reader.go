@@ -11,7 +11,7 @@ import (
 // storeReader is a read transaction. Only one goroutine at a time uses it.
 type storeReader struct {
 	tx      *bbolt.Tx
-	records *bbolt.Cursor // one for all searches, because a new one allocates for each level of the tree
+	records checkedCursor // one for all searches, because a new one allocates for each level of the tree
 }
 
 func (s *store) acquire() *storeReader {
@@ -27,7 +27,7 @@ func (s *store) acquire() *storeReader {
 	if err != nil {
 		s.reportAndPanic(fmt.Errorf("fsm: read state: %w", err))
 	}
-	return &storeReader{tx, tx.Bucket(recordsBucket).Cursor()}
+	return &storeReader{tx, checkedCursor{tx.Bucket(recordsBucket).Cursor(), s}}
 }
 
 func (s *store) release(r *storeReader) {
@@ -75,22 +75,28 @@ func (s *store) get(key string) []byte {
 	return append([]byte{}, v...)
 }
 
-// checked verifies the record at which a cursor stands, and returns its key and value.
-func (s *store) checked(key, stored []byte) (k, value []byte) {
+// checkedCursor verifies the records that a cursor finds.
+type checkedCursor struct {
+	*bbolt.Cursor
+	store *store
+}
+
+// checked verifies the record at which the cursor stands, and returns its key and value.
+func (c checkedCursor) checked(key, stored []byte) (k, value []byte) {
 	if key == nil {
 		return nil, nil
 	}
-	value, err := unseal(key, stored)
+	value, err := unseal(key, sealedValue(c.Cursor, key, stored))
 	if err != nil {
-		s.reportAndPanic(err)
+		c.store.reportAndPanic(err)
 	}
 	return key, value
 }
 
 // seek moves a cursor to the first record whose key is not less than key, and returns it, or nil.
 // A damaged key can mislead the search, so a record counts as absent only between two intact ones.
-func (s *store) seek(c *bbolt.Cursor, key []byte) (k, value []byte) {
-	if k, value = s.checked(c.Seek(key)); !bytes.Equal(k, key) {
+func (s *store) seek(c checkedCursor, key []byte) (k, value []byte) {
+	if k, value = c.checked(c.Seek(key)); !bytes.Equal(k, key) {
 		s.keyBefore(c, key, k)
 		c.Seek(key)
 	}
@@ -99,11 +105,11 @@ func (s *store) seek(c *bbolt.Cursor, key []byte) (k, value []byte) {
 
 // keyBefore moves a cursor back after a search for key has found next. It returns the greatest key
 // that is less than key, or nil.
-func (s *store) keyBefore(c *bbolt.Cursor, key, next []byte) (previous []byte) {
+func (s *store) keyBefore(c checkedCursor, key, next []byte) (previous []byte) {
 	if next == nil {
-		previous, _ = s.checked(c.Last())
+		previous, _ = c.checked(c.Last())
 	} else {
-		previous, _ = s.checked(c.Prev())
+		previous, _ = c.checked(c.Prev())
 	}
 	if previous != nil && bytes.Compare(previous, key) >= 0 || next != nil && bytes.Compare(next, key) < 0 {
 		s.reportAndPanic(fmt.Errorf("%w: the search for record %q ends between %q and %q", ErrCorrupt, key, previous, next))
@@ -134,13 +140,13 @@ func (s *store) lastWithPrefix(prefix string) string {
 	return last
 }
 
-func (s *store) findLastKey(c *bbolt.Cursor, prefix string) string {
+func (s *store) findLastKey(c checkedCursor, prefix string) string {
 	var k []byte
 	if n := len(prefix); n == 0 {
-		k, _ = s.checked(c.Last())
+		k, _ = c.checked(c.Last())
 	} else {
 		end := append([]byte(prefix[:n-1]), prefix[n-1]+1) // greater than all keys with the prefix
-		next, _ := s.checked(c.Seek(end))
+		next, _ := c.checked(c.Seek(end))
 		k = s.keyBefore(c, end, next)
 	}
 	if !bytes.HasPrefix(k, []byte(prefix)) {
@@ -156,7 +162,7 @@ func (s *store) scan(prefix, from string, fn func(key string, value func() []byt
 	r := s.acquire()
 	defer s.release(r)
 	c := r.records
-	for k, v := s.seek(c, []byte(max(prefix, from))); k != nil && bytes.HasPrefix(k, []byte(prefix)); k, v = s.checked(c.Next()) {
+	for k, v := s.seek(c, []byte(max(prefix, from))); k != nil && bytes.HasPrefix(k, []byte(prefix)); k, v = c.checked(c.Next()) {
 		if !fn(string(k), func() []byte { return append([]byte{}, v...) }) {
 			return false
 		}

@@ -90,7 +90,7 @@ func (s *store) fill(r *snapshotReader, c *claim) error {
 	last := ""
 	for t.Count < m.Count {
 		err := s.db.Update(func(tx *bbolt.Tx) error {
-			return fillBatch(tx.Bucket(recordsBucket), r, &t, m.Count, &last)
+			return fillBatch(tx.Bucket(recordsBucket), r, &t, m, &last)
 		})
 		if err != nil {
 			return fmt.Errorf("fsm: restore: %w", err)
@@ -113,9 +113,9 @@ func (s *store) fill(r *snapshotReader, c *claim) error {
 	return nil
 }
 
-func fillBatch(records *bbolt.Bucket, r *snapshotReader, t *totals, count uint64, last *string) error {
+func fillBatch(records *bbolt.Bucket, r *snapshotReader, t *totals, m *meta, last *string) error {
 	records.FillPercent = restoreFill
-	for limit := t.Bytes + restoreBatchBytes; t.Count < count && t.Bytes < limit; {
+	for limit := t.Bytes + restoreBatchBytes; t.Count < m.Count && t.Bytes < limit; {
 		key, value, err := r.record()
 		if err != nil {
 			return err
@@ -125,7 +125,7 @@ func fillBatch(records *bbolt.Bucket, r *snapshotReader, t *totals, count uint64
 		}
 		*last = key
 		t.add(key, value)
-		if err := records.Put([]byte(key), seal(key, value)); err != nil {
+		if err := putRecord(records, []byte(key), seal(key, value), m.Level); err != nil {
 			return err
 		}
 	}

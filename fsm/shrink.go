@@ -121,10 +121,7 @@ func (m *Machine) copyRecords(to, from *store, keys []string) error {
 		for ; len(keys) > 0 && g.bytes < flushBytes; keys = keys[1:] {
 			g.put(keys[0], from.get(keys[0]))
 		}
-		stop := m.watchCommit(len(g.records), g.bytes)
-		err := to.commit(want.position, g)
-		stop()
-		if err != nil {
+		if err := m.commit(to, want.position, g); err != nil {
 			return err
 		}
 	}

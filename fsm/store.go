@@ -230,19 +230,27 @@ func recordCRC[K string | []byte](key K, value []byte) uint32 {
 	return crc32.Update(crc32.Checksum([]byte(key), castagnoli), castagnoli, value)
 }
 
+// progressBytes are few enough for the slowest disk to read them well within commitLimit.
+const progressBytes = 1 << 20
+
 // commit writes changed records and the position that they reach in one synced transaction. After
-// an error the content of the file is unknown, so the machine must stop.
-func (s *store) commit(p position, changed *generation) error {
+// an error the content of the file is unknown, so the machine must stop. The state hash needs each
+// removed value, so commit calls progress after each progressBytes of them.
+func (s *store) commit(p position, changed *generation, progress func()) error {
 	records := changed.sorted()
 	m := &meta{p, s.durable.Load().totals}
 	if err := failpoint.Err("state.before-commit"); err != nil {
 		return fmt.Errorf("fsm: write state: %w", err)
 	}
 	err := s.db.Update(func(tx *bbolt.Tx) error {
-		w := newWriter(tx.Bucket(recordsBucket), &m.totals)
+		w := newWriter(tx.Bucket(recordsBucket), &m.totals, p.Level)
 		for _, r := range records {
 			if err := w.write(r.key, r.value); err != nil {
 				return err
+			}
+			if w.read >= progressBytes {
+				w.read = 0
+				progress()
 			}
 		}
 		return putMeta(tx, m)

@@ -112,7 +112,7 @@ func (t *snapshotStream) fill() error {
 		if k == nil {
 			return t.finish(b)
 		}
-		v, err := unseal(string(k), sealed)
+		v, err := unseal(string(k), sealedValue(t.cursor, k, sealed))
 		if err != nil {
 			return err
 		}

@@ -21,6 +21,8 @@ type writer struct {
 	records *bbolt.Bucket
 	cursor  *bbolt.Cursor // of records; only for Seek, because a write makes its position invalid
 	totals  *totals
+	level   uint64 // feature level of the state
+	read    int    // bytes of previous values since the caller has reset it
 
 	key    []byte // key of the current record; bbolt copies it
 	sealed []byte // memory for stored values
@@ -30,17 +32,17 @@ type writer struct {
 	nextKnown bool // next is valid
 }
 
-func newWriter(records *bbolt.Bucket, t *totals) *writer {
+func newWriter(records *bbolt.Bucket, t *totals, level uint64) *writer {
 	records.FillPercent = flushFill
-	return &writer{records: records, cursor: records.Cursor(), totals: t}
+	return &writer{records: records, cursor: records.Cursor(), totals: t, level: level}
 }
 
 // write stores a record, or deletes it if value is nil. The error is ErrCorrupt if the previous
 // value is damaged, or an error of bbolt.
 func (w *writer) write(key string, value []byte) error {
 	w.key = append(w.key[:0], key...)
-	old := w.stored()
-	if old != nil {
+	if old, apart := w.stored(); old != nil {
+		w.read += len(old)
 		v, err := unseal(w.key, old)
 		if err != nil {
 			return err
@@ -49,28 +51,35 @@ func (w *writer) write(key string, value []byte) error {
 			return nil
 		}
 		w.totals.remove(key, v)
+		switch {
+		case apart:
+			err = w.records.DeleteBucket(w.key)
+		case value == nil || len(value)+crcBytes >= apartBytes: // the new value may be stored apart
+			err = w.records.Delete(w.key)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	if value != nil {
-		w.totals.add(key, value)
-		return w.records.Put(w.key, w.seal(value))
-	}
-	if old == nil {
+	if value == nil {
 		return nil
 	}
-	return w.records.Delete(w.key)
+	w.totals.add(key, value)
+	return putRecord(w.records, w.key, w.seal(value), w.level)
 }
 
 // stored returns the stored value of the current key, or nil if the file does not contain the key.
-func (w *writer) stored() []byte {
+// apart reports whether the value is stored apart.
+func (w *writer) stored() (sealed []byte, apart bool) {
 	if w.nextKnown && (w.next == nil || bytes.Compare(w.key, w.next) < 0) {
-		return nil
+		return nil, false
 	}
 	k, v := w.cursor.Seek(w.key)
 	w.next, w.nextKnown = k, true
 	if !bytes.Equal(k, w.key) {
-		return nil
+		return nil, false
 	}
-	return v
+	return sealedValue(w.cursor, k, v), v == nil
 }
 
 // seal returns the stored form of a value of the current key.
