@@ -85,6 +85,7 @@ func (s *State) Advance(now int64) {
 	}
 	s.failOverdue()
 	s.expireKept()
+	s.expireFiles()
 	s.chunks.expire(s.Clock)
 	s.foldMore()
 	s.assignReady()
@@ -139,6 +140,9 @@ func (s *State) NextDeadline() (at int64) {
 	if s.tokens.nextExpiry != 0 {
 		next(s.tokens.nextExpiry)
 	}
+	if due := s.nextFileExpiry(); due != 0 {
+		next(due)
+	}
 	if len(s.folding) > 0 {
 		next(s.Clock)
 	}
@@ -179,7 +183,7 @@ func (s *State) Step(c Command) Result {
 	case *FoundCluster:
 		r = s.foundCluster(c)
 	case *Upload:
-		r = s.chunks.upload(c, s.Clock)
+		r = s.upload(c)
 	case *SetQueue:
 		r = s.queues.setQueue(c, s.actor)
 	case *Retry:

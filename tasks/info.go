@@ -1,11 +1,14 @@
 package tasks
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"farm/api"
+	"farm/internal/argv"
 	"farm/internal/kinds"
 	"farm/internal/label"
 	"farm/internal/plainjson"
@@ -33,7 +36,8 @@ const Retrying State = "retrying"
 func (s State) Final() bool { return s == Succeeded || s == Failed || s == Cancelled }
 
 // Task describes a task to submit. It executes a cell (Source), calls a function for many inputs
-// (Call and Inputs), or calls a handler (Handler and Input). All other fields are optional.
+// (Call and Inputs), calls a handler (Handler and Input), runs a compiled program (Program), or runs a
+// command (Command). All other fields are optional.
 type Task struct {
 	// ID makes a submission repeatable: submitting the ID of an existing task returns that task.
 	// Empty: NewID.
@@ -57,10 +61,30 @@ type Task struct {
 	// is its input: JSON of at most MaxInput bytes. Such a task has no namespace.
 	Handler string
 	Input   json.RawMessage
+	// Program is a compiled Go package, instead of Source. See Client.Build. With Call, the task calls
+	// that function of the package. Otherwise it runs the function main, with Argv as its arguments. Such
+	// a task has no namespace. Programs and commands need feature level 3.
+	Program *Program
+	Argv    []string
+	// Command is the name of an executable and its arguments, instead of Source. No shell is involved. If
+	// the name is a relative path, such as ./simulate, that file travels with the task. Env has further
+	// environment variables. The result is the standard output: see CommandOutput.
+	Command []string
+	Env     map[string]string
+	// Shared names files and folders of this machine that a program or command finds in its private
+	// folder, beside Files. Each key is a relative path there, and its value is the path here. The
+	// limit is MaxBundle bytes together.
+	Shared map[string]string
+	// KeepFiles makes the files that a program or command creates in its folder a part of the result. See
+	// Client.SaveFiles. The task can then have at most one of Inputs.
+	KeepFiles bool
+	// Grants are what a program or command needs outside its folder: "network", "read:NAME" or
+	// "write:NAME". The task waits while no worker's operator has granted all of them.
+	Grants []string
 	// Args are named texts that the code can read.
 	Args map[string]string
 	// Files are files that the code can read by name, with farm.ReadFile. The limit is MaxFiles
-	// bytes together.
+	// bytes together. For a program or command they are like Shared.
 	Files map[string][]byte
 	// Timeout is the longest time of one attempt. 0: the worker's default, which is 10 minutes.
 	Timeout time.Duration
@@ -124,6 +148,8 @@ type Task struct {
 	// OpenJob.
 	Job   string
 	First uint64
+
+	shared *api.Manifest // in the Task of a ScheduleInfo: the shared files that the farm has
 }
 
 // MaxFiles is the greatest size of all files of a task or job together, in bytes.
@@ -133,10 +159,35 @@ const MaxFiles = 768 << 10
 // with its own size.
 const MaxInput = 768 << 10
 
+// kind returns the kind of work of the task.
+func (t *Task) kind() *kinds.Kind { return kindOf(t.Handler, t.Program, t.Command) }
+
+// kindOf returns the kind of work of a task or map with these fields.
+func kindOf(handler string, program *Program, command []string) *kinds.Kind {
+	switch {
+	case program != nil:
+		return kinds.Of(string(kinds.Program), "")
+	case len(command) > 0:
+		return kinds.Of(string(kinds.Command), "")
+	}
+	return kinds.Of("", handler)
+}
+
+// parts returns the parts that the task has.
+func (t *Task) parts(k *kinds.Kind) kinds.Parts {
+	files := kinds.Files
+	if k.Has(kinds.Bundles) {
+		files = kinds.Bundles
+	}
+	return kinds.Code.If(t.Source != "") | kinds.Function.If(t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
+		files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil) |
+		kinds.Executables.If(t.Program != nil) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0) | kinds.Env.If(len(t.Env) > 0) |
+		kinds.Bundles.If(len(t.Shared) > 0) | kinds.KeptFiles.If(t.KeepFiles) | kinds.Grants.If(len(t.Grants) > 0)
+}
+
 // checkWork returns an error if the parts of the task do not suit its kind of work.
-func (t *Task) checkWork() error {
-	err := kinds.Of("", t.Handler).Check(kinds.Code.If(t.Source != "" || t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
-		kinds.Files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil))
+func (t *Task) checkWork(k *kinds.Kind) error {
+	err := k.Check(t.parts(k))
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -159,14 +210,16 @@ func checkFiles(files map[string][]byte) error {
 	return nil
 }
 
+// request returns the submission of the task, without its attachments.
 func (t *Task) request(wait bool) (*api.Submit, error) {
 	if t.ID == "" {
 		t.ID = NewID()
 	}
-	if err := checkFiles(t.Files); err != nil {
+	k := t.kind()
+	if err := checkFiles(t.Files); err != nil && !k.Has(kinds.Bundles) {
 		return nil, err
 	}
-	if err := t.checkWork(); err != nil {
+	if err := t.checkWork(k); err != nil {
 		return nil, err
 	}
 	inputs := make([][]byte, len(t.Inputs))
@@ -182,6 +235,11 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 	}
 	if t.WaitForRoom {
 		s.RoomWait = int64(roomRound)
+	}
+	if k.Has(kinds.Bundles) {
+		if err := t.addProcess(s, k); err != nil {
+			return nil, err
+		}
 	}
 	return s, nil
 }
@@ -205,7 +263,7 @@ func optionsOf(i *Info, s *api.Submit) *Task {
 	t := &Task{ID: i.ID}
 	t.readOptions(s)
 	optionsOfInfo.Copy(t, i)
-	t.Unique.Key = i.UniqueKey
+	t.Unique.Key, t.Grants = i.UniqueKey, i.Grants
 	return t
 }
 
@@ -214,7 +272,7 @@ type Info struct {
 	ID        string
 	Namespace string
 	Job       string
-	Kind      string // kind of work: cell or handler; empty for changes of a namespace, such as Set
+	Kind      string // kind of work: cell, handler, program or command; empty for changes of a namespace, such as Set
 	Handler   string // name of the handler that it calls; empty for a cell
 	Parent    string // ID of the task that submitted it; empty if a client did
 	State     State
@@ -261,6 +319,7 @@ type Info struct {
 	// NotBefore takes the place of Delay and At. Only Client.Get returns it.
 	Options *Task
 
+	created *api.Manifest // bundle of the created files
 	notJSON []*InputError // for each nil in Results that is not a failed input: why the result is not JSON
 
 	By string // ID of the token whose rights the task has; empty in an open farm
@@ -271,6 +330,9 @@ type Info struct {
 	CheckpointSaved time.Time
 
 	Usage Usage // of the last attempt, after its end
+
+	Grants       []string // as in Task
+	CreatedBytes int64    // size of the created files with their names; 0 if it has kept none. See Client.SaveFiles
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -325,6 +387,7 @@ func newInfo(t *api.Task) *Info {
 	i.readTimes(t)
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
+	i.Grants, i.created, i.CreatedBytes = grantsIn(t.GetNeeds()), t.GetFiles(), int64(t.GetFiles().GetSize())
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
 	if i.Handler = kinds.HandlerIn(t.GetNeeds()); i.Queue != "" {
 		i.Kind = string(kinds.Of(t.GetKind(), i.Handler).Name)
@@ -398,15 +461,29 @@ type Job struct {
 	// PeakMemory is the greatest peak of these attempts in bytes, without those of the fold. See Usage.
 	CPUSeconds float64
 	PeakMemory int64
+	// Kind is the kind of work of its tasks, as in Info. Call is their function or handler, and Command their
+	// command line with its placeholders, as a shell would read it. KeepFiles is as in Map. ProgramBytes and
+	// SharedBytes are the sizes of the executables and the shared files. These fields are empty for a
+	// job of cells, and in the list of Client.Jobs.
+	Kind, Call, Command       string
+	Parameters                string // for a program: the names of Call's parameters with commas, if it has several
+	KeepFiles                 bool
+	ProgramBytes, SharedBytes int64
 
 	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
 
 func newJob(j *api.Job) *Job {
-	return &Job{ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
+	job := &Job{ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
 		Folds: j.GetFolds(), Folded: j.GetFolded(), FoldFailed: j.GetFoldFailed(), LastFold: j.GetLastFold(), FirstError: j.GetFirstError(),
 		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(), Incomplete: incompleteText(j), cancelling: j.GetCancelling(),
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
+	if s := j.GetSpec(); s != nil {
+		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
+		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
+		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())
+	}
+	return job
 }
 
 // Status describes the cluster.
@@ -435,6 +512,8 @@ type Status struct {
 	// feature level 3.
 	Problems []Problem
 	Examined bool
+	// FileRoom is the number of bytes of programs and files that the farm can still store; 0 below feature level 3.
+	FileRoom int64
 }
 
 // NodeStatus describes one node.
@@ -483,6 +562,10 @@ type WorkerStatus struct {
 	UsedMemory int64
 	Ends       time.Time // end of its lifetime; zero if it has no limit
 	Awaited    int       // number of attempts for which the farm waits, although the worker is silent
+
+	Allows []string // kinds of work that its operator has allowed: "command", "program"
+	Arch   string   // architecture of the programs that it runs, as in GOARCH; empty if it allows none
+	Grants []string // as in Task
 }
 
 // TaskCounts counts tasks by state: unfinished tasks at present, and all tasks that ever ended.
@@ -496,7 +579,7 @@ func newStatus(s *api.Status) *Status {
 			Applied: n.Applied, Hash: n.Hash, Reachable: n.Reachable, Version: n.Version, Refused: n.Refused, Withdrawn: n.Withdrawn, Goroutines: int(n.Goroutines), Level: levelOf(n),
 			ClockAhead: time.Duration(n.ClockAhead)})
 	}
-	out.Problems, out.Examined = newProblems(s), s.GetExamined()
+	out.Problems, out.Examined, out.FileRoom = newProblems(s), s.GetExamined(), fileRoom(s)
 	out.HeldBackBy, out.RestoredFrom = heldBackBy(out), unixTime(s.GetRestoredFrom())
 	for _, q := range s.GetQueues() {
 		out.Queues = append(out.Queues, newQueue(q))
@@ -538,5 +621,6 @@ func newWorker(w *api.WorkerInfo) WorkerStatus {
 	labels, handlers := label.SplitCapabilities(w.Has)
 	return WorkerStatus{ID: w.Id, Node: w.Node, Slots: int(w.Slots), Busy: int(w.Busy), State: w.State, Assigned: int(w.Assigned), Isolation: w.Isolation, By: w.By,
 		Labels: labels, Handlers: handlers, Offers: newWorkerResources(w.Offers), Booked: newWorkerResources(w.Booked),
-		UsedCPUs: float64(w.UsedMillicpus) / 1000, UsedMemory: w.UsedMemory, Ends: unixTime(w.Ends), Awaited: int(w.Awaited)}
+		UsedCPUs: float64(w.UsedMillicpus) / 1000, UsedMemory: w.UsedMemory, Ends: unixTime(w.Ends), Awaited: int(w.Awaited),
+		Allows: allowedIn(w.Has), Arch: archIn(w.Has), Grants: grantsIn(w.Has)}
 }

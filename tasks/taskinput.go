@@ -6,12 +6,13 @@ import (
 	"fmt"
 
 	"farm/api"
+	"farm/internal/kinds"
 	"farm/namespace/value"
 )
 
 // TaskInput is the code and the data with which a task was submitted. Task describes the fields.
 type TaskInput struct {
-	// Kind is cell, call, message, handler or fold. For tasks that only change a namespace, it is
+	// Kind is cell, call, message, handler, program, command or fold. For tasks that only change a namespace, it is
 	// change, remove, restore or fork, and the other fields are empty.
 	Kind    string
 	Source  string // for a task of a job: the program of the job, if the token can see the job
@@ -22,6 +23,14 @@ type TaskInput struct {
 	Input   json.RawMessage
 	Args    map[string]string
 	Files   map[string]uint64 // size of each file in bytes
+
+	Argv, Command []string
+	Env           map[string]string
+	KeepFiles     bool
+	// Archs are the architectures of the program. The sizes are those of its executables, of the shared
+	// files and of the input's files.
+	Archs                                 []string
+	ProgramBytes, SharedBytes, InputBytes int64
 }
 
 // TaskInput returns the code and the data of a task. Errors include ErrNotFound.
@@ -33,6 +42,13 @@ func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
 	w := r.GetWork().GetWork()
 	in := &TaskInput{Kind: r.GetWork().GetKind(), Source: w.GetSource(), Call: w.GetCall(), First: w.GetFirst(),
 		Handler: w.GetHandler(), Input: w.GetInput(), Args: w.GetArgs(), Files: r.GetWork().GetFiles()}
+	attached := r.GetWork().GetAttached()
+	program := storedProgram(attached.GetProgram())
+	in.Env, in.KeepFiles, in.Archs = variables(w.GetEnv()), w.GetKeepFiles(), program.Archs()
+	in.ProgramBytes, in.SharedBytes, in.InputBytes = program.Size(), int64(attached.GetShared().GetSize()), int64(attached.GetInput().GetSize())
+	if in.Argv = w.GetArgv(); in.Kind == string(kinds.Command) {
+		in.Argv, in.Command = nil, in.Argv
+	}
 	if w.GetIsMessage() {
 		in.Kind = "message"
 	}

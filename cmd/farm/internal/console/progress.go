@@ -17,8 +17,9 @@ type Progress struct {
 	stop chan struct{}
 	done sync.WaitGroup
 
-	screen sync.Mutex // guards drawn and the last line of the terminal
-	drawn  bool
+	screen   sync.Mutex // guards the following fields and the last line of the terminal
+	drawn    bool
+	lineOpen bool // the last line has output, which the progress line must not replace
 }
 
 // EraseLine makes a terminal erase the line of the cursor.
@@ -54,6 +55,9 @@ func (s *Streams) Progress(line func() string) *Progress {
 func (p *Progress) draw(text string) {
 	p.screen.Lock()
 	defer p.screen.Unlock()
+	if p.lineOpen {
+		return
+	}
 	fmt.Fprint(p.s.Err, EraseLine+text)
 	p.drawn = text != ""
 }
@@ -96,12 +100,15 @@ func ProgressText(p *tasks.Progress) string {
 	return text
 }
 
-// Bar draws the finished part of a total.
-func Bar(done, total int64) string {
+// Bar draws the finished part of a total, and adds both numbers.
+func Bar(done, total int64) string { return fmt.Sprintf("%s %d/%d", Gauge(done, total), done, total) }
+
+// Gauge draws the finished part of a total.
+func Gauge(done, total int64) string {
 	const width = 30
 	full := int(width * done / max(total, 1))
 	full = min(full, width)
-	return fmt.Sprintf("[%s%s] %d/%d", strings.Repeat("=", full), strings.Repeat(" ", width-full), done, total)
+	return fmt.Sprintf("[%s%s]", strings.Repeat("=", full), strings.Repeat(" ", width-full))
 }
 
 // TimeLeft returns the time that the remaining work takes at a rate per second.

@@ -101,6 +101,12 @@ func (s *Streams) Message(format string, args ...any) {
 	fmt.Fprintf(s.Err, "farm: %s\n", Visible(fmt.Sprintf(format, args...)))
 }
 
+// Lines writes the lines of another program to standard error.
+func (s *Streams) Lines(text string) {
+	defer s.bar.hide()()
+	fmt.Fprintln(s.Err, Visible(text))
+}
+
 // JSONText returns a JSON value as text for standard output. For a terminal it writes control
 // characters as JSON escapes, which have the same meaning.
 func (s *Streams) JSONText(json []byte) string {
@@ -127,6 +133,26 @@ func (t terminalJSON) Write(b []byte) (int, error) {
 		return 0, err
 	}
 	return len(b), nil
+}
+
+// TextOut returns standard output as a writer for any bytes. On a terminal they appear above the
+// progress line.
+func (s *Streams) TextOut() io.Writer {
+	if s.OutTerm {
+		return terminalText{s}
+	}
+	return s.Out
+}
+
+// terminalText writes to a terminal, and keeps the progress line away while a line is incomplete.
+type terminalText struct{ s *Streams }
+
+func (t terminalText) Write(b []byte) (int, error) {
+	defer t.s.bar.hide()()
+	if t.s.bar != nil && len(b) > 0 {
+		t.s.bar.lineOpen = b[len(b)-1] != '\n'
+	}
+	return t.s.Out.Write(b)
 }
 
 // PrintField writes one line with a name and its value. The name fills nameWidth columns.

@@ -102,48 +102,14 @@ func (o *Reader) Read(verb string, c *cli.Context) error {
 	return nil
 }
 
-// expandPatterns replaces each pattern in o.paths with the files that it selects. A file with the
-// exact name of a pattern stands for itself.
-func (o *Reader) expandPatterns() error {
-	if o.expanded {
-		return nil
-	}
-	var out []string
-	for _, path := range o.Paths {
-		if _, err := os.Lstat(path); err == nil || !glob.IsPattern(path) {
-			out = append(out, path)
-			continue
-		}
-		found, err := glob.Expand(path, func(err error) { o.Streams.Message("%s: skipped: %v", path, err) })
-		if err != nil {
-			return cmdline.UsageErrorf("%s is not a usable pattern: %v", console.QuoteStart(path), err)
-		}
-		before, folder := len(out), ""
-		for _, name := range found {
-			if st, err := os.Stat(name); err == nil && st.IsDir() {
-				folder = cmp.Or(folder, name)
-			} else if name == records.Stdin {
-				out = append(out, "./"+name)
-			} else {
-				out = append(out, name)
-			}
-		}
-		if len(out) == before {
-			return cmdline.UsageErrorf("no file matches %q", path)
-		}
-		if folder != "" && !strings.Contains(path, "**") {
-			o.Streams.Message("%s: farm skips folders such as %s; ** in a pattern selects the files in them", path, folder)
-		}
-	}
-	o.Paths, o.expanded = out, true
-	return nil
-}
-
 // CheckInputs expands the patterns and checks that all files can be read. It reports whether all
 // of them can be read twice.
 func (o *Reader) CheckInputs() (regular bool, err error) {
-	if err := o.expandPatterns(); err != nil {
-		return false, err
+	if !o.expanded {
+		if o.Paths, err = expand(o.Streams, o.Paths); err != nil {
+			return false, err
+		}
+		o.expanded = true
 	}
 	regular = true
 	for _, path := range o.Paths {
@@ -358,24 +324,6 @@ func untilDone(ctx context.Context, seq iter.Seq2[json.RawMessage, error]) iter.
 	}
 }
 
-// RunPreview prints the first records of the files.
-func (o *Reader) RunPreview(ctx context.Context) error {
-	if _, err := o.CheckInputs(); err != nil {
-		return err
-	}
-	n := 0
-	for record, err := range untilDone(ctx, o.Records(true)) {
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(o.Streams.JSONOut(), "%s\n", record)
-		if n++; n == previewRecords {
-			break
-		}
-	}
-	return nil
-}
-
 // IsJSON reports whether all files are JSON, by a flag or by their names.
 func (o *Reader) IsJSON() bool {
 	return !o.DescribesTable() && !slices.ContainsFunc(o.Paths, func(path string) bool {
@@ -432,4 +380,41 @@ func CheckJSON(text string) error {
 		return cmdline.UsageErrorf("the value %v", wrong.Err)
 	}
 	return cmdline.UsageErrorf("%s has more than one JSON value", console.QuoteStart(text))
+}
+
+// First yields the first records of the files, which --preview shows.
+func (o *Reader) First(ctx context.Context) iter.Seq2[json.RawMessage, error] {
+	return func(yield func(json.RawMessage, error) bool) {
+		if _, err := o.CheckInputs(); err != nil {
+			yield(nil, err)
+			return
+		}
+		Head(untilDone(ctx, o.Records(true)))(yield)
+	}
+}
+
+// Head yields as many of the first records as --preview shows.
+func Head(all iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
+	return func(yield func(json.RawMessage, error) bool) {
+		n := 0
+		for record, err := range all {
+			if n++; !yield(record, err) || n == previewRecords {
+				return
+			}
+		}
+	}
+}
+
+// RunPreview prints the first records of the files.
+func (o *Reader) RunPreview(ctx context.Context) error { return Print(o.Streams, o.First(ctx)) }
+
+// Print prints each record on a line.
+func Print(streams *console.Streams, all iter.Seq2[json.RawMessage, error]) error {
+	for record, err := range all {
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(streams.JSONOut(), "%s\n", record)
+	}
+	return nil
 }
