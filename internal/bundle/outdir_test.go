@@ -63,6 +63,20 @@ func TestOutDirTakesManyInputsAtOnce(t *testing.T) {
 	}
 }
 
+func TestOutDirSyncsManyFilesTogether(t *testing.T) {
+	dir, want := t.TempDir(), tree{}
+	var entries []Entry
+	for i := range maxSingleSyncs + 1 {
+		name := fmt.Sprintf("%03d", i)
+		entries, want[name] = append(entries, Entry{name, File, 1}), "A"
+	}
+	d := openOut(t, dir)
+	must(t, writeOut(d, "A", entries...), d.Flush())
+	_, err := os.Stat(dir + "/" + entries[maxSingleSyncs].Name)
+	must(t, err, d.Close())
+	expectTree(t, dir, want)
+}
+
 func TestOutDirNamesBothInputsOfAClash(t *testing.T) {
 	dir := t.TempDir()
 	d := openOut(t, dir)

@@ -10,14 +10,18 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+
+	"golang.org/x/sync/errgroup"
 )
 
 const (
 	stagingPrefix = ".farm-incomplete-"
 	stagingLock   = "/lock"
-	// maxSingleSyncs is the greatest number of files that are synced one by one. For more, one sync of the
-	// whole file system is faster.
-	maxSingleSyncs = 8
+	// maxSingleSyncs is the greatest number of files that are synced separately. For more, one sync of the
+	// whole file system is faster, although it also waits for the data of other programs.
+	maxSingleSyncs = 64
+	// parallelSyncs is the number of separate syncs at a time. They share their waits for the disk.
+	parallelSyncs = 16
 )
 
 // staging is the folder for the incomplete files of one OutDir. Its process holds a lock in it, so others
@@ -98,15 +102,22 @@ func (s *staging) sync(names []string) error {
 			return err
 		}
 	}
+	var g errgroup.Group
+	g.SetLimit(parallelSyncs)
 	for _, name := range names {
-		f, err := s.root.Open(name)
-		if err == nil {
-			err = cmp.Or(f.Sync(), f.Close())
-		}
-		// Some file systems cannot sync folders.
-		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
-			return err
-		}
+		g.Go(func() error { return s.syncOne(name) })
+	}
+	return g.Wait()
+}
+
+func (s *staging) syncOne(name string) error {
+	f, err := s.root.Open(name)
+	if err == nil {
+		err = cmp.Or(f.Sync(), f.Close())
+	}
+	// Some file systems cannot sync folders.
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
+		return err
 	}
 	return nil
 }
