@@ -55,7 +55,7 @@ func EnterSupervision() (listener int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer rules.Close()
+	defer rules.close()
 	if err := rules.allowAll(landlockFS2, "/"); err != nil {
 		return 0, err
 	}
@@ -75,9 +75,9 @@ const commandRights = (landlockFS1 | landlockFS2 | landlockFS3) &^ (unix.LANDLOC
 type CommandRules struct {
 	Hidden, ReadOnly []string // real paths
 
-	set    *Ruleset
-	own    []string
-	stamps map[string]stamp // of the folders on the ways and of own, when set was made
+	// These describe the folders at the last call of Enter.
+	own    []identity
+	stamps map[string]stamp // of those on the ways
 }
 
 // identity tells files apart.
@@ -99,49 +99,38 @@ func stampOf(fd int, path string) stamp {
 	return stamp{identity{st.Dev_major, st.Dev_minor, st.Ino}, st.Ctime}
 }
 
-// For returns the rules for a command that also reaches its own folders, and cannot signal its supervisor. They are
-// valid until the next call of For or Close.
-func (c *CommandRules) For(own []string) (*Ruleset, error) {
-	if c.current(own) {
-		return c.set, nil
-	}
-	c.Close()
+// Enter confines the calling thread and all that it starts. They also reach the own folders, and can signal only each other.
+func (c *CommandRules) Enter(own []string) error {
 	set, err := newRuleset(unix.LandlockRulesetAttr{Handled_access_fs: commandRights, Scoped: unix.LANDLOCK_SCOPE_SIGNAL})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	c.set, c.own, c.stamps = set, own, map[string]stamp{}
-	for _, path := range own {
-		c.stamps[path] = stamp{identity: stampOf(unix.AT_FDCWD, path).identity}
+	defer set.close()
+	c.own, c.stamps = identities(own), map[string]stamp{}
+	if err := errors.Join(c.allowSurroundings(set), set.allowAll(commandRights, own...)); err != nil {
+		return fmt.Errorf("landlock: %w", err)
 	}
-	if err := errors.Join(c.allowSurroundings(), set.allowAll(commandRights, own...)); err != nil {
-		c.Close()
-		return nil, fmt.Errorf("landlock: %w", err)
-	}
-	return set, nil
+	return set.enter()
 }
 
-func (c *CommandRules) current(own []string) bool {
-	if c.set == nil || !slices.Equal(own, c.own) {
-		return false
-	}
+// Current reports whether the thread that has last called Enter would get the same rules now. That thread must still exist.
+func (c *CommandRules) Current(own []string) bool {
 	for path, then := range c.stamps {
-		if now := stampOf(unix.AT_FDCWD, path); now.identity != then.identity || now != then && !slices.Contains(own, path) {
+		if stampOf(unix.AT_FDCWD, path) != then {
 			return false
 		}
 	}
-	return true
+	return slices.Equal(identities(own), c.own)
 }
 
-// Close releases the rules, which keep deleted files on the disk. For can be called again.
-func (c *CommandRules) Close() {
-	if c.set != nil {
-		c.set.Close()
-		c.set = nil
+func identities(paths []string) (list []identity) {
+	for _, path := range paths {
+		list = append(list, stampOf(unix.AT_FDCWD, path).identity)
 	}
+	return list
 }
 
-func (c *CommandRules) allowSurroundings() error {
+func (c *CommandRules) allowSurroundings(set *ruleset) error {
 	hidden := func(path string) bool {
 		return slices.ContainsFunc(c.Hidden, func(h string) bool { return Within(path, h) })
 	}
@@ -157,7 +146,7 @@ func (c *CommandRules) allowSurroundings() error {
 		}
 	}
 	if len(c.Hidden)+len(c.ReadOnly) == 0 {
-		return c.set.allowAll(commandRights, "/")
+		return set.allowAll(commandRights, "/")
 	}
 	for _, folder := range ways {
 		s := stampOf(unix.AT_FDCWD, folder)
@@ -177,7 +166,7 @@ func (c *CommandRules) allowSurroundings() error {
 			}
 			if fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err == nil {
 				if !excluded[stampOf(fd, "").identity] {
-					_ = c.set.allowOpen(fd, commandRights) // Landlock refuses the files of some special file systems
+					_ = set.allowOpen(fd, commandRights) // Landlock refuses the files of some special file systems
 				}
 				_ = unix.Close(fd)
 			}
@@ -185,7 +174,7 @@ func (c *CommandRules) allowSurroundings() error {
 	}
 	for _, path := range c.ReadOnly {
 		if !hidden(path) {
-			_ = c.set.allow(path, unix.LANDLOCK_ACCESS_FS_READ_FILE) // it may have been removed
+			_ = set.allow(path, unix.LANDLOCK_ACCESS_FS_READ_FILE) // it may have been removed
 		}
 	}
 	return nil

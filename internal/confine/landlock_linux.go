@@ -53,11 +53,11 @@ func landlock(program string) error {
 	if err != nil {
 		return err
 	}
-	defer rules.Close()
+	defer rules.close()
 	if err := allowStart(rules, program); err != nil {
 		return err
 	}
-	return rules.Enter()
+	return rules.enter()
 }
 
 func landlockVersion() (int, error) {
@@ -86,34 +86,34 @@ func allRights(version int) unix.LandlockRulesetAttr {
 	return attr
 }
 
-// Ruleset lists the exceptions from the rights that Landlock takes away.
-type Ruleset struct{ fd int }
+// ruleset lists the exceptions from the rights that Landlock takes away.
+type ruleset struct{ fd int }
 
 // newRuleset returns a set without exceptions. Kernels accept the fields that they do not know if these are zero.
-func newRuleset(denied unix.LandlockRulesetAttr) (*Ruleset, error) {
+func newRuleset(denied unix.LandlockRulesetAttr) (*ruleset, error) {
 	fd, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, uintptr(unsafe.Pointer(&denied)), unsafe.Sizeof(denied), 0)
 	if errno != 0 {
 		return nil, fmt.Errorf("landlock: %w", errno)
 	}
-	return &Ruleset{int(fd)}, nil
+	return &ruleset{int(fd)}, nil
 }
 
-// Enter applies the rules to the calling thread, which must have no_new_privs, and to all that it starts.
-func (r *Ruleset) Enter() error {
+// enter applies the rules to the calling thread, which must have no_new_privs, and to all that it starts.
+func (r *ruleset) enter() error {
 	if _, _, errno := unix.Syscall(unix.SYS_LANDLOCK_RESTRICT_SELF, uintptr(r.fd), 0, 0); errno != 0 {
 		return fmt.Errorf("landlock: %w", errno)
 	}
 	return nil
 }
 
-// Close releases the set. Threads that have entered it stay confined.
-func (r *Ruleset) Close() { _ = unix.Close(r.fd) }
+// close releases the set. Threads that have entered it stay confined.
+func (r *ruleset) close() { _ = unix.Close(r.fd) }
 
 // allowStart permits the files that are necessary to start the program: the program itself,
 // startFiles, and the libraries of this process, which is the same build. It permits the
 // whole folders of the libraries, so that children still start after an update of a
 // library.
-func allowStart(rules *Ruleset, program string) error {
+func allowStart(rules *ruleset, program string) error {
 	mapped, err := os.ReadFile("/proc/self/maps")
 	if err != nil {
 		return fmt.Errorf("landlock: %w", err)
@@ -152,7 +152,7 @@ func libraryFolders(mapped, self string) (folders []string) {
 }
 
 // allow permits access to a file, or to everything in a folder.
-func (r *Ruleset) allow(path string, access uint64) error {
+func (r *ruleset) allow(path string, access uint64) error {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (r *Ruleset) allow(path string, access uint64) error {
 }
 
 // allowOpen is like allow for a descriptor. It leaves out the rights for folders if that is a file.
-func (r *Ruleset) allowOpen(fd int, access uint64) error {
+func (r *ruleset) allowOpen(fd int, access uint64) error {
 	rule := unix.LandlockPathBeneathAttr{Allowed_access: access, Parent_fd: int32(fd)}
 	_, _, errno := unix.Syscall6(unix.SYS_LANDLOCK_ADD_RULE, uintptr(r.fd), unix.LANDLOCK_RULE_PATH_BENEATH, uintptr(unsafe.Pointer(&rule)), 0, 0, 0)
 	switch {

@@ -100,7 +100,7 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer rules.Close()
+	defer rules.close()
 	optional := libraryFiles
 	if r.Network {
 		optional = slices.Concat(optional, networkFiles)
@@ -116,7 +116,7 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 	return enter(rules, programFilter(uint32(os.Getpid()), r.Network))
 }
 
-func (r *Ruleset) allowAll(access uint64, paths ...string) error {
+func (r *ruleset) allowAll(access uint64, paths ...string) error {
 	for _, path := range paths {
 		if err := r.allow(path, access); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
@@ -139,7 +139,7 @@ func needLandlock(least int, linux string) (int, error) {
 
 // enter takes all capabilities from the calling thread, and applies the rules and the filter. With no_new_privs,
 // not even root regains a capability by starting an executable.
-func enter(rules *Ruleset, f filter) (listener int, err error) {
+func enter(rules *ruleset, f filter) (listener int, err error) {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return 0, fmt.Errorf("the kernel refuses no_new_privs: %w", err)
 	}
@@ -150,7 +150,7 @@ func enter(rules *Ruleset, f filter) (listener int, err error) {
 			return 0, fmt.Errorf("the kernel refuses to drop the capabilities: %w", err)
 		}
 	}
-	if err := rules.Enter(); err != nil {
+	if err := rules.enter(); err != nil {
 		return 0, err
 	}
 	listener, err = f.install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -194,10 +195,9 @@ func TestSIGTERMComesFirst(t *testing.T) {
 
 func TestProcessThatKeepsMovingIsKilled(t *testing.T) {
 	m, out := newMachine(t), newOutput(t)
-	tree := must(m.commands(t, true).Start(m.command(out, "hop 3000")))
-	for range 5 {
-		out.pid(t)
-	}
+	tree := must(m.commands(t, true).Start(m.command(out, "hopper 20000")))
+	out.pid(t)
+	out.pid(t)
 	tree.Kill()
 	must(tree.Wait())
 	if strings.Contains(out.rest(t), "survived") {
@@ -232,6 +232,7 @@ func TestDeletedFilesOfACommandCount(t *testing.T) {
 
 // BenchmarkCommand compares /bin/true with and without the sandbox.
 func BenchmarkCommand(b *testing.B) {
+	b.Setenv("TMPDIR", filepath.Dir(WorkRoot(""))) // the rules grow with the entries of the folders above
 	m := newMachine(b)
 	for _, mounts := range []bool{true, false} {
 		c, cmd := m.commands(b, mounts), Command{Argv: []string{"/bin/true"}, Folders: m.folders()}

@@ -5,7 +5,6 @@ package sandbox
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"runtime"
@@ -86,23 +85,26 @@ func disks() (paths []string) {
 }
 
 // inodes returns the files that the protected paths name now. A supervisor protects only those that it knows.
-func (c *Commands) inodes() map[string]uint64 {
-	found := map[string]uint64{}
+func (c *Commands) inodes() (found []uint64) {
 	for _, path := range slices.Concat(c.hidden, c.readOnly) {
-		var st syscall.Stat_t
-		if syscall.Stat(path, &st) == nil {
-			found[path] = st.Ino
-		}
+		found = append(found, inodeOf(path))
 	}
 	return found
+}
+
+// inodeOf returns 0 for a missing file.
+func inodeOf(path string) uint64 {
+	var st syscall.Stat_t
+	_ = syscall.Stat(path, &st)
+	return st.Ino
 }
 
 // pair is the worker's side of a guard and its supervisor.
 type pair struct {
 	guard  *exec.Cmd
 	link   *link
-	inodes map[string]uint64 // at its start
-	folder string            // of its last command, whose rules it still has
+	inodes []uint64 // at its start
+	folder uint64   // inode of the folder of its last command, whose rules it still has
 }
 
 func startPair(protected protection) (*pair, error) {
@@ -140,10 +142,10 @@ func (p *pair) close() {
 }
 
 // take returns an idle or a new pair.
-func (c *Commands) take(folder string) (*pair, error) {
+func (c *Commands) take(folder uint64) (*pair, error) {
 	inodes := c.inodes()
 	for p := c.takeIdle(folder); p != nil; p = c.takeIdle(folder) {
-		if maps.Equal(p.inodes, inodes) && p.link.connected() {
+		if slices.Equal(p.inodes, inodes) && p.link.connected() {
 			return p, nil
 		}
 		p.close()
@@ -160,7 +162,7 @@ func (c *Commands) take(folder string) (*pair, error) {
 	return p, err
 }
 
-func (c *Commands) takeIdle(folder string) *pair {
+func (c *Commands) takeIdle(folder uint64) *pair {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.idle) == 0 {
@@ -189,11 +191,12 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 		}
 		output = append(output, int(f.Fd()))
 	}
-	p, err := c.take(cmd.Folders[0])
+	folder := inodeOf(cmd.Folders[0])
+	p, err := c.take(folder)
 	if err != nil {
 		return nil, err
 	}
-	p.folder = cmd.Folders[0]
+	p.folder = folder
 	err = p.link.send(order{Run: &run{cmd.Argv, cmd.Env, cmd.Folders, cmd.Memory, cmd.Grace}}, output...)
 	if runtime.KeepAlive(cmd); err != nil {
 		p.close()
@@ -206,7 +209,7 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 
 // Close ends the supervisors. Every Wait must have returned.
 func (c *Commands) Close() {
-	for p := c.takeIdle(""); p != nil; p = c.takeIdle("") {
+	for p := c.takeIdle(0); p != nil; p = c.takeIdle(0) {
 		p.close()
 	}
 }

@@ -55,14 +55,15 @@ const (
 
 var limitErrors = [...]error{memoryLimit: ErrMemory, processLimit: ErrProcesses}
 
-// keepRules is the time for which an idle supervisor keeps the rules of its last command.
-const keepRules = time.Second
+// keepStarter is the time for which an idle supervisor keeps its starter, whose rules keep deleted files on the disk.
+const keepStarter = time.Second
 
 type supervisor struct {
 	family
 	link     *link
 	rules    confine.CommandRules
-	orders   chan order // closed when the worker has ended
+	starter  chan<- *running // to a thread that has entered the rules; can be nil
+	orders   chan order      // closed when the worker has ended
 	orphaned chan os.Signal
 }
 
@@ -93,9 +94,9 @@ func supervise(fd int) {
 			if !ok || o.Run != nil && !s.run(o) {
 				return
 			}
-			idle = time.After(keepRules)
+			idle = time.After(keepStarter)
 		case <-idle:
-			s.rules.Close()
+			s.endStarter()
 		case <-s.orphaned:
 			return
 		}
@@ -119,6 +120,7 @@ func (s *supervisor) receiveOrders() {
 // running is a command in its supervisor.
 type running struct {
 	*run
+	output    [2]int
 	started   chan struct{} // closed when the first process exists, or cannot start
 	lingering chan struct{} // closed if the first process has ended before the others
 	gone      chan struct{} // closed when all have ended, and the next two fields are valid
@@ -130,8 +132,8 @@ type running struct {
 
 // run runs a command and reports its end. It returns false if the supervisor must end.
 func (s *supervisor) run(o order) (goOn bool) {
-	r := &running{run: o.Run, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
-	go r.live(&s.rules, o.output)
+	r := &running{run: o.Run, output: o.output, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
+	s.begin(r)
 	var last news
 	var grace <-chan time.Time
 	stop := func(limit time.Duration) {
@@ -212,12 +214,41 @@ func (s *supervisor) measure(r *running, n *news) {
 	}
 }
 
-// live starts the command from a thread that it confines for good, and reaps its processes. The thread then ends.
-func (r *running) live(rules *confine.CommandRules, output [2]int) {
-	runtime.LockOSThread()
+// begin passes a command to a thread that is confined as the command must be.
+func (s *supervisor) begin(r *running) {
+	if s.starter == nil || !s.rules.Current(r.Folders) {
+		s.endStarter()
+		commands, entered := make(chan *running, 1), make(chan error)
+		go func() {
+			runtime.LockOSThread() // for good, so the thread ends with this function
+			entered <- s.rules.Enter(r.Folders)
+			for r := range commands {
+				r.live()
+			}
+		}()
+		s.starter, r.err = commands, <-entered
+	}
+	failed := r.err != nil
+	if s.starter <- r; failed {
+		s.endStarter()
+	}
+}
+
+func (s *supervisor) endStarter() {
+	if s.starter != nil {
+		close(s.starter)
+		s.starter = nil
+	}
+}
+
+// live starts the command, and reaps its processes.
+func (r *running) live() {
 	defer close(r.gone)
-	first, err := r.start(rules, output)
-	_, _ = unix.Close(output[0]), unix.Close(output[1])
+	first, err := 0, r.err
+	if err == nil {
+		first, err = r.start()
+	}
+	_, _ = unix.Close(r.output[0]), unix.Close(r.output[1])
 	if close(r.started); err != nil {
 		r.err = err
 		return
@@ -240,21 +271,14 @@ func (r *running) live(rules *confine.CommandRules, output [2]int) {
 	}
 }
 
-func (r *running) start(rules *confine.CommandRules, output [2]int) (pid int, err error) {
-	if min(output[0], output[1]) < 0 {
+func (r *running) start() (pid int, err error) {
+	if min(r.output[0], r.output[1]) < 0 {
 		return 0, errors.New("the supervisor has not received the descriptors for the output")
 	}
 	if _, err := unix.Pwrite(foldersFD, []byte(strings.Join(r.Folders, "\x00")+"\x00\x00"), 0); err != nil {
 		return 0, os.NewSyscallError("write", err)
 	}
-	set, err := rules.For(r.Folders)
-	if err != nil {
-		return 0, err
-	}
-	if err := set.Enter(); err != nil {
-		return 0, err
-	}
-	attr := &syscall.ProcAttr{Dir: r.Folders[0], Env: r.Env, Files: []uintptr{0, uintptr(output[0]), uintptr(output[1])},
+	attr := &syscall.ProcAttr{Dir: r.Folders[0], Env: r.Env, Files: []uintptr{0, uintptr(r.output[0]), uintptr(r.output[1])},
 		Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGKILL}}
 	var denied error
 	for _, path := range r.candidates() {

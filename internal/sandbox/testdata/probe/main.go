@@ -235,13 +235,10 @@ func misbehave(name, text string, n int) error {
 		return spawn("stubborn")
 	case "tree":
 		return errors.Join(spawn("daemon"), ready())
-	case "hop": // moves to a new process and session, n times
-		signal.Ignore(unix.SIGTERM)
-		if fmt.Println(os.Getpid()); n == 0 {
-			fmt.Println("survived")
-			return nil
-		}
-		return spawn("hop", strconv.Itoa(n-1))
+	case "hopper":
+		return errors.Join(spawn("hop", text), ready())
+	case "hop":
+		hop(n, []byte(fmt.Sprintln(os.Getpid())), []byte("survived\n"))
 	case "compute":
 		for u := new(unix.Rusage); u.Utime.Nano()+u.Stime.Nano() < 30e6; {
 			_ = unix.Getrusage(unix.RUSAGE_SELF, u)
@@ -249,4 +246,19 @@ func misbehave(name, text string, n int) error {
 		os.Exit(n)
 	}
 	panic("unknown attempt " + name)
+}
+
+// hop moves to a new process and session n times, as fast as it can. It writes a line on the way and one at the end. The
+// copies lack the threads of the runtime, so they only make system calls.
+func hop(n int, way, end []byte) {
+	for i := range n {
+		if child, _, _ := syscall.RawSyscall(unix.SYS_CLONE, uintptr(unix.SIGCHLD), 0, 0); child != 0 {
+			syscall.RawSyscall(unix.SYS_EXIT_GROUP, 0, 0, 0)
+		}
+		if syscall.RawSyscall(unix.SYS_SETSID, 0, 0, 0); i == 20 {
+			syscall.RawSyscall(unix.SYS_WRITE, 1, uintptr(unsafe.Pointer(&way[0])), uintptr(len(way)))
+		}
+	}
+	syscall.RawSyscall(unix.SYS_WRITE, 1, uintptr(unsafe.Pointer(&end[0])), uintptr(len(end)))
+	syscall.RawSyscall(unix.SYS_EXIT_GROUP, 0, 0, 0)
 }
