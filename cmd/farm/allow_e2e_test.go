@@ -77,12 +77,16 @@ func TestCommandsCannotReachTheFarm(t *testing.T) {
 	if err := os.WriteFile(login, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"--join", farm.Addrs()[0], "--token", token, "--label", "w=1", "--allow", "commands", "--work-dir", work}
+	args := []string{"--join", farm.Addrs()[0], "--token", token, "--label", "w=1", "--allow", "commands", "--work-dir", work, "--folder-size", "4MiB"}
 	w := startWorker(t, credential.ConfigVariable+"="+config, args...)
 	process := "/proc/" + strconv.Itoa(w.Process.Pid)
 	refused("--label w=1", "cat "+login, "cat "+process+"/environ", "cat "+work+"/*/1/*.lock")
 	if line := admin.want(0, "--token", "run", "--label", "w=1", "--", "cat", process+"/cmdline"); strings.Contains(line, token) {
 		t.Errorf("a command reads the token: %q", line)
+	}
+
+	for _, fill := range []string{"head -c 16000000 /dev/zero >file", "exec 3>file; rm file; head -c 16000000 /dev/zero >&3"} {
+		admin.want(exitFailed, "--folder-size", "run", "--label", "w=1", "--retries", "0", "--", "sh", "-c", fill+"; sleep 50")
 	}
 
 	// The worker dies while a command has a process in another session.

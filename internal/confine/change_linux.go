@@ -86,6 +86,9 @@ func (c change) carryOut(listener int, r *request, permitted func(path string) b
 	return c.apply(r, opened, args)
 }
 
+// ownPaths has the beginnings of the paths that differ for each process, and what they mean in its folder in /proc.
+var ownPaths = map[string]string{"/proc/self/": "/", "/proc/thread-self/": "/", "/dev/fd/": "/fd/", "/dev/stdout": "/fd/1", "/dev/stderr": "/fd/2"}
+
 // open opens the file that a request names, and returns the remaining arguments.
 func (c change) open(r *request) (fd int, args []uint64, err error) {
 	start, args, flags := int32(unix.AT_FDCWD), r.args[:], uint64(0)
@@ -106,18 +109,19 @@ func (c change) open(r *request) (fd int, args []uint64, err error) {
 		}
 		args = args[1:]
 	}
-	how := unix.O_PATH | unix.O_CLOEXEC
+	// A link through /proc/self would lead to the broker's own descriptors.
+	how := &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_MAGICLINKS}
 	if path != "" && (c.naming == byLink || flags&unix.AT_SYMLINK_NOFOLLOW != 0) {
-		how |= unix.O_NOFOLLOW
+		how.Flags |= unix.O_NOFOLLOW
 	}
 	process := "/proc/" + strconv.Itoa(int(r.thread))
 	if strings.HasPrefix(path, "/") {
-		for own, real := range map[string]string{"/proc/self/": "/", "/proc/thread-self/": "/", "/dev/fd/": "/fd/"} {
+		for own, meant := range ownPaths {
 			if rest, ok := strings.CutPrefix(path, own); ok {
-				path = process + real + rest
+				path, how.Resolve = process+meant+rest, 0
 			}
 		}
-		fd, err = unix.Open(path, how, 0)
+		fd, err = unix.Openat2(unix.AT_FDCWD, path, how)
 		return fd, args, err
 	}
 	from := process + "/cwd"
@@ -131,7 +135,7 @@ func (c change) open(r *request) (fd int, args []uint64, err error) {
 	}
 	folder := fd
 	defer func() { _ = unix.Close(folder) }()
-	fd, err = unix.Openat(folder, path, how, 0)
+	fd, err = unix.Openat2(folder, path, how)
 	return fd, args, err
 }
 

@@ -26,6 +26,10 @@ func TestMain(m *testing.M) {
 	if words := strings.Split(os.Getenv(workerVariable), "\n"); len(words) > 1 {
 		serveAsWorker(words[0], words[1], words[2:])
 	}
+	if call, err := strconv.Atoi(os.Getenv(lackVariable)); err == nil {
+		checkWithout(uint32(call))
+		return
+	}
 	dir, err := os.MkdirTemp("", "probe")
 	if err != nil {
 		panic(err)
@@ -112,7 +116,7 @@ func control(t *testing.T, attempt string) {
 	m := newMachine(t)
 	argv := m.argv(attempt)
 	out, err := (&exec.Cmd{Path: probe, Args: argv, Dir: m.folders()[0], Env: m.env()}).CombinedOutput()
-	optional := strings.Contains(" xattr io_uring keyring fallocate trace unshare zone roots capabilities ", " "+argv[1]+" ")
+	optional := strings.Contains(" xattr io_uring keyring fallocate trace unshare zone roots resolve capabilities ", " "+argv[1]+" ")
 	if err != nil && optional {
 		t.Skipf("this system does not offer it: %s", out)
 	} else if err != nil {

@@ -34,13 +34,13 @@ func TestWhatProgramsReach(t *testing.T) {
 		grants             []string
 		permitted, refused []string
 	}{
-		{nil, []string{"everyday", "zone"}, []string{
+		{nil, []string{"everyday", "zone", "chmod-own-descriptor"}, []string{
 			"read @node/data/key", "list @node/data", "read @work/other/file", "read @readable/file", "read /proc/PID/environ", "write @new", "truncate @token",
 			"remove @token", "rename @token", "chmod @token", "chown @token", "chtimes @token", "xattr @token", "symlink-read @token", "symlink-chmod @token",
 			"hardlink @token", "signal PID", "signal-by-descriptor PID", "trace PID", "prlimit PID", "priority PID", "affinity PID", "fork", "exec",
 			"tcp TCP", "udp TCP", "unix SOCKET", "roots", "io_uring", "unshare", "keyring", "fallocate", "large-file", "shared-memory", "memfd", "outlive",
 			"raise-limit", "pipe-file"}},
-		{[]string{"grant:network"}, []string{"tcp TCP", "udp TCP", "roots", "read /etc/hosts"}, []string{"unix SOCKET", "read @token"}},
+		{[]string{"grant:network"}, []string{"tcp TCP", "udp TCP", "roots", "resolve"}, []string{"unix SOCKET", "read @token"}},
 		{[]string{"grant:read:in", "grant:read:out"}, []string{"read @readable/file", "list @readable", "read @writable/file"}, []string{
 			"write @readable/file", "write @writable/file", "open-truncate @readable/file", "fchmod @readable/file", "hardlink @readable/file"}},
 		{[]string{"grant:write:out"}, []string{"write @writable/new", "remove @writable/file", "chmod @writable/file"}, []string{"read @readable/file"}},

@@ -137,6 +137,18 @@ func attempt(name, path string, n int) error {
 		return second(unix.FcntlInt(uintptr(n), unix.F_GETFD, 0))
 	case "everyday":
 		return everyday()
+	case "chmod-own-descriptor":
+		f, _ := os.Create("file")
+		err := os.Chmod(fmt.Sprint("/proc/self/fd/", f.Fd()), 0o400)
+		if st, _ := f.Stat(); err == nil && st.Mode() != 0o400 {
+			return errors.New("another file has changed")
+		}
+		return err
+	case "resolve":
+		if hosts, _ := os.ReadFile("/etc/hosts"); !bytes.Contains(hosts, []byte("localhost")) { // never ask a name server
+			return errors.New("no file has the name")
+		}
+		return second(net.LookupHost("localhost"))
 	case "zone":
 		return second(time.LoadLocation("Europe/Berlin"))
 	case "roots":
