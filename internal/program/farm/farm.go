@@ -60,7 +60,8 @@ func Args() map[string]string {
 }
 
 // Files returns the paths of the files in the private folder, sorted. It omits granted folders.
-func Files() (paths []string) {
+func Files() []string {
+	var paths []string
 	_ = fs.WalkDir(os.DirFS(host.Home()), ".", func(path string, d fs.DirEntry, _ error) error {
 		if d != nil && d.Type().IsRegular() {
 			paths = append(paths, path)
