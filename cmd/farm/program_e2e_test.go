@@ -76,11 +76,11 @@ func TestProgramsOnARealFarm(t *testing.T) {
 
 	run("map --call Repeat --files in/**/*.txt --grid times=1,3 --file shared --out-dir out model").check(t, 0, "", "farm: wrote 6 files (18B) to out\n")
 	wantFile(t, filepath.Join(dir, "out/in/sub/b.txt.3"), "bcbcbc!")
-	expect("map --call Size --files "+dir+"/in/**/*.txt --with-inputs model", 0, "--out-dir FOLDER brings them here",
+	expect("map --call Size --files "+dir+"/in/**/*.txt --with-inputs model", 0,
 		`{"input":"./-c.txt","result":0,"error":null}`+"\n"+`{"input":"a.txt","result":1,"error":null}`+"\n"+`{"input":"sub/b.txt","result":2,"error":null}`)
-	if r := run("map --call Size --files in/**/*.txt --fold sizes:Add model"); r.out != "3\n" {
-		t.Errorf("fold: %+v", r)
-	}
+	run("map --call Size --files in/**/*.txt --fold sizes:Add model").check(t, 0, "3\n", "")
+	expect("map --call Clash --grid n=1 model", 0, "Clash seems to create files", "--out-dir")
+	expect("run --files in/a.txt -- cp {} copy", 0, "no input has a result", "--out-dir")
 	expect("map --call Clash --grid n=1,2 --out-dir out model", exitRefused, "same")
 	expect("map --call Clash --files in/*.txt model", exitUsage)
 	expect("map --call Sise --grid n=1 model", exitUsage, "Sise")

@@ -92,13 +92,7 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, e
 	o.explained = a.reportHiddenResult(sig, o.Call)
 	results := sig.Results()
 	o.noValues = results.Len() == 0 || results.Len() == 1 && results.At(0).Type().String() == "error"
-	if o.outDir == "" && !o.KeepFiles && !work.CanWriteElsewhere(o.Grants) {
-		remedy := work.FilesAreDiscarded
-		if o.detach {
-			remedy = "farm discards them unless you add --keep-files"
-		}
-		o.folder.WarnOfLostFiles(a.io, remedy)
-	}
+	o.folder.WarnOfLostFiles(ctx, a.io, o.Call, o.KeepFiles || o.outDir != "", o.detach, o.Grants)
 	return fold, nil
 }
 

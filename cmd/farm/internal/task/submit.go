@@ -135,7 +135,7 @@ func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
 	if err != nil {
 		return err
 	}
-	o.WarnOfLostFiles(a.io, work.FilesAreDiscarded)
+	o.WarnOfLostFiles(ctx, a.io, o.detach)
 	conn, err := a.farm.Connect(ctx, o.addr)
 	if err != nil {
 		return err

@@ -1,11 +1,11 @@
 package work
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -96,12 +96,15 @@ func BuildFailed(streams *console.Streams, err error) error {
 	return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 }
 
-// createsFile matches the usual calls that create a file.
-var createsFile = regexp.MustCompile(`\bos\.(Create|WriteFile)\(|\bos\.O_CREATE\b`)
-
-// WarnOfLostFiles tells the user if the package seems to create files. The caller knows that nobody keeps them.
-func (f *Folder) WarnOfLostFiles(streams *console.Streams, remedy string) {
-	if f.Warned = slices.ContainsFunc(f.Files, func(file *gobuild.File) bool { return createsFile.Match(file.Text) }); f.Warned {
-		streams.Message("%s can create files, but %s", f.Dir, remedy)
+// WarnOfLostFiles tells the user if a function seems to create files that a task would discard. keeps and
+// grants are those of the task. later says that the command does not wait for the end.
+func (f *Folder) WarnOfLostFiles(ctx context.Context, streams *console.Streams, call string, keeps, later bool, grants []string) {
+	if f.Warned = !keeps && !CanWriteElsewhere(grants) && f.CreatesFiles(ctx, call); !f.Warned {
+		return
 	}
+	remedy := FilesAreDiscarded
+	if later {
+		remedy = "farm discards them unless you add --keep-files"
+	}
+	streams.Message("%s seems to create files, but %s", cmp.Or(call, f.Dir), remedy)
 }

@@ -175,10 +175,10 @@ func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn 
 	return nil
 }
 
-// WarnOfLostFiles tells the user if a loaded program seems to create files that nobody keeps.
-func (o *TaskOptions) WarnOfLostFiles(streams *console.Streams, remedy string) {
-	if o.folder != nil && !o.Task.KeepFiles && !CanWriteElsewhere(o.Task.Grants) {
-		o.folder.WarnOfLostFiles(streams, remedy)
+// WarnOfLostFiles is like the method of Folder for a loaded task of any kind.
+func (o *TaskOptions) WarnOfLostFiles(ctx context.Context, streams *console.Streams, later bool) {
+	if o.folder != nil {
+		o.folder.WarnOfLostFiles(ctx, streams, "", o.Task.KeepFiles, later, o.Task.Grants)
 	}
 }
 
