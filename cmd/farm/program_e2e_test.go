@@ -82,7 +82,7 @@ func TestProgramsOnARealFarm(t *testing.T) {
 	expect("map --call Clash --grid n=1 model", 0, "Clash seems to create files", "--out-dir")
 	expect("run --files in/a.txt -- cp {} copy", 0, "no input has a result", "--out-dir")
 	expect("map --call Clash --grid n=1,2 --out-dir out model", exitRefused, "same")
-	expect("map --call Clash --files in/*.txt model", exitUsage)
+	expect("map --call Clash --files in/a.txt model", exitUsage, "must take a string and not int")
 	expect("map --call Sise --grid n=1 model", exitUsage, "Sise")
 	expect("map --call F --grid n=1 broken", exitFailed, "broken/x.go:3:26: undefined: y\n")
 

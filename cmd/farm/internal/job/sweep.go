@@ -82,7 +82,10 @@ func (s *sweep) open(streams *console.Streams, t *records.Type, missing []string
 			t = &records.Type{Kind: records.String}
 		}
 		axes = slices.Insert(slices.Clone(axes), 0, grid.Texts(nameOfPath(t, names), paths))
-		names = append(names, axes[0].Name)
+		names = slices.Insert(names, 0, axes[0].Name)
+		if c, err := records.NewColumns(names, t, nil); err == nil && c.Type(0).Kind != records.String && c.Type(0).Kind != records.Any {
+			return in, cmdline.UsageErrorf("--files: the function gets the path of each file, so it must take a string and not %s; os.ReadFile reads the file", c.Type(0).Name)
+		}
 	}
 	g, err := grid.New(axes, grid.Options{Type: t, AsText: s.asText, Missing: missing})
 	if errors.Is(err, records.ErrLimit) {
@@ -97,9 +100,6 @@ func (s *sweep) open(streams *console.Streams, t *records.Type, missing []string
 		}
 	}
 	if len(s.patterns) > 0 {
-		if path := g.Columns.Type(0); path.Kind != records.String && path.Kind != records.Any {
-			return in, cmdline.UsageErrorf("--files: the function gets the path of each file, so it must take a string and not %s; os.ReadFile reads the file", path.Name)
-		}
 		s.filesOf = func(input json.RawMessage) ([]string, error) {
 			return []string{strings.TrimPrefix(records.CellOf(g.Columns.Value(input, 0)).Text, "./")}, nil
 		}
