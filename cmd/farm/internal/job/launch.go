@@ -1,22 +1,19 @@
 package job
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/datafile"
-	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/kinds"
 	"farm/tasks"
@@ -35,6 +32,8 @@ type jobOptions struct {
 	folder   *work.Folder // package of a program; nil for other kinds
 	noValues bool         // the function returns nothing but an error
 
+	// checkInput is called for each input before the job starts, if the inputs can be read twice. It can be nil.
+	checkInput func(position int64, input json.RawMessage) error
 	// check is called when the farm is connected, before the job starts. It can be nil.
 	check func(context.Context, *connect.Connection) error
 
@@ -96,14 +95,34 @@ func (o *jobOptions) kind() kinds.Name {
 	return kinds.Of("", o.Handler).Name
 }
 
-// attach puts the files of a program or command into o.Map. The inputs must be open.
-func (o *jobOptions) attach() (err error) {
+// openInputs opens and checks the inputs. For a program or command it also puts the files into o.Map.
+func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err error) {
+	if in, err = o.inputs.open(ctx); err != nil {
+		return in, err
+	}
+	if o.checkInput != nil && in.Total > 0 {
+		position := int64(0)
+		for input, err := range in.Lines {
+			if err = cmp.Or(err, context.Cause(ctx)); err == nil {
+				err = o.checkInput(position, input)
+			}
+			if position++; err != nil {
+				return in, err
+			}
+		}
+	}
+	if t := o.inputs.Type; t != nil && t.Tuple {
+		o.parameters = t.Names()
+	}
+	if kind := o.kind(); kind != kinds.Program && kind != kinds.Command {
+		return in, nil
+	}
 	o.InputFiles, o.InputDir = o.inputs.sweep.filesOf, o.inputs.sweep.dir
 	o.KeepFiles = o.KeepFiles || o.outDir != ""
 	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
-		return err
+		return in, err
 	}
-	return work.CheckOutDir(o.outDir)
+	return in, work.CheckOutDir(o.outDir)
 }
 
 // printsResults reports whether the command writes the result of each input.
@@ -118,17 +137,9 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	o.stopReading = stop
-	in, err := o.inputs.open(reading)
+	in, err := o.openInputs(reading)
 	if err != nil {
 		return err
-	}
-	if kind := o.kind(); kind == kinds.Program || kind == kinds.Command {
-		if err := o.attach(); err != nil {
-			return err
-		}
-	}
-	if t := o.inputs.Type; t != nil && t.Tuple {
-		o.parameters = t.Names()
 	}
 	results := a.noResults(o.outOptions)
 	if o.printsResults() {
@@ -163,90 +174,6 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 	return a.completeMap(ctx, conn, src, run, results, in.Total, o)
 }
 
-// completeMap submits the inputs of a map, writes the results, and waits for the end of the
-// job.
-func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, results *resultFile, total int64, o *jobOptions) error {
-	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: "waiting for the end of the job"}).line)
-	defer bar.End()
-	failed, err := results.addAll(o.outcomes(ctx, run), o.maxFailures)
-	if err != nil {
-		bar.End()
-		if input, ok := errors.AsType[*tasks.InputError](err); ok && len(input.Input) > 0 {
-			if o.display.failure != nil {
-				o.display.failure(input)
-				a.io.Message("job %s is cancelled", run.ID)
-				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
-			} else {
-				a.io.Message("input %d failed, with the value %s; job %s is cancelled", input.Position, shortenText(string(input.Input)), run.ID)
-			}
-			if o.withInputs {
-				a.io.Message("with --max-failures -1 the job continues, and the output has the error beside each failed input")
-			}
-			if place := o.inputs.Locate(int64(input.Position)); place != "" {
-				a.io.Message("input %d is on %s", input.Position, place)
-			}
-		}
-		if results.file != nil && results.file.Replaces() {
-			a.io.Message("%s is unchanged", o.out)
-		}
-		return a.mapFailed(ctx, conn, src, run, err)
-	}
-	if err := results.commit(run.ID); err != nil {
-		return err
-	}
-	a.tellOfFiles(conn, o, run.ID, results)
-	if failed > 0 {
-		if o.FoldCall != "" { // fold the results of the other inputs
-			if _, err := run.Handle().Wait(ctx); err != nil {
-				return a.mapFailed(ctx, conn, src, run, err)
-			}
-		}
-		bar.End()
-		return failedInputsError(run.ID, failed)
-	}
-	if o.FoldCall == "" {
-		return nil
-	}
-	info, err := run.Fold(ctx)
-	bar.End()
-	if _, failed := errors.AsType[*tasks.TaskError](err); failed {
-		a.io.Message("the fold %s of job %s failed", o.FoldCall, run.ID)
-	}
-	if err != nil {
-		return a.mapFailed(ctx, conn, src, run, err)
-	}
-	return a.showFold(info, o.json)
-}
-
-// tellOfFiles tells the user what has become of the files that the inputs of a job have created.
-func (a *actions) tellOfFiles(conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
-	switch {
-	case o.outDir != "":
-		work.TellSaved(a.io, conn, o.outDir)
-	case o.KeepFiles:
-		a.tellKept(job)
-	case o.InputFiles != nil && results.empty+results.filled == 0 && !work.CanWriteElsewhere(o.Grants) && (o.folder == nil || !o.folder.Warned):
-		a.io.Message("no input has a result, and %s", work.FilesAreDiscarded)
-	}
-}
-
-// tellKept names the command that writes the created files of a job.
-func (a *actions) tellKept(job string) {
-	a.io.Message("the farm keeps the created files; \"farm job results --out-dir FOLDER %s\" writes them", job)
-}
-
-// outcomes yields the outcomes of a map. If the loop ends early, the map does not wait for its next input.
-func (o *jobOptions) outcomes(ctx context.Context, run *tasks.MapRun) iter.Seq2[tasks.InputResult, error] {
-	return func(yield func(tasks.InputResult, error) bool) {
-		for r, err := range run.ResultsWith(ctx, tasks.ResultOptions{OutDir: o.outDir}) {
-			if !yield(r, err) {
-				o.stopReading()
-				return
-			}
-		}
-	}
-}
-
 func (o *jobOptions) setFold(text string) error {
 	ns, fn, ok := strings.Cut(text, ":")
 	if text != "" && (!ok || ns == "" || fn == "") {
@@ -276,55 +203,4 @@ func (a *actions) connectFor(ctx context.Context, addr string, src work.Source) 
 		return nil, work.TaskEnd(a.io, src, nil, err, "")
 	}
 	return conn, nil
-}
-
-// submitMap submits all inputs of a map and names the commands that return to the job.
-func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, total int64, o *jobOptions) error {
-	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: "sealing the job"}).line)
-	defer bar.End()
-	job, err := run.Submit(ctx)
-	bar.End()
-	if err != nil {
-		return a.mapFailed(ctx, conn, src, run, err)
-	}
-	submitted, _ := run.Progress()
-	a.io.Message("submitted %d inputs in %d tasks; \"farm job wait %s\" waits for them, and \"farm job results %s\" prints the results", submitted, job.Total, job.ID, job.ID)
-	if o.KeepFiles {
-		a.tellKept(job.ID)
-	}
-	a.farm.WarnLocalFarmStops(conn)
-	if o.json {
-		return a.io.PrintJSON(view.Job(job))
-	}
-	fmt.Fprintln(a.io.Out, job.ID)
-	return nil
-}
-
-func (a *actions) mapFailed(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, err error) error {
-	if ctx.Err() != nil {
-		a.io.Message("cancelled job %s", run.ID)
-	}
-	if !errors.Is(err, tasks.ErrIncomplete) {
-		a.noteJobEnd(ctx, conn, run.ID)
-	}
-	if ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {
-		return err
-	}
-	return work.TaskEnd(a.io, src, nil, err, "")
-}
-
-// showFold prints the value of the last fold task, or the whole task as JSON.
-func (a *actions) showFold(info *tasks.Info, asJSON bool) error {
-	if asJSON {
-		return a.io.PrintJSON(view.Task(info))
-	}
-	if info.Value == nil {
-		return a.io.ShowTaskValue(info, "")
-	}
-	var b bytes.Buffer
-	if err := json.Indent(&b, info.Value, "", "  "); err != nil {
-		return err
-	}
-	fmt.Fprintln(a.io.Out, a.io.JSONText(b.Bytes()))
-	return nil
 }
