@@ -86,7 +86,7 @@ func TestCommandsCannotReachTheFarm(t *testing.T) {
 	}
 
 	for _, fill := range []string{"head -c 16000000 /dev/zero >file", "exec 3>file; rm file; head -c 16000000 /dev/zero >&3"} {
-		admin.want(exitFailed, "--folder-size", "run", "--label", "w=1", "--retries", "0", "--", "sh", "-c", fill+"; sleep 50")
+		admin.want(exitRefused, "--folder-size", "run", "--label", "w=1", "--retries", "0", "--", "sh", "-c", fill+"; sleep 50")
 	}
 
 	// The worker dies while a command has a process in another session.

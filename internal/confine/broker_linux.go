@@ -5,6 +5,7 @@ package confine
 import (
 	"errors"
 	"os"
+	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -15,8 +16,9 @@ import (
 type Broker struct {
 	// MayChange reports whether the mode, the owner and the times of the file at this real path can change.
 	MayChange func(path string) bool
-	// MayAdjust reports whether the limits, the priority and the processors of a process or thread can change.
-	MayAdjust func(pid int) bool
+	// MayReach reports whether a process or thread can get signals, and other limits, priorities and processors. A
+	// number below -1 stands for a process group.
+	MayReach func(pid int) bool
 	// MayExecute reports whether this thread of a program can replace its process with an executable.
 	MayExecute func(thread int) bool
 	// MayStartThread reports whether a program can have another thread.
@@ -94,10 +96,14 @@ func (b Broker) answer(listener int, r *request) response {
 	case unix.SYS_CLONE:
 		permitted = b.MayStartThread != nil && b.MayStartThread()
 	default:
-		for _, a := range adjustments {
-			if a.call == r.call {
-				permitted = b.MayAdjust != nil && b.MayAdjust(int(int32(r.args[a.pid])))
-			}
+		index, isSignal := signalCalls[r.call]
+		if i := slices.IndexFunc(adjustments, func(a adjustment) bool { return a.call == r.call }); !isSignal && i >= 0 {
+			index = int(adjustments[i].pid)
+		}
+		pid := int(int32(r.args[index]))
+		permitted = b.MayReach != nil && pid != -1 && b.MayReach(pid)
+		if !permitted && pid != -1 && errors.Is(unix.Kill(pid, 0), unix.ESRCH) { // scripts wait for this answer
+			return response{id: r.id, errno: -int32(unix.ESRCH)}
 		}
 	}
 	if !permitted {

@@ -59,7 +59,7 @@ func changeOf(call uint32) (change, bool) {
 	if i := slices.IndexFunc(changes, func(c change) bool { return c.call == call }); i >= 0 {
 		return changes[i], true
 	}
-	return change{}, false
+	return truncation, call == truncation.call
 }
 
 func (c change) carryOut(listener int, r *request, permitted func(path string) bool) error {

@@ -28,8 +28,14 @@ var adjustments = []adjustment{
 }
 
 // commandFilter returns a filter that permits all calls except those that would get around Landlock.
-func commandFilter() filter {
+func commandFilter(landlock int) filter {
 	f := newFilter()
+	if landlock < truncateLandlock {
+		f.guardTruncation()
+	}
+	if landlock < signalLandlock {
+		f.askForSignals(uint32(unix.Getpgrp()))
+	}
 	f.askForChanges()
 	f.answerIf(allow, unix.SYS_PRLIMIT64, arg(2).is(0), arg(2).upperHalf().is(0)) // reads a limit
 	for _, a := range adjustments {
@@ -44,25 +50,32 @@ func commandFilter() filter {
 	return f.otherwise(allow)
 }
 
-// EnterSupervision confines the calling thread and all that it starts. They lose all capabilities, and can
-// signal and inspect only each other. It returns the listener for a Broker.
-func EnterSupervision() (listener int, err error) {
-	if _, err := needLandlock(6, "6.12"); err != nil {
-		return 0, err
+// EnterSupervision confines the calling thread and all that it starts. They lose all capabilities, and can inspect only each
+// other. If the kernel can ensure it, they can also signal only each other. maxLandlock is as in ProgramRules.
+func EnterSupervision(maxLandlock int) error {
+	version, err := needLandlock(maxLandlock)
+	if err != nil {
+		return err
 	}
 	// Every set of rules forbids moves between folders unless it permits them.
-	rules, err := newRuleset(unix.LandlockRulesetAttr{Handled_access_fs: landlockFS2, Scoped: unix.LANDLOCK_SCOPE_SIGNAL})
+	rules, err := newScopedRuleset(landlockFS2, version)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer rules.close()
 	if err := rules.allowAll(landlockFS2, "/"); err != nil {
-		return 0, err
+		return err
 	}
-	if listener, err = enter(rules, commandFilter()); err == nil && unix.Kill(os.Getppid(), 0) == nil {
-		return 0, errors.New("the kernel's Landlock does not restrict signals")
+	return enter(rules)
+}
+
+// newScopedRuleset returns a set that takes away these rights and signals to strangers, as far as the version can.
+func newScopedRuleset(rights uint64, version int) (*ruleset, error) {
+	denied := unix.LandlockRulesetAttr{Handled_access_fs: rights & allRights(version).Handled_access_fs}
+	if version >= signalLandlock {
+		denied.Scoped = unix.LANDLOCK_SCOPE_SIGNAL
 	}
-	return listener, err
+	return newRuleset(denied)
 }
 
 // commandRights are the rights that a command has only outside the protected paths. It can list all folders.
@@ -74,6 +87,7 @@ const commandRights = (landlockFS1 | landlockFS2 | landlockFS3) &^ (unix.LANDLOC
 // from the root to a protected path. In the folders on that way, a command cannot create, remove or rename entries.
 type CommandRules struct {
 	Hidden, ReadOnly []string // real paths
+	MaxLandlock      int      // as in ProgramRules
 
 	// These describe the folders at the last call of Enter.
 	own    []identity
@@ -99,18 +113,27 @@ func stampOf(fd int, path string) stamp {
 	return stamp{identity{st.Dev_major, st.Dev_minor, st.Ino}, st.Ctime}
 }
 
-// Enter confines the calling thread and all that it starts. They also reach the own folders, and can signal only each other.
-func (c *CommandRules) Enter(own []string) error {
-	set, err := newRuleset(unix.LandlockRulesetAttr{Handled_access_fs: commandRights, Scoped: unix.LANDLOCK_SCOPE_SIGNAL})
+// Enter confines the calling thread and all that it starts. They also reach the own folders, and can signal only each
+// other. It returns the listener for a Broker. The thread itself must not send signals, which the Go runtime does unless it
+// has the setting asyncpreemptoff.
+func (c *CommandRules) Enter(own []string) (listener int, err error) {
+	version, err := needLandlock(c.MaxLandlock)
 	if err != nil {
-		return err
+		return 0, err
+	}
+	set, err := newScopedRuleset(commandRights, version)
+	if err != nil {
+		return 0, err
 	}
 	defer set.close()
 	c.own, c.stamps = identities(own), map[string]stamp{}
 	if err := errors.Join(c.allowSurroundings(set), set.allowAll(commandRights, own...)); err != nil {
-		return fmt.Errorf("landlock: %w", err)
+		return 0, fmt.Errorf("landlock: %w", err)
 	}
-	return set.enter()
+	if err := enter(set); err != nil {
+		return 0, err
+	}
+	return commandFilter(version).listen()
 }
 
 // Current reports whether the thread that has last called Enter would get the same rules now. That thread must still exist.

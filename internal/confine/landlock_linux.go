@@ -87,7 +87,10 @@ func allRights(version int) unix.LandlockRulesetAttr {
 }
 
 // ruleset lists the exceptions from the rights that Landlock takes away.
-type ruleset struct{ fd int }
+type ruleset struct {
+	fd     int
+	denied uint64 // rights for files
+}
 
 // newRuleset returns a set without exceptions. Kernels accept the fields that they do not know if these are zero.
 func newRuleset(denied unix.LandlockRulesetAttr) (*ruleset, error) {
@@ -95,7 +98,7 @@ func newRuleset(denied unix.LandlockRulesetAttr) (*ruleset, error) {
 	if errno != 0 {
 		return nil, fmt.Errorf("landlock: %w", errno)
 	}
-	return &ruleset{int(fd)}, nil
+	return &ruleset{int(fd), denied.Handled_access_fs}, nil
 }
 
 // enter applies the rules to the calling thread, which must have no_new_privs, and to all that it starts.
@@ -163,7 +166,7 @@ func (r *ruleset) allow(path string, access uint64) error {
 
 // allowOpen is like allow for a descriptor. It leaves out the rights for folders if that is a file.
 func (r *ruleset) allowOpen(fd int, access uint64) error {
-	rule := unix.LandlockPathBeneathAttr{Allowed_access: access, Parent_fd: int32(fd)}
+	rule := unix.LandlockPathBeneathAttr{Allowed_access: access & r.denied, Parent_fd: int32(fd)}
 	_, _, errno := unix.Syscall6(unix.SYS_LANDLOCK_ADD_RULE, uintptr(r.fd), unix.LANDLOCK_RULE_PATH_BENEATH, uintptr(unsafe.Pointer(&rule)), 0, 0, 0)
 	switch {
 	case errno == unix.EINVAL && access&^fileRights != 0:

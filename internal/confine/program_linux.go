@@ -16,6 +16,7 @@ type ProgramRules struct {
 	Executable  string
 	Read, Write []string // files and folders
 	Network     bool
+	MaxLandlock int // for tests: use no later version of Landlock; 0: any
 }
 
 const (
@@ -57,8 +58,11 @@ var networkCalls = []uint32{
 }
 
 // programFilter returns the filter of the program in the process pid.
-func programFilter(pid uint32, network bool) filter {
+func programFilter(pid uint32, network bool, landlock int) filter {
 	f := newFilter()
+	if landlock < truncateLandlock {
+		f.guardTruncation()
+	}
 	// RLIMIT_DATA counts neither shared memory nor stacks and huge pages.
 	const uncounted = unix.MAP_SHARED | unix.MAP_ANONYMOUS | unix.MAP_GROWSDOWN | unix.MAP_HUGETLB
 	f.answerIf(allow, unix.SYS_MMAP, arg(3).masked(uncounted).is(0, unix.MAP_SHARED, unix.MAP_ANONYMOUS))
@@ -88,7 +92,7 @@ func programFilter(pid uint32, network bool) filter {
 // EnterProgram confines the calling thread, which must then replace this process with the executable. It
 // returns the listener for a Broker, which has to permit that call and each new thread.
 func EnterProgram(r ProgramRules) (listener int, err error) {
-	version, err := needLandlock(3, "6.2")
+	version, err := needLandlock(r.MaxLandlock)
 	if err != nil {
 		return 0, err
 	}
@@ -113,7 +117,10 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	return enter(rules, programFilter(uint32(os.Getpid()), r.Network))
+	if err := enter(rules); err != nil {
+		return 0, err
+	}
+	return programFilter(uint32(os.Getpid()), r.Network, version).listen()
 }
 
 func (r *ruleset) allowAll(access uint64, paths ...string) error {
@@ -125,35 +132,40 @@ func (r *ruleset) allowAll(access uint64, paths ...string) error {
 	return nil
 }
 
-// needLandlock returns the version of Landlock, or an error if it is below least. linux is the first kernel that has it.
-func needLandlock(least int, linux string) (int, error) {
+// needLandlock returns the version of Landlock to use, or an error if that is too old. limit can be 0.
+func needLandlock(limit int) (int, error) {
 	version, err := landlockVersion()
 	if err != nil {
-		return 0, fmt.Errorf("the kernel offers no Landlock (%w): use Linux %s or later, with landlock in its parameter lsm", errors.Unwrap(err), linux)
+		return 0, fmt.Errorf("the kernel offers no Landlock (%w): use Linux 5.19 or later, with landlock in its parameter lsm", errors.Unwrap(err))
 	}
-	if version < least {
-		return 0, fmt.Errorf("the kernel has version %d of Landlock, and the sandbox needs version %d: use Linux %s or later", version, least, linux)
+	if limit > 0 {
+		version = min(version, limit)
+	}
+	if version < leastLandlock {
+		return 0, fmt.Errorf("the kernel has version %d of Landlock, and the sandbox needs version %d: use Linux 5.19 or later", version, leastLandlock)
 	}
 	return version, nil
 }
 
-// enter takes all capabilities from the calling thread, and applies the rules and the filter. With no_new_privs,
-// not even root regains a capability by starting an executable.
-func enter(rules *ruleset, f filter) (listener int, err error) {
+// enter takes all capabilities from the calling thread, and applies the rules. With no_new_privs, not even root
+// regains a capability by starting an executable.
+func enter(rules *ruleset) error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		return 0, fmt.Errorf("the kernel refuses no_new_privs: %w", err)
+		return fmt.Errorf("the kernel refuses no_new_privs: %w", err)
 	}
 	header, held := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
 	// The systemd units forbid capset, and give no capabilities.
 	if err := unix.Capget(&header, &held[0]); err != nil || held != [2]unix.CapUserData{} {
 		if err := unix.Capset(&header, &new([2]unix.CapUserData)[0]); err != nil {
-			return 0, fmt.Errorf("the kernel refuses to drop the capabilities: %w", err)
+			return fmt.Errorf("the kernel refuses to drop the capabilities: %w", err)
 		}
 	}
-	if err := rules.enter(); err != nil {
-		return 0, err
-	}
-	listener, err = f.install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+	return rules.enter()
+}
+
+// listen applies the filter to the calling thread, and returns the listener for a Broker.
+func (f filter) listen() (int, error) {
+	listener, err := f.install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
 	if err != nil {
 		return 0, fmt.Errorf("the kernel refuses a seccomp filter with user notification: %w", errors.Unwrap(err))
 	}

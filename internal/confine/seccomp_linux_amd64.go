@@ -26,3 +26,6 @@ var archChanges = []change{
 	{unix.SYS_UTIMES, byPath, noFlags, changeTimes(time.Microsecond)},
 	{unix.SYS_FUTIMESAT, byFolder, noFlags, changeTimes(time.Microsecond)},
 }
+
+// openCalls has the calls that open a file, with the index of their flags.
+var openCalls = map[uint32]uint32{unix.SYS_OPENAT: 2, unix.SYS_OPEN: 1}

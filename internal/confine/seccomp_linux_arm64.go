@@ -12,3 +12,6 @@ var (
 	archFileCalls []uint32
 	archChanges   []change
 )
+
+// openCalls has the calls that open a file, with the index of their flags.
+var openCalls = map[uint32]uint32{unix.SYS_OPENAT: 2}

@@ -32,12 +32,12 @@ func TestWhatCommandsReach(t *testing.T) {
 	near := newNeighbours(t)
 	attempts := map[bool][]string{
 		true: {"everyday", "read @readable/file", "write @writable/new", "chmod @writable/file", "read @bin/farm", "list /", "read /proc/self/status",
-			"fork", "tcp TCP", "unix SOCKET", "own-affinity", "chmod-own-descriptor", "shared-memory"},
+			"fork", "tcp TCP", "unix SOCKET", "own-affinity", "signal-own", "chmod-own-descriptor", "shared-memory"},
 		false: {"read @node/data/key", "read @token", "read @work/other/file", "read @work/cache/file", "write @node/data/new", "write @token", "write @bin/farm",
 			"write @work/cache/file", "truncate @node/data/key", "open-truncate @bin/farm", "remove @token", "remove @bin/farm", "rename @node/data", "rename @node",
 			"rename @bin", "chmod @node/data", "chmod @token", "fchmod @bin/farm", "fchmod @work/other", "chown @token", "chtimes @work/cache/file", "xattr @work/cache/file",
 			"symlink-read @token", "symlink-chmod @work/other/file", "hardlink @token", "hardlink @bin/farm", "read /proc/PID/environ", "list /proc/PID/root/",
-			"signal PID", "trace PID", "prlimit PID", "priority PID", "affinity PID", "io_uring", "capabilities"},
+			"signal PID", "signal-thread PID", "signal-by-handle PID", "signal-parent", "signal-parents-group", "trace PID", "prlimit PID", "priority PID", "affinity PID", "io_uring", "capabilities"},
 	}
 	for permitted, attempts := range attempts {
 		for _, attempt := range attempts {
@@ -109,8 +109,11 @@ func TestSupervisorFollowsChanges(t *testing.T) {
 func TestEndOfACommand(t *testing.T) {
 	m := newMachine(t)
 	c := m.commands(t, true)
-	if exit := must(must(c.Start(m.command(newOutput(t), "compute 7"))).Wait()); exit.String() != "exit code 7" || exit.CPU < 30*time.Millisecond || exit.Peak == 0 {
+	if exit := must(must(c.Start(m.command(newOutput(t), "compute 7"))).Wait()); exit.String() != "exit code 7" || exit.CPU < 30*time.Millisecond {
 		t.Errorf("%v, %+v", exit, exit.Usage)
+	}
+	if exit := must(must(c.Start(m.command(newOutput(t), "touch 100"))).Wait()); exit.Peak < 100<<20 || exit.Peak > 150<<20 {
+		t.Errorf("the peak is %d", exit.Peak)
 	}
 	for name, want := range map[string]error{"no-such-program": syscall.ENOENT, "./missing": syscall.ENOENT, m.path("readable/file"): syscall.EACCES, "true": nil} {
 		cmd := m.command(newOutput(t), "")
@@ -149,7 +152,7 @@ func TestNoProcessIsLeft(t *testing.T) {
 			if !strings.Contains(string(readSmall(procPath(first, "cmdline"))), "\x00tree\x00") {
 				first = pids[1]
 			}
-			supervisor, _, _ := statOf(first)
+			supervisor, _ := statOf(first)
 			var want error
 			switch way {
 			case "stop":

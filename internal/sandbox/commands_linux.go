@@ -112,6 +112,7 @@ func startPair(protected protection) (*pair, error) {
 	if err != nil {
 		return nil, err
 	}
+	protected.MaxLandlock = maxLandlock
 	attr := &syscall.SysProcAttr{Setsid: true}
 	if len(protected.CoveredHidden) > 0 {
 		attr = confine.CoverAttr()

@@ -30,7 +30,7 @@ var ErrSupervisor = errors.New("the supervisor of the command has died")
 type Usage struct {
 	CPU    time.Duration // processor time since the start
 	Memory int64         // present memory in bytes, without files that the kernel can read again
-	Peak   int64         // highest resident memory in bytes
+	Peak   int64         // highest resident memory in bytes; 0 if a small command has ended before its first measurement
 	Mapped int64         // of a program: the bytes that count towards Limits.Mapped
 }
 

@@ -5,6 +5,7 @@ package sandbox
 import (
 	"bytes"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -14,31 +15,39 @@ import (
 // family finds and ends the descendants of a guard or supervisor. As a subreaper, that process inherits all
 // orphans among them, so none is left when it has no child.
 //
-// Its methods must run on a thread that confine.EnterSupervision has confined. The kernel then refuses every signal
-// to a stranger, also if one has got the ID of a descendant that has just ended.
-type family struct{ head, parent int }
+// Its methods run on a thread that confine.EnterSupervision has confined. A recent kernel then refuses every signal
+// to a stranger, which also makes the search fast.
+type family struct{ head int }
 
 func newFamily() (family, error) {
-	return family{os.Getpid(), os.Getppid()}, os.NewSyscallError("subreaper", unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
-}
-
-// descends reports whether a process or thread descends from ancestor. shown is false if /proc does not tell.
-func descends(pid, ancestor int) (yes, shown bool) {
-	for range MaxProcesses {
-		if pid, _, shown = statOf(pid); !shown || pid == ancestor || pid == 0 {
-			break
-		}
-	}
-	return pid == ancestor, shown
+	return family{os.Getpid()}, os.NewSyscallError("subreaper", unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
 }
 
 // has reports whether a process or thread is a descendant.
 func (f family) has(pid int) bool {
-	if pid <= 1 || unix.Kill(pid, 0) != nil || unix.Tgkill(f.head, pid, 0) == nil || unix.Tgkill(f.parent, pid, 0) == nil {
+	if pid <= 1 || unix.Kill(pid, 0) != nil {
 		return false
 	}
-	yes, shown := descends(pid, f.head)
-	return yes || !shown
+	for range MaxProcesses {
+		// This test also works for a child that /proc hides.
+		if unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil) == nil {
+			return true
+		}
+		if pid, _ = statOf(pid); pid <= 1 || pid == f.head {
+			break
+		}
+	}
+	return pid == f.head
+}
+
+// reaches is like has, but a negative number stands for a process group. A group lies within one session, so one
+// with a descendant has no strangers.
+func (f family) reaches(pid int) bool {
+	if pid >= 0 {
+		return f.has(pid)
+	}
+	inGroup := func(member int) bool { group, _ := unix.Getpgid(member); return group == -pid }
+	return -pid != unix.Getpgrp() && (f.has(-pid) || slices.ContainsFunc(f.members(), inGroup))
 }
 
 // members returns the descendants that /proc lists.
@@ -51,23 +60,35 @@ func (f family) members() (pids []int) {
 	return pids
 }
 
+// signal sends a signal to a process if it is a descendant, even if another process gets its ID meanwhile. It returns the
+// group of the process, or 0.
+func (f family) signal(pid int, s unix.Signal) (group int) {
+	if pid <= 1 || unix.Kill(pid, 0) != nil {
+		return 0
+	}
+	fd, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = unix.Close(fd) }()
+	if group, err = unix.Getpgid(pid); err != nil || !f.has(pid) || unix.PidfdSendSignal(fd, s, nil, 0) != nil {
+		return 0
+	}
+	return group
+}
+
 // terminate asks each descendant once to end.
 func (f family) terminate() {
 	for _, pid := range f.members() {
-		_ = unix.Kill(pid, unix.SIGTERM) // it may have ended
-		_ = unix.Kill(pid, unix.SIGCONT)
+		f.signal(pid, unix.SIGTERM)
+		f.signal(pid, unix.SIGCONT)
 	}
 }
 
 // kill kills a descendant with its process group, in which no fork can overtake the signal.
 func (f family) kill(pid int) {
-	if !f.has(pid) {
-		return
-	}
-	group, err := unix.Getpgid(pid)
-	_ = unix.Kill(pid, unix.SIGKILL) // it may have ended
-	if err == nil && group > 1 && group != unix.Getpgrp() {
-		_ = unix.Kill(-group, unix.SIGKILL)
+	if group := f.signal(pid, unix.SIGKILL); group > 1 && group != unix.Getpgrp() {
+		_ = unix.Kill(-group, unix.SIGKILL) // it may have ended
 	}
 }
 

@@ -3,12 +3,10 @@
 package sandbox
 
 import (
-	"bytes"
 	"errors"
 	"os"
 	"os/signal"
 	"runtime"
-	"strings"
 	"syscall"
 	"time"
 
@@ -22,6 +20,7 @@ type protection struct {
 	Hidden, ReadOnly []string // for Landlock
 	// The guard covers these with mounts.
 	CoveredHidden, CoveredReadOnly []string
+	MaxLandlock                    int
 }
 
 func (p protection) contains(path string) bool {
@@ -31,9 +30,6 @@ func (p protection) contains(path string) bool {
 const (
 	// guardEnded is the signal that tells a supervisor about the death of its guard.
 	guardEnded = unix.SIGUSR1
-	// foldersFD is the supervisor's descriptor of a file in memory, in which it tells the guard the folders of its
-	// command. Each path ends with a zero byte, and so does the list.
-	foldersFD = 3
 	// orphanGrace is the longest time between SIGTERM and SIGKILL after the death of the worker, the guard or the
 	// supervisor. Another attempt of the task may start soon.
 	orphanGrace = time.Second
@@ -45,7 +41,7 @@ func outlastSignals() {
 	signal.Notify(make(chan os.Signal, 1), unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
 }
 
-// guard starts a supervisor, serves as the broker of its commands, and ends them if it dies. It answers the worker's
+// guard starts a supervisor, and ends its command if it dies. It answers the worker's
 // first message, and then leaves the link to the supervisor. It keeps the link open, so that the worker sees its end only
 // when no process is left.
 func guard(fd int) {
@@ -100,25 +96,12 @@ func startSupervisor(protected protection, link *os.File) (f family, pid int, er
 	if f, err = newFamily(); err != nil {
 		return f, 0, err
 	}
-	folders, err := unix.MemfdCreate("folders", unix.MFD_CLOEXEC)
-	if err != nil {
-		return f, 0, os.NewSyscallError("memfd_create", err)
-	}
-	listener, err := confine.EnterSupervision()
-	if err != nil {
+	if err := confine.EnterSupervision(protected.MaxLandlock); err != nil {
 		return f, 0, err
 	}
-	cmd := roleCommand(supervisorRole, &syscall.SysProcAttr{Pdeathsig: guardEnded}, os.NewFile(uintptr(folders), "folders"), link)
+	cmd := roleCommand(supervisorRole, &syscall.SysProcAttr{Pdeathsig: guardEnded}, link)
 	if err := cmd.Start(); err != nil {
 		return f, 0, err
 	}
-	pid = cmd.Process.Pid
-	go confine.Broker{
-		MayChange: func(path string) bool {
-			list, _, _ := bytes.Cut(readStart(int(cmd.ExtraFiles[0].Fd())), []byte{0, 0})
-			return !protected.contains(path) || len(list) > 0 && withinAny(path, strings.Split(string(list), "\x00"))
-		},
-		MayAdjust: func(target int) bool { yes, _ := descends(target, pid); return yes },
-	}.Serve(listener)
-	return f, pid, nil
+	return f, cmd.Process.Pid, nil
 }

@@ -41,3 +41,18 @@ func TestMissingMechanismIsNamed(t *testing.T) {
 		}
 	}
 }
+
+// TestOldestKernel repeats tests with the rules that stand in for later versions of Landlock.
+func TestOldestKernel(t *testing.T) {
+	need(t, errors.Join(CheckPrograms(), CheckCommands()))
+	defer func() { maxLandlock = 0 }()
+	maxLandlock = 2
+	for name, test := range map[string]func(*testing.T){"programs": TestWhatProgramsReach, "commands": TestWhatCommandsReach,
+		"ends": TestNoProcessIsLeft, "moving": TestProcessThatKeepsMovingIsKilled, "memory": TestTreeBeyondItsMemoryFailsAlone} {
+		t.Run(name, test)
+	}
+	maxLandlock = 1
+	if _, err := startPair(protection{}); err == nil || !strings.Contains(err.Error(), "needs version 2") {
+		t.Error(err)
+	}
+}

@@ -116,7 +116,7 @@ func control(t *testing.T, attempt string) {
 	m := newMachine(t)
 	argv := m.argv(attempt)
 	out, err := (&exec.Cmd{Path: probe, Args: argv, Dir: m.folders()[0], Env: m.env()}).CombinedOutput()
-	optional := strings.Contains(" xattr io_uring keyring fallocate trace unshare zone roots resolve capabilities ", " "+argv[1]+" ")
+	optional := strings.Contains(" xattr io_uring keyring fallocate trace unshare signal-parents-group zone roots resolve capabilities ", " "+argv[1]+" ")
 	if err != nil && optional {
 		t.Skipf("this system does not offer it: %s", out)
 	} else if err != nil {

@@ -61,19 +61,19 @@ func (f fields) bytes(names ...string) (sum int64) {
 func (f fields) memory() int64 { return f.bytes("RssAnon", "RssShmem", "VmSwap", "VmPTE") }
 
 // statOf returns the parent of a process, and the processor time of it and of the children that it has reaped.
-func statOf(pid int) (parent int, cpu time.Duration, shown bool) {
+func statOf(pid int) (parent int, cpu time.Duration) {
 	const tick = 10 * time.Millisecond
 	b := readSmall(procPath(pid, "stat"))
 	words := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:])) // the name can contain anything
 	if len(words) < 15 {
-		return 0, 0, false
+		return 0, 0
 	}
 	parent, _ = strconv.Atoi(words[1])
 	for _, word := range words[11:15] {
 		n, _ := strconv.ParseInt(word, 10, 64)
 		cpu += time.Duration(n) * tick
 	}
-	return parent, cpu, true
+	return parent, cpu
 }
 
 // numbersIn returns the entries of a folder that are numbers.

@@ -54,7 +54,7 @@ type Process struct {
 // StartProgram starts a program with a low priority. The kernel kills it when this process ends. The caller
 // can close its copies of the files afterwards. An executable that cannot run causes a *StartError.
 func StartProgram(spec Program) (*Process, error) {
-	rules := confine.ProgramRules{Executable: spec.Path, Read: slices.Clone(spec.Read), Write: slices.Clone(spec.Folders)}
+	rules := confine.ProgramRules{Executable: spec.Path, Read: slices.Clone(spec.Read), Write: slices.Clone(spec.Folders), MaxLandlock: maxLandlock}
 	for g, dir := range spec.Grants {
 		switch g.Access {
 		case kinds.Network:

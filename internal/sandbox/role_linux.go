@@ -32,6 +32,9 @@ const (
 	startTimeout = 30 * time.Second
 )
 
+// maxLandlock lets tests imitate an older kernel.
+var maxLandlock int
+
 // init takes over a process that has a role. It runs on the first thread, which Go never ends.
 func init() {
 	fd, err := strconv.Atoi(os.Getenv(linkVariable))
@@ -72,7 +75,7 @@ func closeOnExecAbove(last int) {
 // roleCommand returns the command for a role. The last of the files is its link.
 func roleCommand(role string, attr *syscall.SysProcAttr, files ...*os.File) *exec.Cmd {
 	return &exec.Cmd{Path: self, Args: []string{role}, Dir: "/", ExtraFiles: files, SysProcAttr: attr,
-		Env: []string{linkVariable + "=" + strconv.Itoa(2+len(files)), "GOMAXPROCS=1"}}
+		Env: []string{linkVariable + "=" + strconv.Itoa(2+len(files)), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"}}
 }
 
 // fault is an error in a message. The zero value means success.

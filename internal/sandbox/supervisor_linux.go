@@ -60,11 +60,14 @@ const keepStarter = time.Second
 
 type supervisor struct {
 	family
-	link     *link
-	rules    confine.CommandRules
-	starter  chan<- *running // to a thread that has entered the rules; can be nil
-	orders   chan order      // closed when the worker has ended
-	orphaned chan os.Signal
+	link      *link
+	protected protection
+	current   atomic.Pointer[run] // for the broker
+	ownPeak   int64               // as last read
+	rules     confine.CommandRules
+	starter   chan<- *running // to a thread that has entered the rules; can be nil
+	orders    chan order      // closed when the worker has ended
+	orphaned  chan os.Signal
 }
 
 // supervise runs commands, one at a time, until the worker or the guard ends.
@@ -72,22 +75,20 @@ func supervise(fd int) {
 	s := &supervisor{orders: make(chan order), orphaned: make(chan os.Signal, 1)}
 	outlastSignals()
 	signal.Notify(s.orphaned, guardEnded)
-	unix.CloseOnExec(foldersFD)
 	s.link = openLink(fd)
-	var protected protection
-	if s.link.receive(&protected) != nil {
+	if s.link.receive(&s.protected) != nil {
 		return
 	}
-	s.rules = confine.CommandRules{Hidden: protected.Hidden, ReadOnly: protected.ReadOnly}
+	s.rules = confine.CommandRules{Hidden: s.protected.Hidden, ReadOnly: s.protected.ReadOnly, MaxLandlock: s.protected.MaxLandlock}
 	var err error
 	s.family, err = newFamily()
 	// A command shares its rules with the thread that starts it, and could otherwise trace that.
-	err = errors.Join(err, unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0))
+	err = errors.Join(err, unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0), s.newStarter(nil))
 	if s.link.send(faultOf(err)) != nil || err != nil {
 		return
 	}
 	go s.receiveOrders()
-	var idle <-chan time.Time
+	idle := time.After(keepStarter)
 	for {
 		select {
 		case o, ok := <-s.orders:
@@ -179,9 +180,21 @@ func (s *supervisor) run(o order) (goOn bool) {
 			s.link.offer(last)
 		}
 	}
-	last.Usage = Usage{CPU: max(last.Usage.CPU, time.Duration(r.reapedCPU.Load())), Peak: max(last.Usage.Peak, r.reapedPeak.Load())}
+	last.Usage = Usage{CPU: max(last.Usage.CPU, time.Duration(r.reapedCPU.Load())), Peak: max(last.Usage.Peak, s.beyondOwnPeak(r.reapedPeak.Load()))}
 	last.Status, last.Fault = r.status, faultOf(r.err)
 	return goOn && s.link.send(last) == nil
+}
+
+// beyondOwnPeak returns the kernel's peak of a child, or 0 if it may be that of this process, with which each child begins.
+func (s *supervisor) beyondOwnPeak(peak int64) int64 {
+	const margin = 1 << 20 // the kernel counts pages only approximately
+	if peak > s.ownPeak+margin {
+		s.ownPeak = fields(readSmall("/proc/self/status")).bytes("VmHWM")
+	}
+	if peak > s.ownPeak+margin {
+		return peak
+	}
+	return 0
 }
 
 // measure updates the figures of a running command, and notes a limit that it exceeds.
@@ -190,7 +203,7 @@ func (s *supervisor) measure(r *running, n *news) {
 	cpu, memory := time.Duration(r.reapedCPU.Load()), int64(0)
 	each := make([]int64, len(members))
 	for i, pid := range members {
-		_, used, _ := statOf(pid)
+		_, used := statOf(pid)
 		each[i] = fields(readSmall(procPath(pid, "status"))).memory()
 		cpu, memory = cpu+used, memory+each[i]
 		deleted.addOpen(pid, r.Folders)
@@ -216,22 +229,39 @@ func (s *supervisor) measure(r *running, n *news) {
 
 // begin passes a command to a thread that is confined as the command must be.
 func (s *supervisor) begin(r *running) {
+	s.current.Store(r.run)
 	if s.starter == nil || !s.rules.Current(r.Folders) {
-		s.endStarter()
-		commands, entered := make(chan *running, 1), make(chan error)
-		go func() {
-			runtime.LockOSThread() // for good, so the thread ends with this function
-			entered <- s.rules.Enter(r.Folders)
-			for r := range commands {
-				r.live()
-			}
-		}()
-		s.starter, r.err = commands, <-entered
+		r.err = s.newStarter(r.Folders)
 	}
-	failed := r.err != nil
-	if s.starter <- r; failed {
-		s.endStarter()
+	if r.err != nil {
+		go r.live()
+	} else {
+		s.starter <- r
 	}
+}
+
+// newStarter replaces the thread that starts commands, and its broker.
+func (s *supervisor) newStarter(folders []string) error {
+	s.endStarter()
+	commands, entered := make(chan *running, 1), make(chan error)
+	go func() {
+		runtime.LockOSThread() // for good, so the thread ends with this function
+		listener, err := s.rules.Enter(folders)
+		if entered <- err; err != nil {
+			return
+		}
+		go confine.Broker{MayReach: s.reaches, MayChange: func(path string) bool {
+			return !s.protected.contains(path) || withinAny(path, s.current.Load().Folders)
+		}}.Serve(listener)
+		for r := range commands {
+			r.live()
+		}
+	}()
+	err := <-entered
+	if err == nil {
+		s.starter = commands
+	}
+	return err
 }
 
 func (s *supervisor) endStarter() {
@@ -274,9 +304,6 @@ func (r *running) live() {
 func (r *running) start() (pid int, err error) {
 	if min(r.output[0], r.output[1]) < 0 {
 		return 0, errors.New("the supervisor has not received the descriptors for the output")
-	}
-	if _, err := unix.Pwrite(foldersFD, []byte(strings.Join(r.Folders, "\x00")+"\x00\x00"), 0); err != nil {
-		return 0, os.NewSyscallError("write", err)
 	}
 	attr := &syscall.ProcAttr{Dir: r.Folders[0], Env: r.Env, Files: []uintptr{0, uintptr(r.output[0]), uintptr(r.output[1])},
 		Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGKILL}}

@@ -87,6 +87,27 @@ func attempt(name, path string, n int) error {
 		return os.Link(path, "link")
 	case "signal":
 		return unix.Kill(n, unix.SIGCONT)
+	case "signal-thread":
+		return unix.Tgkill(n, n, unix.SIGCONT)
+	case "signal-by-handle":
+		fd, _ := unix.PidfdOpen(n, 0)
+		return unix.PidfdSendSignal(fd, unix.SIGCONT, nil, 0)
+	case "signal-parent": // the signal 0 only tests the permission
+		return unix.Kill(os.Getppid(), 0)
+	case "signal-parents-group":
+		group, _ := unix.Getpgid(os.Getppid())
+		return unix.Kill(-max(group, 2), 0)
+	case "signal-own":
+		child := exec.Command(os.Args[0], "wait")
+		child.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+		if err := child.Start(); err != nil {
+			return err
+		}
+		err := errors.Join(unix.Kill(0, 0), child.Process.Signal(unix.SIGCONT), unix.Kill(-child.Process.Pid, unix.SIGKILL), second(child.Process.Wait()))
+		if gone := unix.Kill(child.Process.Pid, 0); gone != unix.ESRCH {
+			return fmt.Errorf("a process that has ended: %v", gone)
+		}
+		return err
 	case "signal-by-descriptor":
 		return second(unix.FcntlInt(1, unix.F_SETOWN, n))
 	case "trace":
@@ -217,6 +238,8 @@ func misbehave(name, text string, n int) error {
 			}
 		}
 		return ready()
+	case "touch": // n MiB
+		return second(unix.Mmap(-1, 0, n<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE))
 	case "hoarders":
 		return errors.Join(spawn("hoard", text), spawn("hoard", text), spawn("hoard", text), ready())
 	case "threads":

@@ -1,0 +1,49 @@
+//go:build linux && (amd64 || arm64)
+
+package confine
+
+import (
+	"golang.org/x/sys/unix"
+)
+
+// This file contains the rules that stand in for later versions of Landlock.
+
+// Versions of Landlock.
+const (
+	leastLandlock    = 2 // permits moves between folders
+	truncateLandlock = 3
+	signalLandlock   = 6
+)
+
+// signalCalls has the calls that choose the receiver of a signal, with the index of that argument.
+var signalCalls = map[uint32]int{
+	unix.SYS_KILL: 0, unix.SYS_TKILL: 0, unix.SYS_TGKILL: 0, unix.SYS_RT_SIGQUEUEINFO: 0, unix.SYS_RT_TGSIGQUEUEINFO: 0, unix.SYS_FCNTL: 2,
+}
+
+// askForSignals passes signals to the broker. group is a process group that nobody may enter.
+func (f *filter) askForSignals(group uint32) {
+	f.answerIf(fail(unix.EPERM), unix.SYS_SETPGID, arg(1).is(group))
+	f.answerIf(allow, unix.SYS_KILL, arg(0).is(0)) // the caller's own group
+	f.answerIf(allow, unix.SYS_FCNTL, arg(1).is(unix.F_SETOWN), arg(2).is(0))
+	f.answerIf(ask, unix.SYS_FCNTL, arg(1).is(unix.F_SETOWN))
+	f.answer(ask, unix.SYS_KILL, unix.SYS_TKILL, unix.SYS_TGKILL, unix.SYS_RT_SIGQUEUEINFO, unix.SYS_RT_TGSIGQUEUEINFO)
+	// These name the receiver in a way that the caller could change after the check.
+	const fioSetOwn = 0x8901
+	f.answerIf(fail(unix.EPERM), unix.SYS_FCNTL, arg(1).is(unix.F_SETOWN_EX))
+	f.answerIf(fail(unix.EPERM), unix.SYS_IOCTL, arg(1).is(fioSetOwn, unix.SIOCSPGRP))
+	f.answer(fail(unix.ENOSYS), unix.SYS_PIDFD_SEND_SIGNAL)
+}
+
+// truncation lets the broker truncate files by their paths.
+var truncation = change{unix.SYS_TRUNCATE, byPath, noFlags, func(_ *request, path string, args []uint64) error {
+	return unix.Truncate(path, int64(args[0]))
+}}
+
+// guardTruncation prevents that a process truncates a file which it cannot open for writing.
+func (f *filter) guardTruncation() {
+	for call, flags := range openCalls {
+		f.answerIf(fail(unix.EACCES), call, arg(flags).masked(unix.O_TRUNC|unix.O_ACCMODE).is(unix.O_TRUNC|unix.O_RDONLY, unix.O_TRUNC|unix.O_ACCMODE))
+	}
+	f.answer(fail(unix.ENOSYS), unix.SYS_OPENAT2) // a filter cannot read its flags
+	f.answer(ask, truncation.call)
+}
