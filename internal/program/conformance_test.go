@@ -130,6 +130,17 @@ func (c conformance) outcomes(u user) (list []string) {
 	return list
 }
 
+// A cell passes these results on, and a program must not let them change silently.
+func TestResultsThatAFoldCannotGet(t *testing.T) {
+	u := use(t, both)
+	for function, want := range map[string]string{"Unnamed": "declare a named type", "Held": "the fold cannot get the result"} {
+		_, results := u.mapAll(tasks.Map{Call: function, FoldNamespace: "fold" + tasks.NewID(), FoldCall: "AddAny"}, encode(1))
+		if e := results[0].Error; e == nil || !strings.Contains(e.Message, want) {
+			t.Errorf("%s: %s, %v", function, results[0].Value, e)
+		}
+	}
+}
+
 func TestConformanceOfOutput(t *testing.T) {
 	u := use(t, both)
 	for _, source := range []string{cellSource(u), ""} {

@@ -2,7 +2,6 @@ package host
 
 import (
 	"fmt"
-	"net/url"
 	"reflect"
 	"runtime"
 	"strings"
@@ -30,8 +29,7 @@ var functions = map[string]any{}
 func Register(name string, function any) {
 	if len(functions) == 0 {
 		symbol := runtime.FuncForPC(reflect.ValueOf(function).Pointer()).Name()
-		path, _ := url.PathUnescape(strings.TrimSuffix(symbol, "."+name)) // the linker escapes dots in the last element
-		userpackage.Set(path)
+		userpackage.Set(strings.TrimSuffix(symbol, "."+name))
 	}
 	functions[name] = function
 }
@@ -73,10 +71,10 @@ func (s *server) answer(req *protocol.Request) {
 		resp.Allocated = s.allocations.Take()
 		worker.send(protocol.FrameResponse, resp.Append)
 	}()
-	if function, ok := functions[req.Call]; ok {
-		s.callEach(newCaller(function, req), req, resp)
+	if c, err := newCaller(req); err == nil {
+		s.callEach(c, req, resp)
 	} else {
-		resp.Refusal = fmt.Sprintf("%.100s is not a function of the program: call a top-level function without type parameters", req.Call)
+		resp.Refusal = err.Error()
 	}
 	finished = true
 }

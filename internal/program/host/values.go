@@ -11,6 +11,7 @@ import (
 
 	"farm/internal/plainjson"
 	"farm/internal/program/protocol"
+	"farm/internal/program/userpackage"
 	"farm/namespace/value"
 )
 
@@ -34,7 +35,11 @@ type caller struct {
 	forFold  bool
 }
 
-func newCaller(function any, req *protocol.Request) *caller {
+func newCaller(req *protocol.Request) (*caller, error) {
+	function, ok := functions[req.Call]
+	if !ok {
+		return nil, fmt.Errorf("%.100s is not a function of the program: call a top-level function without type parameters", req.Call)
+	}
 	c := &caller{function: reflect.ValueOf(function), options: value.ReadOptions{Strict: req.Strict}, forFold: req.ForFold}
 	t := c.function.Type()
 	for in := range t.Ins() {
@@ -43,7 +48,34 @@ func newCaller(function any, req *protocol.Request) *caller {
 	if c.values = t.NumOut(); c.values > 0 && t.Out(c.values-1) == errorType {
 		c.values--
 	}
-	return c
+	if c.forFold && c.values == 1 {
+		if other := unknownToFold(t.Out(0), map[reflect.Type]bool{}); other != nil {
+			return nil, fmt.Errorf("the fold would not recognise the type %v in the results of %s: declare a named type for its type argument", other, req.Call)
+		}
+	}
+	return c, nil
+}
+
+// unknownToFold returns a type in t that may have another name in a cell, or nil. The fold would then read the JSON of
+// a result, which can lack something.
+func unknownToFold(t reflect.Type, seen map[reflect.Type]bool) (found reflect.Type) {
+	if seen[t] {
+		return nil
+	}
+	seen[t] = true
+	switch k := t.Kind(); {
+	case userpackage.Differs(t.Name()):
+		return t
+	case k == reflect.Map:
+		return cmp.Or(unknownToFold(t.Key(), seen), unknownToFold(t.Elem(), seen))
+	case k == reflect.Pointer, k == reflect.Slice, k == reflect.Array:
+		return unknownToFold(t.Elem(), seen)
+	case k == reflect.Struct:
+		for f := range t.Fields() {
+			found = cmp.Or(found, unknownToFold(f.Type, seen))
+		}
+	}
+	return found
 }
 
 // resultType returns the type of the results for a fold, if it consists of predeclared types and is no interface.

@@ -135,15 +135,20 @@ type Stats struct {
 	text string
 	kind any
 	pair Pair[Point]
+	more Pair[map[byte][]*Pair[any]]
 }
 
 type Pair[T any] struct{ a, b T }
 
 func Measure(n int) Stats {
-	return Stats{n, []float64{1.5, math.Inf(1)}[n%2], "\xff", int8(n), Pair[Point]{b: Point{X: n}}}
+	return Stats{n, []float64{1.5, math.Inf(1)}[n%2], "\xff", int8(n), Pair[Point]{b: Point{X: n}}, Pair[map[byte][]*Pair[any]]{}}
 }
 
 func Count(n int) map[string]int { return map[string]int{"n": n} }
+
+func Unnamed(n int) Pair[struct{ n int }] { return Pair[struct{ n int }]{} }
+
+func Held(n int) any { return Point{X: n} }
 
 func Raw(n int) string { return "\xfe" }
 
