@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -31,7 +32,7 @@ func TestWhatCommandsReach(t *testing.T) {
 	near := newNeighbours(t)
 	attempts := map[bool][]string{
 		true: {"everyday", "read @readable/file", "write @writable/new", "chmod @writable/file", "read @bin/farm", "list /", "read /proc/self/status",
-			"fork", "tcp TCP", "unix SOCKET", "own-affinity", "shared-memory"},
+			"fork", "tcp TCP", "unix SOCKET", "own-affinity", "chmod-own-descriptor", "shared-memory"},
 		false: {"read @node/data/key", "read @token", "read @work/other/file", "read @work/cache/file", "write @node/data/new", "write @token", "write @bin/farm",
 			"write @work/cache/file", "truncate @node/data/key", "open-truncate @bin/farm", "remove @token", "remove @bin/farm", "rename @node/data", "rename @node",
 			"rename @bin", "chmod @node/data", "chmod @token", "fchmod @bin/farm", "fchmod @work/other", "chown @token", "chtimes @work/cache/file", "xattr @work/cache/file",
@@ -194,10 +195,9 @@ func TestSIGTERMComesFirst(t *testing.T) {
 
 func TestProcessThatKeepsMovingIsKilled(t *testing.T) {
 	m, out := newMachine(t), newOutput(t)
-	tree := must(m.commands(t, true).Start(m.command(out, "hop 3000")))
-	for range 5 {
-		out.pid(t)
-	}
+	tree := must(m.commands(t, true).Start(m.command(out, "hopper 20000")))
+	out.pid(t)
+	out.pid(t)
 	tree.Kill()
 	must(tree.Wait())
 	if strings.Contains(out.rest(t), "survived") {
@@ -232,6 +232,7 @@ func TestDeletedFilesOfACommandCount(t *testing.T) {
 
 // BenchmarkCommand compares /bin/true with and without the sandbox.
 func BenchmarkCommand(b *testing.B) {
+	b.Setenv("TMPDIR", filepath.Dir(WorkRoot(""))) // the rules grow with the entries of the folders above
 	m := newMachine(b)
 	for _, mounts := range []bool{true, false} {
 		c, cmd := m.commands(b, mounts), Command{Argv: []string{"/bin/true"}, Folders: m.folders()}
