@@ -68,6 +68,10 @@ var mutations = append([]mutation{
 		},
 	},
 	{
+		name: "hoard", what: "the farm keeps the files of a dropped task", promise: "resource usage", scenario: "files",
+		edits: []edit{{"scheduler/retention.go", "s.files.release(t.OutputFiles(), 0)", ""}},
+	},
+	{
 		name: "dropped", what: "a new leader does not send earlier assignments", promise: "goes on", scenario: "upgrades",
 		edits: []edit{{"replica/leases/leases.go", "		if held[t.ID] != t.Attempt {\n			x.assign(s, t)\n", "		if held[t.ID] != t.Attempt {\n"}},
 	},
