@@ -138,7 +138,7 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 	if derived {
 		t.ID = taskopts.ChildID(a.Task, len(l.submits)+1)
 	}
-	if k := t.kind(); k.Right == kinds.ByAllowance { // a worker for handlers must not use this right of the task's token
+	if k := t.kind(); k.Right == kinds.ByAllowance { // the uploads of its files could expire before the attempt ends
 		return "", fmt.Errorf("submit %s: %w: an attempt of a handler cannot submit a %s: use Client.Submit with a token that allows %s", t.ID, ErrInvalid, k.Name, k.Name.Plural())
 	}
 	m, err := t.request(false)

@@ -188,7 +188,8 @@ func (f programFarm) testMapWithFiles(t *testing.T) {
 func (f programFarm) testFailures(t *testing.T) {
 	out := t.TempDir()
 	// Input 2 fails until RetryJob gives it a task with another ID.
-	spec := tasks.Map{ID: "flaky", Command: []string{`printf "$FARM_TASK" >{}; test "$FARM_TASK" != flaky.1`}, Shell: true, KeepFiles: true}
+	spec := tasks.Map{ID: "flaky", Command: []string{`printf "$FARM_TASK $(cat seed)" >{}; test "$FARM_TASK" != flaky.1`}, Shell: true, KeepFiles: true,
+		InputDir: folderWith(t, "seed", "7"), InputFiles: func(json.RawMessage) ([]string, error) { return []string{"seed"}, nil }}
 	expectSummary(t, f.Map(spec, tasks.Values([]int{1, 2, 3})).ResultsWith(f.ctx, tasks.ResultOptions{OutDir: out}), `1="" 2! 3=""`)
 	if _, err := os.Stat(filepath.Join(out, "2")); err == nil {
 		t.Error("the file of a failed input has arrived")
@@ -196,7 +197,7 @@ func (f programFarm) testFailures(t *testing.T) {
 	must(f.WaitJob(f.ctx, spec.ID))(t)
 	must(f.RetryJob(f.ctx, spec.ID))(t)
 	expectSummary(t, f.JobResultsWith(f.ctx, spec.ID, tasks.ResultOptions{OutDir: out}), `1="" 2="" 3=""`)
-	expectFile(t, out, "2", "flaky.1/r1")
+	expectFile(t, out, "2", "flaky.1/r1 7")
 
 	spec = tasks.Map{Command: []string{"printf {} >same"}, Shell: true, KeepFiles: true}
 	got, err := summary(f.Map(spec, tasks.Values([]int{1, 2})).ResultsWith(f.ctx, tasks.ResultOptions{OutDir: out}))
