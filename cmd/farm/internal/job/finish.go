@@ -41,7 +41,11 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 // completeMap submits the inputs of a map, writes the results, and waits for the end of the
 // job.
 func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, results *resultFile, total int64, o *jobOptions) error {
-	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: "waiting for the end of the job"}).line)
+	end := "waiting for the end of the job"
+	if o.outDir != "" {
+		end = "receiving files"
+	}
+	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: end}).line)
 	defer bar.End()
 	failed, err := results.addAll(o.outcomes(ctx, run), o.maxFailures)
 	if err != nil {
