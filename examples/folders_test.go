@@ -41,6 +41,8 @@ func Read(Entry) {
 	os.ReadFile("x")
 }
 
+func Lazy(units.Order) []func() { return nil }
+
 func init() { names[credit] = "credit" }
 `,
 	"fold.go": `package main
@@ -56,7 +58,7 @@ const (
 
 type Entry struct {
 	code   string
-	Amount interface{ Cents() int }
+	Amount Euro
 	Kind   Kind
 }
 
@@ -134,6 +136,7 @@ func TestFoldsOfFolders(t *testing.T) {
 		{"--fold books:Add --continue", `"008 credit 1022"`, ""},
 		{"--fold books:Add", `"008 credit 1011"`, ""},
 		{"--fold other:Read", "", "map.go:23:5: os.ReadFile is not allowed: a cell has no files and no processes\n"},
+		{"--fold other:Add --call Lazy", "", "cannot travel from a program to a fold"},
 		{"--fold other:Fail", "", "at fold.go:34:"},
 	} {
 		stdout, stderr, err := farm(dir, "map --call Book --in orders.csv "+c.flags+" .")

@@ -46,7 +46,6 @@ func (p *Package) Fold(ctx context.Context, name string) (*Fold, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.addHeldTypes(n.list[0])
 	n.addInitializers()
 	for _, d := range n.list {
 		if pos, what := p.obstacle(n.graph, d); what != "" {
@@ -132,7 +131,7 @@ func (n *needs) reason(d *decl) string {
 }
 
 // cellPosition matches a position in the cell at the start of a text, or one in a declaration of a namespace.
-var cellPosition = regexp.MustCompile(`^(?:cell |in (\S+) )?(\d+):(\d+)\b`)
+var cellPosition = regexp.MustCompile(`^(?:cell[ :]|(?:in )?([\pL_][\pL\pN_.]*)[ :])?(\d+):(\d+)\b`)
 
 // Locate replaces the position in the cell at the start of each line of a message with that in the user's
 // file. It also returns why the fold needs the code at the first position, in brackets, or "".

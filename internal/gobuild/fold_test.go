@@ -35,9 +35,9 @@ var (
 	limit          = 3
 )
 
-func Add(s Shape) string {
+func Add(s Square) string {
 	unusedVariable := rand.Intn(limit) * 0
-	total += s.Area() + unusedVariable + random()
+	total += Shape(s).Area() + unusedVariable + random()
 	return fmt.Sprint(large, total, names)
 }
 
@@ -103,7 +103,9 @@ func TestFoldHasWhatItNeeds(t *testing.T) {
 		fmt.Sprintf("%d:5: x", line("var total")):    "a.go:21:2: x (Add needs total)",
 		fmt.Sprintf("%d:8: x", line("crypto/rand")):  "b.go:13:21: x (Add needs random)",
 		fmt.Sprintf("cell %d:2", line("total +=")+1): "a.go:29:2",
-		"in Square.Area 1:30":                        "b.go:25:30 (Add needs Square, which needs Square.Area)",
+		"Add:3:2":             "a.go:28:2",
+		"other.go:3:2":        "other.go:3:2",
+		"in Square.Area 1:30": "b.go:25:30 (Add needs Square, which needs Square.Area)",
 	} {
 		if located, reason := f.Locate(message); !strings.HasSuffix(located+reason, want) {
 			t.Errorf("%q is at %s%s, want %s", message, located, reason, want)

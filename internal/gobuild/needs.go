@@ -228,61 +228,8 @@ func (n *needs) addInitializers() {
 	}
 }
 
-// addHeldTypes adds the types that an interface in the parameters of a function may hold. It leaves out
-// those that need more than plain packages, of which a value can hardly be stored.
-func (n *needs) addHeldTypes(fn *decl) {
-	o, ok := n.scope.Lookup(fn.title()).(*types.Func)
-	if !ok {
-		return
-	}
-	var interfaces []*types.Interface
-	seen := map[types.Type]bool{}
-	for v := range o.Signature().Params().Variables() {
-		interfaces = appendInterfaces(interfaces, v.Type(), seen)
-	}
-	for _, d := range n.all {
-		t, ok := n.scope.Lookup(d.title()).(*types.TypeName)
-		if !ok || !slices.ContainsFunc(interfaces, func(i *types.Interface) bool { return hasMethodsOf(t, i) }) {
-			continue
-		}
-		if own := n.needsOf(d); !own.exported && !own.imports("os") {
-			n.add(d, fn)
-		}
-	}
-}
-
 func (n *needs) imports(path string) bool {
 	return slices.ContainsFunc(n.list, func(d *decl) bool {
 		return slices.ContainsFunc(n.usesOf(d).imports, func(i importUse) bool { return i.path == path })
 	})
-}
-
-func hasMethodsOf(t *types.TypeName, i *types.Interface) bool {
-	for m := range i.Methods() {
-		if found, _, _ := types.LookupFieldOrMethod(t.Type(), true, t.Pkg(), m.Name()); found == nil {
-			return false
-		}
-	}
-	return true
-}
-
-// appendInterfaces appends the interfaces among the parts of a type.
-func appendInterfaces(list []*types.Interface, t types.Type, seen map[types.Type]bool) []*types.Interface {
-	if seen[t] {
-		return list
-	}
-	seen[t] = true
-	switch u := t.Underlying().(type) {
-	case *types.Interface:
-		return append(list, u)
-	case *types.Map:
-		return appendInterfaces(appendInterfaces(list, u.Key(), seen), u.Elem(), seen)
-	case interface{ Elem() types.Type }:
-		return appendInterfaces(list, u.Elem(), seen)
-	case *types.Struct:
-		for f := range u.Fields() {
-			list = appendInterfaces(list, f.Type(), seen)
-		}
-	}
-	return list
 }

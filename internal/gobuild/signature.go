@@ -40,24 +40,63 @@ func (p *Package) Signature(ctx context.Context, name string) (*types.Signature,
 }
 
 func (p *Package) checkSignature(fn *types.Func) error {
-	text := func(t types.Type) string {
-		return types.TypeString(t, func(other *types.Package) string {
-			if other == fn.Pkg() {
-				return ""
-			}
-			return other.Name()
-		})
-	}
 	for v := range fn.Signature().Params().Variables() {
 		i, isInterface := v.Type().Underlying().(*types.Interface)
 		if isInterface && i.NumMethods() > 0 || isNoData(v.Type()) {
 			return fmt.Errorf("%s: %s has a parameter of the type %s, which no input can give: add a function whose parameters are data, such as numbers, strings and structs, and let it call %[2]s",
-				p.Fset.Position(v.Pos()), fn.Name(), text(v.Type()))
+				p.Fset.Position(v.Pos()), fn.Name(), typeText(v.Type()))
 		}
 	}
 	for v := range fn.Signature().Results().Variables() {
 		if isNoData(v.Type()) {
-			return fmt.Errorf("%s: %s returns a %s, which cannot leave its process: return data, such as a slice or a struct", p.Fset.Position(v.Pos()), fn.Name(), text(v.Type()))
+			return fmt.Errorf("%s: %s returns the type %s, which cannot leave its process: return data, such as a slice or a struct", p.Fset.Position(v.Pos()), fn.Name(), typeText(v.Type()))
+		}
+	}
+	return nil
+}
+
+func typeText(t types.Type) string {
+	return types.TypeString(t, func(p *types.Package) string {
+		if p.Path() == "main" {
+			return ""
+		}
+		return p.Name()
+	})
+}
+
+// CheckFoldable returns an error if the results of a function, whose type is from Signature, cannot reach a
+// fold exactly. A program can only name the types of the standard library in an interface.
+func (p *Package) CheckFoldable(name string, sig *types.Signature) error {
+	for v := range sig.Results().Variables() {
+		if part := unfoldable(v.Type(), map[types.Type]bool{}); part != nil {
+			return fmt.Errorf("%s: the result of %s contains the type %s, whose values cannot travel from a program to a fold: "+
+				"use data in place of functions, channels and your own interfaces", p.Fset.Position(v.Pos()), name, typeText(part))
+		}
+	}
+	return nil
+}
+
+// unfoldable returns a function, a channel or an interface of the user among the parts of a type, or nil.
+func unfoldable(t types.Type, seen map[types.Type]bool) types.Type {
+	named, isNamed := types.Unalias(t).(*types.Named)
+	if seen[t] || isNamed && (named.Obj().Pkg() == nil || named.Obj().Pkg().Path() != "main") {
+		return nil // the codec has rules of its own for types of other packages
+	}
+	seen[t] = true
+	switch u := t.Underlying().(type) {
+	case *types.Chan, *types.Signature:
+		return t
+	case *types.Interface:
+		if u.NumMethods() > 0 {
+			return t
+		}
+	case interface{ Elem() types.Type }:
+		return unfoldable(u.Elem(), seen)
+	case *types.Struct:
+		for f := range u.Fields() {
+			if part := unfoldable(f.Type(), seen); part != nil {
+				return part
+			}
 		}
 	}
 	return nil

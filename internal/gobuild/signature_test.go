@@ -53,6 +53,11 @@ type Own struct{ N int }
 func F(row rows.Row, rate Rate, own Own) {}
 func Wait(ctx context.Context)           {}
 func Lazy() iter.Seq[int]                { return nil }
+
+type Shapes struct{ All []interface{ Area() int } }
+
+func Held() *Shapes                  { return nil }
+func Data() (map[string]any, error) { return nil, nil }
 `}.write(t, t.TempDir()))
 	sig, err := p.Signature(t.Context(), "F")
 	if err != nil {
@@ -69,9 +74,15 @@ func Lazy() iter.Seq[int]                { return nil }
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	for name, want := range map[string]string{"Wait": "a.go:14:11: Wait has a parameter of the type context.Context", "Lazy": "Lazy returns a iter.Seq[int]"} {
+	for name, want := range map[string]string{"Wait": "a.go:14:11: Wait has a parameter of the type context.Context", "Lazy": "Lazy returns the type iter.Seq[int]"} {
 		_, err := p.Signature(t.Context(), name)
 		wantParts(t, fmt.Sprint(err), want)
+	}
+	for name, want := range map[string]string{"Held": "a.go:19:13: the result of Held contains the type interface{Area() int}", "Data": "<nil>"} {
+		if sig, err = p.Signature(t.Context(), name); err != nil {
+			t.Fatal(err)
+		}
+		wantParts(t, fmt.Sprint(p.CheckFoldable(name, sig)), want)
 	}
 }
 
