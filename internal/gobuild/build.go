@@ -36,12 +36,7 @@ func (p *Package) Build(ctx context.Context, archs []string) ([]Executable, erro
 }
 
 func (p *Package) build(ctx context.Context, arch string) (Executable, error) {
-	// Build constraints can give each architecture other files, and the files may have changed since Load.
-	list, err := p.list(ctx, arch, nil, "-find", ".")
-	if err != nil {
-		return Executable{}, p.compileError(err)
-	}
-	source, err := p.ownSource(ctx, arch, list[0])
+	source, err := p.sourceFor(ctx, arch)
 	if err != nil {
 		return Executable{}, err
 	}
@@ -67,4 +62,16 @@ func (p *Package) build(ctx context.Context, arch string) (Executable, error) {
 		return p.compileError(err)
 	})
 	return e, err
+}
+
+// sourceFor returns the files that build constraints select for an architecture.
+func (p *Package) sourceFor(ctx context.Context, arch string) (*Source, error) {
+	if arch == hostArch {
+		return p.Source, nil
+	}
+	list, err := p.list(ctx, arch, nil, "-find", ".")
+	if err != nil {
+		return nil, p.compileError(err)
+	}
+	return p.ownSource(ctx, arch, list[0])
 }
