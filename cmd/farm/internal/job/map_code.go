@@ -5,6 +5,7 @@ import (
 	"go/types"
 	"strings"
 
+	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/datafile"
 	"farm/cmd/farm/internal/work"
@@ -82,6 +83,9 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, e
 	fold := work.Source{Name: o.file}
 	sig, err := a.readFolder(ctx, o)
 	if err == nil && o.FoldCall != "" {
+		if err := o.folder.CheckFoldable(o.Call, sig); err != nil {
+			return fold, cmdline.UsageErrorf("%v", err)
+		}
 		fold, err = o.folder.Fold(ctx, a.io, o.Engine, o.FoldCall)
 	}
 	if err != nil {
