@@ -11,7 +11,8 @@
 // # Trust
 //
 // A program can write anything to its pipes. The executor bounds and checks all of it, and a violation fails only
-// that task. It never decodes a result, and it sets the kind, the attachments and the grants of subtasks itself.
+// that task: if a process from the pool breaks the protocol, the attempt begins again in a new one. The executor never
+// decodes a result, and it sets the kind, the attachments and the grants of subtasks itself.
 //
 // # The other side
 //

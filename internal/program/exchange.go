@@ -27,8 +27,9 @@ const (
 	maxTypeBytes = 1 << 10
 )
 
-// errUnsent reports that a process has died while it waited in the pool. The task must not fail for that.
-var errUnsent = errors.New("the process has died before the request")
+// errStale reports that a process from the pool had died, or has broken the protocol. An earlier task can be the cause,
+// so the attempt begins again in a new process.
+var errStale = errors.New("the process from the pool is unusable")
 
 // blamesProgram reports whether the error of a start would recur on each worker.
 func blamesProgram(errno syscall.Errno) bool {
@@ -77,6 +78,8 @@ func (c *exchange) converse() (spent bool, err error) {
 			return true, err
 		}
 	}
+	c.requests++
+	c.request.Number = c.requests
 	b, err := frame.End(c.request.Append(frame.Start(c.buf[:0], protocol.FrameRequest)))
 	if err != nil {
 		return true, &refusal{err: err}
@@ -92,7 +95,7 @@ func (c *exchange) converse() (spent bool, err error) {
 		return true, os.ErrDeadlineExceeded
 	}
 	if n, err := c.link.Write(b); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
-		return true, &refusal{err: errUnsent}
+		return true, &refusal{err: errStale}
 	} else if err != nil {
 		return true, err
 	}
@@ -185,9 +188,9 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 	switch {
 	case err != nil:
 		return true, err
-	case resp.Refusal != "":
+	case resp.Refusal != "" && (c.request.Call == "" || resp.Number == c.requests):
 		return true, &refusal{failure: &outcome.Failure{Kind: outcome.Compile, Message: resp.Refusal, Permanent: true}}
-	case c.request.Call == "", len(resp.Results) < waiting && (!resp.Spent || len(resp.Results) == 0), len(resp.Type) > maxTypeBytes, !utf8.ValidString(resp.Type):
+	case c.request.Call == "", resp.Number != c.requests, len(resp.Results) < waiting && (!resp.Spent || len(resp.Results) == 0), len(resp.Type) > maxTypeBytes, !utf8.ValidString(resp.Type):
 		return true, frame.ErrInvalid
 	}
 	c.meter.Allocated(min(max(resp.Allocated, 0), resources.MaxMemory))
@@ -246,6 +249,8 @@ func (c *exchange) ending(err error) (*outcome.Failure, error) {
 	case isMain && !broken && c.death.Status.Exited() && c.death.Status.ExitStatus() == 0:
 		c.request.Inputs = nil
 		return nil, nil
+	case c.requests > 1 && (broken || c.death.Status.ExitStatus() == subprocess.ExitProtocol):
+		return nil, errStale
 	}
 	return c.cause(c.process), nil
 }

@@ -174,7 +174,10 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		if err := x.prepare(); err != nil {
 			return nil, err
 		}
-		if f, err = x.useProcess(); !errors.Is(err, errUnsent) && (f != nil || err != nil || len(x.request.Inputs) == 0) {
+		switch f, err = x.useProcess(); {
+		case errors.Is(err, errStale): // only the first process comes from the pool
+			x.results, x.resultBytes, x.subtasks = outcome.Results{}, 0, subtasks{}
+		case f != nil || err != nil || len(x.request.Inputs) == 0:
 			return f, err
 		}
 		x.dropProcess()

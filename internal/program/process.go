@@ -39,6 +39,7 @@ type process struct {
 	killsBefore uint64            // result of confine.MemoryKills at its start
 	cpu         time.Duration     // its processor time up to which attempts have reported it
 	tidy        bool              // it claims that its folder needs no preparation for a task without input files
+	requests    uint64            // number of the last one
 	buf         []byte            // for requests
 
 	// The worker watches the folder whenever it does not use it itself, also between tasks.

@@ -88,8 +88,9 @@ func TestProcessThatDiesInThePoolFailsNoTask(t *testing.T) {
 
 func TestProcessThatComputesInThePoolEnds(t *testing.T) {
 	u := use(t, sample)
-	first := u.process(tasks.Task{})
-	u.must(u.run(tasks.Task{Call: "Conceal", Inputs: encode((&protocol.Response{Results: []protocol.Result{{JSON: []byte("1")}}}).Append(nil))}).Err())
+	own := map[string][]byte{"computes": nil}
+	first := u.process(tasks.Task{Files: own})
+	u.must(u.run(tasks.Task{Call: "Conceal", Files: own, Inputs: encode(response(2, one))}).Err())
 	for began := time.Now(); syscall.Kill(pidOf(first), 0) == nil; time.Sleep(time.Millisecond) {
 		if time.Since(began) > program.IdleTime-time.Second {
 			t.Fatal("the process still runs")
@@ -254,25 +255,42 @@ func TestSubtasks(t *testing.T) {
 	}
 }
 
+var one = protocol.Result{JSON: []byte("1")}
+
+// response returns the response to the request with this number.
+func response(number uint64, results ...protocol.Result) []byte {
+	return (&protocol.Response{Number: number, Results: results}).Append(nil)
+}
+
+// The real response follows the forged one, and must not become the result of the next task.
+func TestSurplusResponseHarmsNoLaterTask(t *testing.T) {
+	u := use(t, sample)
+	own := map[string][]byte{"surplus": nil}
+	u.must(u.run(tasks.Task{Call: "Forge", Files: own, Inputs: encode([]any{protocol.FrameResponse, response(1, one), 1})}).Err())
+	if info := u.run(tasks.Task{Call: "Square", Files: own, Inputs: encode(3)}); fmt.Sprintf("%s", info.Results) != "[9]" || info.Attempt != 1 {
+		t.Errorf("%s, %v", info.Results, info.Err())
+	}
+}
+
 func TestNonsenseFailsOnlyItsTask(t *testing.T) {
 	u := use(t, sample)
-	response := func(results ...protocol.Result) []byte { return (&protocol.Response{Results: results}).Append(nil) }
-	one := protocol.Result{JSON: []byte("1")}
+	own := map[string][]byte{"nonsense": nil} // each case gets a new process
 	for name, frame := range map[string][]any{
 		"type":             {99, nil, 1},
 		"ready":            {protocol.FrameReady, []byte{1}, 1},
-		"no results":       {protocol.FrameResponse, response(), 1},
-		"two results":      {protocol.FrameResponse, response(one, one), 1},
-		"no JSON":          {protocol.FrameResponse, response(protocol.Result{JSON: []byte("{")}), 1},
-		"no UTF-8":         {protocol.FrameResponse, response(protocol.Result{JSON: []byte("\"\xff\"")}), 1},
-		"no fold":          {protocol.FrameResponse, response(protocol.Result{JSON: one.JSON, Encoded: one.JSON}), 1},
+		"no results":       {protocol.FrameResponse, response(1), 1},
+		"two results":      {protocol.FrameResponse, response(1, one, one), 1},
+		"no JSON":          {protocol.FrameResponse, response(1, protocol.Result{JSON: []byte("{")}), 1},
+		"no UTF-8":         {protocol.FrameResponse, response(1, protocol.Result{JSON: []byte("\"\xff\"")}), 1},
+		"no fold":          {protocol.FrameResponse, response(1, protocol.Result{JSON: one.JSON, Encoded: one.JSON}), 1},
+		"other request":    {protocol.FrameResponse, response(0, one), 1},
 		"cleaning":         {protocol.FrameClean, nil, 1},
 		"progress":         {protocol.FrameProgress, []byte{1}, 1},
 		"subtask":          {protocol.FrameSubmit, wire.AppendString([]byte{0}, "["), 1},
 		"input of subtask": {protocol.FrameSubmit, wire.AppendString([]byte{1}, `{"Call":"F"}`), 1},
 	} {
 		t.Log(name)
-		u.expectFailure(u.run(tasks.Task{Call: "Forge", Inputs: encode(frame)}), "crash", "broke its connection")
+		u.expectFailure(u.run(tasks.Task{Call: "Forge", Files: own, Inputs: encode(frame)}), "crash", "broke its connection")
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 12 {

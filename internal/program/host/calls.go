@@ -58,7 +58,7 @@ func serveCalls() {
 // answer calls a function for the inputs of a request, and sends the response. It stops after a call that has
 // panicked or left something behind, because the next one could fail for that.
 func (s *server) answer(req *protocol.Request) {
-	resp, finished := &protocol.Response{}, false
+	resp, finished := &protocol.Response{Number: req.Number}, false
 	defer func() {
 		if !finished {
 			resp.Results, resp.Spent = append(resp.Results, protocol.Result{Error: clip(abortion(recover()))}), true

@@ -100,7 +100,7 @@ func (t *Task) SaveCheckpoint(v any) error {
 	if err == nil && worker != nil {
 		_, err = t.call(protocol.FrameCheckpoint, data)
 	}
-	return err
+	return withoutCellAdvice(err)
 }
 
 // LoadCheckpoint loads the checkpoint of the present input, and reports whether there is one.

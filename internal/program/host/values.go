@@ -183,13 +183,21 @@ func encode(v reflect.Value, forFold bool) protocol.Result {
 		return protocol.Result{Missing: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}
 	}
 	if err != nil {
-		return protocol.Result{Error: clip("the fold cannot get the result: " + err.Error())}
+		return protocol.Result{Error: clip("the fold cannot get the result: " + withoutCellAdvice(err).Error())}
 	}
 	j, exact, _ := value.MarshalExact(units[0].Data, 0, value.MarshalOptions{MaxBytes: protocol.MaxResult})
 	if !exact || !bytes.Equal(j, r.JSON) { // methods of the types can write other JSON
 		r.Encoded = units[0].Data
 	}
 	return r
+}
+
+// withoutCellAdvice replaces the advice in an error of the codec, which is meant for the variables of cells.
+func withoutCellAdvice(err error) error {
+	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+		return fmt.Errorf("%s%s is %s: use plain data, with concrete types instead of interfaces", e.Variable, e.Path, e.Reason)
+	}
+	return err
 }
 
 // marshal returns the JSON of a value, with the notation of package value for what encoding/json refuses.

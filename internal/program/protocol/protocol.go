@@ -85,6 +85,7 @@ const (
 
 // Request asks the process to call a function for inputs, or describes the task of the function main.
 type Request struct {
+	Number       uint64 // among the requests to this process
 	Task, Job    string
 	Attempt      uint32
 	ScheduledFor int64 // Unix time in nanoseconds; 0 unless a schedule has submitted the task
@@ -104,7 +105,7 @@ type Request struct {
 
 // Append appends the body of the frame.
 func (r *Request) Append(b []byte) []byte {
-	b = wire.AppendString(wire.AppendString(b, r.Task), r.Job)
+	b = wire.AppendString(wire.AppendString(wire.AppendUint(b, r.Number), r.Task), r.Job)
 	b = wire.AppendInt(wire.AppendUint(b, uint64(r.Attempt)), r.ScheduledFor)
 	b = frame.AppendMap(b, r.Args, wire.AppendString)
 	b = frame.AppendMap(b, r.After, func(b []byte, d Dependency) []byte {
@@ -119,7 +120,7 @@ func (r *Request) Append(b []byte) []byte {
 // ReadRequest is the opposite of Append. It ignores what a later worker appends.
 func ReadRequest(body []byte) (*Request, error) {
 	in := wire.NewReader(body)
-	r := &Request{Task: in.String(), Job: in.String(), Attempt: uint32(in.Uint()), ScheduledFor: in.Int()}
+	r := &Request{Number: in.Uint(), Task: in.String(), Job: in.String(), Attempt: uint32(in.Uint()), ScheduledFor: in.Int()}
 	r.Args = frame.ReadMap(in, in.String)
 	r.After = frame.ReadMap(in, func() Dependency { return Dependency{in.Bytes(), in.String(), in.String()} })
 	r.CPUs, r.Memory = int(in.Int()), in.Int()
@@ -140,6 +141,7 @@ type Result struct {
 // Response has the results of the first inputs of a request. If there are further inputs, Spent is set, and the
 // worker gives them to another process.
 type Response struct {
+	Number    uint64 // as in the request
 	Refusal   string // reason why the program cannot run the request at all
 	Results   []Result
 	Type      string // of the results, if a fold gets them and it consists of predeclared types
@@ -150,7 +152,7 @@ type Response struct {
 
 // Append appends the body of the frame.
 func (r *Response) Append(b []byte) []byte {
-	b = wire.AppendString(wire.AppendString(b, r.Refusal), r.Type)
+	b = wire.AppendString(wire.AppendString(wire.AppendUint(b, r.Number), r.Refusal), r.Type)
 	b = wire.AppendUint(wire.AppendInt(wire.AppendBool(wire.AppendBool(b, r.Spent), r.Tidy), r.Allocated), uint64(len(r.Results)))
 	for i := range r.Results {
 		x := &r.Results[i]
@@ -162,7 +164,7 @@ func (r *Response) Append(b []byte) []byte {
 // ReadResponse is the opposite of Append. It refuses more than most results.
 func ReadResponse(body []byte, most int) (*Response, error) {
 	in := wire.NewReader(body)
-	r := &Response{Refusal: in.String(), Type: in.String(), Spent: in.Bool(), Tidy: in.Bool(), Allocated: in.Int()}
+	r := &Response{Number: in.Uint(), Refusal: in.String(), Type: in.String(), Spent: in.Bool(), Tidy: in.Bool(), Allocated: in.Int()}
 	n := in.Count()
 	if n > most {
 		return nil, frame.ErrInvalid

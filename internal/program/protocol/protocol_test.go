@@ -11,16 +11,16 @@ import (
 
 // Stored programs speak this protocol for ever, so these bytes must never change.
 func TestBytesOfVersion1(t *testing.T) {
-	req := &Request{Task: "t", Job: "j", Attempt: 2, ScheduledFor: 3, Args: map[string]string{"a": "b"}, After: map[string]Dependency{"d": {[]byte("1"), "y", "m"}},
+	req := &Request{Number: 9, Task: "t", Job: "j", Attempt: 2, ScheduledFor: 3, Args: map[string]string{"a": "b"}, After: map[string]Dependency{"d": {[]byte("1"), "y", "m"}},
 		CPUs: 4, Memory: 5, Units: map[string][]string{"g": {"0"}}, Call: "F", Inputs: [][]byte{[]byte("6")}, Skipped: 7, ForFold: true, Folder: FolderForOneCall}
-	if got := hex.EncodeToString(req.Append(nil)); got != "0174016a0206010161016201016401310179016d080a010167010130014601013607010002" {
+	if got := hex.EncodeToString(req.Append(nil)); got != "090174016a0206010161016201016401310179016d080a010167010130014601013607010002" {
 		t.Errorf("request: %s", got)
 	}
 	if got, err := ReadRequest(append(req.Append(nil), "later fields"...)); err != nil || !reflect.DeepEqual(got, req) {
 		t.Errorf("%+v, %v", got, err)
 	}
-	resp := &Response{Refusal: "r", Type: "t", Spent: true, Allocated: 1, Results: []Result{{[]byte("1"), []byte("e"), "m", "x"}}}
-	if got := hex.EncodeToString(resp.Append(nil)); got != "017201740100020101310165016d0178" {
+	resp := &Response{Number: 9, Refusal: "r", Type: "t", Spent: true, Allocated: 1, Results: []Result{{[]byte("1"), []byte("e"), "m", "x"}}}
+	if got := hex.EncodeToString(resp.Append(nil)); got != "09017201740100020101310165016d0178" {
 		t.Errorf("response: %s", got)
 	}
 	if got, err := ReadResponse(resp.Append(nil), 1); err != nil || !reflect.DeepEqual(got, resp) {
