@@ -66,10 +66,14 @@ func (a *actions) showStatus(s *tasks.Status) {
 	fmt.Fprintln(a.io.Out)
 	a.nodeTable(s).Print()
 	fmt.Fprintln(a.io.Out)
-	workers := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "HAS", "ALLOWS")
+	columns := []string{"WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "HAS"}
+	if slices.ContainsFunc(s.Workers, func(w tasks.WorkerStatus) bool { return len(w.Allows) > 0 }) {
+		columns = append(columns, "ALLOWS")
+	}
+	workers := a.io.Table(columns...)
 	shown, omitted := statusWorkers(s.Workers, a.io.OutTerm)
 	for _, w := range shown {
-		workers.Row(w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, view.LabelsAndHandlers(w.Labels, w.Handlers), allows(w))
+		workers.Row([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, view.LabelsAndHandlers(w.Labels, w.Handlers), allows(w)}[:len(columns)]...)
 	}
 	workers.Print()
 	if omitted > 0 {
