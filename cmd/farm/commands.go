@@ -12,6 +12,7 @@ import (
 	"farm/cmd/farm/internal/completion"
 	"farm/cmd/farm/internal/cron"
 	"farm/cmd/farm/internal/dev"
+	"farm/cmd/farm/internal/gotool"
 	"farm/cmd/farm/internal/job"
 	"farm/cmd/farm/internal/manual"
 	"farm/cmd/farm/internal/node"
@@ -24,7 +25,7 @@ import (
 
 // groups has the order of the commands in the help, the man page and the reference.
 var groups = []struct{ title, commands string }{
-	{"Run work", "submit map run exec repl cron"},
+	{"Run work", "submit map run exec repl cron go"},
 	{"Watch and control work", "status dashboard task logs job queue"},
 	{"Keep data in namespaces", "get set remove scatter gather ns"},
 	{"Operate a farm", "dev node worker backup restore verify"},
@@ -41,6 +42,7 @@ func (a *app) commands() (sorted []*cli.Command) {
 		job.Commands(a.io, a.farm),
 		repl.Commands(a.io, a.farm),
 		cron.Commands(a.io, a.farm),
+		gotool.Commands(a.io),
 		queue.Commands(a.io, a.farm),
 		ns.Commands(a.io, a.farm),
 		cluster.Commands(a.io, a.farm),

@@ -285,9 +285,9 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 		case missing == nil && strings.Contains(name, "/"):
 			advice = "its interpreter or loader is missing; check the #! line of a script, also for a Windows line end"
 		case strings.ContainsAny(name, " |;<>"):
-			advice = "there is no such program; write each argument as a word of its own, or use --shell"
+			advice = "there is no such program: write each argument as a word of its own, or use --shell"
 		default:
-			advice = "there is no such program; install it there, choose workers with --label, or name a file that travels, such as ./" + filepath.Base(name)
+			advice = "there is no such program: install it there, choose workers with --label, or send it with a relative path such as ./" + filepath.Base(name)
 		}
 	default:
 		advice = e.Err.Error()

@@ -1,7 +1,9 @@
 package job
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -65,7 +67,7 @@ func (a *actions) runCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			o.display = a.commandDisplay(o.tag)
+			o.display, o.checkInput = a.commandDisplay(o.tag), o.checkLine
 			return a.launch(c.Context, &o.jobOptions, src)
 		},
 	}
@@ -93,6 +95,14 @@ func (o *runOptions) validate() (err error) {
 	return o.jobOptions.validate()
 }
 
+// checkLine returns an error if an input has no command line.
+func (o *runOptions) checkLine(position int64, input json.RawMessage) error {
+	if _, err := o.template.Expand(input, position+1); err != nil {
+		return templateError(fmt.Errorf("input %d: %w", position, err))
+	}
+	return nil
+}
+
 // templateError gives an error of a command line the right exit code.
 func templateError(err error) error {
 	if errors.Is(err, argv.ErrLimit) {
@@ -116,9 +126,10 @@ func (a *actions) chooseInputs(o *runOptions) {
 	case o.template.NeedsColumns():
 		in.Type = &records.Type{Kind: records.Map, Name: "a row", Elem: &records.Type{}}
 	case detect && !slices.ContainsFunc(in.Paths, func(path string) bool { return records.FormatOf(path) != records.Auto }):
-		in.Format = records.Text
+		in.Format, in.Encoding = records.Text, cmp.Or(in.Encoding, "utf-8") // a NUL byte must not pass for UTF-16
 	}
-	if names := o.template.Names(); len(names) > 0 && !o.template.NeedsColumns() && (in.Format == records.Text || in.sweep.given() && len(in.sweep.axes) == 0) {
+	noColumns := in.Format == records.Text || in.sweep.given() && len(in.sweep.axes) == 0
+	if names := o.template.Names(); len(names) > 0 && noColumns && !o.template.NeedsColumns() {
 		a.io.Message("%s stays as it is, because the inputs have no columns; write {%s} to say that you mean this", names[0], names[0])
 	}
 }

@@ -1,0 +1,224 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// commandFarm is a farm that runs commands, and the folder of its user.
+type commandFarm struct{ dir string }
+
+// run runs a farm command. Spaces separate the words of line, and each of more is one further word.
+func (f commandFarm) run(t *testing.T, stdin, line string, more ...string) commandResult {
+	t.Helper()
+	return runProcess(t, f.dir, stdin, append(strings.Fields(line), more...)...)
+}
+
+// has checks the exit code, and that each text is in standard error.
+func (r commandResult) has(t *testing.T, code int, texts ...string) {
+	t.Helper()
+	for _, text := range append(texts, "") {
+		if r.code != code || !strings.Contains(r.err, text) {
+			t.Errorf("%.600v; want exit code %d and %q", r, code, text)
+			return
+		}
+	}
+}
+
+// prints checks that a command has succeeded with this standard output.
+func (r commandResult) prints(t *testing.T, want string) {
+	t.Helper()
+	if r.code != 0 || r.out != want {
+		t.Errorf("exit code %d, %.300q, %.600s; want %.300q", r.code, r.out, r.err, want)
+	}
+}
+
+func needTools(t *testing.T, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		if _, err := exec.LookPath(name); err != nil && os.Getenv("FARM_TEST_TOOLS") == "required" {
+			t.Fatal(err)
+		} else if err != nil {
+			t.Skipf("%s is not installed", name)
+		}
+	}
+}
+
+const foldsOfCommands = `import "fmt"
+
+var total int
+var texts string
+
+func Add(n int) int { total += n; return total }
+func Text(s string) string { texts += fmt.Sprintf("%q", s); return texts }
+func Size(b []byte) int { total += len(b); return total }
+func Point(p struct{ X, Y float64 }) float64 { return p.X * p.Y }
+func Pair(a, b int) int { return a - b }
+`
+
+// All cases share one farm.
+func TestRun(t *testing.T) {
+	t.Parallel()
+	f := commandFarm{t.TempDir()}
+	startFarm(t, f.dir, "--label", "zone=west", "--cpus", "4", "--resource", "gpu=4,7")
+	if !strings.Contains(f.run(t, "", "worker list -o {{.allows}}").out, "command") && os.Getenv("FARM_TEST_TOOLS") != "required" {
+		t.Skip("this machine cannot confine commands")
+	}
+	writeTree(t, f.dir, map[string]string{
+		"in/a.txt": "one two\nthree\n", "in/b c.txt": "it's \"four\"\n", "in/d.e.txt": "5 6\n7 8", "folds.go": foldsOfCommands,
+		"params.csv": "rate,name\n0.10,x y\n1e-3,$HOME\n", "fit.sh": `echo "$@" $OMP_NUM_THREADS`, "simulate": "#!/bin/sh\necho $(($1 * 2))\n",
+	})
+	if err := os.Chmod(filepath.Join(f.dir, "simulate"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for name, test := range map[string]func(*testing.T){
+		"Inputs": f.testInputs, "Files": f.testFiles, "Environment": f.testEnvironment, "Output": f.testOutput, "Failures": f.testFailures,
+		"Folds": f.testFolds, "FollowAndCancel": f.testFollowAndCancel, "OutputLimit": f.testOutputLimit, "LikeParallel": f.testLikeParallel,
+	} {
+		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
+	}
+}
+
+func (f commandFarm) testInputs(t *testing.T) {
+	f.run(t, "", "run --in params.csv --file fit.sh --cpus 4 --retries 2 -- sh fit.sh --rate {rate} {name}").check(t, 0, "--rate 0.10 x y 4\n--rate 1e-3 $HOME 4\n", "")
+	f.run(t, "1.0\n\"a\", b\n", "run -- echo {#}:{}").check(t, 0, "1:1.0\n2:\"a\", b\n", "")
+	f.run(t, "a,b\n1,2\n", "run -- echo {b}").prints(t, "2\n")
+	once := f.run(t, "a\nb\n", "run --label zone=west -- echo once")
+	once.prints(t, "once\n")
+	once.has(t, 0, "runs once")
+	f.run(t, "", "run -- echo {}").prints(t, "")
+	f.run(t, "a\x00b\n", "run -- echo {}").has(t, exitUsage, "NUL")
+	f.run(t, "", "run --id typo --in params.csv -- echo {rte}").has(t, exitUsage, `no column "rte"`)
+	f.run(t, "", "job show typo").has(t, exitFailed)
+	f.run(t, "", "run --preview --in params.csv -- fit {name} {rate}").prints(t, "fit 'x y' 0.10\nfit '$HOME' 1e-3\n")
+	f.run(t, "", "run --detach --id later --grid n=08..10 -- echo x{n}").prints(t, "later\n")
+	f.run(t, "", "job results --tag later").prints(t, "08\tx08\n09\tx09\n10\tx10\n")
+}
+
+func (f commandFarm) testFiles(t *testing.T) {
+	needTools(t, "gzip")
+	f.run(t, "", "run --files in/*.txt --out-dir out -- gzip -k {}").has(t, 0, "wrote 3 files")
+	packed, err := os.ReadFile(filepath.Join(f.dir, "out/in/b c.txt.gz"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text, err := io.ReadAll(r); err != nil || string(text) != "it's \"four\"\n" {
+		t.Errorf("%q, %v", text, err)
+	}
+}
+
+func (f commandFarm) testEnvironment(t *testing.T) {
+	f.run(t, "", "run --id env --resource gpu=2 --env TZ=CET --env A=b --shell --", `echo $FARM_TASK $FARM_JOB $CUDA_VISIBLE_DEVICES $TZ $A $MKL_NUM_THREADS "[$`+farmEnv+`]"; ls -A; cat`).
+		prints(t, "env.0 env 4,7 CET b 1 []\n")
+	r := f.run(t, "", "run --shell --", `test "${CUDA_VISIBLE_DEVICES-all}" = "" && touch left && pwd`)
+	if r.code != 0 || fileExists(strings.TrimSpace(r.out)) {
+		t.Errorf("the folder still exists, or the command sees GPUs: %+v", r)
+	}
+}
+
+func (f commandFarm) testOutput(t *testing.T) {
+	data := make([]byte, 2<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	writeTree(t, f.dir, map[string]string{"bytes/1": string(data), "bytes/2": "", "bytes/3": "a\r\n\x00b"})
+	f.run(t, "", "run --files bytes/* -- cat").prints(t, string(data)+"a\r\n\x00b")
+	f.run(t, "a\nb\n", "run --tag --shell --", "echo 1; echo 2; echo note {} >&2").check(t, 0, "a\t1\na\t2\nb\t1\nb\t2\n", "a\tnote a\nb\tnote b\n")
+}
+
+func (f commandFarm) testOutputLimit(t *testing.T) {
+	f.run(t, "", "run -- head -c 67108865 /dev/zero").has(t, exitRefused, "limit of 64 MiB", "--out-dir")
+}
+
+func (f commandFarm) testFailures(t *testing.T) {
+	r := f.run(t, "1\n2\n3\n", "run --max-failures -1 --shell --", "echo {}; test {} != 2 || { seq 50000 >&2; exit 3; }")
+	r.has(t, exitFailed, `input 1, "2", failed`, "exit code 3 on worker n", "\n    50000\n")
+	if r.out != "1\n3\n" {
+		t.Errorf("%q", r.out)
+	}
+	f.run(t, "", "run --shell --", "kill -SEGV $$").has(t, exitFailed, "signal SIGSEGV")
+	f.run(t, "", "run -- no-such-program").has(t, exitFailed, `cannot start "no-such-program" on worker n`)
+	f.run(t, "", "run --timeout 200ms --shell --", `trap "exit 0" TERM; sleep 600 & wait`).has(t, exitFailed, "timed out after 200ms")
+	f.run(t, "", "run --retries 1 --shell --", "echo attempt $FARM_ATTEMPT; test $FARM_ATTEMPT = 2").prints(t, "attempt 2\n")
+}
+
+func (f commandFarm) testFolds(t *testing.T) {
+	f.run(t, "", "run --grid seed=1..20 --fold stats:Add -- ./simulate {seed}").has(t, exitUsage, "has no function Add")
+	f.run(t, "", "submit --ns stats folds.go").has(t, 0)
+	f.run(t, "", "run --grid seed=1..20 --fold stats:Add -- ./simulate {seed}").prints(t, "420\n")
+	const fold = "run --fold-source folds.go --fold fresh:"
+	f.run(t, "a\n\\377\n", fold+"Text -- printf {}").prints(t, `"\"a\"\"\\xff\""`+"\n")
+	f.run(t, "", fold+"Size -- head -c 1000000 /dev/zero").prints(t, "1000000\n")
+	f.run(t, "", fold+"Point -- echo", `{"X": 1.5, "Y": 2}`).prints(t, "3\n")
+	f.run(t, "", fold+"Pair -- echo [5,3]").prints(t, "2\n")
+	f.run(t, "", fold+"Add -- echo five").has(t, exitFailed, `the command printed "five\n"`)
+
+	f.run(t, "", "run --id first -- echo 21").prints(t, "21\n")
+	f.run(t, "", "submit --after first.0 -c", `import "farm"; var n int; var b []byte; farm.Result("first.0", &n); farm.Result("first.0", &b); 2*n + len(b)`).prints(t, "45\n")
+}
+
+func (f commandFarm) testFollowAndCancel(t *testing.T) {
+	f.run(t, "", "run --detach --id long --shell --", `trap "echo bye; exit" TERM; while :; do echo running; sleep 0.1; done`).has(t, 0)
+	logs := farmProcess(t.Context(), f.dir, "logs", "-f", "long.0")
+	pipe, err := logs.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := logs.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = logs.Wait() }() // the task does not succeed
+	out := bufio.NewReader(pipe)
+	if line, err := out.ReadString('\n'); line != "running\n" {
+		t.Errorf("%q, %v", line, err)
+	}
+	f.run(t, "", "job cancel long").has(t, 0)
+	_, _ = io.Copy(io.Discard, out)
+	await(t, "the answer of the command to SIGTERM", func() bool { return strings.Contains(f.run(t, "", "logs long.0").out, "bye") })
+}
+
+// testLikeParallel runs everyday uses of GNU parallel with both programs.
+func (f commandFarm) testLikeParallel(t *testing.T) {
+	needTools(t, "parallel", "awk", "gzip")
+	const paths = "a/b.c/d.tar.gz\n/top\n.rc\nwith space/it's $HOME.txt\ndir/\n"
+	for _, c := range []struct{ stdin, parallel, farm string }{
+		{paths, `echo`, `--in - -- echo`},
+		{paths, `echo {#} {} {.} {/} {//} {/.}`, `-- echo {#} {} {.} {/} {//} {/.}`},
+		{"", `wc -l ::: in/*.txt`, `--files 'in/*.txt' -- wc -l`},
+		{"", `--tag sort -r ::: in/*.txt`, `--tag --files 'in/*.txt' -- sort -r`},
+		{"", `'gzip -nc < {}' ::: in/*.txt`, `--files 'in/*.txt' --shell -- 'gzip -nc < {}'`},
+		{"", `'echo {/.}: $(tr a-z A-Z < {} | head -1)' ::: in/*.txt`, `--files 'in/*.txt' --shell -- 'echo {/.}: $(tr a-z A-Z < {} | head -1)'`},
+		{"", `-q awk '{print $2}' {} ::: in/*.txt`, `--files 'in/*.txt' -- awk '{print $2}' {}`},
+		{"", `--tag echo {2}-{1} ::: a b ::: 1 2 3`, `--tag --grid x=a,b --grid n=1..3 -- echo {n}-{x}`},
+		{"", `--header : --colsep , echo {name} {rate} :::: params.csv`, `--in params.csv -- echo {name} {rate}`},
+		{"a\tb c\nd\te\n", `--colsep '\t' echo {2} {1}`, `--format tsv --header none -- echo {2} {1}`},
+		{"3\n4\n", `'echo $(({} * {}))'`, `--shell -- 'echo $(({} * {}))'`},
+		{"echo a | tr a b\nprintf c\n", ``, `-- sh -c {}`},
+	} {
+		var outputs []string
+		for _, line := range []string{"parallel --will-cite -k " + c.parallel, `"$0" run ` + c.farm} {
+			cmd := exec.CommandContext(t.Context(), "sh", "-c", line, os.Args[0])
+			var errs strings.Builder
+			cmd.Dir, cmd.Stdin, cmd.Stderr = f.dir, strings.NewReader(c.stdin), &errs
+			cmd.Env = append(farmProcess(t.Context(), f.dir).Env, "PARALLEL_HOME="+t.TempDir(), "PARALLEL_SHELL=/bin/sh", "LC_ALL=C")
+			out, err := cmd.Output()
+			if err != nil || len(out) == 0 {
+				t.Errorf("%s: %v, %s", line, err, &errs)
+			}
+			outputs = append(outputs, string(out))
+		}
+		if outputs[0] != outputs[1] {
+			t.Errorf("parallel %s prints %q, and farm %q", c.parallel, outputs[0], outputs[1])
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package argv
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func expand(line []string, shell bool, input string) ([]string, error) {
+	t, err := Parse(line, shell)
+	if err != nil {
+		return nil, err
+	}
+	return t.Expand(json.RawMessage(input), 7)
+}
+
+// The expected parts are those that GNU parallel prints.
+func TestPartsOfPaths(t *testing.T) {
+	for path, want := range map[string]string{
+		"a/b.c/d.tar.gz": "a/b.c/d.tar|d.tar.gz|a/b.c|d.tar", "a/b.c/d": "a/b.c/d|d|a/b.c|d", "a/b.c/": "a/b.c/||a|", "/a": "/a|a|/|a",
+		"/": "/||/|", "a//": "a//||.|", ".rc": "|.rc|.|", "d/.rc": "d/|.rc|d|", "a.": "a|a.|.|a", "..": ".|..|.|.", "../x": "../x|x|..|x",
+		"": "||.|", "a//b": "a//b|b|a|b", "//a": "//a|a|/|a", "a/./b": "a/./b|b|a/.|b", "./": "./||.|",
+	} {
+		got, err := expand([]string{"p", "{.}|{/}|{//}|{/.}"}, false, `"`+path+`"`)
+		if err != nil || got[1] != want {
+			t.Errorf("%q: %q, %v; want %q", path, got, err, want)
+		}
+	}
+}
+
+func TestExpand(t *testing.T) {
+	const row = `{"rate":0.10,"path":"d/x.y","first name":"a b"}`
+	for _, c := range []struct{ line, input, want string }{ // | separates arguments; ! begins a part of an error
+		{"p|{}|x{#}{}", `"a b"`, "p|a b|x7a b"},
+		{"p|-v", `"a b"`, "p|-v|a b"},
+		{"p|{#}", `"a"`, "p|7"},
+		{"p", row, "p|0.10|d/x.y|a b"},
+		{"p|{}|<{}>", `["a",1e3]`, "p|a|1e3|<a 1e3>"},
+		{"p|{2}|{1/.}", `["d/a.b",12345678901234567890]`, "p|12345678901234567890|a"},
+		{"p|{rate}|{path/.}|{first name}|${rate}", row, "p|0.10|x|a b|$0.10"},
+		{"p|{a}|{b}|{c}", `{"a":null,"b":[1, {"x": true}],"c":"\ud83d\ude00\\ud800\ufffd"}`, "p||[1,{\"x\":true}]|😀\\ud800\ufffd"},
+		{"p|{a}|{b}", `{"a":"{b}","b":"{} {{}}"}`, "p|{b}|{} {{}}"},
+		{"p|{{}}|{{rate}}|{{{rate}}}|{{%}}", row, "p|{}|{rate}|{0.10}|{%}"},
+		{"awk|{print $1} {if (x) {print}} END {exit}|{path}", row, "awk|{print $1} {if (x) {print}} END {exit}|d/x.y"},
+		{"jq|{a: {b: {rate}}, c}|{a,b}|{{.x}}", row, "jq|{a: {b: 0.10}, c}|{a,b}|{{.x}}"},
+		{"jq|{name}|a{3}|{}", `"f"`, "jq|{name}|a{3}|f"},
+		{"p|${HOME} %{http_code} @{u}|{rate}", row, "p|${HOME} %{http_code} @{u}|0.10"},
+		{"p|a{3}|{{}}|}{", "null", "p|a{3}|{}|}{"},
+		{"p|<{}>", "null", "p|<>"},
+		{"p|{rte}", row, `!no column "rte"`},
+		{"p|{}|{rte.}", row, `!no column "rte"`},
+		{"p|{frist name}", row, "!did you mean {first name}"},
+		{"p|{3}", `[1,2]`, `!no column "3"`},
+		{"p|{rate}", `"a"`, "!has no columns"},
+		{"p|{a}", `{"a":1,"a":2}`, "!two columns"},
+		{"p|{%}", `"a"`, "!no placeholder {%}"},
+		{"p|{}", `"a\u0000"`, "!NUL"},
+		{"p|{}", "\"a\xff\"", "!not valid UTF-8"},
+		{"p|\xff", `"a"`, "!not valid UTF-8"},
+		{"p|{}", `"\ud800x"`, "!surrogate"},
+		{"p|{}", `{"a"`, "!not JSON"},
+		{"{}", `""`, "!empty"},
+	} {
+		got, err := expand(strings.Split(c.line, "|"), false, c.input)
+		if want, fails := strings.CutPrefix(c.want, "!"); fails != (err != nil) || fails && !strings.Contains(err.Error(), want) || !fails && strings.Join(got, "|") != want {
+			t.Errorf("%s with %s: %q, %v; want %s", c.line, c.input, got, err, c.want)
+		}
+	}
+}
+
+func TestLimits(t *testing.T) {
+	longest := `"` + strings.Repeat("x", MaxArg) + `"`
+	if _, err := expand([]string{"p", "{}"}, false, longest); err != nil {
+		t.Error(err)
+	}
+	for _, line := range [][]string{{"p", "{}x"}, {"p", "{}", "{}"}, {"p", strings.Repeat("{}", 50_000)}} {
+		if _, err := expand(line, false, longest); !errors.Is(err, ErrLimit) {
+			t.Errorf("%.20q: %v", line, err)
+		}
+	}
+	for _, v := range []string{"A", "=b", "1A=b", "A B=c", "FARM_TASK=x", "A=\x00", "A=" + longest} {
+		if CheckEnv([]string{v}) == nil {
+			t.Errorf("the variable %.20q is accepted", v)
+		}
+	}
+}
+
+func TestProgram(t *testing.T) {
+	for line, want := range map[string]string{"./a {} | wc": "./a", "./a>b": "./a", "./{} x": "", "A=b/c d": "", "'./a'": "", "$D/a": ""} {
+		if template, err := Parse([]string{line}, true); err != nil || template.Program() != want {
+			t.Errorf("%s: %v; want %q", line, err, want)
+		}
+	}
+}
+
+func TestOutputSurvivesItsEncoding(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	outputs := [][]byte{nil, make([]byte, 1<<20), []byte(`{"base64":"QQ=="}`)}
+	for range 500 {
+		var out []byte
+		for range random.IntN(12) {
+			out = append(out, []string{"a", "\n", "\x00", "\x1f", `"`, `\`, "é", "\u2028", "\ufffd", "\x7f", "\xed\xa0\x80", "\xff"}[random.IntN(12)]...)
+		}
+		outputs = append(outputs, out)
+	}
+	for _, out := range outputs {
+		result := EncodeOutput(out)
+		if got, err := DecodeOutput(result); err != nil || !bytes.Equal(got, out) || len(result) > 2*len(out)+100 {
+			t.Fatalf("%.40q became %.40s and then %.40q: %v", out, result, got, err)
+		}
+	}
+	for _, result := range []string{"", "null", "1", "{}", `{"base64":"?"}`} {
+		if _, err := DecodeOutput(json.RawMessage(result)); err == nil {
+			t.Errorf("%s is accepted", result)
+		}
+	}
+}
+
+func TestOutputAsValue(t *testing.T) {
+	type point struct{ X int }
+	for out, want := range map[string]any{"a\n": "a\n", "\xff": "\xff", "QQ==": []byte("QQ=="), "  007\n": 7, "255": uint8(255), ".5\n": 0.5,
+		"true\n": true, `{"X": 1}` + "\n": point{1}, "[1,2]": []int{1, 2}} {
+		to := reflect.New(reflect.TypeOf(want))
+		if err := UnmarshalOutput(EncodeOutput([]byte(out)), to.Interface()); err != nil || !reflect.DeepEqual(to.Elem().Interface(), want) {
+			t.Errorf("%q: %v, %v", out, to.Elem(), err)
+		}
+	}
+	for out, to := range map[string]any{"": new(int), "null": new(int), "1.5": new(int), "1\n2\n": new(float64), "256": new(uint8), "-1": new(uint),
+		"{}{}": new(point), `{"X":"a"}`: new(point), "[\"\xff\"]": new([]string)} {
+		if err := UnmarshalOutput(EncodeOutput([]byte(out)), to); err == nil || !strings.Contains(err.Error(), "the command printed") {
+			t.Errorf("%q as %T: %v", out, to, err)
+		}
+	}
+}
+
+func TestNames(t *testing.T) {
+	template, err := Parse([]string{"p", "{a}{b/.}{3}{print}{x y}"}, false)
+	if err != nil || !slices.Equal(template.Names(), []string{"{a}", "{b/.}"}) || !template.NeedsColumns() {
+		t.Errorf("%q, %v", template.Names(), err)
+	}
+}
