@@ -26,7 +26,8 @@ func WarnOfWorkers(ctx context.Context, streams *console.Streams, conn *connect.
 	if n.Kind == kinds.Cell {
 		return
 	}
-	if s, err := conn.Status(ctx); err == nil { // the submission reports a farm that does not answer
+	// The submission itself reports a farm that does not answer, or that is too old.
+	if s, err := conn.Status(ctx); err == nil && uint64(max(s.Level, 1)) >= kinds.Of(string(n.Kind), "").Level {
 		if text := n.lacking(s.Workers); text != "" {
 			streams.Message("%s", text)
 		}
