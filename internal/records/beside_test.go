@@ -2,6 +2,7 @@ package records
 
 import (
 	"encoding/json"
+	"io"
 	"strings"
 	"testing"
 )
@@ -52,4 +53,21 @@ func TestNameArguments(t *testing.T) {
 			t.Errorf("%s: %s, want %s", input, got, want)
 		}
 	}
+}
+
+func BenchmarkBeside(b *testing.B) {
+	rows, err := NewBeside()
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer rows.Close()
+	for range b.N {
+		rows.Add(json.RawMessage(`{"rate":0.1,"seed":12}`), json.RawMessage(`{"Months":63,"Peak":1.21}`), "")
+	}
+	table, err := rows.Table()
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer table.Close()
+	table.WriteText(io.Discard, CSV, false)
 }

@@ -2,7 +2,6 @@ package records
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -148,7 +147,7 @@ func shapeOf(record []byte) Shape {
 	return ValueShape
 }
 
-// spread calls f with the columns of a record.
+// spread calls f with the columns of a valid JSON value.
 func spread(record []byte, f func(column string, value json.RawMessage) error) error {
 	shape := shapeOf(record)
 	if shape == NullShape {
@@ -157,22 +156,13 @@ func spread(record []byte, f func(column string, value json.RawMessage) error) e
 	if shape == ValueShape {
 		return f(valueColumn, record)
 	}
-	d := json.NewDecoder(bytes.NewReader(record))
-	if _, err := d.Token(); err != nil {
-		return err
-	}
-	for i := 0; d.More(); i++ {
+	i := 0
+	for key, value := range members(record) {
 		var column string
-		if shape == ListShape {
-			column = ListColumn(i)
-		} else if key, err := d.Token(); err != nil {
-			return err
-		} else {
-			column = key.(string)
-		}
-		var value json.RawMessage
-		if err := d.Decode(&value); err != nil {
-			return err
+		if i++; shape == ListShape {
+			column = ListColumn(i - 1)
+		} else if column = keyText(key); !utf8.ValidString(column) {
+			column = CellOf(key).Text
 		}
 		if err := f(column, value); err != nil {
 			return err
