@@ -51,8 +51,15 @@ func parseInput(raw json.RawMessage) (input, error) {
 	return in, nil
 }
 
-// column returns the index of the value with this name, or -1.
-func (in input) column(name string) int { return slices.Index(in.columns, name) }
+// column returns the index of the value with this name, or -1. A number also finds the name that package
+// records gives to a column of a table without a header.
+func (in input) column(name string) int {
+	i := slices.Index(in.columns, name)
+	if i < 0 && isNumber(name) {
+		return slices.Index(in.columns, "column"+name)
+	}
+	return i
+}
 
 // text returns a value as a command gets it. A number keeps its spelling, and null is empty.
 func text(value json.RawMessage) (string, error) {

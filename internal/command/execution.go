@@ -331,7 +331,7 @@ func (x *execution) report(value []byte, f *outcome.Failure) attempts.Report {
 	a := x.attempt
 	r := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started)),
 		Usage: x.usage, Outcome: subprocess.OutcomeOf(x.stdout, x.stderr)}
-	if r.Outcome.Value = value; f == nil && a.JobSpec.GetFoldCall() != "" {
+	if r.Outcome.Value = value; f == nil && a.JobSpec.GetFoldCall() != "" && a.JobSpec.GetKind() == a.Assign.Kind {
 		r.Outcome.ResultType = argv.OutputType
 	}
 	return attempts.Report{Complete: r, Chunks: x.cfg.Stored.Seal(r, a.Assign, f)}

@@ -4,6 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/argv"
 	"farm/internal/chunk"
 )
 
@@ -23,7 +24,10 @@ func FoldInputs(a *api.Assign, o *api.Outcome) {
 	for _, m := range o.Missing {
 		missing[int(m.Index)] = true
 	}
-	a.ResultType = o.ResultType
+	if a.ResultType = o.ResultType; o.ResultType == argv.OutputType {
+		a.Results = [][]byte{o.Value} // a command has one input
+		return
+	}
 	for i, r := range o.Results {
 		if len(r) == 0 {
 			continue
