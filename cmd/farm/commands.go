@@ -42,6 +42,7 @@ func (a *app) commands() (sorted []*cli.Command) {
 		job.Commands(a.io, a.farm),
 		repl.Commands(a.io, a.farm),
 		cron.Commands(a.io, a.farm),
+		gotool.Commands(a.io),
 		queue.Commands(a.io, a.farm),
 		ns.Commands(a.io, a.farm),
 		cluster.Commands(a.io, a.farm),
