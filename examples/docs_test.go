@@ -29,9 +29,10 @@ import (
 //	sh checkout   runs in the folder of this module
 //	sh shown      is only for reading
 //	go FILE       is saved to a file
+//	python FILE   is saved too
 //	text          is the expected output of the commands before it
 //
-// Other blocks are only for reading: "python", "go" without a file, and blocks without info.
+// Other blocks are only for reading: "python" and "go" without a file, and blocks without info.
 type block struct {
 	info, text string
 	line       int
@@ -82,7 +83,7 @@ func runPage(t *testing.T, page, bin string) {
 	for _, b := range blocks(t, page) {
 		kind, name, _ := strings.Cut(b.info, " ")
 		switch {
-		case kind == "go" && name != "":
+		case (kind == "go" || kind == "python") && name != "":
 			fmt.Fprintf(&script, "cat >%s <<'END_OF_FILE'\n%sEND_OF_FILE\n", filepath.Join(dir, name), b.text)
 		case kind == "text":
 			if last == "" {
@@ -99,7 +100,7 @@ func runPage(t *testing.T, page, bin string) {
 				fmt.Fprintf(&script, "cd %s\n%scd %s\n", checkout(t), b.text, dir)
 				break
 			}
-			script.WriteString(b.text)
+			script.WriteString(strings.ReplaceAll(b.text, "127.0.0.1:7500", "$(jq -r '.http[0]' .farm/cluster.json)")) // tests use free ports
 		case kind == "python", kind == "go", kind == "":
 		default:
 			t.Fatalf("%s:%d: what is a block of %q?", page, b.line, b.info)
@@ -145,6 +146,14 @@ func TestPagesOnAFarm(t *testing.T) {
 		"coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
+	t.Run("http", func(t *testing.T) {
+		for _, tool := range []string{"curl", "jq", "python3"} {
+			if _, err := exec.LookPath(tool); err != nil && os.Getenv("FARM_TEST_TOOLS") != "required" {
+				t.Skip("needs " + tool)
+			}
+		}
+		runPage(t, "../docs/http.md", bin)
+	})
 }
 
 // pages returns all pages of the project.

@@ -87,7 +87,9 @@ func (c *conn) downloadValue(ctx context.Context, m *api.Manifest) (b []byte, er
 // setCall completes the request that sets a variable. q has its options. setCall uploads a large
 // value first.
 func (n *Namespace) setCall(ctx context.Context, key string, value []byte, q *api.SetKey) (*api.Call, error) {
-	q.Id, q.Namespace, q.Key = NewID(), n.name, key
+	if q.Namespace, q.Key = n.name, key; q.Id == "" {
+		q.Id = NewID()
+	}
 	switch {
 	case len(value) > MaxSetBytes:
 		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrLimit, len(value), MaxSetBytes)

@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -94,6 +95,15 @@ func (n *Namespace) SetJSON(ctx context.Context, key string, value json.RawMessa
 // have. SetJSON ignores them, like encoding/json.
 func (n *Namespace) SetJSONStrict(ctx context.Context, key string, value json.RawMessage) error {
 	return n.setJSON(ctx, key, value, true)
+}
+
+// SetJSONOnce is like SetJSON, but can be repeated after an error such as ErrUnavailable. request is any text
+// that names this change. Another call with the same request, key and value has no effect, even if the variable
+// has changed since, for as long as farm keeps the task of the first call.
+func (n *Namespace) SetJSONOnce(ctx context.Context, request, key string, value json.RawMessage) error {
+	// The farm does not compare the values of two changes with one ID, so the ID depends on the value.
+	id := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x", request, n.name, key, sha256.Sum256(value)))
+	return n.setValue(ctx, key, value, &api.SetKey{Id: fmt.Sprintf("set-%.16x", id)})
 }
 
 func (n *Namespace) setJSON(ctx context.Context, key string, value json.RawMessage, strict bool) error {

@@ -129,7 +129,7 @@ var outside = map[string][]string{
 
 // testOnly lists modules that only tests and chaos can import.
 var testOnly = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/anishathalye/porcupine", "github.com/hashicorp/raft-boltdb",
-	"go.opentelemetry.io/proto/otlp", "github.com/chromedp/chromedp", "github.com/chromedp/cdproto", "golang.org/x/exp"}
+	"go.opentelemetry.io/proto/otlp", "github.com/getkin/kin-openapi", "github.com/chromedp/chromedp", "github.com/chromedp/cdproto", "golang.org/x/exp"}
 
 // pure lists the standard packages that the scheduler and its dependencies can use. None of
 // them gives access to clocks, random numbers, files, the network or goroutines.

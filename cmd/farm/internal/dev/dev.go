@@ -95,6 +95,7 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 		return err
 	}
 	fmt.Fprintf(a.io.Out, "farm of %d nodes is ready at %s (data in %s, Ctrl-C stops it)\n", len(c.Nodes()), strings.Join(c.Addrs(), ","), o.dir)
+	a.io.Message("HTTP API: http://%s/v1", strings.Join(c.HTTPAddrs(), "/v1, http://"))
 	defer a.startDevDashboard(ctx, c)()
 	for {
 		select {

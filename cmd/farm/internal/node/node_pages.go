@@ -4,10 +4,12 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/httpapi"
 	"farm/dashboard"
 )
 
@@ -20,16 +22,16 @@ type pageOptions struct {
 func (o *nodeOptions) pageFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "dashboard-url", Usage: "accept the host name and path of `URL`, at which browsers reach the dashboard", Destination: &o.dashboardURL},
-		&cli.BoolFlag{Name: "no-dashboard", Usage: "serve only metrics and probes at --http", Destination: &o.noDashboard},
+		&cli.BoolFlag{Name: "no-dashboard", Usage: "serve only metrics and probes at --http, without the dashboard and the HTTP API", Destination: &o.noDashboard},
 	}
 }
 
-// setUpPages checks the settings of the dashboard and sets Config.Pages.
+// setUpPages checks the settings of the dashboard, and sets Config.Pages to it and to the HTTP API.
 func (o *nodeOptions) setUpPages() error {
 	if o.noDashboard {
 		return nil
 	}
-	var public *url.URL
+	public := &url.URL{}
 	if o.dashboardURL != "" {
 		var err error
 		if public, err = dashboard.ParseURL(o.dashboardURL); err != nil {
@@ -37,7 +39,15 @@ func (o *nodeOptions) setUpPages() error {
 		}
 	}
 	o.Pages = func(ctx context.Context, api string) http.Handler {
-		return dashboard.New(ctx, dashboard.Setup{URL: public, Nodes: []string{api}})
+		pages := dashboard.New(ctx, dashboard.Setup{URL: public, Nodes: []string{api}})
+		routes := httpapi.New(ctx, httpapi.Setup{Nodes: []string{api}, Host: public.Hostname()})
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasPrefix(r.URL.Path, httpapi.Prefix) {
+				routes.ServeHTTP(w, r)
+			} else {
+				pages.ServeHTTP(w, r)
+			}
+		})
 	}
 	return nil
 }

@@ -1,0 +1,181 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"farm/internal/names"
+	"farm/internal/plainjson"
+	"farm/tasks"
+)
+
+// call is one request to a route.
+type call struct {
+	ctx     context.Context // ends when the farm has had its time to answer
+	farm    *tasks.Client
+	readers chan struct{} // see Server
+
+	w     http.ResponseWriter
+	r     *http.Request
+	query url.Values
+	wait  time.Duration // value of that parameter
+	body  []byte        // valid UTF-8
+}
+
+// newCall reads the query and the body of a request. parameters are the valid names in the query.
+func newCall(w http.ResponseWriter, r *http.Request, parameters []string) (c *call, err error) {
+	c = &call{w: w, r: r}
+	if err := c.readQuery(parameters); err != nil {
+		return nil, err
+	}
+	c.body, err = io.ReadAll(r.Body) // the node limits its size
+	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return nil, refuse(http.StatusRequestEntityTooLarge, "the body has more than %d bytes, which is the limit", large.Limit)
+	}
+	if err != nil {
+		return nil, badRequest("the body is incomplete: %v", err)
+	}
+	if c.body = bytes.TrimPrefix(c.body, []byte("\uFEFF")); !utf8.Valid(c.body) {
+		return nil, badRequest("the body is not UTF-8")
+	}
+	// Otherwise the server would end a request that waits. A server without deadlines returns an error.
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+	return c, nil
+}
+
+func (c *call) readQuery(parameters []string) (err error) {
+	if c.query, err = url.ParseQuery(c.r.URL.RawQuery); err != nil {
+		return badRequest("the query is damaged: %v", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.query)) {
+		switch {
+		case len(parameters) == 0:
+			return badRequest("this route has no parameters, but got %s", names.Quote(name))
+		case !slices.Contains(parameters, name):
+			return badRequest("this route has no parameter %s, only %s", names.Quote(name), strings.Join(parameters, ", "))
+		case len(c.query[name]) > 1:
+			return badRequest("the parameter %s can occur only once", name)
+		}
+	}
+	if text := c.query.Get("wait"); c.query.Has("wait") {
+		if c.wait, err = time.ParseDuration(text); err != nil || c.wait < 0 || c.wait > MaxWait {
+			return badRequest("wait is %s, but must be a time such as 30s, of at most %v", names.Quote(text), MaxWait)
+		}
+	}
+	return nil
+}
+
+// MaxPage is the greatest value of the parameter limit.
+const MaxPage = 1000
+
+// limit returns the parameter of that name, or 0.
+func (c *call) limit() (int, error) {
+	if !c.query.Has("limit") {
+		return 0, nil
+	}
+	n, err := strconv.Atoi(c.query.Get("limit"))
+	if err != nil || n < 1 || n > MaxPage {
+		return 0, badRequest("limit is %s, but must be a number from 1 to %d", names.Quote(c.query.Get("limit")), MaxPage)
+	}
+	return n, nil
+}
+
+// requestID returns the ID of the task for the header Idempotency-Key, or "" without that header. A key
+// that is no valid ID stands for its hash.
+func (c *call) requestID() (string, error) {
+	keys := c.r.Header.Values("Idempotency-Key")
+	if len(keys) == 0 {
+		return "", nil
+	}
+	key := keys[0]
+	if len(key) >= 2 && key[0] == '"' && key[len(key)-1] == '"' { // the standard asks for quotes, which most clients omit
+		key = key[1 : len(key)-1]
+	}
+	switch {
+	case len(keys) > 1 || key == "":
+		return "", badRequest("the header Idempotency-Key must have one value that is not empty")
+	case names.ID.Valid(key):
+		return key, nil
+	}
+	return fmt.Sprintf("key-%.16x", sha256.Sum256([]byte(key))), nil
+}
+
+// await calls wait, which waits for the end of a task or job, for as long as the request asks. It is no
+// error if that time passes.
+func (c *call) await(wait func(context.Context) error) error {
+	if c.wait == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, c.wait)
+	defer cancel()
+	if err := wait(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return nil
+}
+
+// answerLarge answers with what read returns, which can need much memory.
+func (c *call) answerLarge(read func() (any, error)) error {
+	select {
+	case c.readers <- struct{}{}:
+		defer func() { <-c.readers }()
+	case <-c.ctx.Done():
+		return refuse(http.StatusServiceUnavailable, "this node is busy with %d other reads; try again, or use another node", MaxReaders)
+	}
+	v, err := read()
+	if err != nil {
+		return err
+	}
+	return writeJSON(c.w, http.StatusOK, v)
+}
+
+// decode reads the body into the struct to which v points.
+func (c *call) decode(v any) error {
+	d := json.NewDecoder(bytes.NewReader(c.body))
+	d.DisallowUnknownFields()
+	err := d.Decode(v)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field != "" {
+		return badRequest("the field %s cannot be a JSON %s", strings.TrimPrefix(wrong.Field, "JSON."), wrong.Value)
+	}
+	switch {
+	case errors.Is(err, io.EOF):
+		return badRequest("the body is empty, but must be a JSON object")
+	case err != nil:
+		return badRequest("the body is no valid request: %.200s", strings.TrimPrefix(err.Error(), "json: "))
+	case len(bytes.TrimSpace(c.body[d.InputOffset():])) > 0:
+		return badRequest("the body continues after its JSON object")
+	}
+	return nil
+}
+
+// writeJSON sends an answer. It writes nothing if it returns an error.
+func writeJSON(w http.ResponseWriter, status int, v any) error {
+	body, err := plainjson.Marshal(v)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
+	allowTransfer(w)
+	w.WriteHeader(status)
+	_, _ = w.Write(append(body, '\n')) // the client notices a short answer by its length
+	return nil
+}
+
+// allowTransfer gives the next write its time, however long the request has waited.
+func allowTransfer(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(transferTime)) // a server without deadlines returns an error
+}

@@ -1,0 +1,184 @@
+package httpapi
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"net/http"
+	"sync"
+	"time"
+
+	"farm/tasks"
+)
+
+// MaxTokens is the number of different tokens whose requests a node serves at the same time.
+const MaxTokens = 256
+
+const (
+	maxDialing = 8           // tokens that a node checks at the same time
+	idleTime   = time.Minute // after which the client of an unused token is closed
+)
+
+// clientPool keeps a client of the farm for each token in use. Tokens share nothing.
+type clientPool struct {
+	ctx     context.Context
+	nodes   []string
+	dialing chan struct{} // has one element for each token that is being checked
+
+	mu      sync.Mutex
+	clients map[[sha256.Size]byte]*client // by hash, so that the time of a lookup reveals no token
+}
+
+// client is the connection of one token.
+type client struct {
+	key   [sha256.Size]byte
+	ready chan struct{} // closed when farm or err is set
+	farm  *tasks.Client
+	err   error
+	close context.CancelFunc
+
+	users    int // the pool's lock guards this field and the next
+	lastUsed time.Time
+}
+
+func newClientPool(ctx context.Context, nodes []string) *clientPool {
+	p := &clientPool{ctx: ctx, nodes: nodes, dialing: make(chan struct{}, maxDialing), clients: map[[sha256.Size]byte]*client{}}
+	go p.closeIdle()
+	return p
+}
+
+// take returns the client of a token that the farm has accepted. The caller must release it.
+func (p *clientPool) take(ctx context.Context, token string) (*client, error) {
+	c, err := p.join(token)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-c.ready:
+		err = c.err
+	case <-ctx.Done():
+		err = tasks.ErrUnavailable
+	}
+	if err != nil {
+		p.release(c)
+		return nil, err
+	}
+	return c, nil
+}
+
+// join counts another user of a token's client, which may still be connecting.
+func (p *clientPool) join(token string) (*client, error) {
+	key := sha256.Sum256([]byte(token))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c := p.clients[key]
+	if c == nil {
+		if len(p.clients) >= MaxTokens && !p.closeOldest() {
+			return nil, refuse(http.StatusTooManyRequests, "this node serves requests of %d tokens, which is the limit; try again, or use another node", MaxTokens)
+		}
+		ctx, cancel := context.WithCancel(p.ctx)
+		c = &client{key: key, ready: make(chan struct{}), close: cancel}
+		p.clients[key] = c
+		go func() {
+			if c.farm, c.err = p.dial(ctx, token); c.err != nil {
+				p.forget(c)
+			}
+			close(c.ready)
+		}()
+	}
+	c.users++
+	return c, nil
+}
+
+// dial connects with a token, and lets the farm check it. The client is closed when lifetime ends.
+func (p *clientPool) dial(lifetime context.Context, token string) (*tasks.Client, error) {
+	ctx, cancel := context.WithTimeout(lifetime, farmTime)
+	defer cancel()
+	select {
+	case p.dialing <- struct{}{}:
+		defer func() { <-p.dialing }()
+	case <-ctx.Done():
+		return nil, tasks.ErrUnavailable
+	}
+	farm, err := tasks.Options{Token: token, NoToken: token == ""}.Dial(ctx, p.nodes...)
+	if err == nil {
+		context.AfterFunc(lifetime, func() { _ = farm.Close() }) // nobody waits for an answer
+		_, err = farm.PeekStatus(ctx, true)
+	}
+	if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid) {
+		return nil, unauthenticated(err)
+	}
+	return farm, err
+}
+
+// explain tells a token that lacks a right from one that has expired or was revoked.
+func (p *clientPool) explain(ctx context.Context, c *client, err error) error {
+	if !errors.Is(err, tasks.ErrDenied) {
+		return err
+	}
+	if _, now := c.farm.PeekStatus(ctx, false); errors.Is(now, tasks.ErrDenied) {
+		p.forget(c)
+		return unauthenticated(err)
+	}
+	return err
+}
+
+func (p *clientPool) release(c *client) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c.users--
+	c.lastUsed = time.Now()
+	if p.clients[c.key] != c {
+		p.remove(c)
+	}
+}
+
+// forget makes the next request with the token of c connect again.
+func (p *clientPool) forget(c *client) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.remove(c)
+}
+
+// remove takes a client out of the pool, and closes it unless it has users. The caller holds the lock.
+func (p *clientPool) remove(c *client) {
+	if p.clients[c.key] == c {
+		delete(p.clients, c.key)
+	}
+	if c.users == 0 {
+		c.close()
+	}
+}
+
+// closeOldest closes the client that has been unused for longest. It returns false if all have users.
+// The caller holds the lock.
+func (p *clientPool) closeOldest() bool {
+	var oldest *client
+	for _, c := range p.clients {
+		if c.users == 0 && (oldest == nil || c.lastUsed.Before(oldest.lastUsed)) {
+			oldest = c
+		}
+	}
+	if oldest != nil {
+		p.remove(oldest)
+	}
+	return oldest != nil
+}
+
+// closeIdle closes unused clients until the pool's context ends.
+func (p *clientPool) closeIdle() {
+	for tick := time.Tick(idleTime); ; {
+		select {
+		case <-p.ctx.Done():
+			return
+		case <-tick:
+		}
+		p.mu.Lock()
+		for _, c := range p.clients {
+			if c.users == 0 && time.Since(c.lastUsed) >= idleTime {
+				p.remove(c)
+			}
+		}
+		p.mu.Unlock()
+	}
+}

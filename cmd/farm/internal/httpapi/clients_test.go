@@ -1,0 +1,33 @@
+package httpapi
+
+import (
+	"net/http"
+	"testing"
+
+	"farm/localfarm"
+	"farm/tasks"
+)
+
+// The pool serves MaxTokens tokens at once. Another token takes the place of an unused one.
+func TestLimitOfTokens(t *testing.T) {
+	f := startFarm(t, localfarm.ClusterOptions{Nodes: 1})
+	pool := newClientPool(t.Context(), f.nodes.Addrs())
+	create := func() string {
+		token, _, err := f.CreateToken(t.Context(), tasks.TokenOptions{})
+		check(t, err)
+		return token
+	}
+	var held []*client
+	for range MaxTokens {
+		held = append(held, must(pool.take(t.Context(), create()))(t))
+	}
+	further := create()
+	if _, err := pool.take(t.Context(), further); statusOf(err) != http.StatusTooManyRequests {
+		t.Fatalf("a further token: %v", err)
+	}
+	pool.release(held[7])
+	held[7] = must(pool.take(t.Context(), further))(t)
+	for _, c := range held {
+		must(c.farm.PeekStatus(t.Context(), true))(t)
+	}
+}

@@ -1,0 +1,56 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"farm/cmd/farm/internal/view"
+	"farm/tasks"
+)
+
+// execWait is the time for which exec waits without the parameter wait.
+const execWait = time.Minute
+
+// execute submits the body as a cell.
+func execute(c *call) error {
+	if !c.query.Has("wait") {
+		var cancel context.CancelFunc
+		c.wait = execWait
+		c.ctx, cancel = context.WithTimeout(c.r.Context(), execWait+farmTime)
+		defer cancel()
+	}
+	if len(c.body) == 0 {
+		return badRequest("the body is empty, but must be the Go source of a cell")
+	}
+	return c.submit(tasks.Task{Namespace: c.r.PathValue("namespace"), Source: string(c.body)})
+}
+
+func setVariable(c *call) error {
+	id, err := c.requestID()
+	if err != nil {
+		return err
+	}
+	if !json.Valid(c.body) {
+		return badRequest("the body must be one JSON value; a text needs quotation marks")
+	}
+	if err := c.farm.Namespace(c.r.PathValue("namespace")).SetJSONOnce(c.ctx, cmp.Or(id, tasks.NewID()), c.r.PathValue("key"), c.body); err != nil {
+		return err
+	}
+	allowTransfer(c.w)
+	c.w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+func getVariable(c *call) error {
+	return c.answerLarge(func() (any, error) {
+		ns, key := c.r.PathValue("namespace"), c.r.PathValue("key")
+		v, err := c.farm.Namespace(ns).Variable(c.ctx, key)
+		if err != nil {
+			return nil, err
+		}
+		return view.VariableJSON{Namespace: ns, Key: key, Value: v.JSON, Type: v.Type, Version: v.Version, Index: v.Index}, nil
+	})
+}

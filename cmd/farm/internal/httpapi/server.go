@@ -1,0 +1,169 @@
+// Package httpapi serves the routes below /v1, for programs in other languages. It is a client of the
+// farm: it carries out each request through package tasks, with the token of that request. It never
+// decides about rights, and never uses a token of the user who runs it.
+//
+// docs/reference/openapi.yaml describes the routes.
+package httpapi
+
+//go:generate go test -run TestSchemas -update
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strings"
+	"time"
+
+	"farm/internal/names"
+	"farm/tasks"
+)
+
+// Prefix begins the path of each route.
+const Prefix = "/v1/"
+
+// Limits of requests.
+const (
+	MaxWait = 10 * time.Minute // greatest value of the parameter wait
+	// MaxReaders is the number of variables and pages of results that a node holds for answers at the
+	// same time. Further requests wait.
+	MaxReaders = 8
+
+	farmTime     = 30 * time.Second // for the answer of the farm, in addition to the wait
+	transferTime = time.Minute      // for sending an answer
+)
+
+// Setup configures a Server.
+type Setup struct {
+	Nodes []string // addresses of the farm
+	// Host is the name under which requests without a token can arrive, besides IP addresses and localhost.
+	Host string
+}
+
+// Server is the http.Handler of the routes.
+type Server struct {
+	host    string
+	mux     *http.ServeMux
+	clients *clientPool
+	readers chan struct{} // has one element for each request that holds a variable or results
+}
+
+// route is one operation. If serve returns an error, it has written nothing.
+type route struct {
+	method, path string
+	parameters   []string // valid names in the query
+	serve        func(*call) error
+}
+
+var routes = []route{
+	{http.MethodPost, "tasks", []string{"wait"}, submitTask},
+	{http.MethodGet, "tasks", []string{"state", "queue", "key", "namespace", "job", "handler", "limit", "cursor"}, listTasks},
+	{http.MethodGet, "tasks/{id}", []string{"wait"}, showTask},
+	{http.MethodPost, "tasks/{id}/cancel", []string{"wait"}, cancelTask},
+	{http.MethodGet, "tasks/{id}/log", nil, followLog},
+	{http.MethodGet, "jobs/{id}", []string{"wait"}, showJob},
+	{http.MethodGet, "jobs/{id}/results", []string{"limit", "cursor"}, listResults},
+	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute},
+	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable},
+	{http.MethodGet, "namespaces/{namespace}/variables/{key}", nil, getVariable},
+}
+
+// New returns a server. Its connections to the farm end with ctx.
+func New(ctx context.Context, setup Setup) *Server {
+	s := &Server{host: setup.Host, mux: http.NewServeMux(), clients: newClientPool(ctx, setup.Nodes), readers: make(chan struct{}, MaxReaders)}
+	methods := map[string][]string{}
+	for _, rt := range routes {
+		s.mux.HandleFunc(rt.method+" "+Prefix+rt.path, func(w http.ResponseWriter, r *http.Request) {
+			if err := s.serve(rt, w, r); err != nil {
+				writeError(w, err)
+			}
+		})
+		methods[rt.path] = append(methods[rt.path], rt.method)
+	}
+	for path, allowed := range methods {
+		s.mux.HandleFunc(Prefix+path, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Allow", strings.Join(allowed, ", "))
+			writeError(w, refuse(http.StatusMethodNotAllowed, "this path needs the method %s, not %s", strings.Join(allowed, " or "), names.Quote(r.Method)))
+		})
+	}
+	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		writeError(w, refuse(http.StatusNotFound, "farm has no route %s; write a slash in an ID as %%2F", names.Quote(r.URL.Path)))
+	})
+	return s
+}
+
+// ServeHTTP implements http.Handler.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if fromWebPage(r) {
+		writeError(w, refuse(http.StatusForbidden, "web pages cannot call farm; send the request from a server"))
+		return
+	}
+	s.mux.ServeHTTP(w, r)
+}
+
+// fromWebPage reports whether a browser sends a request on behalf of a page. A browser names the origin
+// of each request that can change something, or whose answer a page of another origin could read.
+func fromWebPage(r *http.Request) bool {
+	site := r.Header.Get("Sec-Fetch-Site")
+	return r.Header["Origin"] != nil || r.Header["Referer"] != nil || site != "" && site != "none"
+}
+
+func (s *Server) serve(rt route, w http.ResponseWriter, r *http.Request) error {
+	token, err := s.tokenOf(r)
+	if err != nil {
+		return err
+	}
+	c, err := newCall(w, r, rt.parameters)
+	if err != nil {
+		return err
+	}
+	var cancel context.CancelFunc
+	c.ctx, cancel = context.WithTimeout(r.Context(), c.wait+farmTime)
+	defer cancel()
+	client, err := s.clients.take(c.ctx, token)
+	if err != nil {
+		return err
+	}
+	defer s.clients.release(client)
+	c.farm, c.readers = client.farm, s.readers
+	return s.clients.explain(c.ctx, client, rt.serve(c))
+}
+
+// tokenOf returns the token of a request, or "" if it has none.
+func (s *Server) tokenOf(r *http.Request) (string, error) {
+	header := r.Header.Get("Authorization")
+	scheme, token, _ := strings.Cut(header, " ")
+	token = strings.TrimSpace(token)
+	host := strings.ToLower((&url.URL{Host: r.Host}).Hostname())
+	switch {
+	case header == "" && !s.knowsHost(host):
+		return "", refuse(http.StatusForbidden, `a request without a token cannot use the host name %s: send a token, use the IP address, or set "farm node --dashboard-url"`, names.Quote(host))
+	case header == "":
+		return "", nil
+	case !strings.EqualFold(scheme, "Bearer") || token == "":
+		return "", unauthenticated(tasks.ErrDenied)
+	case !isPrivate(r):
+		return "", refuse(http.StatusForbidden, "a token must not travel in plain text: use https, and replace this token")
+	}
+	return token, nil
+}
+
+// knowsHost prevents DNS rebinding: a foreign site whose name leads to this server sends that name.
+func (s *Server) knowsHost(host string) bool {
+	_, err := netip.ParseAddr(host)
+	return err == nil || host == "localhost" || host != "" && host == s.host
+}
+
+// isPrivate reports whether a request has crossed no network in plain text, as far as a proxy tells.
+func isPrivate(r *http.Request) bool {
+	from, err := netip.ParseAddrPort(r.RemoteAddr)
+	return (r.TLS != nil || err == nil && from.Addr().IsLoopback()) && !strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "http")
+}
+
+func unauthenticated(cause error) error {
+	return &refusal{http.StatusUnauthorized, fmt.Sprintf(`%v; a secured farm needs the header "Authorization: Bearer TOKEN", with a token from "farm token create"`, cause)}
+}

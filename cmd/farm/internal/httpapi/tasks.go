@@ -1,0 +1,149 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"farm/cmd/farm/internal/view"
+	"farm/internal/names"
+	"farm/internal/taskopts"
+	"farm/tasks"
+)
+
+// Submission is a task to submit. Its fields have the names that they have in the answers.
+type Submission struct {
+	ID        string            `json:"id,omitempty" about:"ID of the task, instead of the header Idempotency-Key"`
+	Source    string            `json:"source,omitempty" about:"Go source of a cell"`
+	Namespace string            `json:"namespace,omitempty" about:"namespace of the cell; none for a private one"`
+	Engine    string            `json:"engine,omitempty" about:"engine of the cell: vm or yaegi"`
+	Call      string            `json:"call,omitempty" about:"function of the source or the namespace to call for each of inputs"`
+	Inputs    []json.RawMessage `json:"inputs,omitempty" about:"inputs of that function"`
+	Handler   string            `json:"handler,omitempty" about:"handler to call instead of a cell"`
+	Input     json.RawMessage   `json:"input,omitempty" about:"input of the handler"`
+	Args      map[string]string `json:"args,omitempty" about:"named texts that the code can read"`
+	NotBefore time.Time         `json:"not_before,omitzero" about:"earliest start, instead of delay"`
+	taskopts.JSON
+}
+
+// TaskPage is one page of a list of tasks.
+type TaskPage struct {
+	Tasks    []view.TaskJSON `json:"tasks" about:"tasks without their values and output"`
+	Next     string          `json:"next,omitempty" about:"cursor of the next page; none at the end"`
+	Indexing bool            `json:"indexing,omitempty" about:"whether older tasks are missing, because a node has just started and is still reading them"`
+}
+
+var optionsToTask = taskopts.NewCopier[tasks.Task, taskopts.Values]()
+
+func submitTask(c *call) error {
+	var s Submission
+	if err := c.decode(&s); err != nil {
+		return err
+	}
+	options, err := s.Values()
+	if err != nil {
+		return badRequest("%v", err)
+	}
+	options.At = s.NotBefore
+	t := tasks.Task{ID: s.ID, Source: s.Source, Namespace: s.Namespace, Engine: s.Engine, Call: s.Call, Inputs: s.Inputs, Handler: s.Handler, Input: s.Input, Args: s.Args}
+	optionsToTask.Copy(&t, options)
+	return c.submit(t)
+}
+
+// submit submits a task, and answers with it.
+func (c *call) submit(t tasks.Task) error {
+	id, err := c.requestID()
+	switch {
+	case err != nil:
+		return err
+	case id != "" && t.ID != "" && id != t.ID:
+		return badRequest("the field id and the header Idempotency-Key differ; use only one of them")
+	case t.Source == "" && t.Call == "" && t.Handler == "":
+		return badRequest("the task has nothing to run: it needs source, call or handler")
+	case size(t) > MaxTaskBytes:
+		return refuse(http.StatusRequestEntityTooLarge, "the code, inputs and arguments of the task have %d bytes, the limit is %d", size(t), MaxTaskBytes)
+	case len(t.Input) > tasks.MaxInput:
+		return refuse(http.StatusRequestEntityTooLarge, "the input has %d bytes, the limit is %d", len(t.Input), tasks.MaxInput)
+	}
+	t.ID = cmp.Or(t.ID, id)
+	h, err := c.farm.Submit(c.ctx, t)
+	if err != nil {
+		return err
+	}
+	c.w.Header().Set("Location", Prefix+"tasks/"+url.PathEscape(h.ID)) // also after an error, because the task exists
+	if h.Duplicate {
+		return c.answerWithTask(http.StatusOK, h.ID)
+	}
+	return c.answerWithTask(http.StatusCreated, h.ID)
+}
+
+// MaxTaskBytes is the size of the code, the inputs and the arguments of a task. The farm has the same limit,
+// but its error would not tell a client that a repetition is useless.
+const MaxTaskBytes = 1 << 20
+
+func size(t tasks.Task) int {
+	n := len(t.Source) + len(t.Input)
+	for _, input := range t.Inputs {
+		n += len(input)
+	}
+	for name, value := range t.Args {
+		n += len(name) + len(value)
+	}
+	return n
+}
+
+// answerWithTask waits for a task if the request asks for that, and answers with it.
+func (c *call) answerWithTask(status int, id string) error {
+	var info *tasks.Info
+	err := c.await(func(ctx context.Context) (err error) {
+		if info, err = c.farm.Wait(ctx, id); info != nil {
+			err = nil // info has the error of the task
+		}
+		return err
+	})
+	if err == nil && info == nil {
+		info, err = c.farm.Get(c.ctx, id)
+	}
+	if err != nil {
+		return err
+	}
+	return writeJSON(c.w, status, view.Task(info))
+}
+
+func showTask(c *call) error { return c.answerWithTask(http.StatusOK, c.r.PathValue("id")) }
+
+func cancelTask(c *call) error {
+	if _, err := c.farm.Cancel(c.ctx, c.r.PathValue("id")); err != nil {
+		return err
+	}
+	return showTask(c)
+}
+
+var states = []tasks.State{tasks.Queued, tasks.Running, tasks.Succeeded, tasks.Failed, tasks.Cancelled}
+
+func listTasks(c *call) error {
+	q := c.query
+	f := tasks.Filter{State: tasks.State(q.Get("state")), Queue: q.Get("queue"), Key: q.Get("key"), Namespace: q.Get("namespace"), Job: q.Get("job"), Handler: q.Get("handler")}
+	if f.State != "" && !slices.Contains(states, f.State) {
+		return badRequest("state is %s, but must be one of %v", names.Quote(string(f.State)), states)
+	}
+	var err error
+	if f.Limit, err = c.limit(); err != nil {
+		return err
+	}
+	found, err := c.farm.Search(c.ctx, f, q.Get("cursor"))
+	if err != nil {
+		return err
+	}
+	page := TaskPage{Tasks: []view.TaskJSON{}, Next: found.Next, Indexing: found.Indexing}
+	for _, info := range found.Tasks {
+		t := view.Task(info)
+		t.Stdout, t.Stderr = nil, nil // a list does not know the output
+		page.Tasks = append(page.Tasks, t)
+	}
+	return writeJSON(c.w, http.StatusOK, page)
+}

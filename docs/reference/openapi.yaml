@@ -1,0 +1,382 @@
+openapi: 3.0.3
+info:
+  title: farm
+  version: "1"
+  description: Tasks, jobs and namespaces of a farm. Every node serves these routes. docs/http.md is the guide.
+servers:
+  - url: http://127.0.0.1:7402/v1
+security:
+  - token: []
+  - {} # an open farm
+paths:
+  /tasks:
+    post:
+      operationId: submitTask
+      summary: Submit a task
+      parameters:
+        - $ref: "#/components/parameters/wait"
+        - $ref: "#/components/parameters/idempotencyKey"
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Submission"}}}
+      responses:
+        "200": {$ref: "#/components/responses/Holder"}
+        "201": {$ref: "#/components/responses/Submitted"}
+        default: {$ref: "#/components/responses/Error"}
+    get:
+      operationId: listTasks
+      summary: List tasks
+      parameters:
+        - {name: state, in: query, schema: {type: string, enum: [queued, running, succeeded, failed, cancelled]}}
+        - {name: queue, in: query, schema: {type: string}}
+        - {name: key, in: query, schema: {type: string}}
+        - {name: namespace, in: query, schema: {type: string}}
+        - {name: job, in: query, schema: {type: string}}
+        - {name: handler, in: query, schema: {type: string}}
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/cursor"
+      responses:
+        "200":
+          description: One page of the tasks that match all parameters.
+          content: {application/json: {schema: {$ref: "#/components/schemas/TaskPage"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /tasks/{id}:
+    get:
+      operationId: showTask
+      summary: Show a task, or wait for it
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200": {$ref: "#/components/responses/Task"}
+        default: {$ref: "#/components/responses/Error"}
+  /tasks/{id}/cancel:
+    post:
+      operationId: cancelTask
+      summary: Cancel a task
+      description: A running task can still succeed before its worker has stopped it. A finished task does not change.
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200": {$ref: "#/components/responses/Task"}
+        default: {$ref: "#/components/responses/Error"}
+  /tasks/{id}/log:
+    get:
+      operationId: followLog
+      summary: Read the output of a task
+      parameters:
+        - $ref: "#/components/parameters/id"
+      responses:
+        "200":
+          description: Standard output and standard error as they arrive. The answer ends with the task.
+          content: {text/plain: {schema: {type: string}}}
+        default: {$ref: "#/components/responses/Error"}
+  /jobs/{id}:
+    get:
+      operationId: showJob
+      summary: Show a job, or wait for it
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200":
+          description: The job.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /jobs/{id}/results:
+    get:
+      operationId: listResults
+      summary: Read the results of a job
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/cursor"
+      responses:
+        "200":
+          description: One page of the job's inputs with their results.
+          content: {application/json: {schema: {$ref: "#/components/schemas/ResultPage"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /namespaces/{namespace}/exec:
+    post:
+      operationId: execute
+      summary: Run a cell in a namespace
+      description: Without the parameter wait, this route waits for one minute.
+      parameters:
+        - $ref: "#/components/parameters/namespace"
+        - $ref: "#/components/parameters/wait"
+        - $ref: "#/components/parameters/idempotencyKey"
+      requestBody:
+        required: true
+        description: Go source.
+        content: {text/plain: {schema: {type: string}}}
+      responses:
+        "201": {$ref: "#/components/responses/Submitted"}
+        default: {$ref: "#/components/responses/Error"}
+  /namespaces/{namespace}/variables/{key}:
+    parameters:
+      - $ref: "#/components/parameters/namespace"
+      - {name: key, in: path, required: true, description: Name of the variable., schema: {type: string}}
+    put:
+      operationId: setVariable
+      summary: Set a variable
+      description: An existing variable keeps its type. The change waits for its turn among the tasks of the namespace.
+      parameters:
+        - $ref: "#/components/parameters/idempotencyKey"
+      requestBody:
+        required: true
+        content: {application/json: {schema: {nullable: true}}}
+      responses:
+        "204": {description: The variable is set.}
+        default: {$ref: "#/components/responses/Error"}
+    get:
+      operationId: getVariable
+      summary: Read a variable
+      responses:
+        "200":
+          description: The variable with its value.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Variable"}}}
+        default: {$ref: "#/components/responses/Error"}
+components:
+  securitySchemes:
+    token: {type: http, scheme: bearer, description: A token from "farm token create".}
+  parameters:
+    id: {name: id, in: path, required: true, description: Write a slash as %2F., schema: {type: string}}
+    namespace: {name: namespace, in: path, required: true, schema: {type: string}}
+    wait:
+      name: wait
+      in: query
+      description: Longest time to wait for the end, such as 30s, and at most 10m. After this time the answer has the present state.
+      schema: {type: string}
+    limit: {name: limit, in: query, description: Most elements of the page., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+    cursor: {name: cursor, in: query, description: The field next of the previous page., schema: {type: string}}
+    idempotencyKey:
+      name: Idempotency-Key
+      in: header
+      description: A repeated request with the same key has no further effect. The same key with another task is a conflict.
+      schema: {type: string}
+  responses:
+    Task:
+      description: The task. Its state tells whether it has ended, and how.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Task"}}}
+    Submitted:
+      description: The task is durable. Its state tells whether it has ended, and how.
+      headers:
+        Location: {required: true, description: Path of the task., schema: {type: string}}
+      content: {application/json: {schema: {$ref: "#/components/schemas/Task"}}}
+    Holder:
+      description: Another task holds the unique key, so farm has created none. This is the other task.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Task"}}}
+    Error:
+      description: The request has failed. docs/http.md lists the status codes.
+      content: {application/json: {schema: {$ref: "#/components/schemas/ErrorAnswer"}}}
+  # go generate ./cmd/farm/... writes the rest of this file.
+  schemas:
+    Earlier:
+      type: object
+      required: [attempt]
+      properties:
+        attempt: {type: integer, format: int64, description: "number of the attempt"}
+        cpu_seconds: {type: number, description: "processor time of the attempt, after its end; none if it is not known"}
+        peak_memory: {type: integer, format: int64, description: "peak memory of the attempt in bytes, after its end; none if it is not known"}
+    Error:
+      type: object
+      required: [kind, message]
+      properties:
+        kind: {type: string, description: "compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency, interrupted or internal; for a handler also error (a returned error) and stuck"}
+        message: {type: string, description: "text for people; positions in a cell are line:column"}
+        stack: {type: array, items: {type: string}, description: "stack of a panic, innermost function first"}
+    ErrorAnswer:
+      type: object
+      required: [error]
+      properties:
+        error: {allOf: [{$ref: "#/components/schemas/ErrorDetail"}], description: "reason why the request failed"}
+    ErrorDetail:
+      type: object
+      required: [kind, message]
+      properties:
+        kind: {type: string, description: "invalid, unauthenticated, denied, not-found, conflict, limit, unavailable, timeout, unsupported or internal"}
+        message: {type: string, description: "text for people"}
+    Job:
+      type: object
+      required: [id, state, total, succeeded, failed, created]
+      properties:
+        id: {type: string, description: "ID of the job"}
+        state: {type: string, description: "open (its client still submits tasks), running, succeeded, failed, cancelled"}
+        total: {type: integer, format: int64, description: "number of its tasks; a task has many inputs"}
+        spawned: {type: integer, format: int64, description: "number of these tasks that other tasks submitted"}
+        by: {type: string, description: "token that opened the job"}
+        succeeded: {type: integer, format: int64, description: "number of successful tasks"}
+        failed: {type: integer, format: int64, description: "number of failed and cancelled tasks"}
+        folds: {type: integer, format: int64, description: "number of tasks that fold results"}
+        folded: {type: integer, format: int64, description: "number of successful ones"}
+        fold_failed: {type: integer, format: int64, description: "number of failed ones"}
+        last_fold: {type: string, description: "newest successful fold task; its value is the value of the fold"}
+        first_error: {type: string, description: "first unsuccessful task"}
+        inputs: {type: integer, format: int64, description: "number of inputs"}
+        done: {type: integer, format: int64, description: "number of inputs with a result"}
+        retries: {type: integer, format: int64, description: "number of retries of the job"}
+        created: {type: string, description: "time of its creation"}
+        finished: {type: string, description: "end of its last task"}
+        incomplete: {type: string, description: "if it has not received the end of its input: a sentence that says so, and how to continue it"}
+        cpu_seconds: {type: number, description: "processor time of all attempts of its tasks"}
+        peak_memory: {type: integer, format: int64, description: "greatest peak memory of these attempts in bytes, without those of the fold"}
+        options: {allOf: [{$ref: "#/components/schemas/Options"}], description: "options of the first task of a map, while farm keeps that task; only in job show"}
+    Options:
+      type: object
+      properties:
+        delay: {type: string, description: "time from the submission to the start; only for a schedule"}
+        timeout: {type: string, description: "time limit of an attempt, such as 1m0s; none: the default"}
+        retries: {type: integer, format: int64, description: "number of attempts that may follow failed ones"}
+        backoff: {type: string, description: "wait before the first retry, or 0s; only with retries"}
+        backoff_max: {type: string, description: "longest wait before a retry"}
+        priority: {type: integer, format: int64, description: "priority of the task"}
+        queue: {type: string, description: "queue of the task; for a schedule, none means default"}
+        key: {type: string, description: "key of the task for the limits per key of the queue"}
+        unique: {type: string, description: "unique key of the task"}
+        unique_while: {type: string, description: "period in which the task holds this key: queued, running, or a time such as 1h0m0s"}
+        labels: {type: object, additionalProperties: {type: string}, description: "labels that the worker must have"}
+        cpus: {type: integer, format: int64, description: "number of CPUs that each attempt needs"}
+        memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
+        resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
+        duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
+        after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
+        deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
+        within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
+        keep: {type: string, description: "retention after the end of the task, such as 48h0m0s; none: the default"}
+    Progress:
+      type: object
+      required: [done]
+      properties:
+        done: {type: integer, format: int64, description: "finished amount"}
+        total: {type: integer, format: int64, description: "total amount, if known"}
+        message: {type: string, description: "description of the current step"}
+    Result:
+      type: object
+      required: [position, task, state]
+      properties:
+        position: {type: integer, format: int64, description: "position of the input in the job, from 0"}
+        task: {type: string, description: "task that has the input"}
+        state: {type: string, description: "queued, running, succeeded, failed, cancelled"}
+        input: {nullable: true, description: "the input"}
+        value: {nullable: true, description: "its result"}
+        error: {allOf: [{$ref: "#/components/schemas/Error"}], description: "reason why a finished input has no value"}
+    ResultPage:
+      type: object
+      required: [results]
+      properties:
+        results: {type: array, items: {allOf: [{$ref: "#/components/schemas/Result"}]}, description: "inputs of the job in their order, also those that have not finished"}
+        next: {type: string, description: "cursor of the next page; none after the last input that the job has received"}
+        incomplete: {type: string, description: "if the job has not received the end of its input: a sentence that says so"}
+    Submission:
+      type: object
+      properties:
+        id: {type: string, description: "ID of the task, instead of the header Idempotency-Key"}
+        source: {type: string, description: "Go source of a cell"}
+        namespace: {type: string, description: "namespace of the cell; none for a private one"}
+        engine: {type: string, description: "engine of the cell: vm or yaegi"}
+        call: {type: string, description: "function of the source or the namespace to call for each of inputs"}
+        inputs: {type: array, items: {nullable: true}, description: "inputs of that function"}
+        handler: {type: string, description: "handler to call instead of a cell"}
+        input: {nullable: true, description: "input of the handler"}
+        args: {type: object, additionalProperties: {type: string}, description: "named texts that the code can read"}
+        not_before: {type: string, format: date-time, description: "earliest start, instead of delay"}
+        delay: {type: string, description: "time from the submission to the start; only for a schedule"}
+        timeout: {type: string, description: "time limit of an attempt, such as 1m0s; none: the default"}
+        retries: {type: integer, format: int64, description: "number of attempts that may follow failed ones"}
+        backoff: {type: string, description: "wait before the first retry, or 0s; only with retries"}
+        backoff_max: {type: string, description: "longest wait before a retry"}
+        priority: {type: integer, format: int64, description: "priority of the task"}
+        queue: {type: string, description: "queue of the task; for a schedule, none means default"}
+        key: {type: string, description: "key of the task for the limits per key of the queue"}
+        unique: {type: string, description: "unique key of the task"}
+        unique_while: {type: string, description: "period in which the task holds this key: queued, running, or a time such as 1h0m0s"}
+        labels: {type: object, additionalProperties: {type: string}, description: "labels that the worker must have"}
+        cpus: {type: integer, format: int64, description: "number of CPUs that each attempt needs"}
+        memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
+        resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
+        duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
+        after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
+        deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
+        within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
+        keep: {type: string, description: "retention after the end of the task, such as 48h0m0s; none: the default"}
+    Task:
+      type: object
+      required: [id, state]
+      properties:
+        id: {type: string, description: "ID of the task"}
+        namespace: {type: string, description: "its namespace; none for a private task"}
+        job: {type: string, description: "its job"}
+        parent: {type: string, description: "task that submitted it; none if a client did"}
+        imports: {type: array, items: {type: string}, description: "namespaces that it uses besides its own"}
+        rerun_by: {type: string, description: "namespace that caused its newest rerun"}
+        blocked: {type: boolean, description: "whether it waits in farm.Wait"}
+        by: {type: string, description: "token whose rights it has; none in an open farm"}
+        kind: {type: string, description: "kind of work: cell or handler; none for a change of a namespace"}
+        handler: {type: string, description: "handler that it calls; none for a cell"}
+        state: {type: string, description: "queued, running, succeeded, failed, cancelled"}
+        attempt: {type: integer, format: int64, description: "number of the current or last attempt, from 1"}
+        worker: {type: string, description: "worker that runs it, or ran it last"}
+        value: {nullable: true, description: "value of the last expression"}
+        type: {type: string, description: "Go type of the value"}
+        results: {type: array, items: {nullable: true}, description: "results of a call with several inputs, in their order"}
+        missing: {type: string, description: "reason why the value is missing: it is too large, or has no JSON form"}
+        stdout: {type: string, description: "standard output of the last attempt, after the end of the task"}
+        stderr: {type: string, description: "standard error of the last attempt, after the end of the task"}
+        stdout_missing: {type: integer, format: int64, description: "number of bytes that are missing at the end of stdout, because farm keeps fewer; -1: unknown number"}
+        stderr_missing: {type: integer, format: int64, description: "the same for stderr"}
+        stdout_cut: {type: boolean, description: "whether the task printed more to stdout than farm keeps"}
+        stderr_cut: {type: boolean, description: "the same for stderr"}
+        error: {allOf: [{$ref: "#/components/schemas/Error"}], description: "reason why it failed or was cancelled"}
+        causes: {type: array, items: {type: string}, description: "reasons of unsuccessful attempts"}
+        progress: {allOf: [{$ref: "#/components/schemas/Progress"}], description: "last progress of a running task; only in task show and task wait"}
+        submitted: {type: string, description: "time of its submission"}
+        started: {type: string, description: "start of the current or last attempt"}
+        finished: {type: string, description: "time of its end"}
+        not_before: {type: string, description: "time until which a queued task waits, because of its delay or a failed attempt"}
+        awaits: {type: array, items: {type: string}, description: "those of after that have not finished"}
+        waiting: {type: string, description: "reason why a queued task waits, or that the worker of a running one is silent"}
+        delay: {type: string, description: "time from the submission to the start; only for a schedule"}
+        timeout: {type: string, description: "time limit of an attempt, such as 1m0s; none: the default"}
+        retries: {type: integer, format: int64, description: "number of attempts that may follow failed ones"}
+        backoff: {type: string, description: "wait before the first retry, or 0s; only with retries"}
+        backoff_max: {type: string, description: "longest wait before a retry"}
+        priority: {type: integer, format: int64, description: "priority of the task"}
+        queue: {type: string, description: "queue of the task; for a schedule, none means default"}
+        key: {type: string, description: "key of the task for the limits per key of the queue"}
+        unique: {type: string, description: "unique key of the task"}
+        unique_while: {type: string, description: "period in which the task holds this key: queued, running, or a time such as 1h0m0s"}
+        labels: {type: object, additionalProperties: {type: string}, description: "labels that the worker must have"}
+        cpus: {type: integer, format: int64, description: "number of CPUs that each attempt needs"}
+        memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
+        resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
+        duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
+        after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
+        deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
+        within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
+        keep: {type: string, description: "retention after the end of the task, such as 48h0m0s; none: the default"}
+        checkpoint_bytes: {type: integer, format: int64, description: "size of its checkpoint, or of those of all its inputs; only in task show"}
+        checkpoint_saved: {type: string, description: "time of its newest checkpoint; only in task show"}
+        cpu_seconds: {type: number, description: "processor time of the attempt, after its end; none if it is not known"}
+        peak_memory: {type: integer, format: int64, description: "peak memory of the attempt in bytes, after its end; none if it is not known"}
+        earlier: {type: array, items: {allOf: [{$ref: "#/components/schemas/Earlier"}]}, description: "failed attempts before the last one whose usage is known; only in task show"}
+    TaskPage:
+      type: object
+      required: [tasks]
+      properties:
+        tasks: {type: array, items: {allOf: [{$ref: "#/components/schemas/Task"}]}, description: "tasks without their values and output"}
+        next: {type: string, description: "cursor of the next page; none at the end"}
+        indexing: {type: boolean, description: "whether older tasks are missing, because a node has just started and is still reading them"}
+    Variable:
+      type: object
+      required: [namespace, key, value, type, version]
+      properties:
+        namespace: {type: string, description: "its namespace"}
+        key: {type: string, description: "name of the variable"}
+        value: {nullable: true, description: "its value"}
+        type: {type: string, description: "its Go type"}
+        version: {type: integer, format: int64, description: "version of the namespace that changed it last"}
+        index: {type: integer, format: int64, description: "log index to which all printed values belong"}

@@ -1,0 +1,46 @@
+package taskopts
+
+import (
+	"reflect"
+	"strings"
+	"time"
+)
+
+// Values returns the options that j describes. It reverses Values.JSON. Errors are of the type *Error,
+// and name the field as JSON does. The caller must still check the options.
+func (j *JSON) Values() (*Values, error) {
+	o, in := &Values{}, reflect.ValueOf(j).Elem()
+	for i := range Table {
+		row, to := o.field(i)
+		if row.About == "" || in.FieldByName(row.Name).IsZero() {
+			continue
+		}
+		from := in.FieldByName(row.Name)
+		field, _ := in.Type().FieldByName(row.Name)
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		switch to := to.Addr().Interface().(type) {
+		case *time.Duration:
+			var err error
+			if *to, err = time.ParseDuration(from.String()); err != nil || *to < 0 {
+				return nil, optionError(name, "%.60q is no time such as 90s or 1h30m", from)
+			}
+		case *time.Time:
+			var err error
+			if *to, err = time.Parse(time.RFC3339, from.String()); err != nil {
+				return nil, optionError(name, "%.60q is no date such as 2030-01-31T12:00:00Z", from)
+			}
+		case *UniqueKey:
+			to.Key = from.String()
+		default:
+			reflect.ValueOf(to).Elem().Set(from)
+		}
+	}
+	if j.Backoff != "" && o.Backoff == 0 {
+		o.Backoff = -1 // no wait
+	}
+	var err error
+	if o.Unique.For, err = time.ParseDuration(j.UniqueWhile); err != nil {
+		o.Unique.While = j.UniqueWhile
+	}
+	return o, nil
+}
