@@ -35,10 +35,10 @@ type call struct {
 	body  []byte        // valid UTF-8
 }
 
-// newCall reads the query and the body of a request. parameters are the valid names in the query.
-func newCall(w http.ResponseWriter, r *http.Request, parameters []string) (c *call, err error) {
-	c = &call{w: w, r: r}
-	if err := c.readQuery(parameters); err != nil {
+// newCall reads the query and the body of a request.
+func newCall(w http.ResponseWriter, r *http.Request, rt route) (c *call, err error) {
+	c = &call{w: w, r: r, wait: rt.wait}
+	if err := c.readQuery(rt.parameters); err != nil {
 		return nil, err
 	}
 	c.body, err = io.ReadAll(r.Body) // the node limits its size

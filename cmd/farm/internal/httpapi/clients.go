@@ -22,6 +22,7 @@ const (
 // clientPool keeps a client of the farm for each token in use. Tokens share nothing.
 type clientPool struct {
 	ctx     context.Context
+	limit   int // MaxTokens
 	nodes   []string
 	dialing chan struct{} // has one element for each token that is being checked
 
@@ -42,7 +43,7 @@ type client struct {
 }
 
 func newClientPool(ctx context.Context, nodes []string) *clientPool {
-	p := &clientPool{ctx: ctx, nodes: nodes, dialing: make(chan struct{}, maxDialing), clients: map[[sha256.Size]byte]*client{}}
+	p := &clientPool{ctx: ctx, limit: MaxTokens, nodes: nodes, dialing: make(chan struct{}, maxDialing), clients: map[[sha256.Size]byte]*client{}}
 	go p.closeIdle()
 	return p
 }
@@ -73,8 +74,8 @@ func (p *clientPool) join(token string) (*client, error) {
 	defer p.mu.Unlock()
 	c := p.clients[key]
 	if c == nil {
-		if len(p.clients) >= MaxTokens && !p.closeOldest() {
-			return nil, refuse(http.StatusTooManyRequests, "this node serves requests of %d tokens, which is the limit; try again, or use another node", MaxTokens)
+		if len(p.clients) >= p.limit && !p.closeOldest() {
+			return nil, refuse(http.StatusTooManyRequests, "this node serves requests of %d tokens, which is the limit; try again, or use another node", p.limit)
 		}
 		ctx, cancel := context.WithCancel(p.ctx)
 		c = &client{key: key, ready: make(chan struct{}), close: cancel}

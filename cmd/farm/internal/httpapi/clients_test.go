@@ -8,17 +8,18 @@ import (
 	"farm/tasks"
 )
 
-// The pool serves MaxTokens tokens at once. Another token takes the place of an unused one.
+// The pool serves a limited number of tokens at once. Another token takes the place of an unused one.
 func TestLimitOfTokens(t *testing.T) {
 	f := startFarm(t, localfarm.ClusterOptions{Nodes: 1})
 	pool := newClientPool(t.Context(), f.nodes.Addrs())
+	pool.limit = 9
 	create := func() string {
 		token, _, err := f.CreateToken(t.Context(), tasks.TokenOptions{})
 		check(t, err)
 		return token
 	}
 	var held []*client
-	for range MaxTokens {
+	for range pool.limit {
 		held = append(held, must(pool.take(t.Context(), create()))(t))
 	}
 	further := create()

@@ -2,26 +2,15 @@ package httpapi
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"net/http"
-	"time"
 
 	"farm/cmd/farm/internal/view"
 	"farm/tasks"
 )
 
-// execWait is the time for which exec waits without the parameter wait.
-const execWait = time.Minute
-
 // execute submits the body as a cell.
 func execute(c *call) error {
-	if !c.query.Has("wait") {
-		var cancel context.CancelFunc
-		c.wait = execWait
-		c.ctx, cancel = context.WithTimeout(c.r.Context(), execWait+farmTime)
-		defer cancel()
-	}
 	if len(c.body) == 0 {
 		return badRequest("the body is empty, but must be the Go source of a cell")
 	}

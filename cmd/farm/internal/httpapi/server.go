@@ -54,19 +54,20 @@ type route struct {
 	method, path string
 	parameters   []string // valid names in the query
 	serve        func(*call) error
+	wait         time.Duration // default of that parameter
 }
 
 var routes = []route{
-	{http.MethodPost, "tasks", []string{"wait"}, submitTask},
-	{http.MethodGet, "tasks", []string{"state", "queue", "key", "namespace", "job", "handler", "limit", "cursor"}, listTasks},
-	{http.MethodGet, "tasks/{id}", []string{"wait"}, showTask},
-	{http.MethodPost, "tasks/{id}/cancel", []string{"wait"}, cancelTask},
-	{http.MethodGet, "tasks/{id}/log", nil, followLog},
-	{http.MethodGet, "jobs/{id}", []string{"wait"}, showJob},
-	{http.MethodGet, "jobs/{id}/results", []string{"limit", "cursor"}, listResults},
-	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute},
-	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable},
-	{http.MethodGet, "namespaces/{namespace}/variables/{key}", nil, getVariable},
+	{http.MethodPost, "tasks", []string{"wait"}, submitTask, 0},
+	{http.MethodGet, "tasks", []string{"state", "queue", "key", "namespace", "job", "handler", "limit", "cursor"}, listTasks, 0},
+	{http.MethodGet, "tasks/{id}", []string{"wait"}, showTask, 0},
+	{http.MethodPost, "tasks/{id}/cancel", []string{"wait"}, cancelTask, 0},
+	{http.MethodGet, "tasks/{id}/log", nil, followLog, 0},
+	{http.MethodGet, "jobs/{id}", []string{"wait"}, showJob, 0},
+	{http.MethodGet, "jobs/{id}/results", []string{"limit", "cursor"}, listResults, 0},
+	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute, time.Minute},
+	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable, 0},
+	{http.MethodGet, "namespaces/{namespace}/variables/{key}", nil, getVariable, 0},
 }
 
 // New returns a server. Its connections to the farm end with ctx.
@@ -117,7 +118,7 @@ func (s *Server) serve(rt route, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	c, err := newCall(w, r, rt.parameters)
+	c, err := newCall(w, r, rt)
 	if err != nil {
 		return err
 	}
