@@ -92,8 +92,8 @@ const (
 	Patience = 3
 	// valuedFolds is the level from which a fold task that had no results to fold does not replace Job.LastFold.
 	valuedFolds = 3
-	// StatedKinds is the level from which tasks and jobs can state their kind of work, and from which the
-	// tasks of a map can call a handler.
+	// StatedKinds is the level from which tasks and jobs can state their kind of work, such as program or
+	// command, and from which the tasks of a map can call a handler.
 	StatedKinds = 3
 	// WorkerMachines is the level from which workers that are no nodes can run cells, and from which
 	// tokens can have the role worker, see machine.go.
