@@ -77,8 +77,8 @@ func runPage(t *testing.T, page, bin string) {
 	} else {
 		bin = t.TempDir()
 	}
-	if filepath.Base(page) == "programs.md" && os.Getenv("FARM_TEST_TOOLS") != "required" {
-		fmt.Fprintf(&script, "farm worker list -o '{{.allows}}' | grep -q program || exit %d\n", exitNoSandbox)
+	if check := needsOfPages[filepath.Base(page)]; check != "" && os.Getenv("FARM_TEST_TOOLS") != "required" {
+		fmt.Fprintf(&script, "{ %s; } >/dev/null || exit %d\n", check, exitSkipped)
 	}
 	want := map[string]string{} // expected output, by the name of the file with the real output
 	last := ""
@@ -115,8 +115,8 @@ func runPage(t *testing.T, page, bin string) {
 	cmd.WaitDelay = time.Minute
 	var told strings.Builder
 	cmd.Stderr = &told
-	if err := cmd.Run(); cmd.ProcessState.ExitCode() == exitNoSandbox {
-		t.Skip("this machine cannot confine programs")
+	if err := cmd.Run(); cmd.ProcessState.ExitCode() == exitSkipped {
+		t.Skip("this machine lacks a sandbox or a tool:", needsOfPages[filepath.Base(page)])
 	} else if err != nil {
 		t.Fatalf("%s: %v\n%s", page, err, told.String())
 	}
@@ -131,8 +131,15 @@ func runPage(t *testing.T, page, bin string) {
 	}
 }
 
-// exitNoSandbox ends the shell of a page that needs programs if no worker allows them.
-const exitNoSandbox = 77
+// needsOfPages has a shell command for each page that not every machine can run. If it fails, the shell
+// of the page ends with exitSkipped.
+var needsOfPages = map[string]string{"programs.md": allows + "program", "commands.md": runsCommands, "parallel.md": runsCommands}
+
+const (
+	allows       = "farm worker list -o '{{.allows}}' | grep "
+	runsCommands = allows + "command && command -v gzip && command -v expr"
+	exitSkipped  = 77
+)
 
 // ready waits for the file that farm dev writes when its nodes are ready.
 const ready = `for i in $(seq 300); do [ -s .farm/cluster.json ] && break; sleep 0.1; done
@@ -149,8 +156,8 @@ func TestPagesOnAFarm(t *testing.T) {
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "transactions", "backup", "security",
-		"coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
+	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "commands", "transactions", "backup", "security",
+		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
 }
