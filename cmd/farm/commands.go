@@ -50,7 +50,6 @@ func (a *app) commands() (sorted []*cli.Command) {
 		dev.Commands(a.io, a.farm),
 		backup.Commands(a.io, a.farm),
 		access.Commands(a.io, a.farm),
-		gotool.Commands(a.io),
 		selftest.Commands(a.io),
 		manual.Commands(a.io, tree),
 		completion.Commands(a.io, a.farm, tree),
