@@ -215,6 +215,7 @@ var schemas = []schema{
 	{[]string{"submit", "exec", "task list", "task show", "task wait", "task cancel", "task retry", "cron run-now", "logs"}, "One line for each task. `submit --detach` prints only the ID, and so do `task retry` and `task cancel` for many tasks. Only `task show` is sure to print all options of a task, and only it has the fields from `input` on, for programs and commands.", view.TaskJSON{}},
 	{[]string{"task remove"}, "The ID of each removed task if the command selects many, otherwise nothing.", view.IDJSON{}},
 	{[]string{"map"}, "With `--fold` the last fold task, with `--detach` the job. Otherwise the results, which are always JSON. With `--with-inputs`, also of `farm job results`, each line has these fields.", view.OutcomeJSON{}},
+	{[]string{"run"}, "With `--fold` the last fold task, with `--detach` the job. Otherwise the output of each command as a JSON string, or as `{\"base64\": …}` if it is not UTF-8.", nil},
 	{[]string{"job list", "job show", "job wait", "job retry", "job cancel"}, "One line for each job.", view.JobJSON{}},
 	{[]string{"job failures"}, "One line for each input without a result.", view.FailureJSON{}},
 	{[]string{"cron add", "cron list", "cron show", "cron pause", "cron resume", "cron hand-over"}, "One line for each schedule. `cron list` lacks the fields from `input` to `keep_files`.", view.ScheduleJSON{}},
