@@ -221,6 +221,12 @@ components:
         incomplete: {type: string, description: "if it has not received the end of its input: a sentence that says so, and how to continue it"}
         cpu_seconds: {type: number, description: "processor time of all attempts of its tasks"}
         peak_memory: {type: integer, format: int64, description: "greatest peak memory of these attempts in bytes, without those of the fold"}
+        kind: {type: string, description: "kind of work of its tasks; this field and the next five are not in job list"}
+        call: {type: string, description: "function or handler that they call"}
+        command: {type: string, description: "their command line, with its placeholders"}
+        keep_files: {type: boolean, description: "whether farm keeps the files that they create"}
+        program_bytes: {type: integer, format: int64, description: "size of their program for all architectures"}
+        shared_bytes: {type: integer, format: int64, description: "size of the files of --file of their program or command"}
         options: {allOf: [{$ref: "#/components/schemas/Options"}], description: "options of the first task of a map, while farm keeps that task; only in job show"}
     Options:
       type: object
@@ -314,12 +320,12 @@ components:
         rerun_by: {type: string, description: "namespace that caused its newest rerun"}
         blocked: {type: boolean, description: "whether it waits in farm.Wait"}
         by: {type: string, description: "token whose rights it has; none in an open farm"}
-        kind: {type: string, description: "kind of work: cell or handler; none for a change of a namespace"}
+        kind: {type: string, description: "kind of work: cell, handler, program or command; none for a change of a namespace"}
         handler: {type: string, description: "handler that it calls; none for a cell"}
         state: {type: string, description: "queued, running, succeeded, failed, cancelled"}
         attempt: {type: integer, format: int64, description: "number of the current or last attempt, from 1"}
         worker: {type: string, description: "worker that runs it, or ran it last"}
-        value: {nullable: true, description: "value of the last expression"}
+        value: {nullable: true, description: "value of the last expression, or the standard output of a command"}
         type: {type: string, description: "Go type of the value"}
         results: {type: array, items: {nullable: true}, description: "results of a call with several inputs, in their order"}
         missing: {type: string, description: "reason why the value is missing: it is too large, or has no JSON form"}
@@ -363,6 +369,19 @@ components:
         cpu_seconds: {type: number, description: "processor time of the attempt, after its end; none if it is not known"}
         peak_memory: {type: integer, format: int64, description: "peak memory of the attempt in bytes, after its end; none if it is not known"}
         earlier: {type: array, items: {allOf: [{$ref: "#/components/schemas/Earlier"}]}, description: "failed attempts before the last one whose usage is known; only in task show"}
+        uses: {type: array, items: {type: string}, description: "grants that it needs, as in --use"}
+        created_bytes: {type: integer, format: int64, description: "size of the created files that farm keeps"}
+        input: {nullable: true, description: "input of its handler or command"}
+        call: {type: string, description: "function that it calls"}
+        inputs: {type: array, items: {nullable: true}, description: "inputs of that function"}
+        argv: {type: array, items: {type: string}, description: "arguments of the function main of its program"}
+        command: {type: array, items: {type: string}, description: "its command with the arguments"}
+        env: {type: object, additionalProperties: {type: string}, description: "further environment variables of its command"}
+        archs: {type: array, items: {type: string}, description: "architectures of its program"}
+        program_bytes: {type: integer, format: int64, description: "size of its program for all architectures"}
+        shared_bytes: {type: integer, format: int64, description: "size of the files of --file of its program or command"}
+        input_bytes: {type: integer, format: int64, description: "size of the file of --files"}
+        keep_files: {type: boolean, description: "whether farm keeps the files that it creates"}
     TaskPage:
       type: object
       required: [tasks]
