@@ -315,3 +315,33 @@ func TestForgedSubtaskGetsNoRights(t *testing.T) {
 		t.Errorf("%+v, %v", sub, err)
 	}
 }
+
+// spin is the function Spin of the program.
+func spin(steps int) (x uint64) {
+	for i := range steps {
+		x = (x^x>>29)*0xbf58476d1ce4e5b9 + uint64(i)
+	}
+	return x
+}
+
+// BenchmarkComputeBound reports the time of a job as a multiple of the time of the same calls in this process.
+func BenchmarkComputeBound(b *testing.B) {
+	const inputs, steps = 20, 200_000_000
+	u := use(b, sample)
+	var plain, job time.Duration
+	for b.Loop() {
+		began := time.Now()
+		var want uint64
+		for range inputs {
+			want = spin(steps)
+		}
+		plain, began = plain+time.Since(began), time.Now()
+		for r, err := range u.Map(tasks.Map{Program: u.program, Call: "Spin"}, tasks.Values(slices.Repeat([]int{steps}, inputs))).Results(b.Context()) {
+			if err != nil || string(r) != fmt.Sprint(want) {
+				b.Fatalf("%s, %v", r, err)
+			}
+		}
+		job += time.Since(began)
+	}
+	b.ReportMetric(job.Seconds()/plain.Seconds(), "times-plain")
+}

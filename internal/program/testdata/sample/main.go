@@ -172,3 +172,11 @@ func Scribble(b []byte) {
 func Touch(n int) int { return len(strings.Repeat("x", n<<20)) >> 20 }
 
 func Square(n int) int { return n * n }
+
+// Spin only computes.
+func Spin(steps int) (x uint64) {
+	for i := range steps {
+		x = (x^x>>29)*0xbf58476d1ce4e5b9 + uint64(i)
+	}
+	return x
+}
