@@ -92,7 +92,7 @@ func BenchmarkPrograms(b *testing.B) {
 		steps := int(sample * length.Seconds() / took.Seconds())
 		compare(b, "plain", command("./plain", "%d %d", inputs, steps), command(binary, "map --call Spin --grid seed=1..%d --grid steps=%d .", inputs, steps))
 	})
-	for name, flags := range map[string]string{"short calls": "--grid n=1..1000000", "a task for each call": "--chunk 1 --grid n=1..20000", "start": "--grid n=1"} {
+	for name, flags := range map[string]string{"short calls": "--grid n=1..300000", "a task for each call": "--chunk 1 --grid n=1..5000", "start": "--grid n=1"} {
 		b.Run(name, func(b *testing.B) {
 			compare(b, "cell", command(binary, "map --call Square %s square.cell", flags), command(binary, "map --call Square %s .", flags))
 		})

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"go/ast"
+	"go/parser"
 	"go/token"
 	"maps"
 	"regexp"
@@ -84,8 +85,9 @@ func (p *Package) obstacle(g *graph, d *decl) (token.Pos, string) {
 			return i.Pos(), fmt.Sprintf("cannot import %s: cells have only the standard library and gonum. Declare what the fold needs in %s, or use the package in the function of the map", i.path, p.Dir)
 		}
 	}
-	if fn := d.function(); fn != nil && fn.Body == nil {
-		return fn.Pos(), fmt.Sprintf("cannot contain %s: it is not written in a version of Go that cells support", d.title())
+	if fn := d.function(); fn != nil && fn.Body == nil || !d.parses() {
+		_, node := d.extent()
+		return node.Pos(), fmt.Sprintf("cannot contain %s: it is not written in a version of Go that cells support", d.title())
 	}
 	if !d.is(token.VAR) {
 		return token.NoPos, ""
@@ -245,7 +247,7 @@ func (w *cellWriter) unusedName(base string) string {
 	for i := 2; ; i++ {
 		name := base + strconv.Itoa(i)
 		_, taken := w.first[name]
-		if !taken && !slices.ContainsFunc(w.n.list, func(d *decl) bool { return bytes.Contains(w.source(d), []byte(name)) }) {
+		if !taken && !slices.ContainsFunc(w.n.list, func(d *decl) bool { return bytes.Contains(d.source(), []byte(name)) }) {
 			return name
 		}
 	}
@@ -261,7 +263,17 @@ func (d *decl) extent() (keyword string, n ast.Node) {
 
 func (f *File) offset(pos token.Pos) int { return min(int(pos-f.Syntax.FileStart), len(f.Text)) }
 
-func (w *cellWriter) source(d *decl) []byte {
+// parses reports whether farm knows all syntax of a declaration.
+func (d *decl) parses() bool {
+	if d.file.err == nil {
+		return true
+	}
+	keyword, _ := d.extent()
+	_, err := parser.ParseFile(token.NewFileSet(), "", "package p;"+keyword+string(d.source()), parser.SkipObjectResolution)
+	return err == nil
+}
+
+func (d *decl) source() []byte {
 	_, n := d.extent()
 	return d.file.Text[d.file.offset(n.Pos()):d.file.offset(n.End())]
 }
@@ -295,7 +307,7 @@ func (w *cellWriter) writeDecl(d *decl) {
 	w.text = append(w.text, '\n')
 	w.begin(piece{origin: origin, title: d.title(), reason: w.n.reason(d)})
 	w.text = append(w.text, keyword...)
-	start, source := d.file.offset(node.Pos()), bytes.Clone(w.source(d))
+	start, source := d.file.offset(node.Pos()), bytes.Clone(d.source())
 	for _, group := range d.file.Syntax.Comments {
 		for _, c := range group.List {
 			if node.Pos() < c.Pos() && c.Pos() < node.End() && lineDirective.MatchString(c.Text) {

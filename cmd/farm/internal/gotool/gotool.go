@@ -3,7 +3,6 @@ package gotool
 
 import (
 	"errors"
-	"fmt"
 	"os/exec"
 
 	"github.com/urfave/cli/v2"
@@ -35,7 +34,7 @@ func Commands(streams *console.Streams) []*cli.Command {
 			cmd.Stdin, cmd.Stdout, cmd.Stderr = streams.In, streams.Out, streams.Err
 			err = cmd.Run()
 			if _, reported := errors.AsType[*exec.ExitError](err); reported {
-				return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+				return cmdline.ErrSilent
 			}
 			return err
 		},
