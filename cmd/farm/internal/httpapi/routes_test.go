@@ -33,6 +33,7 @@ func testTasks(t *testing.T, u user) {
 	u.send("POST tasks?wait=2m", cell(`"<b>"`), 201, `"state":"succeeded"`, `"value":"<b>"`)
 	u.send("POST tasks?wait=2m", cell(`panic("no")`), 201, `"state":"failed"`, `"kind":"panic"`)
 	u.send("POST tasks?wait=2m", cell(`func Next(n int64) int64 { return n + 1 }`, `"call":"Next"`, `"inputs":[1,9007199254740992]`), 201, `"results":[2,9007199254740993]`)
+	u.send("POST tasks?wait=2m", `{"command":["printenv","WORD"],"env":{"WORD":"a b"}}`, 201, `"kind":"command"`, `"value":"a b\n"`)
 
 	u.send("POST tasks", cell("1", `"id":"late","delay":"1h","retries":2,"backoff":"0s","queue":"q","labels":{"a":"b"},"unique":"u"`), 201,
 		`"state":"queued"`, `"retries":2`, `"backoff":"0s"`, `"queue":"q"`, `"labels":{"a":"b"}`, `"not_before":"`)
@@ -158,6 +159,7 @@ func testMistakes(_ *testing.T, u user) {
 		{"POST tasks", "{\"source\":\"\xe4\"}", 400, "UTF-8"},
 		{"POST tasks", `{"handler":"h","input":` + strings.Repeat("[", 1<<20), 400, "depth"},
 		{"POST tasks", cell(strings.Repeat(" ", MaxTaskBytes) + "1"), 413, "limit"},
+		{"POST tasks", `{"command":["./routes_test.go"]}`, 400, "relative path"},
 		{"POST tasks?wait=11m", cell("1"), 400, "at most 10m"},
 		{"POST tasks?wait=30", cell("1"), 400, "such as 30s"},
 		{"POST tasks?wiat=1s", cell("1"), 400, "only wait"},
@@ -196,6 +198,7 @@ func testTokens(t *testing.T, u user) {
 	team, id := create(tasks.TokenOptions{Role: tasks.RoleRun, Namespaces: []string{"team*"}})
 	u.send("PUT namespaces/secret/variables/n", "1", 204)
 	team.send("POST namespaces/team/exec", "1", 201, `"by":"`+id)
+	team.send("POST tasks", `{"command":["true"]}`, 403)
 	team.send("GET namespaces/secret/variables/n", "", 403)
 	team.send("PUT namespaces/secret/variables/n", "2", 403)
 	must(u.farm.RemoveToken(t.Context(), id))(t)

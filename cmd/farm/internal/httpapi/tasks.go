@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"farm/cmd/farm/internal/view"
@@ -25,6 +27,8 @@ type Submission struct {
 	Inputs    []json.RawMessage `json:"inputs,omitempty" about:"inputs of that function"`
 	Handler   string            `json:"handler,omitempty" about:"handler to call instead of a cell"`
 	Input     json.RawMessage   `json:"input,omitempty" about:"input of the handler"`
+	Command   []string          `json:"command,omitempty" about:"name and arguments of a command that the workers have, instead of a cell"`
+	Env       map[string]string `json:"env,omitempty" about:"further environment variables of the command"`
 	Args      map[string]string `json:"args,omitempty" about:"named texts that the code can read"`
 	NotBefore time.Time         `json:"not_before,omitzero" about:"earliest start, instead of delay"`
 	taskopts.JSON
@@ -49,7 +53,8 @@ func submitTask(c *call) error {
 		return badRequest("%v", err)
 	}
 	options.At = s.NotBefore
-	t := tasks.Task{ID: s.ID, Source: s.Source, Namespace: s.Namespace, Engine: s.Engine, Call: s.Call, Inputs: s.Inputs, Handler: s.Handler, Input: s.Input, Args: s.Args}
+	t := tasks.Task{ID: s.ID, Source: s.Source, Namespace: s.Namespace, Engine: s.Engine, Call: s.Call, Inputs: s.Inputs, Handler: s.Handler, Input: s.Input,
+		Command: s.Command, Env: s.Env, Args: s.Args}
 	optionsToTask.Copy(&t, options)
 	return c.submit(t)
 }
@@ -62,12 +67,16 @@ func (c *call) submit(t tasks.Task) error {
 		return err
 	case id != "" && t.ID != "" && id != t.ID:
 		return badRequest("the field id and the header Idempotency-Key differ; use only one of them")
-	case t.Source == "" && t.Call == "" && t.Handler == "":
-		return badRequest("the task has nothing to run: it needs source, call or handler")
+	case t.Source == "" && t.Call == "" && t.Handler == "" && len(t.Command) == 0:
+		return badRequest("the task has nothing to run: it needs source, call, handler or command")
 	case size(t) > MaxTaskBytes:
 		return refuse(http.StatusRequestEntityTooLarge, "the code, inputs and arguments of the task have %d bytes, the limit is %d", size(t), MaxTaskBytes)
 	case len(t.Input) > tasks.MaxInput:
 		return refuse(http.StatusRequestEntityTooLarge, "the input has %d bytes, the limit is %d", len(t.Input), tasks.MaxInput)
+	}
+	// A command with a relative path would travel with the task, from the disk of this node.
+	if len(t.Command) > 0 && strings.Contains(t.Command[0], "/") && !path.IsAbs(t.Command[0]) {
+		return badRequest("the command %s has a relative path, but no file can travel over HTTP: name a program that the workers have", names.Quote(t.Command[0]))
 	}
 	t.ID = cmp.Or(t.ID, id)
 	h, err := c.farm.Submit(c.ctx, t)
