@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"strings"
 
 	"farm/internal/argv"
 	"farm/tasks"
@@ -29,6 +30,9 @@ func (a *actions) commandDisplay(tag bool) display {
 			return write(w, r.Input, out)
 		},
 		each: func(r tasks.InputResult) {
+			if r.StderrCut && !strings.HasSuffix(r.Stderr, "\n") {
+				r.Stderr += "\n"
+			}
 			if r.Stderr != "" {
 				_ = write(a.io.TextErr(), r.Input, []byte(r.Stderr)) // there is no other place to report this
 			}
