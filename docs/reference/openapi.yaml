@@ -286,6 +286,8 @@ components:
         inputs: {type: array, items: {nullable: true}, description: "inputs of that function"}
         handler: {type: string, description: "handler to call instead of a cell"}
         input: {nullable: true, description: "input of the handler"}
+        command: {type: array, items: {type: string}, description: "name and arguments of a command that the workers have, instead of a cell"}
+        env: {type: object, additionalProperties: {type: string}, description: "further environment variables of the command"}
         args: {type: object, additionalProperties: {type: string}, description: "named texts that the code can read"}
         not_before: {type: string, format: date-time, description: "earliest start, instead of delay"}
         delay: {type: string, description: "time from the submission to the start; only for a schedule"}
