@@ -166,7 +166,7 @@ func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, r
 	x := inputEnd{InputResult: InputResult{Position: t.GetFirst() + uint64(k), Task: i.ID, State: i.State, Input: t.GetInputs()[k], Error: i.Error}}
 	if k < len(i.Results) && i.Results[k] != nil || i.whyNotJSON(k) != nil {
 		x.State, x.Value, x.Error = Succeeded, i.Results[k], i.whyNotJSON(k)
-		return x, nil
+		return x, nil //nolint:nilerr // the error belongs to the input
 	}
 	for _, f := range t.GetFailed() {
 		if int(f.GetIndex()) == k {

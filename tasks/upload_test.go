@@ -80,7 +80,10 @@ func (s *fakeStore) Put(_ context.Context, q *api.PutParts) (*api.PartsKept, err
 	}
 	for _, b := range q.Parts {
 		h := chunk.HashOf(b)
-		s.used[h], s.received = s.used[h], s.received+len(b)
+		if _, known := s.used[h]; !known {
+			s.used[h] = false
+		}
+		s.received += len(b)
 	}
 	s.mostUnused = max(s.mostUnused, len(s.unused()))
 	return &api.PartsKept{}, nil

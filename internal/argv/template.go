@@ -265,7 +265,7 @@ func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
 		case t.shell:
 			line[0] = append(line[0], word{text: " "}, last)
 		default:
-			line = append(line, []word{last})
+			line = append(line, []word{last}) //nolint:makezero // the other arguments are filled
 		}
 	}
 	if t.shell {

@@ -35,7 +35,7 @@ type execution struct {
 	*Executor
 	attempt *attempts.Attempt
 	grant   agent.Grant
-	// ctx ends when the command must stop. Its cause is a taskFault or an error of the folder.
+	// ctx ends when the command must stop. Its cause is a taskError or an error of the folder.
 	ctx  context.Context
 	stop context.CancelCauseFunc
 
@@ -54,10 +54,10 @@ type execution struct {
 	discarded  bool
 }
 
-// taskFault is an error for which the attempt fails, instead of going back to the farm.
-type taskFault struct{ *outcome.Failure }
+// taskError is an error for which the attempt fails, instead of going back to the farm.
+type taskError struct{ *outcome.Failure }
 
-func (c taskFault) Error() string { return c.Message }
+func (c taskError) Error() string { return c.Message }
 
 // Start implements agent.Execution.
 func (x *execution) Start(a *attempts.Attempt) {
@@ -68,7 +68,7 @@ func (x *execution) Start(a *attempts.Attempt) {
 }
 
 // Cancel implements agent.Execution.
-func (x *execution) Cancel() { x.stop(taskFault{outcome.Stopped()}) }
+func (x *execution) Cancel() { x.stop(taskError{outcome.Stopped()}) }
 
 // Discard implements agent.Execution.
 func (x *execution) Discard() {
@@ -116,7 +116,7 @@ func (x *execution) run() {
 func (x *execution) runInFolder() (none attempts.Report, err error) {
 	a := x.attempt
 	if err := cmp.Or(argv.Check(a.Work.Argv), argv.CheckEnv(a.Work.Env)); err != nil {
-		return none, taskFault{&outcome.Failure{Kind: outcome.Invalid, Message: err.Error(), Permanent: true}}
+		return none, taskError{&outcome.Failure{Kind: outcome.Invalid, Message: err.Error(), Permanent: true}}
 	}
 	grants, err := x.cfg.Grants.Select(a.Assign.Grants)
 	if err != nil {
@@ -172,7 +172,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	defer context.AfterFunc(x.ctx, tree.Stop)()
 	var timer *time.Timer
 	if timeout := time.Duration(x.attempt.Assign.Timeout); timeout > 0 {
-		timer = time.AfterFunc(timeout, func() { x.stop(taskFault{outcome.TimedOut(timeout)}) })
+		timer = time.AfterFunc(timeout, func() { x.stop(taskError{outcome.TimedOut(timeout)}) })
 	}
 	stopWatch := folder.Watch(tree.HiddenBytes, func(err error) {
 		x.stop(err)
@@ -229,7 +229,7 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 	return tree, output, nil
 }
 
-var errTooMuchOutput = taskFault{&outcome.Failure{Kind: outcome.Limit, Permanent: true, Message: "standard output is over the limit of " +
+var errTooMuchOutput = taskError{&outcome.Failure{Kind: outcome.Limit, Permanent: true, Message: "standard output is over the limit of " +
 	outcome.FormatSize(argv.MaxOutput) + "; let the command write a file, and get that with --out-dir"}}
 
 // observe receives all output of the command.
@@ -244,24 +244,24 @@ func (x *execution) observe(stderr bool, data []byte) {
 	}
 }
 
-// checkExit returns the taskFault for an end that is no success.
+// checkExit returns the taskError for an end that is no success.
 func (x *execution) checkExit(exit sandbox.Exit) error {
 	switch {
 	case errors.Is(exit.Exceeded, sandbox.ErrMemory) && x.grant.Memory > 0:
-		return taskFault{outcome.OutOfMemory(x.grant.Memory)}
+		return taskError{outcome.OutOfMemory(x.grant.Memory)}
 	case errors.Is(exit.Exceeded, sandbox.ErrMemory):
-		return taskFault{&outcome.Failure{Kind: outcome.Memory, Message: "out of memory; state what the command needs with --memory"}}
+		return taskError{&outcome.Failure{Kind: outcome.Memory, Message: "out of memory; state what the command needs with --memory"}}
 	case exit.Exceeded != nil:
-		return taskFault{&outcome.Failure{Kind: outcome.Limit, Message: exit.Exceeded.Error()}}
+		return taskError{&outcome.Failure{Kind: outcome.Limit, Message: exit.Exceeded.Error()}}
 	case exit.Signal != 0:
-		return taskFault{&outcome.Failure{Kind: outcome.Crash, Message: exit.String()}}
+		return taskError{&outcome.Failure{Kind: outcome.Crash, Message: exit.String()}}
 	case exit.Code != 0:
-		return taskFault{&outcome.Failure{Kind: outcome.Exit, Message: exit.String()}}
+		return taskError{&outcome.Failure{Kind: outcome.Exit, Message: exit.String()}}
 	}
 	return nil
 }
 
-// explain turns the error of a program that cannot start into a taskFault, and returns other errors as they are. The
+// explain turns the error of a program that cannot start into a taskError, and returns other errors as they are. The
 // failure is not permanent, because another worker may have the program.
 func (x *execution) explain(err error, folder *workdir.Folder) error {
 	e, ok := errors.AsType[*sandbox.StartError](err)
@@ -292,7 +292,7 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 	default:
 		advice = e.Err.Error()
 	}
-	return taskFault{&outcome.Failure{Kind: outcome.Exit, Message: fmt.Sprintf("cannot start %.200q; %s", name, advice)}}
+	return taskError{&outcome.Failure{Kind: outcome.Exit, Message: fmt.Sprintf("cannot start %.200q; %s", name, advice)}}
 }
 
 // failureOf returns the failure for an error, or nil if the task is not to blame.
@@ -300,7 +300,7 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 	var f outcome.Failure
 	if e, ok := errors.AsType[*workdir.TaskError](err); ok {
 		f = outcome.Failure{Kind: outcome.Limit, Message: e.Error(), Permanent: e.Permanent}
-	} else if c, ok := errors.AsType[taskFault](err); ok {
+	} else if c, ok := errors.AsType[taskError](err); ok {
 		f = *c.Failure
 	} else {
 		return nil

@@ -5,6 +5,7 @@ package confine
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"os"
 	"slices"
 	"strconv"
@@ -128,7 +129,7 @@ func (c change) open(r *request) (fd int, args []uint64, err error) {
 	if start != unix.AT_FDCWD {
 		from = process + "/fd/" + strconv.Itoa(int(start))
 	}
-	if fd, err = unix.Open(from, unix.O_PATH|unix.O_CLOEXEC, 0); err == unix.ENOENT {
+	if fd, err = unix.Open(from, unix.O_PATH|unix.O_CLOEXEC, 0); errors.Is(err, unix.ENOENT) {
 		return 0, nil, unix.EBADF
 	} else if err != nil || path == "" {
 		return fd, args, err

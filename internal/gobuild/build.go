@@ -26,7 +26,7 @@ func (p *Package) Build(ctx context.Context, archs []string) ([]Executable, erro
 		e, err := p.build(ctx, arch)
 		if err != nil {
 			for _, e := range list {
-				e.File.Close()
+				_ = e.File.Close()
 			}
 			return nil, err
 		}

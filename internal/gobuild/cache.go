@@ -79,7 +79,7 @@ func (c cache) update(entry, out string, build func() error) (*os.File, int64, e
 	}
 	info, err := f.Stat()
 	if err != nil {
-		f.Close()
+		_ = f.Close()
 		return nil, 0, err
 	}
 	if old, err := os.Stat(entry); err != nil || !os.SameFile(old, info) {

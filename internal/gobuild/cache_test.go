@@ -10,9 +10,9 @@ import (
 
 func TestCacheKeepsTheNewestEntries(t *testing.T) {
 	c := cache{dir: t.TempDir(), maxBytes: 10}
-	for name, hours := range map[string]time.Duration{"program-a": 1, "program-b": 2, "program-c": 3, "program-d": 4, "temp-new": 1, "temp-old": 25, "goroot-a": 1000} {
+	for name, hours := range map[string]int{"program-a": 1, "program-b": 2, "program-c": 3, "program-d": 4, "temp-new": 1, "temp-old": 25, "goroot-a": 1000} {
 		tree{name: "12345"}.write(t, c.dir)
-		at := time.Now().Add(-hours * time.Hour)
+		at := time.Now().Add(-time.Duration(hours) * time.Hour)
 		if err := os.Chtimes(filepath.Join(c.dir, name), at, at); err != nil {
 			t.Fatal(err)
 		}

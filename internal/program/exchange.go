@@ -241,7 +241,7 @@ func (c *exchange) ending(err error) (*outcome.Failure, error) {
 	c.kill()
 	switch c.death.BrokeProtocol = broken; {
 	case c.ctx.Err() != nil:
-		return outcome.Stopped(), nil
+		return outcome.Stopped(), nil //nolint:nilerr // a stop is an outcome
 	case errors.Is(err, os.ErrDeadlineExceeded) && !c.ready:
 		return &outcome.Failure{Kind: outcome.Timeout, Message: fmt.Sprintf("the init functions of the program have not ended after %v", max(c.timeout, c.cfg.Limits.StartTimeout))}, nil
 	case errors.Is(err, os.ErrDeadlineExceeded):

@@ -196,7 +196,7 @@ func rewriteSecretly(path string) error {
 		return err
 	}
 	if info.Mode()&0o200 == 0 {
-		defer os.Chmod(path, info.Mode()) //nolint:errcheck // the open below shows whether chmod works
+		defer os.Chmod(path, info.Mode()) // the open below shows whether chmod works
 		_ = os.Chmod(path, 0o700)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)

@@ -12,7 +12,7 @@ func chmodAt(dir int, name string, mode uint32) error {
 	if err != nil {
 		return err
 	}
-	defer unix.Close(fd)
+	defer func() { _ = unix.Close(fd) }()
 	if s, err := stampOfOpen(fd); err != nil || !s.isFolder() && !s.isFile() {
 		return err
 	}
