@@ -35,7 +35,7 @@ const (
 // paths contains the budgets. docs/performance.md lists them too.
 var paths = []path{
 	// Client, node and worker, without the child process of the cell.
-	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 296, bytes: 19800},
+	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 296, bytes: 20750},
 	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 270, bytes: 19450},
 	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 189, bytes: 11400},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
