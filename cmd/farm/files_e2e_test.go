@@ -61,7 +61,7 @@ func Word(i int) (string, error) {
 		{exitRefused, "at most 786432 bytes", []string{"--file", "toomuch"}},
 		{exitRefused, "at most 786432 bytes", []string{"--file", "data.csv", "--file", "most"}},
 		{exitUsage, "no such file", []string{"--file", "nothing"}},
-		{exitUsage, "is a directory", []string{"--file", "."}},
+		{exitUsage, "is a folder", []string{"--file", "."}},
 		{exitUsage, `two files have the name "data.csv"`, []string{"--file", "data.csv", "--file", "./data.csv"}},
 		{exitUsage, "is not FILE or NAME=FILE", []string{"--file", "=data.csv"}},
 	} {
