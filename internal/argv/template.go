@@ -15,7 +15,7 @@ import (
 //	{}                     the input; for an input with columns, each of its values
 //	{.} {/} {//} {/.}      the same without extension; its last name; its folder; its last name without extension
 //	{#}                    the number of the input
-//	{NAME} {NAME.} …       a column; those of an array are called 1, 2 and so on
+//	{NAME} {NAME.} …       a column; those of an array are called 1, 2 and so on, and a single value is 1
 //	{{}} {{NAME}} …        the text {} or {NAME}
 //
 // Other braces are text. A line without a placeholder gets {} as its last argument.
@@ -37,8 +37,10 @@ const (
 	literal  form = iota
 	whole         // {} or a part of it
 	sequence      // {#}
-	named         // a word or a number in braces. An input with columns must have it
-	doubtful      // other braces, as in {print $1} or ${HOME}. They are text unless a column has this name
+	named         // a word in braces. An input with columns must have it
+	numbered      // a number in braces. The input must have this column
+	attached      // the same after a letter, a digit or a point, where a regular expression can have it too
+	doubtful      // other braces, as in {print $1}, ${HOME} or [0-9]{3}. They are text unless a column has this name
 )
 
 func (p piece) inner() string { return p.text[1 : len(p.text)-1] }
@@ -98,8 +100,10 @@ func split(arg string) (pieces []piece) {
 		switch {
 		case pairs%2 == 0:
 			add(arg[open+1:i], literal)
-		case f == named && (slices.Contains(awkWords, arg[open+1:i]) || open > 0 && strings.IndexByte("$%@^", arg[open-1]) >= 0):
+		case (f == named || f == numbered) && (slices.Contains(awkWords, arg[open+1:i]) || open > 0 && strings.IndexByte("$%@^", arg[open-1]) >= 0):
 			add(arg[open:i+1], doubtful) // the syntax of awk, sh, curl or git
+		case f == numbered && isNumber(arg[open+1:i]):
+			add(arg[open:i+1], formOfNumberAfter(arg[:open]))
 		default:
 			add(arg[open:i+1], f)
 		}
@@ -111,6 +115,18 @@ func split(arg string) (pieces []piece) {
 	return pieces
 }
 
+// formOfNumberAfter returns the form of a number in braces, which can also count repetitions in a regular expression.
+func formOfNumberAfter(before string) form {
+	switch n := len(before); {
+	case n == 0:
+	case before[n-1] == ']', before[n-1] == ')', n > 1 && before[n-2] == '\\' && strings.IndexByte("dDsSwW.", before[n-1]) >= 0:
+		return doubtful
+	case strings.IndexByte(alphanumeric+".", before[n-1]) >= 0:
+		return attached
+	}
+	return numbered
+}
+
 func formOf(inner string) form {
 	name, _ := splitCut(inner)
 	switch {
@@ -118,6 +134,8 @@ func formOf(inner string) form {
 		return whole
 	case inner == "#":
 		return sequence
+	case isNumber(name):
+		return numbered
 	case inner == "%" || !strings.ContainsFunc(name, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }):
 		return named
 	}
@@ -141,17 +159,18 @@ func (t *Template) has(f form) bool {
 }
 
 // NeedsInput reports whether the line has a placeholder.
-func (t *Template) NeedsInput() bool { return t.has(whole) || t.has(sequence) || t.NeedsColumns() }
+func (t *Template) NeedsInput() bool {
+	return slices.ContainsFunc([]form{whole, sequence, named, numbered, attached}, t.has)
+}
 
-// NeedsColumns reports whether the line has a word in braces, and no {}. A number in braces does not
-// count, because regular expressions have those too.
+// NeedsColumns reports whether the line has a word in braces, and no {}.
 func (t *Template) NeedsColumns() bool { return !t.has(whole) && len(t.Names()) > 0 }
 
 // Names returns the words in braces, with their braces. They are text if the line has {} and the input
 // has no columns.
 func (t *Template) Names() (names []string) {
 	for _, p := range slices.Concat(t.args...) {
-		if p.form == named && !isNumber(strings.TrimRight(p.inner(), "/.")) {
+		if p.form == named {
 			names = append(names, p.text)
 		}
 	}
@@ -298,6 +317,10 @@ func (f *filler) word(p piece) (w word, err error) {
 		w.values, err = cutAll(f.values, how)
 	case p.form == sequence:
 		w.values = []string{strconv.FormatInt(f.number, 10)}
+	case p.form == attached && name == "1" && f.usesWhole && !f.isRow:
+		return w, errors.New("{1} can be the input or a part of a regular expression here; write {} for the input, or {{1}} for the text {1}")
+	case i < 0 && name == "1" && p.form != doubtful && len(f.values) == 1:
+		w.values, err = cutAll(f.values, how)
 	case i < 0:
 		return w, f.checkText(p, name)
 	case slices.Contains(f.columns[i+1:], name):
@@ -317,9 +340,9 @@ func (f *filler) word(p piece) (w word, err error) {
 // checkText returns an error if braces that name no column are probably meant to.
 func (f *filler) checkText(p piece, name string) error {
 	switch {
-	case p.form == named && f.isRow:
+	case p.form != doubtful && f.isRow:
 		return fmt.Errorf("the input has no column %q, only %.200q; write {%s} if the command needs the text %s", name, strings.Join(f.columns, ", "), p.text, p.text)
-	case p.form == named && !f.usesWhole:
+	case p.form == numbered, p.form == attached, p.form == named && !f.usesWhole:
 		return fmt.Errorf("the command has %s, but the input has no columns; write {} for the input, or {%s} for the text %s", p.text, p.text, p.text)
 	case formOf(p.inner()) == doubtful:
 		for _, column := range f.columns {
