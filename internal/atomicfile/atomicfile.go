@@ -1,6 +1,7 @@
 // Package atomicfile writes output files that are either complete or not there. The new
 // content goes to a temporary file in the same folder, which Commit renames. Until then
-// the old file stays as it is, so a program can read it meanwhile.
+// the old file stays as it is, so a program can read it meanwhile. Where the system allows it, the
+// temporary file has no name before Commit, so a killed process leaves nothing behind.
 //
 // A pipe, a device or a socket is written directly, and never removed. A symbolic link
 // stays, and the file that it points to is replaced. If a rename would change the owner of
@@ -28,6 +29,7 @@ type File struct {
 	path    string // the file to replace; empty if File is written directly
 	inPlace bool   // Commit copies the content, because path cannot be replaced by a rename
 	shared  bool   // File belongs to another part of the program and stays open
+	unnamed bool   // File is not yet in its folder
 	done    bool
 }
 
@@ -73,7 +75,10 @@ func create(path string, old fs.FileInfo, perm fs.FileMode) (*File, error) {
 	}
 	out := &File{path: target}
 	name := ".farm-" + rand.Text() + ".tmp"
-	out.File, err = os.OpenFile(filepath.Join(filepath.Dir(target), name), os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
+	temporary := filepath.Join(filepath.Dir(target), name)
+	if out.File, out.unnamed = openUnnamed(temporary, perm); !out.unnamed {
+		out.File, err = os.OpenFile(temporary, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
+	}
 	var wrong *fs.PathError
 	switch {
 	case err == nil && old == nil:
@@ -156,7 +161,12 @@ func (f *File) Commit() error {
 		return f.closeFile()
 	}
 	if err := f.Sync(); err != nil {
-		return errors.Join(err, f.closeFile(), os.Remove(f.Name()))
+		return errors.Join(err, f.closeFile(), os.RemoveAll(f.Name())) // it may have no name
+	}
+	if f.unnamed {
+		if err := giveName(f.File); err != nil {
+			return errors.Join(&fs.PathError{Op: "create", Path: f.path, Err: err}, f.closeFile())
+		}
 	}
 	if !f.inPlace {
 		err := os.Rename(f.Name(), f.path)

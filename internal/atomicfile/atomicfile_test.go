@@ -130,3 +130,22 @@ func TestPipesAreWrittenDirectly(t *testing.T) {
 		t.Errorf("in a folder that is not there: %v", err)
 	}
 }
+
+// A process that is killed leaves what its folder has while it writes.
+func TestAnUnfinishedFileHasNoName(t *testing.T) {
+	dir := t.TempDir()
+	probe, ok := openUnnamed(filepath.Join(dir, "probe"), 0o600)
+	if !ok {
+		t.Skip("this file system has no files without a name")
+	}
+	defer probe.Close()
+	f, err := Create(filepath.Join(dir, "out"), 0o666)
+	if err != nil {
+		t.Fatal(err)
+	}
+	only(t, dir, 0)
+	if err := f.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	only(t, dir, 1)
+}
