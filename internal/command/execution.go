@@ -45,7 +45,7 @@ type execution struct {
 
 	// The lock of output guards these fields while the command runs.
 	result     spool
-	lastErrors tail
+	lastErrors subprocess.Tail
 
 	// The agent's lock guards these fields.
 	tree       *sandbox.Tree // nil unless the command runs
@@ -236,7 +236,7 @@ var errTooMuchOutput = taskFault{&outcome.Failure{Kind: outcome.Limit, Permanent
 func (x *execution) observe(stderr bool, data []byte) {
 	switch {
 	case stderr:
-		x.lastErrors.add(data)
+		x.lastErrors.Add(data)
 	case x.result.size()+int64(len(data)) > argv.MaxOutput:
 		x.stop(errTooMuchOutput)
 	default:
@@ -310,7 +310,7 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 		if f.Message = cause + " on worker " + x.cfg.Worker; hasAdvice {
 			f.Message += "; " + advice
 		}
-		f.Message += x.lastErrors.text()
+		f.Message += x.lastErrors.Text()
 	}
 	return &f
 }

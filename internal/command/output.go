@@ -1,10 +1,7 @@
 package command
 
 import (
-	"bytes"
 	"os"
-	"strings"
-	"unicode/utf8"
 
 	"farm/internal/outcome"
 )
@@ -54,47 +51,4 @@ func (s *spool) close() {
 	if s.file != nil {
 		_ = s.file.Close() // nobody needs the content
 	}
-}
-
-// Limits of the end of standard error in the message of a failure.
-const (
-	tailBytes = 4 << 10
-	tailLines = 20
-)
-
-// tail has the last bytes of standard error.
-type tail struct {
-	last []byte
-	cut  bool
-}
-
-func (t *tail) add(data []byte) {
-	t.last = append(t.last, data...)
-	if extra := len(t.last) - tailBytes; extra > 0 {
-		t.last, t.cut = t.last[:copy(t.last, t.last[extra:])], true
-	}
-}
-
-// text returns the last lines as a part of a message, or "" if there are none.
-func (t *tail) text() string {
-	last, cut := bytes.TrimRight(t.last, " \t\r\n"), t.cut
-	for cut && len(last) > 0 && !utf8.RuneStart(last[0]) {
-		last = last[1:]
-	}
-	if len(last) == 0 {
-		return ""
-	}
-	lines := strings.Split(strings.ToValidUTF8(string(last), string(utf8.RuneError)), "\n")
-	if len(lines) > tailLines {
-		lines, cut = lines[len(lines)-tailLines:], true
-	}
-	for i, line := range lines { // a progress bar rewrites its line
-		line = strings.TrimRight(line, "\r")
-		lines[i] = line[strings.LastIndexByte(line, '\r')+1:]
-	}
-	title := "; standard error:"
-	if cut {
-		title = "; the end of standard error:"
-	}
-	return title + "\n    " + strings.Join(lines, "\n    ")
 }

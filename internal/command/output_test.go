@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"farm/internal/outcome"
@@ -29,21 +28,5 @@ func TestSpoolKeepsAllBytes(t *testing.T) {
 			t.Errorf("the command can see %v", left)
 		}
 		s.close()
-	}
-}
-
-func TestTailOfStandardError(t *testing.T) {
-	for written, want := range map[string]string{
-		"\n":                                "",
-		"a\r\n10%\r20%\r\n\xff\n":           "; standard error:\n    a\n    20%\n    \ufffd",
-		strings.Repeat("x\n", 50) + "end\n": "; the end of standard error:" + strings.Repeat("\n    x", tailLines-1) + "\n    end",
-		strings.Repeat("é", 9000) + "!":     "; the end of standard error:\n    " + strings.Repeat("é", tailBytes/2-1) + "!",
-	} {
-		var last tail
-		last.add([]byte(written[:1]))
-		last.add([]byte(written[1:]))
-		if got := last.text(); got != want {
-			t.Errorf("%.40q: %.80q", written, got)
-		}
 	}
 }

@@ -266,5 +266,11 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 		p.kill()
 	}
 	x.stdout, x.stderr = p.output.End(false)
+	// The reason for log.Fatal in a function is in standard error, which a job does not show. Its end is unknown after a cut.
+	if f != nil && f.Kind == outcome.Exit && x.request.Call != "" && x.stderr.Total == int64(len(x.stderr.Kept)) {
+		var last subprocess.Tail
+		last.Add(x.stderr.Kept)
+		f.Message += last.Text()
+	}
 	return f, err
 }
