@@ -43,6 +43,8 @@ func Size(path string) (int, error) {
 
 func Clash(n int) error { return os.WriteFile("same", []byte{byte(n)}, 0o666) }
 
+func Quit(n int) { fmt.Fprintln(os.Stderr, "bad config"); os.Exit(1) }
+
 var total int
 
 func Add(n int) int { total += n; return total }
@@ -91,7 +93,9 @@ func TestProgramsOnARealFarm(t *testing.T) {
 	wantFile(t, filepath.Join(dir, "later/in/a.txt.2"), "aa!")
 	expect("job show later", 0, "kind         program\n", "call         Repeat\n", "created files")
 	expect("job results --out-dir none sweep", exitUsage, "without --out-dir")
-	expect("map --id lacking --call Repeat --files in/a.txt --grid times=2 --out-dir out model", exitFailed, "shared/end")
+	expect("map --id lacking --call Repeat --files in/a.txt --grid times=2 --out-dir out model", exitFailed, "shared/end", "private folder")
+	expect("map --id quit --call Quit --grid n=1 model", exitFailed, "exit status 1; standard error:\n    bad config")
+	expect("job failures quit", 0, "exit status 1: bad config")
 	expect("job failures lacking", 0, `["in/a.txt",2]`)
 	expect("task show lacking.0", 0, "call       Repeat\n", `input      ["in/a.txt",2]`)
 

@@ -41,6 +41,16 @@ func (r commandResult) prints(t *testing.T, want string) {
 	}
 }
 
+// printsPart checks that a command has succeeded, and that each text is in standard output.
+func (r commandResult) printsPart(t *testing.T, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if r.code != 0 || !strings.Contains(r.out, text) {
+			t.Errorf("%.600v; want %q", r, text)
+		}
+	}
+}
+
 func needTools(t *testing.T, names ...string) {
 	t.Helper()
 	for _, name := range names {
@@ -82,6 +92,7 @@ func TestRun(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"Inputs": f.testInputs, "Files": f.testFiles, "Environment": f.testEnvironment, "Output": f.testOutput, "Failures": f.testFailures,
 		"Folds": f.testFolds, "FollowAndCancel": f.testFollowAndCancel, "OutputLimit": f.testOutputLimit, "LikeParallel": f.testLikeParallel,
+		"Tables": f.testTables, "Advice": f.testAdvice,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}
@@ -98,6 +109,10 @@ func (f commandFarm) testInputs(t *testing.T) {
 	f.run(t, "a\x00b\n", "run -- echo {}").has(t, exitUsage, "NUL")
 	f.run(t, "", "run --id typo --in params.csv -- echo {rte}").has(t, exitUsage, `no column "rte"`)
 	f.run(t, "", "job show typo").has(t, exitFailed)
+	f.run(t, "a.x\nb.y\n", "run -- echo {1} {1.}").prints(t, "a.x a\nb.y b\n")
+	f.run(t, "", "run -- echo {2}").has(t, exitUsage, "{{2}}")
+	f.run(t, "a,b\n1,2\n", "run --id piped -- echo {c}").has(t, exitUsage, `no column "c"`)
+	f.run(t, "", "job show piped").has(t, exitFailed)
 	f.run(t, "", "run --preview --in params.csv -- fit {name} {rate}").prints(t, "fit 'x y' 0.10\nfit '$HOME' 1e-3\n")
 	f.run(t, "", "run --detach --id later --grid n=08..10 -- echo x{n}").prints(t, "later\n")
 	f.run(t, "", "job results --tag later").prints(t, "08\tx08\n09\tx09\n10\tx10\n")
@@ -134,6 +149,38 @@ func (f commandFarm) testOutput(t *testing.T) {
 	writeTree(t, f.dir, map[string]string{"bytes/1": string(data), "bytes/2": "", "bytes/3": "a\r\n\x00b"})
 	f.run(t, "", "run --files bytes/* -- cat").prints(t, string(data)+"a\r\n\x00b")
 	f.run(t, "a\nb\n", "run --tag --shell --", "echo 1; echo 2; echo note {} >&2").check(t, 0, "a\t1\na\t2\nb\t1\nb\t2\n", "a\tnote a\nb\tnote b\n")
+}
+
+func (f commandFarm) testTables(t *testing.T) {
+	f.run(t, "", "run --id table --grid n=-1,0.50,007,12e3,a --out table.csv -- echo {n}").check(t, 0, "", "")
+	wantFile(t, filepath.Join(f.dir, "table.csv"), "value\n-1\n0.50\n007\n12e3\na\n")
+	f.run(t, "", "job results --with-inputs --out table.xlsx table").has(t, 0)
+	f.run(t, "", "map --preview --in table.xlsx").printsPart(t, `"result":-1,`, `"result":"007"`, `"result":"12e3"`)
+	f.run(t, "", "job results --with-inputs table").printsPart(t, `"result":"-1\n"`)
+	f.run(t, "", "run --out lines.parquet -- printf", `a\n\n`).has(t, 0)
+	f.run(t, "", "map --preview --in lines.parquet").prints(t, `"a\n"`+"\n")
+}
+
+func (f commandFarm) testAdvice(t *testing.T) {
+	f.run(t, "", "run --detach --label zone=east -- true").has(t, 0, "--allow commands --label zone=east")
+	f.run(t, "", "run --id slow --timeout 50ms -- sleep 600").has(t, exitFailed, "timed out")
+	f.run(t, "", "run --id slow --timeout 60ms -- sleep 600").has(t, exitFailed, "keep their earlier --timeout;", "new --id")
+	f.run(t, "", "run --id slow -- true").has(t, exitRefused, "farm: job slow: ")
+	f.run(t, "", "logs slow").has(t, exitFailed, "farm task list --job slow")
+	f.run(t, "", "job results slow").has(t, exitFailed, "the output of all successful inputs")
+	f.run(t, "", "run -j 4 -- true").has(t, exitUsage, "farm queue set")
+	for _, line := range []string{"run --files in/a.txt in/d.e.txt -- wc -c {}", "run --in in/a.txt in/d.e.txt echo", "map --files in/a.txt in/d.e.txt --call F ."} {
+		f.run(t, "", line).has(t, exitUsage, "put quotes around the pattern")
+	}
+	f.run(t, "", "run --preview --files in/a.txt ./simulate").prints(t, "./simulate in/a.txt\n")
+	r := f.run(t, "in/a.txt\nin/d.e.txt\n", "run --max-failures -1 -- cat {}")
+	if r.has(t, exitFailed); strings.Count(r.err, "private folder") != 1 {
+		t.Errorf("%+v", r)
+	}
+	f.run(t, "", "token create --allow commands").has(t, 0, "the role run and allows commands")
+	if help := strings.Join(strings.Fields(f.run(t, "", "help run").out), " "); strings.Contains(help, "default: 10m") || strings.Contains(help, "cell reads") || strings.Contains(help, "of a cell") {
+		t.Errorf("the help is about cells: %s", help)
+	}
 }
 
 func (f commandFarm) testOutputLimit(t *testing.T) {

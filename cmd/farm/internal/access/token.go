@@ -61,7 +61,7 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 			&cli.BoolFlag{Name: "worker", Usage: "create a token with which workers can join"},
 			&cli.BoolFlag{Name: "once", Usage: "with --node: let only one node join", Destination: &o.Once},
 			&cli.GenericFlag{Name: "expires", Usage: "let the token expire after `TIME`, such as 12h or 30d, or never (default: 90d; with --node 1d)", Value: lifetimeSetter(&o.Lifetime)},
-			cmdline.ListFlag("allow", "let the token start work of the `KIND` programs or commands; may be repeated", func(words []string) error {
+			cmdline.ListFlag("allow", "let the token start work of the `KIND` programs or commands. The default role is then run; may be repeated", func(words []string) error {
 				allowed, err := kinds.ParseAllowed(words)
 				o.Allow = nil
 				for _, name := range allowed {
@@ -80,6 +80,8 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 				o.Role = tasks.RoleNode
 			case c.Bool("worker"):
 				o.Role = tasks.RoleWorker
+			case len(o.Allow) > 0 && !c.IsSet("role"):
+				o.Role = tasks.RoleRun
 			}
 			o.Name = strings.Join(args, "")
 			text, info, err := conn.CreateToken(ctx, o)

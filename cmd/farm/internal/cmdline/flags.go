@@ -98,6 +98,16 @@ func OptionFlags(task any) (flags []cli.Flag) {
 	return flags
 }
 
+// Reword replaces a part of the help of the flag with this name, for a verb in which it has another meaning.
+func Reword(flags []cli.Flag, name, old, text string) {
+	for _, f := range flags {
+		if f.Names()[0] == name {
+			usage := reflect.ValueOf(f).Elem().FieldByName("Usage")
+			usage.SetString(strings.Replace(usage.String(), old, text, 1))
+		}
+	}
+}
+
 // setBackoff corrects the value of --backoff. In package tasks, 0 means the default, and a negative
 // number means no wait.
 func setBackoff(to *time.Duration) func(*cli.Context, time.Duration) error {
@@ -157,6 +167,9 @@ var wrongValue = regexp.MustCompile(`(?s)^invalid value (".*") for flag -(\S+): 
 // otherSpellings has flags that users know from other commands and programs, with the flag that they mean.
 var otherSpellings = map[string]string{"gpu": "--resource gpu=N", "gpus": "--resource gpu=N", "mem": "--memory", "cores": "--cpus", "addr": "--join"}
 
+// concurrencyFlag matches the flags with which make, parallel and xargs limit their processes.
+var concurrencyFlag = regexp.MustCompile(`^([jP][0-9]*|jobs|max-procs|parallel|concurrency)$`)
+
 // FlagError returns the error for wrong flags of a verb. err is the error of the flag parser.
 func FlagError(path string, flags []cli.Flag, err error) error {
 	if m := wrongValue.FindStringSubmatch(err.Error()); m != nil {
@@ -179,7 +192,12 @@ func FlagError(path string, flags []cli.Flag, err error) error {
 	name = strings.TrimLeft(name, "-")
 	hint := ""
 	meant, _, _ := strings.Cut(otherSpellings[name], " ")
-	if slices.ContainsFunc(flags, func(f cli.Flag) bool { return Dashed(f.Names()[0]) == meant }) {
+	has := func(dashed string) bool {
+		return slices.ContainsFunc(flags, func(f cli.Flag) bool { return Dashed(f.Names()[0]) == dashed })
+	}
+	if concurrencyFlag.MatchString(name) && has("--max-failures") && has("--queue") {
+		hint = `; a job uses all free slots of the workers. To limit it, run "farm queue set --concurrency N NAME", and add --queue NAME`
+	} else if has(meant) {
 		hint = fmt.Sprintf("; did you mean %s?", otherSpellings[name])
 	} else if s := cli.SuggestFlag(flags, name, true); s != "" {
 		hint = fmt.Sprintf("; did you mean %s?", s)

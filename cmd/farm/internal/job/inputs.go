@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/urfave/cli/v2"
@@ -79,5 +81,41 @@ func (in *inputs) first(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 			in.Streams.Message("the job has %d %s", all.Total, console.Plural(int(all.Total), "input"))
 		}
 		datafile.Head(all.Lines)(yield)
+	}
+}
+
+// checkFirst waits for the first of the inputs and checks it. It returns all of them, for one loop.
+func checkFirst(all iter.Seq2[json.RawMessage, error], check func(int64, json.RawMessage) error) (iter.Seq2[json.RawMessage, error], error) {
+	next, stop := iter.Pull2(all)
+	input, err, ok := next()
+	if ok && err == nil {
+		err = check(0, input)
+	}
+	if err != nil {
+		stop()
+		return nil, err
+	}
+	return func(yield func(json.RawMessage, error) bool) {
+		defer stop()
+		for ok && yield(input, err) {
+			input, err, ok = next()
+		}
+	}, nil
+}
+
+// refuseExpandedPattern returns an error if the shell has expanded the value of --files or --in, so that
+// further files are the first arguments. isOwn reports whether the arguments begin as the verb expects.
+func refuseExpandedPattern(isOwn func(args []string) bool) cli.BeforeFunc {
+	return func(c *cli.Context) error {
+		args, line := c.Args().Slice(), c.Lineage()[1].Args().Slice()
+		n := len(line) - len(args)
+		if len(args) == 0 || n < 2 || line[n-2] != "--files" && line[n-2] != "--in" {
+			return nil
+		}
+		if _, err := os.Lstat(args[0]); err == nil && !isOwn(args) {
+			return cmdline.UsageErrorf("%s: %s takes one value, but %q follows it; put quotes around the pattern, as in %[2]s '*%[4]s'",
+				c.Command.Name, line[n-2], args[0], filepath.Ext(args[0]))
+		}
+		return nil
 	}
 }

@@ -322,9 +322,12 @@ func (a *actions) runJobFailures(ctx context.Context, conn *connect.Connection, 
 		if f.Fold {
 			position = "fold"
 		}
-		cause := f.Err.Error()
+		cause, lastLine := splitStandardError(f.Err.Error())
 		if a.io.Width == 0 {
 			cause = shortenText(cause)
+		}
+		if lastLine != "" {
+			cause += ": " + shortenText(lastLine)
 		}
 		t.Row(position, shortenText(string(f.Input)), cause, f.Task)
 	}
@@ -332,6 +335,16 @@ func (a *actions) runJobFailures(ctx context.Context, conn *connect.Connection, 
 		t.Print()
 	}
 	return nil
+}
+
+// splitStandardError divides the failure of a program or command into its cause and the last line of its
+// standard error, which is "" if the failure has none.
+func splitStandardError(failure string) (cause, lastLine string) {
+	cause, lines, ok := strings.Cut(failure, " standard error:\n")
+	if !ok {
+		return failure, ""
+	}
+	return strings.TrimSuffix(strings.TrimSuffix(cause, " the end of"), ";"), strings.TrimSpace(lines[strings.LastIndexByte(lines, '\n')+1:])
 }
 
 // maxShortText is the largest number of bytes that a table shows of an input or error.

@@ -35,7 +35,7 @@ func (a *actions) jobResultsCommand() *cli.Command {
 			"--out-dir writes the files that the inputs have created, if the job was started with --out-dir or --keep-files.",
 		Flags: append(cmdline.AddrFlags(o.flags()...),
 			&cli.BoolFlag{Name: "tag", Usage: "for commands: put the input and a tab before each line of their output", Destination: &o.tag},
-			&cli.IntFlag{Name: "max-failures", Usage: "print null for up to `N` failed inputs, and stop at the next one; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures}),
+			&cli.IntFlag{Name: "max-failures", Usage: "continue after up to `N` failed inputs, which are null in JSON and missing in the plain output of commands; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures}),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
 			if err := a.fitResults(ctx, conn, args[0], &o); err != nil {
 				return err
@@ -111,7 +111,14 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 	if err != nil {
 		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm job results "+id)
 		if input, ok := errors.AsType[*tasks.InputError](err); ok {
-			a.io.Message("the results end at input %d, which has failed; --max-failures -1 prints all, with null for each failed input", input.Position)
+			all := "all, with null for each failed input"
+			switch {
+			case results.plain:
+				all = "the output of all successful inputs"
+			case results.withInputs:
+				all = "all, with the error beside each failed input"
+			}
+			a.io.Message("the results end at input %d, which has failed; --max-failures -1 prints %s", input.Position, all)
 			a.noteJobEnd(ctx, conn, id)
 			if o.display.failure != nil {
 				o.display.failure(input)

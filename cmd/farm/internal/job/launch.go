@@ -32,7 +32,8 @@ type jobOptions struct {
 	folder   *work.Folder // package of a program; nil for other kinds
 	noValues bool         // the function returns nothing but an error
 
-	// checkInput is called for each input before the job starts, if the inputs can be read twice. It can be nil.
+	// checkInput is called for each input before the job starts, if the inputs can be read twice, and otherwise
+	// for the first one. It can be nil.
 	checkInput func(position int64, input json.RawMessage) error
 	// check is called when the farm is connected, before the job starts. It can be nil.
 	check func(context.Context, *connect.Connection) error
@@ -111,6 +112,11 @@ func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err er
 			}
 		}
 	}
+	if o.checkInput != nil && in.Total == 0 {
+		if in.Lines, err = checkFirst(in.Lines, o.checkInput); err != nil {
+			return in, err
+		}
+	}
 	if t := o.inputs.Type; t != nil && t.Tuple {
 		o.parameters = t.Names()
 	}
@@ -163,15 +169,41 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 			return err
 		}
 	}
+	a.tellKeptOptions(ctx, conn, o)
 	run, err := o.prepare(ctx, conn, in.Lines, in.Total)
 	if err != nil {
 		return err
 	}
-	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Grants: o.Grants})
+	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Labels: o.Labels, Grants: o.Grants})
 	if o.detach {
 		return a.submitMap(ctx, conn, src, run, in.Total, o)
 	}
-	return a.completeMap(ctx, conn, src, run, results, in.Total, o)
+	err = a.completeMap(ctx, conn, src, run, results, in.Total, o)
+	if results.missedFile {
+		work.TellOfPrivateFolder(a.io, o.kind())
+	}
+	return err
+}
+
+// tellKeptOptions warns if the command continues a job whose tasks have another timeout or other retries.
+func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection, o *jobOptions) {
+	if o.ID == "" {
+		return
+	}
+	first, _ := conn.MapOptions(ctx, o.ID) // the map itself reports a farm that does not answer
+	if first == nil {
+		return
+	}
+	var kept []string
+	if first.Timeout != o.Timeout && (o.Timeout != 0 || o.Duration == 0) {
+		kept = append(kept, "--timeout")
+	}
+	if first.Retries != o.Retries {
+		kept = append(kept, "--retries")
+	}
+	if len(kept) > 0 {
+		a.io.Message("job %s exists already, and its tasks keep their earlier %s; a change needs a new --id", o.ID, strings.Join(kept, " and "))
+	}
 }
 
 func (o *jobOptions) setFold(text string) error {

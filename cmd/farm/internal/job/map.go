@@ -20,7 +20,7 @@ type mapOptions struct {
 
 func (a *actions) mapCommand() *cli.Command {
 	o := mapOptions{jobOptions: a.newJobOptions("map")}
-	return &cli.Command{
+	c := &cli.Command{
 		Name:      "map",
 		Usage:     "call a function or a handler for each record, file or combination of values",
 		UsageText: "farm map --call FUNC [--in FILE] [--out FILE] [--fold NS:FUNC] [flags] FILE.go | FOLDER\nfarm map --call FUNC --files PATTERN [--out-dir FOLDER] [flags] FOLDER\nfarm map --handler NAME [--in FILE] [--out FILE] [flags] [--fold NS:FUNC FILE.go]",
@@ -55,8 +55,13 @@ func (a *actions) mapCommand() *cli.Command {
 			work.ArgFlag(&o.Args),
 			&cli.IntFlag{Name: "chunk", Usage: "run `N` inputs in one task (default: depends on the time that they take)", Destination: &o.Chunk},
 		}, work.BuildFlags(&o.build)...)...),
+		Before: refuseExpandedPattern(func(args []string) bool {
+			return len(args) == 1 || work.IsFolder(args[0]) || strings.HasSuffix(args[0], ".go")
+		}),
 		Action: func(c *cli.Context) error { return a.runMap(c, &o) },
 	}
+	cmdline.Reword(c.Flags, "memory", "a cell", "a cell or program")
+	return c
 }
 
 func (a *actions) runMap(c *cli.Context, o *mapOptions) error {

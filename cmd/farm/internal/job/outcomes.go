@@ -10,6 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/work"
 	"farm/internal/plainjson"
 	"farm/internal/records"
 	"farm/tasks"
@@ -21,6 +22,8 @@ type display struct {
 	// text writes a result as plain text. It is used unless a flag or the name of the output file
 	// asks for records. A failed input then writes nothing.
 	text func(io.Writer, tasks.InputResult) error
+	// cell returns a result as a table has it.
+	cell func(json.RawMessage) json.RawMessage
 	// failure describes a failed input on standard error.
 	failure func(*tasks.InputError)
 	// each is called after the result of a successful input has been written, in whatever way.
@@ -31,6 +34,7 @@ type display struct {
 // more than most have failed. A negative most allows any number.
 func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most int) (failed int, err error) {
 	for o, err := range outcomes {
+		r.missedFile = r.missedFile || o.Error != nil && work.MissesFile(o.Error.Message)
 		switch {
 		case err != nil:
 			return failed, err
@@ -64,8 +68,11 @@ func (r *resultFile) report(o tasks.InputResult) {
 
 // add writes one outcome.
 func (r *resultFile) add(o tasks.InputResult) (err error) {
+	r.count(plainjson.OrNull(o.Value))
+	if r.display.cell != nil && (r.table != nil || r.beside != nil) {
+		o.Value = r.display.cell(o.Value)
+	}
 	record := json.RawMessage(plainjson.OrNull(o.Value))
-	r.count(record)
 	switch {
 	case r.plain && o.Error == nil:
 		return r.display.text(r.to, o)

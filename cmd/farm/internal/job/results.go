@@ -61,7 +61,8 @@ type resultFile struct {
 	table      *records.Table  // nil if the results are lines
 	beside     *records.Beside // has the rows of the table until the end, if they contain the inputs
 
-	empty, filled int // numbers of the results that are {}, and of the others except null and ""
+	missedFile    bool // an input has failed for lack of a file
+	empty, filled int  // numbers of the results that are {}, and of the others except null and ""
 }
 
 // noResults returns a file that drops the results.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 
@@ -32,18 +33,18 @@ type runOptions struct {
 
 func (a *actions) runCommand() *cli.Command {
 	o := runOptions{jobOptions: a.newJobOptions("run")}
-	return &cli.Command{
+	c := &cli.Command{
 		Name:      "run",
 		Usage:     "run a command for each input, and print the outputs in order",
 		UsageText: "farm run [--in FILE | --files PATTERN | --grid NAME=VALUES] [flags] -- COMMAND [ARG...]",
 		Description: "In the command, {} stands for the input, {.} for the input without its extension, {/} for its last name, {//} for its folder, " +
-			"{/.} for its last name without the extension, {#} for its number, and {NAME} for a column. {{NAME}} is the text {NAME}. " +
+			"{/.} for its last name without the extension, {#} for its number, and {NAME} or {2} for a column. {1} is also an input without columns. {{NAME}} is the text {NAME}. " +
 			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell.\n\n" +
 			"Without --in, --files and --grid, a command with a placeholder runs for each line of standard input, and any other command runs once.\n\n" +
 			"Each run has an empty folder of its own, with the files of --files and --file. A program with a relative path, such as ./simulate, " +
 			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create.\n\n" +
 			"An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +
-			"time limit unless --timeout sets one. Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
+			"time limit unless --timeout or a long --duration sets one. Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
 			"Workers need --allow commands, and tokens need that right. docs/commands.md describes the environment and the limits.",
 		Flags: o.flags(
 			&cli.BoolFlag{Name: "shell", Usage: "run the command with /bin/sh, so that it can have pipes and redirections", Destination: &o.Shell},
@@ -51,6 +52,10 @@ func (a *actions) runCommand() *cli.Command {
 			&cli.BoolFlag{Name: "tag", Usage: "put the input and a tab before each line of its output", Destination: &o.tag},
 			&cli.StringFlag{Name: "fold-source", Usage: "with --fold: first run `FILE.go` in the namespace, to declare the function and its variables (default: the namespace already has them)", Destination: &o.foldFile},
 			&cli.BoolFlag{Name: "strict", Usage: "with --fold: refuse JSON output with fields that the type of the parameter does not have", Destination: &o.Strict}),
+		Before: refuseExpandedPattern(func(args []string) bool {
+			_, err := exec.LookPath(args[0])
+			return err == nil && !slices.Contains(args, "--")
+		}),
 		Action: func(c *cli.Context) error {
 			if err := o.read(c); err != nil {
 				return err
@@ -59,7 +64,9 @@ func (a *actions) runCommand() *cli.Command {
 			if err := o.validate(); err != nil {
 				return err
 			}
-			a.chooseInputs(&o)
+			if err := a.chooseInputs(&o); err != nil {
+				return err
+			}
 			if o.inputs.Preview {
 				return a.previewRun(c.Context, &o)
 			}
@@ -68,10 +75,30 @@ func (a *actions) runCommand() *cli.Command {
 				return err
 			}
 			o.display, o.checkInput = a.commandDisplay(o.tag), o.checkLine
-			return a.launch(c.Context, &o.jobOptions, src)
+			return asJobError(a.launch(c.Context, &o.jobOptions, src))
 		},
 	}
+	cmdline.Reword(c.Flags, "timeout", "10m", "no limit")
+	cmdline.Reword(c.Flags, "memory", "of a cell", "of the command (default: no limit)")
+	cmdline.Reword(c.Flags, "duration", "the timeout is at least twice this time", "a time over 5m also sets a timeout of twice that time")
+	cmdline.Reword(c.Flags, "preview", "records as farm reads them", "command lines")
+	cmdline.Reword(c.Flags, "file", `the code. A cell reads it with farm.ReadFile("NAME"). A program or command finds`, "the command, which finds")
+	return c
 }
+
+// asJobError returns an error of package tasks with "job ID" in place of "map ID", because the user has typed no map.
+func asJobError(err error) error {
+	if err != nil && strings.HasPrefix(err.Error(), "map ") {
+		return jobError{err}
+	}
+	return err
+}
+
+type jobError struct{ error }
+
+func (e jobError) Error() string { return "job" + strings.TrimPrefix(e.error.Error(), "map") }
+
+func (e jobError) Unwrap() error { return e.error }
 
 // validate checks the options without a farm, and parses the command.
 func (o *runOptions) validate() (err error) {
@@ -113,7 +140,7 @@ func templateError(err error) error {
 
 // chooseInputs decides whether the command has inputs, and how to read them. Only the command line decides, and
 // never the state of standard input, so a script does the same on a terminal, in cron and over ssh.
-func (a *actions) chooseInputs(o *runOptions) {
+func (a *actions) chooseInputs(o *runOptions) error {
 	in := &o.inputs
 	detect := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
 	switch {
@@ -132,6 +159,12 @@ func (a *actions) chooseInputs(o *runOptions) {
 	if names := o.template.Names(); len(names) > 0 && noColumns && !o.template.NeedsColumns() {
 		a.io.Message("%s stays as it is, because the inputs have no columns; write {%s} to say that you mean this", names[0], names[0])
 	}
+	if in.Format == records.Text { // a command that fits no line must not wait for one
+		if _, err := o.template.Expand(json.RawMessage(`"1"`), 1); err != nil {
+			return templateError(err)
+		}
+	}
+	return nil
 }
 
 // mayHaveData reports whether standard input is a pipe, or a file that is not empty.

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"regexp"
 	"strings"
 
 	"farm/internal/argv"
@@ -29,6 +30,7 @@ func (a *actions) commandDisplay(tag bool) display {
 			}
 			return write(w, r.Input, out)
 		},
+		cell: outputAsCell,
 		each: func(r tasks.InputResult) {
 			if r.StderrCut && !strings.HasSuffix(r.Stderr, "\n") {
 				r.Stderr += "\n"
@@ -62,4 +64,20 @@ func writeTagged(to io.Writer, input json.RawMessage, data []byte) error {
 		_, _ = w.Write(line)
 	}
 	return w.Flush()
+}
+
+// printedNumber matches the numbers of JSON, except those that can be codes, such as the hash 12e345.
+var printedNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+([eE][0-9]+)?|(\.[0-9]+)?[eE][+-][0-9]+)?$`)
+
+// outputAsCell returns the result of a command without its final newline, and as a number if it is one.
+// Binary output stays as it is.
+func outputAsCell(result json.RawMessage) json.RawMessage {
+	var text string
+	if !bytes.HasPrefix(result, []byte(`"`)) || json.Unmarshal(result, &text) != nil {
+		return result
+	}
+	if text = strings.TrimSuffix(text, "\n"); printedNumber.MatchString(text) {
+		return json.RawMessage(text)
+	}
+	return argv.EncodeOutput([]byte(text))
 }

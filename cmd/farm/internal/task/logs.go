@@ -36,12 +36,22 @@ func (a *actions) logsCommand() *cli.Command {
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				if attempt > 0 {
-					return a.earlierLogs(ctx, conn, args[0], attempt)
+					return explainJob(ctx, conn, args[0], a.earlierLogs(ctx, conn, args[0], attempt))
 				}
-				return a.runLogs(ctx, conn, args[0], follow, c.Bool("json"))
+				return explainJob(ctx, conn, args[0], a.runLogs(ctx, conn, args[0], follow, c.Bool("json")))
 			})
 		}),
 	}
+}
+
+// explainJob adds advice to the error for a missing task, if its ID is that of a job.
+func explainJob(ctx context.Context, conn *connect.Connection, id string, err error) error {
+	if errors.Is(err, tasks.ErrNotFound) {
+		if _, noJob := conn.Job(ctx, id); noJob == nil {
+			return fmt.Errorf(`%w; that is a job: "farm task list --job %s" lists its tasks, and "farm job results %[2]s" prints its results`, err, id)
+		}
+	}
+	return err
 }
 
 func (a *actions) runLogs(ctx context.Context, conn *connect.Connection, id string, toEnd, asJSON bool) error {

@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/kinds"
 	"farm/tasks"
 )
 
@@ -187,6 +188,9 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		return err
 	}
 	if err := work.ShowOutcome(a.io, src, info, json, ""); err != nil {
+		if info.Error != nil && work.MissesFile(info.Error.Message+"\n"+info.Stderr) {
+			work.TellOfPrivateFolder(a.io, kinds.Name(info.Kind))
+		}
 		return err
 	}
 	return work.SaveFiles(ctx, a.io, conn, info, outDir)

@@ -23,6 +23,21 @@ import (
 // FilesAreDiscarded is the message for a user who may have forgotten --out-dir.
 const FilesAreDiscarded = "farm discards the files that a task creates; --out-dir FOLDER brings them here"
 
+// MissesFile reports whether the text of a failure says that a file is missing or forbidden.
+func MissesFile(text string) bool {
+	text = strings.ToLower(text)
+	return !strings.HasPrefix(text, "cannot start ") && // the worker gives its own advice
+		(strings.Contains(text, "no such file") || strings.Contains(text, "permission denied"))
+}
+
+// TellOfPrivateFolder explains to the user of a program or command why it lacks a file. It does nothing for other kinds.
+func TellOfPrivateFolder(streams *console.Streams, kind kinds.Name) {
+	if kind == kinds.Program || kind == kinds.Command {
+		streams.Message("a %s runs in a private folder on a worker, without your files: --file sends a file or folder to every task, "+
+			"--files one file to each input of a job, and --use asks for a folder that the worker grants", kind)
+	}
+}
+
 // OutDirFlag returns the flag for the folder into which created files are written.
 func OutDirFlag(to *string) cli.Flag {
 	return &cli.StringFlag{Name: "out-dir", Usage: "write the files that a program or command has created into `FOLDER`. They replace files with the same names", Destination: to}

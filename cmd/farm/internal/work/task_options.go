@@ -54,6 +54,9 @@ func (o *TaskOptions) Kind() kinds.Name {
 // Flags returns the flags that fill o.
 func (o *TaskOptions) Flags() []cli.Flag {
 	t := &o.Task
+	options := cmdline.OptionFlags(t)
+	cmdline.Reword(options, "timeout", "10m", "10m, and no limit for a command")
+	cmdline.Reword(options, "memory", "a cell", "a cell, program or command")
 	return slices.Concat([]cli.Flag{
 		&cli.GenericFlag{Name: "c", Usage: "run `CODE` instead of a file", Value: cmdline.Setter(func(text string) error {
 			o.Code, o.HasCode = text, true
@@ -69,7 +72,7 @@ func (o *TaskOptions) Flags() []cli.Flag {
 		uniqueWhileFlag(&t.Unique),
 		UseFlag(&t.Grants),
 		KeepFilesFlag(&t.KeepFiles, "farm task wait --out-dir"),
-	}, BuildFlags(&o.build), cmdline.OptionFlags(t))
+	}, BuildFlags(&o.build), options)
 }
 
 // ArgFlag returns --arg, which fills a map.
@@ -170,7 +173,7 @@ func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn 
 		}
 	}
 	if t.Handler == "" { // a task for a handler explains itself when it has waited
-		WarnOfWorkers(ctx, streams, conn, Needs{Of: "task", Kind: o.Kind(), Program: t.Program, Grants: t.Grants})
+		WarnOfWorkers(ctx, streams, conn, Needs{Of: "task", Kind: o.Kind(), Program: t.Program, Labels: t.Labels, Grants: t.Grants})
 	}
 	return nil
 }

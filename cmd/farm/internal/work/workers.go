@@ -9,6 +9,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/internal/kinds"
+	"farm/internal/label"
 	"farm/tasks"
 )
 
@@ -18,6 +19,7 @@ type Needs struct {
 	Kind    kinds.Name
 	Handler string
 	Program *tasks.Program
+	Labels  map[string]string
 	Grants  []string
 }
 
@@ -34,7 +36,7 @@ func WarnOfWorkers(ctx context.Context, streams *console.Streams, conn *connect.
 	}
 }
 
-// lacking returns the warning for the first need that none of the workers meets, or "".
+// lacking returns the warning for the first need that no worker meets together with the earlier ones, or "".
 func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 	workers = slices.Clone(workers)
 	none := func(suits func(tasks.WorkerStatus) bool) bool {
@@ -42,17 +44,33 @@ func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 		return len(workers) == 0
 	}
 	waits := fmt.Sprintf("so the %s waits until one connects", n.Of)
+	labels := label.Format(n.Labels)
+	labelText := console.Plural(len(labels), "label") + " " + strings.Join(labels, ",")
+	hasLabels := func(w tasks.WorkerStatus) bool {
+		own := label.Format(w.Labels)
+		return !slices.ContainsFunc(labels, func(l string) bool { return !slices.Contains(own, l) })
+	}
 	if n.Kind == kinds.Handler {
 		if none(func(w tasks.WorkerStatus) bool { return slices.Contains(w.Handlers, n.Handler) }) {
 			return fmt.Sprintf("no worker has the handler %s, %s", n.Handler, waits)
+		}
+		if none(hasLabels) {
+			return fmt.Sprintf("no worker with the handler %s has the %s, %s", n.Handler, labelText, waits)
 		}
 		return ""
 	}
 	if none(func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, string(n.Kind)) }) {
 		return fmt.Sprintf("no worker allows %s, %s; start one with --allow %[1]s", n.Kind.Plural(), waits)
 	}
+	if none(hasLabels) {
+		return fmt.Sprintf("no worker that allows %s has the %s, %s; start one with --allow %[1]s --label %[4]s", n.Kind.Plural(), labelText, waits, strings.Join(labels, ","))
+	}
+	worker := "worker"
+	if len(labels) > 0 {
+		worker += " with the " + labelText
+	}
 	if arch := workers[0].Arch; n.Program != nil && none(func(w tasks.WorkerStatus) bool { return slices.Contains(n.Program.Archs(), w.Arch) }) {
-		return fmt.Sprintf("no worker has the architecture %s, %s; --arch %s builds for a present one", strings.Join(n.Program.Archs(), " or "), waits, arch)
+		return fmt.Sprintf("no %s has the architecture %s, %s; --arch %s builds for a present one", worker, strings.Join(n.Program.Archs(), " or "), waits, arch)
 	}
 	for _, grant := range n.Grants {
 		writing := strings.Replace(grant, string(kinds.Read)+":", string(kinds.Write)+":", 1)
@@ -62,7 +80,7 @@ func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 			if grant != string(kinds.Network) {
 				grant += "=FOLDER"
 			}
-			return fmt.Sprintf("no worker grants %s, %s; start one with --grant %s", strings.Join(n.Grants, " and "), waits, grant)
+			return fmt.Sprintf("no %s grants %s, %s; start one with --grant %s", worker, strings.Join(n.Grants, " and "), waits, grant)
 		}
 	}
 	return ""

@@ -10,8 +10,8 @@ import (
 
 func TestWarningsOfWorkers(t *testing.T) {
 	workers := []tasks.WorkerStatus{
-		{Handlers: []string{"resize"}},
-		{Allows: []string{"program"}, Grants: []string{"network"}},
+		{Handlers: []string{"resize"}, Labels: map[string]string{"w": "1"}},
+		{Allows: []string{"program"}, Grants: []string{"network"}, Labels: map[string]string{"w": "2"}},
 		{Allows: []string{"program"}, Grants: []string{"write:data"}},
 	}
 	for _, c := range []struct {
@@ -20,6 +20,10 @@ func TestWarningsOfWorkers(t *testing.T) {
 	}{
 		{Needs{Kind: kinds.Handler, Handler: "resize"}, ""},
 		{Needs{Kind: kinds.Handler, Handler: "resise"}, "no worker has the handler resise"},
+		{Needs{Kind: kinds.Handler, Handler: "resize", Labels: map[string]string{"w": "2"}}, "with the handler resize has the label w=2"},
+		{Needs{Kind: kinds.Program, Labels: map[string]string{"w": "1"}}, "--allow programs --label w=1"},
+		{Needs{Kind: kinds.Program, Labels: map[string]string{"w": "2"}, Grants: []string{"network"}}, ""},
+		{Needs{Kind: kinds.Program, Labels: map[string]string{"w": "2"}, Grants: []string{"read:data"}}, "no worker with the label w=2 grants read:data"},
 		{Needs{Kind: kinds.Command}, "--allow commands"},
 		{Needs{Kind: kinds.Program, Grants: []string{"read:data"}}, ""},
 		{Needs{Kind: kinds.Program, Grants: []string{"read:other"}}, "--grant read:other=FOLDER"},
