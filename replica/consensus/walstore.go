@@ -39,6 +39,7 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 	w, err := raftwal.Open(dir,
 		raftwal.WithMetaStore(meta),
 		raftwal.WithSegmentSize(segmentSize),
+		raftwal.WithSegmentFiler(newLeanFiler(dir)),
 		raftwal.WithLogger(log))
 	if err != nil {
 		return nil, errors.Join(err, meta.Close())
