@@ -59,6 +59,9 @@ func (n *Service) answerLimited(c *route.Call, r *api.Reply) {
 // limitStatus removes foreign handlers, queues, keys and tasks from a status.
 func (n *Service) limitStatus(c *route.Call, v *api.Status) error {
 	t := c.Limited
+	if len(t.Allow) == 0 { // it cannot store files, so it need not learn how much others have stored
+		v.FileRoom = scheduler.MaxFileBytes
+	}
 	v.Workers = slices.DeleteFunc(v.Workers, func(w *api.WorkerInfo) bool {
 		if !kinds.Hosted(w.Has) && len(w.Has) > 0 { // it can run the cells of any token
 			w.By = ""
