@@ -89,7 +89,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "twice", what: "a repeated request runs again after the first one ended", promise: "exactly once", scenario: "nodes",
-		edits: []edit{{"scheduler/submit.go", "	if t := s.Task(c.ID); t != nil {\n		return Result{Code: Duplicate, Order: t.Order}", "	if t := s.tasks[c.ID]; t != nil {\n		return Result{Code: Duplicate, Order: t.Order}"}},
+		edits: []edit{{"scheduler/submit.go", "	if t := s.Task(c.ID); t != nil {\n		s.dropRepeatedInput(t, c)", "	if t := s.tasks[c.ID]; t != nil {\n		s.dropRepeatedInput(t, c)"}},
 	},
 	{
 		name: "unique", what: "a lost worker releases the unique key of its task", promise: "unique key", scenario: "queues",
