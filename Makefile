@@ -6,7 +6,7 @@ GO     ?= go
 # Flags of "go test" for "make test" and "make test-long", such as "-p 4".
 TEST   ?=
 # Packages for "make test-race". The race detector is slow, so it checks only concurrent code.
-RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... $(filter-out %/records %/tablefile %/glob %/unicode15 %/validate %/cron %/suite,$(shell $(GO) list ./internal/...))
+RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... $(filter-out %/records %/tablefile %/glob %/unicode15 %/validate %/cron %/suite %/gobuild %/argv,$(shell $(GO) list ./internal/...))
 # Flags for "make bench", such as --json.
 BENCH  ?=
 # Number of measurements in "make bench-engines".
