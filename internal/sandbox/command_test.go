@@ -146,7 +146,9 @@ func TestNoProcessIsLeft(t *testing.T) {
 			cmd := m.command(out, "tree")
 			cmd.Grace = 10 * time.Millisecond
 			tree := must(c.Start(cmd))
+			tree.mu.Lock()
 			guard := tree.pair.guard.Process
+			tree.mu.Unlock()
 			pids := []int{out.pid(t), out.pid(t)}
 			first := pids[0]
 			if !strings.Contains(string(readSmall(procPath(first, "cmdline"))), "\x00tree\x00") {
