@@ -73,7 +73,12 @@ func (r rootFolder) lifecycle(install func(*release), remove func()) {
 		"earlier", "/var/lib/farm farm:farm 700", "/usr/bin/farm root:root 755", settingsFile+" root:root 644")
 	// The user turns on all settings that the file suggests.
 	a := freeAddresses(5)
-	settings := regexp.MustCompile(`(?m)^#(\w)`).ReplaceAllString(r.read(settingsFile), "$1")
+	turnOn := func(file string) string {
+		// This root has no /proc and no devices, which the sandbox needs. So it allows and grants nothing.
+		text := regexp.MustCompile(`(?m)^#(allow|grant) = .*`).ReplaceAllString(r.read(file), "$1 = []")
+		return regexp.MustCompile(`(?m)^#(\w)`).ReplaceAllString(text, "$1")
+	}
+	settings := turnOn(settingsFile)
 	settings = strings.NewReplacer("10.0.0.1:7401", a[0], "10.0.0.2:7401", a[1], "10.0.0.3:7401", a[2], "10.0.0.1:7400", a[3], "127.0.0.1:7402", a[4]).Replace(settings)
 	r.write(settingsFile, settings)
 	r.write(enabled, "")
@@ -84,7 +89,7 @@ func (r rootFolder) lifecycle(install func(*release), remove func()) {
 	r.shell("root", "farm secret create farm.secret; install -m 640 -g farm farm.secret /etc/farm/")
 	command := unitValues(r.read("/usr/lib/systemd/system/farm.service"), "ExecStart")[0]
 	testcmd.Contains(t, r.shell("farm", "farm version; "+command+" --check"), "farm v1.2.0 ", "ok data=/var/lib/farm api="+a[0])
-	r.write("/etc/farm/worker.toml", regexp.MustCompile(`(?m)^#(\w)`).ReplaceAllString(r.read("/etc/farm/worker.toml"), "$1"))
+	r.write("/etc/farm/worker.toml", turnOn("/etc/farm/worker.toml"))
 	r.write(workerEnabled, "")
 	r.shell("root", "install -m 640 -g farm farm.secret /etc/farm/worker.token")
 	testcmd.Contains(t, r.shell("farm", unitValues(r.read(workerUnit), "ExecStart")[0]+" --check"), "ok join=10.0.0.1:7401,")
