@@ -103,7 +103,7 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 		a.io.Message("%v", lack)
 	}
 	fmt.Fprintf(a.io.Out, "farm of %d nodes is ready at %s (data in %s, Ctrl-C stops it)\n", len(c.Nodes()), strings.Join(c.Addrs(), ","), o.dir)
-	a.io.Message("the HTTP API is at %s, below /v1", strings.Join(c.HTTPAddrs(), ",")) // scripts take the first link for that of the dashboard
+	a.io.Message("the HTTP API is at %s, below /v1", strings.Join(c.HTTPAddrs(), ",")) // no URL, because scripts expect the first one to be the dashboard's
 	defer a.startDevDashboard(ctx, c)()
 	for {
 		select {

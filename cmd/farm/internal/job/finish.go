@@ -113,7 +113,7 @@ func (o *jobOptions) outcomes(ctx context.Context, run *tasks.MapRun) iter.Seq2[
 	}
 }
 
-// tellOfFiles tells the user what has become of the files that the inputs of a job have created.
+// tellOfFiles tells the user what farm has done with the output files of a job.
 func (a *actions) tellOfFiles(conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
 	switch {
 	case o.outDir != "":

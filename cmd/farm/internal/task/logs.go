@@ -44,7 +44,7 @@ func (a *actions) logsCommand() *cli.Command {
 	}
 }
 
-// explainJob adds advice to the error for a missing task, if its ID is that of a job.
+// explainJob adds advice to the error for a missing task, if the ID belongs to a job.
 func explainJob(ctx context.Context, conn *connect.Connection, id string, err error) error {
 	if errors.Is(err, tasks.ErrNotFound) {
 		if _, noJob := conn.Job(ctx, id); noJob == nil {

@@ -57,7 +57,7 @@ func (f *Folder) Fold(ctx context.Context, streams *console.Streams, engine, nam
 	if !refused {
 		return src, nil
 	}
-	if err := f.Check(ctx); err != nil { // the compiler has the last word on what is Go
+	if err := f.Check(ctx); err != nil { // the compiler reports syntax errors
 		return src, sourceFailed(ctx, streams, err)
 	}
 	message, reason := fold.Locate(refusal.Message)
