@@ -3,12 +3,15 @@ package dashboard
 import (
 	"fmt"
 	"maps"
+	"math"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"farm/internal/present"
 	"farm/internal/taskopts"
 	"farm/tasks"
 )
@@ -48,20 +51,16 @@ func command(verb string, args ...string) string {
 }
 
 // count formats an integer of any type with commas.
-func count(n any) string {
-	text := fmt.Sprint(n)
-	for i := len(text) - 3; i > 0 && text[i-1] != '-'; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
+func count(n any) string { return present.Count(n) }
 
 // plural returns an integer with a regular noun: "1 task", "2 tasks".
-func plural(n any, noun string) string {
-	if text := count(n); text != "1" {
-		return text + " " + noun + "s"
+func plural(n any, noun string) string { return present.Plural(n, noun) }
+
+func shortNumber(v float64) string {
+	if size := math.Abs(v); size >= 1000 && size < 1e9 {
+		return count(int64(math.Round(v)))
 	}
-	return "1 " + noun
+	return strconv.FormatFloat(v, 'g', 4, 64)
 }
 
 func byteSize(n int64) string {
@@ -122,15 +121,7 @@ func ago(t time.Time) string {
 func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // clip cuts text after at most limit bytes, and marks the cut.
-func clip(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	for limit > 0 && !utf8.RuneStart(text[limit]) {
-		limit--
-	}
-	return text[:limit] + "…"
-}
+func clip(text string, limit int) string { return present.Clip(text, limit) }
 
 func firstLine(text string) string {
 	line, _, more := strings.Cut(strings.TrimSpace(text), "\n")

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"time"
 
+	"farm/internal/present"
 	"farm/tasks"
 )
 
@@ -160,7 +161,7 @@ func loadResults(ctx context.Context, c *tasks.Client, j *tasks.Job, cursor stri
 	}
 	first := int(page.Results[0].Position)
 	p := newPager(address("job", "id", j.ID, "cursor", cursor), from, PageRows, len(values))
-	g := newGrid(first+from, values[p.First-1:p.Last])
+	g := newGrid(first+from, present.NewTable(values[p.First-1:p.Last]))
 	g.Columns = append([]string{"input"}, g.Columns...)
 	for i, r := range page.Results[p.First-1 : p.Last] {
 		row := &g.Rows[i]
@@ -170,7 +171,7 @@ func loadResults(ctx context.Context, c *tasks.Client, j *tasks.Job, cursor stri
 		p.Next = address("job", "id", j.ID, "cursor", page.Next)
 	}
 	p.First, p.Last, p.Total = first+p.First, first+p.Last, max(int(j.Inputs), first+p.Total)
-	return &jobResults{display{Charts: chartsOf(first, values), Grid: g}, p}, nil
+	return &jobResults{display{Charts: chartsOf(first, values, chartHeight), Grid: g}, p}, nil
 }
 
 func retryJob(ctx context.Context, v *visit) (next, done string, err error) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"farm/internal/argv"
+	"farm/internal/present"
 	"farm/tasks"
 )
 
@@ -60,7 +61,7 @@ func (v *visit) outcomeOf(t *tasks.Info, textLimit int) taskOutcome {
 	case t.Kind == "command" && json.Unmarshal(value, &text) == nil:
 		o.Result = &display{Text: clip(text, textLimit)}
 	case len(value) > maxPreviewBytes && !isPicture(value, t.Type):
-		o.Result = &display{Text: jsonText(value, maxLine), Note: "The result has " + byteSize(int64(len(value))) + "."}
+		o.Result = &display{Text: present.JSONText(value, maxLine), Note: "The result has " + byteSize(int64(len(value))) + "."}
 	case value != nil:
 		o.Result = new(preview(value, t.Type, address("picture", "task", t.ID), maxMessage))
 	}
@@ -106,12 +107,12 @@ func (v *visit) inputOf(ctx context.Context, t *tasks.Info) (*shownInput, error)
 		if err != nil {
 			return nil, optional(err)
 		}
-		s := &shownInput{Kind: in.Kind, Call: in.Call, Source: clip(in.Source, maxText), Input: jsonText(in.Input, maxText), Args: labelTexts(in.Args), Files: in.Files}
+		s := &shownInput{Kind: in.Kind, Call: in.Call, Source: clip(in.Source, maxText), Input: present.JSONText(in.Input, maxText), Args: labelTexts(in.Args), Files: in.Files}
 		s.Line, s.Env = clip(argv.Quote(slices.Concat(in.Command, in.Argv)), maxText), slices.Sorted(maps.Keys(in.Env)) // values can be secrets
 		s.Attachments = attachmentsOf(attachment{"Program for " + strings.Join(in.Archs, " and "), in.ProgramBytes},
 			attachment{"Shared files", in.SharedBytes}, attachment{"Input files", in.InputBytes})
 		if n := min(len(in.Inputs), tasks.MaxChunk); n > 0 {
-			s.Inputs, s.Omitted = newGrid(int(in.First), in.Inputs[:n]), len(in.Inputs)-n
+			s.Inputs, s.Omitted = newGrid(int(in.First), present.NewTable(in.Inputs[:n])), len(in.Inputs)-n
 		}
 		return s, nil
 	})

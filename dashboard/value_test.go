@@ -1,24 +1,16 @@
 package dashboard
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
-	"image"
-	"image/color"
-	"image/draw"
-	"image/png"
-	"io"
-	"math"
-	"strings"
 	"testing"
 	"time"
 
+	"farm/internal/present"
 	"farm/tasks"
 )
 
 func TestTexts(t *testing.T) {
-	mixed := newGrid(7, elementsOf([]byte(`[{"z":9007199254740993,"a":"x"},{"a":null},5]`)))
+	mixed := newGrid(7, present.NewTable(present.Elements([]byte(`[{"z":9007199254740993,"a":"x"},{"a":null},5]`))))
 	start := time.Now()
 	job := newJobRow(&tasks.Job{Created: start, Inputs: 100, Done: 25}, start.Add(10*time.Second))
 	for _, c := range [][2]string{
@@ -30,21 +22,11 @@ func TestTexts(t *testing.T) {
 		{address("task", "id", "a/1&b", "empty", "", "from", 0), "task?id=a%2F1%26b&from=0"},
 		{fmt.Sprintf("%q %q %q", mixed.Columns, mixed.Rows[0].Cells, mixed.Rows[1].Cells), `["z" "a" "value"] ["9007199254740993" "x" ""] ["" "null" ""]`},
 		{job.Rate + " " + duration(job.Remaining), "2.5 30 s"},
-		{newChart("", 0, []float64{-math.MaxFloat64, math.NaN(), math.MaxFloat64}).Path, "M0 100V100M300 0V0"},
-		{newChart("", 0, []float64{3, 3}).Path, "M0 50V50L300 50"},
 		{fmt.Sprint(markSource("f(", &tasks.TaskError{Message: "9:1: incomplete"})), "[{f(   [incomplete] 2}]"},
 	} {
 		if c[0] != c[1] {
 			t.Errorf("got %s, want %s", c[0], c[1])
 		}
-	}
-}
-
-func TestChartKeepsAnOutlier(t *testing.T) {
-	values := make([]float64, 100_000)
-	values[54_321] = 1
-	if path := newChart("", 0, values).Path; !strings.Contains(path, "V0") || strings.Count(path, "L") >= chartColumns {
-		t.Error(path)
 	}
 }
 
@@ -64,26 +46,7 @@ func TestStreamLayout(t *testing.T) {
 	}
 }
 
-func TestPictures(t *testing.T) {
-	r, ink := image.Rect(1, 1, 4, 3), color.RGBA{200, 100, 50, 255}
-	for _, original := range []draw.Image{
-		image.NewRGBA(r), image.NewNRGBA(r), image.NewRGBA64(r), image.NewNRGBA64(r), image.NewGray(r), image.NewGray16(r), image.NewCMYK(r),
-		image.NewPaletted(r, color.Palette{color.Black, ink}),
-	} {
-		original.Set(3, 2, ink)
-		got := decodeImage(must(json.Marshal(original))(t), fmt.Sprintf("%T", original))
-		if got == nil || got.At(2, 1) != original.At(3, 2) {
-			t.Errorf("%T: %v", original, got)
-		}
-	}
-	var file bytes.Buffer
-	check(t, png.Encode(&file, image.NewGray(r)))
-	if !isPicture(must(json.Marshal(file.Bytes()))(t), "[]byte") || isPicture(must(json.Marshal([]byte("<svg/>")))(t), "[]byte") {
-		t.Error("a PNG file must be a picture, and an SVG file must not")
-	}
-}
-
-// FuzzValues checks that each value has a preview, and that each picture can be encoded.
+// FuzzValues checks that each value has a preview.
 func FuzzValues(f *testing.F) {
 	f.Add(`[{"a":1},{"a":2,"b":[]},null,"NaN"]`, "")
 	f.Add(`{"Pix":"AAAA","Stride":4,"Rect":{"Max":{"X":1,"Y":1}}}`, "*image.RGBA")
@@ -91,10 +54,7 @@ func FuzzValues(f *testing.F) {
 	f.Add(`{"Pix":"////","Stride":3,"Rect":{"Max":{"X":3,"Y":1}},"Palette":[]}`, "image.Image")
 	f.Fuzz(func(t *testing.T, value, goType string) {
 		d := preview([]byte(value), goType, "picture", maxMessage)
-		d.Charts = chartsOf(0, elementsOf([]byte(value)))
+		d.Charts = chartsOf(0, present.Elements([]byte(value)), chartHeight)
 		must(render(&screen{template: "value", Data: valueData{Value: d}}, "main"))(t)
-		if picture := decodeImage([]byte(value), goType); picture != nil {
-			check(t, png.Encode(io.Discard, picture))
-		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/present"
 	"farm/tasks"
 )
 
@@ -121,15 +122,17 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 	}
 	d.Type = value.Type
 	shown := shownJSON(value)
-	list := elementsOf(shown)
+	list := present.Elements(shown)
 	if len(list) == 0 {
 		d.Value = preview(shown, value.Type, "picture"+query, maxText)
 		return s, nil
 	}
 	d.Pager = newPager(page+query, from, PageRows, len(list))
 	rows := list[d.Pager.First-1 : d.Pager.Last]
-	if d.Value.Grid = matrixGrid(from, rows, maxMatrixColumns); d.Value.Grid == nil {
-		d.Value = display{Charts: chartsOf(0, list), Grid: newGrid(from, rows)}
+	if matrix := present.NewMatrix(rows, maxMatrixColumns); matrix != nil {
+		d.Value.Grid = newGrid(from, matrix)
+	} else {
+		d.Value = display{Charts: chartsOf(0, list, chartHeight), Grid: newGrid(from, present.NewTable(rows))}
 	}
 	return s, nil
 }

@@ -1,0 +1,90 @@
+package present
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"strings"
+)
+
+const (
+	maxDepth       = 12  // levels of lists and objects in a line
+	maxLineMembers = 100 // members of each list or object in a line
+)
+
+// Line returns a value on one line of at most limit bytes, and a mark if the value was cut. Long lists
+// end with the number of omitted elements.
+func Line(v Value, limit int) string {
+	const roomForEnd = len(", … 1,000,000 more]")
+	w := lineWriter{limit: max(limit-roomForEnd, limit/2), floats: hasOnlyFloats(v.Type)}
+	data, cut := v.forPeople()
+	if v.isTuple() && isList(data) {
+		w.members(data, !cut, 0, "()")
+	} else {
+		w.value(data, !cut, 0)
+	}
+	return Clip(w.String(), limit)
+}
+
+// hasOnlyFloats reports whether the strings in the JSON of a type are numbers, such as "NaN".
+func hasOnlyFloats(goType string) bool {
+	elem := strings.TrimLeft(goType, "[]*0123456789")
+	return elem == "float64" || elem == "float32" || elem == "complex128" || elem == "complex64" || strings.HasPrefix(elem, "mat.")
+}
+
+// lineWriter writes JSON for people. It stops soon after limit bytes.
+type lineWriter struct {
+	strings.Builder
+	limit  int
+	floats bool
+}
+
+func (w *lineWriter) value(data []byte, whole bool, depth int) {
+	room := max(w.limit-w.Len(), 1)
+	switch {
+	case isList(data):
+		w.members(data, whole, depth, "[]")
+	case isObject(data):
+		w.members(data, whole, depth, "{}")
+	case isString(data) && !w.floats:
+		w.WriteString(strconv.Quote(unquote(data, room)))
+	default:
+		const numberBytes = 64 // a number is never cut to fit, because its exponent is at the end
+		w.WriteString(oneLine(unquote(data, max(room, numberBytes))))
+	}
+}
+
+// members writes a list or object between two brackets.
+func (w *lineWriter) members(data []byte, whole bool, depth int, brackets string) {
+	w.WriteByte(brackets[0])
+	written, omitted, separator := 0, 0, ""
+	for m := range partialMembers(data) {
+		if omitted > 0 || written == maxLineMembers || depth == maxDepth || w.Len() >= w.limit || !m.whole && !isList(m.value) && !isObject(m.value) && !isString(m.value) {
+			omitted++
+			continue
+		}
+		w.WriteString(separator)
+		if m.key != nil {
+			w.WriteString(strconv.Quote(unquote(m.key, MaxCellBytes)) + ": ")
+		}
+		w.value(m.value, m.whole, depth+1)
+		written, separator = written+1, ", "
+	}
+	if !whole {
+		w.WriteString(separator + cutMark)
+	} else if omitted > 0 {
+		w.WriteString(separator + cutMark + " " + Count(omitted) + " more")
+	}
+	w.WriteByte(brackets[1])
+}
+
+// JSONText returns at most limit bytes of a value, with indentation if it is long and fits.
+func JSONText(value json.RawMessage, limit int) string {
+	const maxBrackets = 1000 // indentation grows with the square of the depth
+	var indented bytes.Buffer
+	if len(value) > MaxCellBytes/2 && len(value) <= limit && bytes.Count(value, []byte("["))+bytes.Count(value, []byte("{")) <= maxBrackets &&
+		json.Indent(&indented, value, "", "  ") == nil && indented.Len() <= limit {
+		return indented.String()
+	}
+	return Clip(string(value[:min(len(value), limit+1)]), limit)
+}
