@@ -70,11 +70,3 @@ func variableType(ctx context.Context, conn *connect.Connection, selection, key 
 	}
 	return records.TypeOf(typ), nil
 }
-
-// elementType returns the type of the elements of a list, and nil for other types.
-func elementType(t *records.Type) *records.Type {
-	if t == nil || t.Kind != records.List {
-		return nil
-	}
-	return t.Elem
-}
