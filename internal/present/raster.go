@@ -6,10 +6,10 @@ import (
 )
 
 // rasterSource is a Go expression that reads the image EXPR through its methods. It imports nothing,
-// and takes every k-th pixel of a large image. The names max and min may be variables of the cell.
+// and takes every k-th pixel of a large image.
 const rasterSource = `func() (out *struct{Pix []uint8; Stride int; Rect struct{Max struct{X, Y int}}; RasterOf struct{X, Y int}}) {
 	__m := EXPR
-	if interface{}(__m) == nil { return }
+	GUARD
 	b := __m.Bounds()
 	out = &struct{Pix []uint8; Stride int; Rect struct{Max struct{X, Y int}}; RasterOf struct{X, Y int}}{}
 	out.RasterOf.X, out.RasterOf.Y = b.Dx(), b.Dy()
@@ -27,8 +27,12 @@ const rasterSource = `func() (out *struct{Pix []uint8; Stride int; Rect struct{M
 
 // Raster returns a Go expression for the pixels of expr, which is an expression for any image.Image.
 // PictureOf accepts its value. This serves images that compute their pixels, or whose type the JSON
-// does not show. The result has as many lines as expr.
-func Raster(expr string) string {
-	source := strings.NewReplacer("{\n", "{", "\n", ";", "\t", "", "SIDE", strconv.Itoa(MaxPictureSide), "out", "__out").Replace(rasterSource)
+// does not show. The result has as many lines as expr. A nil interface gives nil.
+func Raster(expr string, isInterface bool) string {
+	guard := ""
+	if isInterface {
+		guard = "if __m == nil { return }"
+	}
+	source := strings.NewReplacer("{\n", "{", "\n", ";", "\t", "", "GUARD", guard, "SIDE", strconv.Itoa(MaxPictureSide), "out", "__out").Replace(rasterSource)
 	return strings.Replace(source, "EXPR", expr, 1)
 }

@@ -14,12 +14,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"farm/cmd/farm/internal/assist"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/lineedit"
-	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -61,17 +61,17 @@ type repl struct {
 	io          *console.Streams
 	conn        *connect.Connection
 	ns          *tasks.Namespace
+	assistant   *assist.Assistant
 	interactive bool // whether the input is a terminal
 
 	engine string // engine that the user has set, or ""
 
 	entry  entry             // the cell that the user is typing
-	names  *namespace.Names  // names for completion; nil until they are read
 	undone map[uint64]uint64 // for each version that an undo created, the version that it restored
 }
 
 func (a *actions) runRepl(ctx context.Context, conn *connect.Connection, name, engine string) error {
-	r := &repl{io: a.io, conn: conn, engine: engine, ns: conn.Namespace(name), undone: map[uint64]uint64{}}
+	r := &repl{io: a.io, conn: conn, engine: engine, ns: conn.Namespace(name), assistant: assist.New(conn.Client, name), undone: map[uint64]uint64{}}
 	in, out, ok := a.io.Editable()
 	if !ok {
 		return r.script(ctx)

@@ -10,7 +10,6 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/work"
-	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -66,7 +65,6 @@ func (r *repl) reportSlowCall() (answered func()) {
 func (r *repl) runCell(ctx context.Context, p *replContexts, text string) error {
 	src, id := work.Source{Name: "cell", Text: text, Engine: r.engine}, tasks.NewID()
 	info, err := r.submitCell(p, src, id)
-	r.names = nil
 	var failure *tasks.TaskError
 	switch {
 	case err == nil && info.Err() == nil:
@@ -153,48 +151,29 @@ func (r *repl) printValue(info *tasks.Info) {
 
 // failureText describes the failure of a cell, with a mark below its position in the source.
 func (r *repl) failureText(ctx context.Context, text string, e *tasks.TaskError) string {
-	find := func(name string) string {
-		if name == "" || name == "cell" {
-			return text
-		}
-		return r.declaration(ctx, name)
-	}
-	if e.Kind == "compile" || e.Kind == "not-allowed" {
-		return annotate(e.Message, find)
-	}
-	msg := strings.ReplaceAll(strings.TrimSuffix(e.Kind+": "+e.Message, ": "), "panic: panic: ", "panic: ")
-	return withStack(msg, e.Stack)
-}
-
-// declaration returns the source of a declaration, or "" if it does not exist.
-func (r *repl) declaration(ctx context.Context, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
 	defer cancel()
-	info, err := r.ns.Show(ctx)
-	if err != nil {
-		return ""
-	}
-	for _, d := range info.Declarations {
-		if d.Name == name && d.Kind != "import" {
-			return d.Source
-		}
-	}
-	return ""
+	return r.assistant.Failure(ctx, e, text)
 }
 
 // namesTimeout limits the time for reading names for a completion or message.
 const namesTimeout = time.Second
 
-// complete returns the proposals for head, the text before the cursor, and the position at
+// complete returns the proposals for head, the line before the cursor, and the position at
 // which they begin.
-func (r *repl) complete(ctx context.Context, head string) (int, []string) {
-	if r.names == nil {
-		ctx, cancel := context.WithTimeout(ctx, namesTimeout)
-		defer cancel()
-		items, err := r.ns.Items(ctx)
-		if err == nil || errors.Is(err, tasks.ErrNotFound) {
-			r.names, _ = namespace.NewNames(items) // without names there are fewer proposals
+func (r *repl) complete(ctx context.Context, head string) (start int, found []string) {
+	before, code := r.entry.text, head
+	if before == "" && strings.HasPrefix(head, ":") {
+		var hasArgument bool
+		if _, code, hasArgument = strings.Cut(head, " "); !hasArgument {
+			return 0, commandsWithPrefix(head)
 		}
 	}
-	return replCompletions(head, r.entry.text, r.names)
+	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+	defer cancel()
+	c := r.assistant.Complete(ctx, before+code, len(before+code))
+	for _, m := range c.Matches {
+		found = append(found, m.Text)
+	}
+	return len(head) - (c.End - c.Start), found
 }

@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"go/parser"
+	"slices"
 	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
-	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -53,6 +54,20 @@ func (r *repl) command(ctx context.Context, text string) error {
 	return cmdline.UsageErrorf("there is no command %s; :help lists them", name)
 }
 
+// commandsWithPrefix returns the sorted names of commands. A space follows those with an argument.
+func commandsWithPrefix(prefix string) []string {
+	names := []string{":help"}
+	for _, c := range replCommands {
+		name := c.name
+		if c.arg != "" {
+			name += " "
+		}
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
+}
+
 func (r *repl) help() {
 	fmt.Fprint(r.io.Out, `A cell runs as soon as its brackets and strings are closed, or after an empty
 line. Pasted text runs at the next Enter. Tab completes names. Ctrl-C cancels
@@ -94,19 +109,14 @@ func (r *repl) decls(ctx context.Context, _ string) error {
 }
 
 func (r *repl) typeOf(ctx context.Context, name string) error {
-	items, err := r.ns.Items(ctx)
-	if err != nil && !errors.Is(err, tasks.ErrNotFound) {
+	if _, err := r.show(ctx); err != nil { // the assistant would answer from memory
 		return err
 	}
-	names, err := namespace.NewNames(items)
-	if err != nil {
-		return err
-	}
-	what := names.Describe(name)
-	if what == "" {
+	what, found := r.assistant.Inspect(ctx, name, len(name))
+	if _, err := parser.ParseExpr(name); err != nil || !found {
 		return fmt.Errorf("%w: the namespace has no name %s", tasks.ErrNotFound, name)
 	}
-	fmt.Fprintln(r.io.Out, what)
+	fmt.Fprintln(r.io.Out, what.Declaration)
 	return nil
 }
 
@@ -127,7 +137,6 @@ func (r *repl) undo(ctx context.Context, _ string) error {
 	if err := r.ns.Restore(ctx, from-1); err != nil {
 		return err
 	}
-	r.names = nil
 	after, err := r.show(ctx)
 	if err != nil {
 		return err

@@ -1,20 +1,42 @@
-package repl
+package assist
 
 import (
+	"context"
 	"fmt"
-	"go/scanner"
-	"go/token"
-	"go/types"
-	"maps"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
-	"farm/namespace"
+	"farm/tasks"
 )
+
+// Failure describes the failure of a cell, with a mark below its position in the source.
+func (a *Assistant) Failure(ctx context.Context, e *tasks.TaskError, code string) string {
+	if e.Kind != "compile" && e.Kind != "not-allowed" {
+		return withStack(strings.ReplaceAll(strings.TrimSuffix(e.Kind+": "+e.Message, ": "), "panic: panic: ", "panic: "), e.Stack)
+	}
+	return annotate(e.Message, func(name string) string {
+		if name == "" || name == "cell" {
+			return code
+		}
+		return a.declaration(ctx, name)
+	})
+}
+
+// declaration returns the source of a declaration, or "" if it is unknown.
+func (a *Assistant) declaration(ctx context.Context, name string) string {
+	info, err := a.store.show(ctx, a.namespace)
+	if err != nil {
+		return ""
+	}
+	for _, d := range info.Declarations {
+		if d.Name == name && d.Kind != "import" {
+			return d.Source
+		}
+	}
+	return ""
+}
 
 // gutter stands at the left of the lines below a line of source.
 const gutter = "     | "
@@ -105,80 +127,4 @@ func underline(name, src, lineText, colText, msg string) string {
 		where = "in " + name + ":\n"
 	}
 	return fmt.Sprintf("%s%4d | %s\n%s%s%s^ %s\n", where, line, text, gutter, under, shift, msg)
-}
-
-// replCompletions returns the proposals for the last word of head, and the position at which
-// the word begins. They are commands, members of the value before a dot, or names: of Go,
-// of the namespace, and from before, the earlier lines of the cell.
-func replCompletions(head, before string, names *namespace.Names) (start int, found []string) {
-	start = strings.LastIndexFunc(head, func(r rune) bool {
-		return r != '_' && r != '.' && !unicode.IsLetter(r) && !unicode.IsDigit(r)
-	}) + 1
-	if strings.HasPrefix(head, ":") && before == "" && start <= 1 {
-		var all []string
-		for _, c := range replCommands {
-			name := c.name
-			if c.arg != "" {
-				name += " "
-			}
-			all = append(all, name)
-		}
-		return 0, withPrefix(append(all, ":help"), head)
-	}
-	word := head[start:]
-	if dot := strings.LastIndexByte(word, '.'); dot >= 0 {
-		if names == nil {
-			return start, nil
-		}
-		return start + dot + 1, withPrefix(names.Members(word[:dot]), word[dot+1:])
-	}
-	if word == "" {
-		return start, nil
-	}
-	all := map[string]bool{}
-	for _, name := range slices.Concat(types.Universe.Names(), keywords(), identifiers(before)) {
-		all[name] = true
-	}
-	if names != nil {
-		for _, name := range names.Top() {
-			all[name] = true
-		}
-	}
-	return start, withPrefix(slices.Collect(maps.Keys(all)), word)
-}
-
-// withPrefix returns the elements of list with this prefix, sorted.
-func withPrefix(list []string, prefix string) []string {
-	var out []string
-	for _, s := range list {
-		if strings.HasPrefix(s, prefix) {
-			out = append(out, s)
-		}
-	}
-	slices.Sort(out)
-	return out
-}
-
-func keywords() []string {
-	var out []string
-	for t := token.BREAK; t <= token.VAR; t++ {
-		out = append(out, t.String())
-	}
-	return out
-}
-
-// identifiers returns the identifiers in Go source.
-func identifiers(src string) []string {
-	var out []string
-	var s scanner.Scanner
-	s.Init(token.NewFileSet().AddFile("", -1, len(src)), []byte(src), func(token.Position, string) {}, 0)
-	for {
-		_, tok, lit := s.Scan()
-		switch tok {
-		case token.EOF:
-			return out
-		case token.IDENT:
-			out = append(out, lit)
-		}
-	}
 }
