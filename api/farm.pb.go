@@ -11484,10 +11484,14 @@ func (x *Load) GetItems() []*Item {
 
 // Shared contains the namespaces of a transaction at one log index.
 type Shared struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Own           string                 `protobuf:"bytes,1,opt,name=own,proto3" json:"own,omitempty"` // namespace of the task; empty if it is private
-	Namespaces    []*SharedNamespace     `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
-	Refusal       string                 `protobuf:"bytes,3,opt,name=refusal,proto3" json:"refusal,omitempty"` // reason why the namespaces are missing and the attempt must fail
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Own        string                 `protobuf:"bytes,1,opt,name=own,proto3" json:"own,omitempty"` // namespace of the task; empty if it is private
+	Namespaces []*SharedNamespace     `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	Refusal    string                 `protobuf:"bytes,3,opt,name=refusal,proto3" json:"refusal,omitempty"` // reason why the namespaces are missing and the attempt must fail
+	// From feature level 3: the attempt was assigned while another transaction with the same namespaces ran.
+	// Complete.base is then the sum of the versions from which it starts.
+	InAdvance     bool        `protobuf:"varint,570,opt,name=in_advance,json=inAdvance,proto3" json:"in_advance,omitempty"`
+	Follows       *AttemptRef `protobuf:"bytes,571,opt,name=follows,proto3" json:"follows,omitempty"` // instead of namespaces: the attempt starts with them as this one leaves them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11541,6 +11545,20 @@ func (x *Shared) GetRefusal() string {
 		return x.Refusal
 	}
 	return ""
+}
+
+func (x *Shared) GetInAdvance() bool {
+	if x != nil {
+		return x.InAdvance
+	}
+	return false
+}
+
+func (x *Shared) GetFollows() *AttemptRef {
+	if x != nil {
+		return x.Follows
+	}
+	return nil
 }
 
 // SharedNamespace is the content of one namespace of a transaction.
@@ -14330,13 +14348,16 @@ const file_farm_proto_rawDesc = "" +
 	"\x04Load\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12#\n" +
-	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"n\n" +
+	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"\xbe\x01\n" +
 	"\x06Shared\x12\x10\n" +
 	"\x03own\x18\x01 \x01(\tR\x03own\x128\n" +
 	"\n" +
 	"namespaces\x18\x02 \x03(\v2\x18.farm.v1.SharedNamespaceR\n" +
 	"namespaces\x12\x18\n" +
-	"\arefusal\x18\x03 \x01(\tR\arefusal\"\\\n" +
+	"\arefusal\x18\x03 \x01(\tR\arefusal\x12\x1e\n" +
+	"\n" +
+	"in_advance\x18\xba\x04 \x01(\bR\tinAdvance\x12.\n" +
+	"\afollows\x18\xbb\x04 \x01(\v2\x13.farm.v1.AttemptRefR\afollows\"\\\n" +
 	"\x0fSharedNamespace\x12$\n" +
 	"\x05stamp\x18\x01 \x01(\v2\x0e.farm.v1.StampR\x05stamp\x12#\n" +
 	"\x05items\x18\x02 \x03(\v2\r.farm.v1.ItemR\x05items\"Y\n" +
@@ -14888,59 +14909,60 @@ var file_farm_proto_depIdxs = []int32{
 	109, // 200: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
 	108, // 201: farm.v1.Load.items:type_name -> farm.v1.Item
 	125, // 202: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	126, // 203: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	108, // 204: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	126, // 205: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	128, // 206: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 207: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	108, // 208: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	127, // 209: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 210: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	126, // 211: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	126, // 212: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	132, // 213: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 214: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 215: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	133, // 216: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	133, // 217: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 218: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	142, // 219: farm.v1.Security.token:type_name -> farm.v1.Token
-	142, // 220: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	142, // 221: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	149, // 222: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 223: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 224: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 225: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	154, // 226: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 227: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	103, // 228: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	112, // 229: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	114, // 230: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	116, // 231: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	134, // 232: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	135, // 233: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	137, // 234: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	136, // 235: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	139, // 236: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 237: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 238: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 239: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	155, // 240: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	118, // 241: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	104, // 242: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	113, // 243: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	115, // 244: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	117, // 245: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 246: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	138, // 247: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	138, // 248: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	138, // 249: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	140, // 250: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	237, // [237:251] is the sub-list for method output_type
-	223, // [223:237] is the sub-list for method input_type
-	223, // [223:223] is the sub-list for extension type_name
-	223, // [223:223] is the sub-list for extension extendee
-	0,   // [0:223] is the sub-list for field type_name
+	105, // 203: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	126, // 204: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	108, // 205: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	126, // 206: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	128, // 207: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	32,  // 208: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	108, // 209: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	127, // 210: farm.v1.Commit.access:type_name -> farm.v1.Access
+	31,  // 211: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	126, // 212: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	126, // 213: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	132, // 214: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	75,  // 215: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	6,   // 216: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	133, // 217: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	133, // 218: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	6,   // 219: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	142, // 220: farm.v1.Security.token:type_name -> farm.v1.Token
+	142, // 221: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	142, // 222: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	149, // 223: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	2,   // 224: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	4,   // 225: farm.v1.Farm.One:input_type -> farm.v1.Call
+	91,  // 226: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	154, // 227: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	95,  // 228: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	103, // 229: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	112, // 230: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	114, // 231: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	116, // 232: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	134, // 233: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	135, // 234: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	137, // 235: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	136, // 236: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	139, // 237: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	3,   // 238: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	5,   // 239: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	92,  // 240: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	155, // 241: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	118, // 242: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	104, // 243: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	113, // 244: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	115, // 245: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	117, // 246: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	88,  // 247: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	138, // 248: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	138, // 249: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	138, // 250: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	140, // 251: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	238, // [238:252] is the sub-list for method output_type
+	224, // [224:238] is the sub-list for method input_type
+	224, // [224:224] is the sub-list for extension type_name
+	224, // [224:224] is the sub-list for extension extendee
+	0,   // [0:224] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
