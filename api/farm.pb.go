@@ -4871,7 +4871,8 @@ type Task struct {
 	// As in Usage, for the last attempt after its end. A message would cost each task two allocations.
 	Cpu           int64     `protobuf:"varint,470,opt,name=cpu,proto3" json:"cpu,omitempty"`
 	PeakMemory    int64     `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
-	Files         *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"` // as in Complete. The farm keeps the chunks as long as the task
+	Files         *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`         // as in Complete. The farm keeps the chunks as long as the task
+	Discarded     string    `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"` // one of the files that the task has created, if it does not keep files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5284,6 +5285,13 @@ func (x *Task) GetFiles() *Manifest {
 	return nil
 }
 
+func (x *Task) GetDiscarded() string {
+	if x != nil {
+		return x.Discarded
+	}
+	return ""
+}
+
 // AttemptLog is the output of one attempt.
 type AttemptLog struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5460,6 +5468,7 @@ type Outcome struct {
 	StderrBytes   uint64        `protobuf:"varint,156,opt,name=stderr_bytes,json=stderrBytes,proto3" json:"stderr_bytes,omitempty"`
 	Missing       []*InputError `protobuf:"bytes,157,rep,name=missing,proto3" json:"missing,omitempty"`
 	Whole         *Manifest     `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
+	Discarded     string        `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5611,6 +5620,13 @@ func (x *Outcome) GetWhole() *Manifest {
 		return x.Whole
 	}
 	return nil
+}
+
+func (x *Outcome) GetDiscarded() string {
+	if x != nil {
+		return x.Discarded
+	}
+	return ""
 }
 
 // InputError describes why the call for one input failed.
@@ -7672,6 +7688,8 @@ type Job struct {
 	// Only in the replies about one job whose tasks are no cells: its kind, call, handler, argv and keep_files,
 	// and its attachments without hashes.
 	Spec          *JobSpec `protobuf:"bytes,503,opt,name=spec,proto3" json:"spec,omitempty"`
+	Cancelled     uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                              // cancelled tasks among failed; counted from feature level 3
+	FoldCancelled uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"` // the same for fold_failed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7858,6 +7876,20 @@ func (x *Job) GetSpec() *JobSpec {
 		return x.Spec
 	}
 	return nil
+}
+
+func (x *Job) GetCancelled() uint64 {
+	if x != nil {
+		return x.Cancelled
+	}
+	return 0
+}
+
+func (x *Job) GetFoldCancelled() uint64 {
+	if x != nil {
+		return x.FoldCancelled
+	}
+	return 0
 }
 
 type JobList struct {
@@ -13723,7 +13755,7 @@ const file_farm_proto_rawDesc = "" +
 	"\amembers\x18\xa6\x03 \x01(\bR\amembers\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xc5\f\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xe4\f\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -13785,7 +13817,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x03cpu\x18\xd6\x03 \x01(\x03R\x03cpu\x12 \n" +
 	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
 	"peakMemory\x12(\n" +
-	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\"\xa7\x01\n" +
+	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1d\n" +
+	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\"\xa7\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -13797,7 +13830,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xb9\x04\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xd8\x04\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -13819,7 +13852,8 @@ const file_farm_proto_rawDesc = "" +
 	"\fstdout_bytes\x18\x9b\x01 \x01(\x04R\vstdoutBytes\x12\"\n" +
 	"\fstderr_bytes\x18\x9c\x01 \x01(\x04R\vstderrBytes\x12.\n" +
 	"\amissing\x18\x9d\x01 \x03(\v2\x13.farm.v1.InputErrorR\amissing\x12(\n" +
-	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\"L\n" +
+	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\x12\x1d\n" +
+	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\"L\n" +
 	"\n" +
 	"InputError\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12(\n" +
@@ -13998,7 +14032,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xd6\x04\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\x9d\x05\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -14030,7 +14064,9 @@ const file_farm_proto_rawDesc = "" +
 	"cpu_micros\x18\xd6\x03 \x01(\x03R\tcpuMicros\x12 \n" +
 	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
 	"peakMemory\x12%\n" +
-	"\x04spec\x18\xf7\x03 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"+\n" +
+	"\x04spec\x18\xf7\x03 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x1d\n" +
+	"\tcancelled\x18\x8e\x04 \x01(\x04R\tcancelled\x12&\n" +
+	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +
