@@ -71,7 +71,7 @@ var places = []place{
 	{pkg: "internal/taskopts", uses: []string{"api", "leaf"}},
 	{pkg: "internal/bundle"},
 	{pkg: "internal/present"},
-	{pkg: "internal/workdir", uses: []string{"api", "internal/attempts", "internal/bundle", "internal/chunk/transfer"}},
+	{pkg: "internal/workdir", uses: []string{"api", "internal/attempts", "internal/bundle", "internal/chunk/transfer", "internal/openfiles"}},
 	{pkg: "internal/command", uses: []string{"api", "leaf"}, tests: []string{"embedded", "tasks", "worker"}},
 	{pkg: "internal/...", uses: []string{"leaf"}},
 	{pkg: "chaos/sim/...", uses: []string{"chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "api", "leaf"}},
