@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/dev"
 	"farm/cmd/farm/internal/gotool"
 	"farm/cmd/farm/internal/job"
+	"farm/cmd/farm/internal/jupyter"
 	"farm/cmd/farm/internal/manual"
 	"farm/cmd/farm/internal/node"
 	"farm/cmd/farm/internal/ns"
@@ -25,7 +26,7 @@ import (
 
 // groups has the order of the commands in the help, the man page and the reference.
 var groups = []struct{ title, commands string }{
-	{"Run work", "submit map run exec repl cron go"},
+	{"Run work", "submit map run exec repl jupyter cron go"},
 	{"Watch and control work", "status dashboard task logs job queue"},
 	{"Keep data in namespaces", "get set remove scatter gather ns"},
 	{"Operate a farm", "dev node worker backup restore verify"},
@@ -41,6 +42,7 @@ func (a *app) commands() (sorted []*cli.Command) {
 		task.Commands(a.io, a.farm),
 		job.Commands(a.io, a.farm),
 		repl.Commands(a.io, a.farm),
+		jupyter.Commands(a.io, a.farm),
 		cron.Commands(a.io, a.farm),
 		gotool.Commands(a.io),
 		queue.Commands(a.io, a.farm),

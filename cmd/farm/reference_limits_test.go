@@ -187,6 +187,14 @@ var limitTables = []struct {
 		{"tokens that are signed in at a node", "dashboard.MaxTokens", "number"},
 		{"browsers and links of one token", "dashboard.MaxLogins", "number"},
 	}},
+	{"Jupyter", []limit{
+		{"printed text that a notebook shows of one cell", "cmd/farm/internal/jupyter.maxPrinted", "bytes"},
+		{"tables, pictures and other values that it shows of one cell", "cmd/farm/internal/jupyter.maxDisplayed", "bytes"},
+		{"magics and pieces of code in one cell", "cmd/farm/internal/jupyter.maxSteps", "number"},
+		{"namespaces of %%px", "cmd/farm/internal/jupyter.maxTargets", "number"},
+		{"JSON of a variable for %plot", "cmd/farm/internal/jupyter.maxPlotted", "bytes"},
+		{"message to the kernel", "cmd/farm/internal/jupyter/protocol.MaxMessage", "bytes"},
+	}},
 	{"Backups", []limit{
 		{"backups that a node sends at the same time", "fsm.MaxBackups", "number"},
 		{"time for which the reader of a backup may take no data", "replica.BackupStall", "time"},

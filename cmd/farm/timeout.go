@@ -25,7 +25,7 @@ const timeoutEnv = "FARM_TIMEOUT"
 
 // servers are the commands that run until they are stopped. They ignore timeoutEnv, which they
 // inherit from shells and clients.
-var servers = []string{"node", "worker", "dev", "dashboard"}
+var servers = []string{"node", "worker", "dev", "dashboard", "jupyter kernel"}
 
 // commandTimeoutFlag returns --timeout before the verb, which works with every verb.
 func commandTimeoutFlag() *cli.DurationFlag {

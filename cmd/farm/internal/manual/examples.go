@@ -23,6 +23,7 @@ var Examples = map[string][]string{
 	"restore":         {"farm restore farm.backup", "farm restore --data /var/lib/farm --secret new.secret farm.backup", "farm restore --ns sales --as sales-monday farm.backup"},
 	"token authority": {"farm token authority"},
 	"exec":            {"farm exec c0 'a := 10'", "farm exec --engine yaegi fresh 'a := 10'", "farm exec 'c{0..3}' 'len(xs)'"},
+	"jupyter install": {"farm jupyter install", "farm jupyter install --name cluster --addr 10.0.0.1:7401"},
 	"repl":            {"farm repl c0"},
 	"map": {"farm map --call Square --in numbers.jsonl squares.go", "farm map --call Square --fold sums:Add --in numbers.jsonl squares.go", "farm map --call Square --in numbers.jsonl --detach squares.go",
 		"farm map --call Square --grid n=1..100 --with-inputs --out squares.csv squares.go", "farm map --call Thumb --files 'photos/**/*.jpg' --out-dir thumbs ./pictures"},

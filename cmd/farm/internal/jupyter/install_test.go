@@ -1,0 +1,42 @@
+package jupyter
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// install runs "farm jupyter install", and returns the path that it prints.
+func install(t *testing.T, env []string, args ...string) (string, error) {
+	cmd := exec.CommandContext(t.Context(), must(binary())(t), append([]string{"jupyter", "install"}, args...)...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), env...), t.Output()
+	out, err := cmd.Output()
+	return strings.TrimSpace(string(out)), err
+}
+
+func TestInstall(t *testing.T) {
+	dir := t.TempDir()
+	env := []string{"JUPYTER_DATA_DIR=" + dir, "FARM_TOKEN=secret"}
+	for range 2 {
+		path := must(install(t, env, "--name", "Big", "--addr", "127.0.0.1:7401", "--ns-prefix", "alice-"))(t)
+		var got kernelSpec
+		text := must(os.ReadFile(path))(t)
+		check(t, json.Unmarshal(text, &got))
+		want := kernelSpec{[]string{must(binary())(t), "jupyter", "kernel", "--ns-prefix", "alice-", "--addr", "127.0.0.1:7401", "{connection_file}"}, "Go (Big)", "go", "message"}
+		if path != filepath.Join(dir, "kernels/big/kernel.json") || !reflect.DeepEqual(got, want) || strings.Contains(string(text), "secret") {
+			t.Errorf("%s has %s", path, text)
+		}
+	}
+	if path := must(install(t, env, "--prefix", dir))(t); path != filepath.Join(dir, "share/jupyter/kernels/farm/kernel.json") {
+		t.Errorf("--prefix installs %s", path)
+	}
+	for _, args := range [][]string{{"--name", "../x"}, {"--ns-prefix", "a*"}, {"--addr", "host"}} {
+		if _, err := install(t, env, args...); err == nil {
+			t.Errorf("install accepts %q", args)
+		}
+	}
+}

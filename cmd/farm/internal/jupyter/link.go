@@ -1,0 +1,88 @@
+package jupyter
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"farm/cmd/farm/internal/connect"
+	"farm/localfarm"
+)
+
+// link is the kernel's connection to its farm. It connects at the first use, so that a kernel starts at
+// once and a farm that does not answer is the error of a cell.
+type link struct {
+	farm *connect.Connector
+	addr string
+
+	mu    sync.Mutex
+	conns []*connect.Connection // the first is in use; later ones keep a local farm running
+	local bool                  // the farm is a local one
+	// A connection that has started a local farm waits for its other users when it is closed, until this
+	// context ends. Jupyter would kill a kernel that waits.
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+func newLink(farm *connect.Connector, addr string) *link { return &link{farm: farm, addr: addr} }
+
+// get returns the connection. It starts a local farm if that does not run.
+func (l *link) get() (*connect.Connection, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.conns) == 0 {
+		l.local = connect.OrLogin(l.addr) == ""
+	} else if !l.local || l.isRunning() {
+		return l.conns[0], nil
+	}
+	if l.ctx == nil {
+		l.ctx, l.cancel = context.WithCancel(context.Background())
+	}
+	// A local farm ends with the process that has started it, such as the kernel of another notebook. It
+	// keeps its addresses, so the first connection finds it again.
+	conn, err := l.farm.Connect(l.ctx, l.addr)
+	if err != nil {
+		return nil, err
+	}
+	l.conns = append(l.conns, conn)
+	return l.conns[0], nil
+}
+
+// isRunning reports whether a process runs the local farm.
+func (l *link) isRunning() bool {
+	dir, _ := connect.FindFolder()
+	attached, err := localfarm.Attach(l.ctx, dir)
+	if err == nil {
+		attached.Release()
+	}
+	return !errors.Is(err, localfarm.ErrNotRunning)
+}
+
+// getRunning is get that never starts a farm. It returns nil if no farm answers.
+func (l *link) getRunning(ctx context.Context) *connect.Connection {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.conns) == 0 {
+		conn, err := l.farm.ConnectRunning(ctx, l.addr)
+		if err != nil {
+			return nil
+		}
+		l.conns = append(l.conns, conn)
+	}
+	return l.conns[0]
+}
+
+// close closes the connection, and stops a farm that the kernel has started. The next get looks for the
+// farm and the token again.
+func (l *link) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ctx != nil {
+		l.cancel()
+	}
+	for _, conn := range slices.Backward(l.conns) {
+		conn.Close()
+	}
+	l.conns, l.ctx = nil, nil
+}

@@ -1,0 +1,156 @@
+package jupyter
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/token"
+	"go/types"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/cmd/farm/internal/console"
+	"farm/tasks"
+)
+
+// tasksPerSlot is the number of tasks into which %map divides a short list, for each slot of the farm.
+const tasksPerSlot = 8
+
+// mapList runs %map. The program of its job imports the notebook's namespace, so the function finds
+// its variables there.
+func (r *run) mapList(s step) error {
+	result, function, list := s.args[0], s.args[2], s.args[3]
+	if s.args[1] != "=" || !token.IsIdentifier(result) {
+		return s.usageError("the name of the result and = must come first")
+	}
+	scope, err := r.scope(r.name)
+	if err != nil {
+		return err
+	}
+	element, err := scope.element(list)
+	if err != nil {
+		return err
+	}
+	sig, err := scope.mappable(function, element)
+	if err != nil {
+		return err
+	}
+	inputs, err := r.readList(list)
+	if err != nil {
+		return err
+	}
+	results, err := r.runJob(scope.mapProgram(r.name, function, element), inputs)
+	if failed, ok := errors.AsType[*tasks.InputError](err); ok && r.work.Err() == nil {
+		where, e := fmt.Sprintf("%s(%s[%d]) failed", function, list, failed.Position), r.explainCall(failed.Err)
+		return &cellError{kind: e.kind, message: where + ": " + e.message, text: where + ":\n" + e.text}
+	} else if err != nil {
+		return cmp.Or(context.Cause(r.work), err)
+	}
+	return r.storeList(r.name, result, "[]"+scope.source(sig.Results().At(0).Type()), results)
+}
+
+// explainCall describes the failure of a call, without the frame of the job's own program. The stack of a
+// panic is at the end of its message.
+func (r *run) explainCall(failure *tasks.TaskError) *cellError {
+	e := *failure
+	if i := strings.LastIndex(e.Message, " (at "); i >= 0 && strings.HasPrefix(e.Message, "panic: ") {
+		e.Stack = strings.Split(strings.TrimSuffix(e.Message[i+len(" (at "):], ")"), ", ")
+		e.Kind, e.Message = "panic", e.Message[len("panic: "):i]
+	}
+	e.Stack = slices.DeleteFunc(slices.Clone(e.Stack), func(frame string) bool { return strings.HasPrefix(frame, mapCall+":") })
+	return describe(r.explain(&e, r.name, ""))
+}
+
+// mappable returns the signature of a function that takes one element, and returns a value and perhaps
+// an error.
+func (s *scope) mappable(function string, element types.Type) (*types.Signature, error) {
+	t := s.typeOf(function)
+	if t == nil {
+		return nil, fmt.Errorf("%w: there is no function %s", tasks.ErrNotFound, function)
+	}
+	sig, ok := t.Underlying().(*types.Signature)
+	if ok = ok && sig.TypeParams().Len() == 0 && sig.Params().Len() == 1 && types.AssignableTo(element, sig.Params().At(0).Type()); ok {
+		results := sig.Results()
+		ok = results.Len() == 1 || results.Len() == 2 && types.Identical(results.At(1).Type(), types.Universe.Lookup("error").Type())
+	}
+	if !ok {
+		return nil, fmt.Errorf("%s has the type %s, but %%map needs func(%s) T or func(%[3]s) (T, error)", function, s.source(t), s.source(element))
+	}
+	return sig, s.checkJSON("the results of "+function, sig.Results().At(0).Type())
+}
+
+// mapCall is the function of the job's program.
+const mapCall = "NotebookCall"
+
+// mapProgram returns a program whose function mapCall calls a function of the namespace.
+func (s *scope) mapProgram(namespace, function string, element types.Type) string {
+	var program strings.Builder
+	fmt.Fprintf(&program, "import notebook %q\n", "ns/"+namespace)
+	aliases := map[*types.Package]string{s.pkg: "notebook"}
+	source := func(t types.Type) string {
+		return types.TypeString(t, func(p *types.Package) string {
+			if aliases[p] == "" {
+				aliases[p] = fmt.Sprint("p", len(aliases))
+				fmt.Fprintf(&program, "import %s %q\n", aliases[p], p.Path())
+			}
+			return aliases[p]
+		})
+	}
+	var results []string
+	for result := range s.typeOf(function).Underlying().(*types.Signature).Results().Variables() {
+		results = append(results, source(result.Type()))
+	}
+	parameter := source(element)
+	fmt.Fprintf(&program, "func %s(x %s) (%s) { return notebook.%s(x) }\n", mapCall, parameter, strings.Join(results, ", "), function)
+	return program.String()
+}
+
+// runJob returns the results of a program for all inputs, and shows its progress. The first failure or an
+// interrupt cancels the job.
+func (r *run) runJob(program string, inputs []json.RawMessage) ([]json.RawMessage, error) {
+	status, err := r.conn.PeekStatus(r.work, false)
+	if err != nil {
+		return nil, err
+	}
+	slots := 0
+	for _, w := range status.Workers {
+		if len(w.Handlers) == 0 {
+			slots += w.Slots
+		}
+	}
+	// Each task decodes the variables that the function uses. A map that chose the size of its batches
+	// would take that time for the time of the inputs, and give each input a task.
+	batch := min(max(len(inputs)/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
+	job := r.conn.Map(tasks.Map{Source: program, Call: mapCall, Chunk: batch, Timeout: r.timeout}, tasks.Values(inputs))
+
+	bar, total, began := r.out.progressBar(), int64(len(inputs)), time.Now()
+	results, size := make([]json.RawMessage, 0, total), 0
+	defer func() {
+		if len(results) == len(inputs) {
+			bar.finish(total)
+		} else {
+			bar.remove()
+		}
+	}()
+	defer repeat(flushEvery, func() {
+		_, done := job.Progress()
+		left := ""
+		if done > 0 {
+			left = console.TimeLeft(total-done, float64(done)/time.Since(began).Seconds())
+		}
+		bar.set(done, total, left)
+	})()
+	for result, err := range job.Results(r.work) {
+		if err != nil {
+			return nil, err
+		}
+		if size += len(result) + len(","); size > tasks.MaxSetBytes {
+			return nil, fmt.Errorf("%w: the results have more than %d bytes as JSON; \"farm map\" writes more to a file", tasks.ErrLimit, tasks.MaxSetBytes)
+		}
+		results = append(results, result)
+	}
+	return results, nil
+}

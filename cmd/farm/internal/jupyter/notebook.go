@@ -1,0 +1,242 @@
+package jupyter
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/jupyter/protocol"
+	"farm/cmd/farm/internal/view"
+	"farm/internal/names"
+	"farm/tasks"
+)
+
+// maxStem is the number of characters of a notebook's file name in the name of its namespace.
+const maxStem = 40
+
+// notebook is the kernel's knowledge of its notebook and of that notebook's namespace.
+type notebook struct {
+	own       string // the namespace that belongs to the notebook
+	temporary bool   // the kernel has no notebook file, so it removes that namespace at its end
+	memo      string // path of the file that keeps the choice of %ns for a restarted kernel
+
+	name    string        // the namespace in which cells run
+	greeted bool          // the user knows whether that has content
+	timeout time.Duration // set by %timeout
+	targets string        // set by %%px
+
+	// For each version that a cell with magics has created, before has the version before that cell. For each
+	// version that %undo has created, restored has the version with the same content.
+	before, restored map[uint64]uint64
+}
+
+func openNotebook(config protocol.Config, connectionFile, prefix string) *notebook {
+	n := &notebook{own: prefix + ownName(config), temporary: config.Notebook == "", memo: connectionFile + ".namespace"}
+	n.use(n.own)
+	if chosen, err := os.ReadFile(n.memo); err == nil && names.Name.Valid(string(chosen)) {
+		n.use(string(chosen))
+	}
+	return n
+}
+
+// ownName returns the name of a notebook's namespace, without the prefix. Jupyter gives a restarted kernel
+// the same connection file, so the name stays the same.
+func ownName(config protocol.Config) string {
+	if config.Notebook == "" {
+		hash := sha256.Sum256([]byte("namespace " + config.Key))
+		return fmt.Sprintf("tmp-%x", hash[:8])
+	}
+	stem := strings.Map(func(r rune) rune {
+		if names.Name.Valid(string(r)) {
+			return r
+		}
+		return '-'
+	}, strings.TrimSuffix(filepath.Base(config.Notebook), ".ipynb"))
+	// The users of a JupyterHub can have the same paths.
+	hash := sha256.Sum256(fmt.Appendf(nil, "%q %q", cmp.Or(os.Getenv("JUPYTERHUB_USER"), os.Getenv("USER")), config.Notebook))
+	return fmt.Sprintf("%s-%x", stem[:min(len(stem), maxStem)], hash[:5])
+}
+
+// use makes cells run in a namespace.
+func (n *notebook) use(name string) {
+	n.name, n.before, n.restored = name, map[uint64]uint64{}, map[uint64]uint64{}
+}
+
+// close removes the things that only a restarted kernel would need.
+func (n *notebook) close(farm *link) error {
+	os.Remove(n.memo)
+	if !n.temporary {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), endTimeout)
+	defer cancel()
+	conn := farm.getRunning(ctx)
+	if conn == nil {
+		return nil
+	}
+	return dropWithEngines(ctx, conn, n.own)
+}
+
+// dropWithEngines removes a namespace, and those that %%px has created for it.
+func dropWithEngines(ctx context.Context, conn *connect.Connection, name string) error {
+	found, err := conn.Namespaces(ctx, name+engineMark+"*")
+	if err != nil {
+		return err
+	}
+	all := []string{name}
+	for _, ns := range found {
+		if isEngineOf(name, ns.Name) {
+			all = append(all, ns.Name)
+		}
+	}
+	return conn.View(all...).Each(ctx, func(ctx context.Context, ns *tasks.Namespace) error { return ns.Drop(ctx) })
+}
+
+// show returns the description of the namespace. A namespace that does not exist is empty.
+func (r *run) show(ctx context.Context) (*tasks.NamespaceInfo, error) {
+	info, err := r.namespace().Show(ctx)
+	if errors.Is(err, tasks.ErrNotFound) {
+		return &tasks.NamespaceInfo{Name: r.name}, nil
+	}
+	return info, err
+}
+
+func contentText(info *tasks.NamespaceInfo) string {
+	count := func(n int, word string) string { return fmt.Sprint(n, " ", console.Plural(n, word)) }
+	text := count(len(info.Variables), "variable") + " and " + count(len(info.Declarations), "declaration")
+	if info.Queue > 0 {
+		text += ", and cells wait for its " + count(info.Queue, "unfinished task")
+	}
+	return text
+}
+
+// greet tells the user before the kernel's first step if the namespace has content, unless that step
+// discards or leaves the namespace.
+func (r *run) greet(first step) error {
+	if !r.greeted && first.magic.name != "%reset" && first.magic.name != "%ns" {
+		info, err := r.show(r.work)
+		if err != nil {
+			return err
+		}
+		if len(info.Variables)+len(info.Declarations)+info.Queue > 0 {
+			r.out.note("Back in the namespace %s, which has %s. %%reset empties it.", r.name, contentText(info))
+		}
+	}
+	r.greeted = true
+	return nil
+}
+
+// asOneChange calls do, which runs the steps. If these can create several versions, it remembers that
+// one %undo takes all of them back.
+func (r *run) asOneChange(steps []step, do func() error) error {
+	if len(steps) == 1 && steps[0].magic.name == "" || slices.ContainsFunc(steps, func(s step) bool { return s.magic.changesHistory }) {
+		return do()
+	}
+	before, err := r.show(r.work)
+	if err != nil {
+		return err
+	}
+	err = do()
+	ctx, cancel := context.WithTimeout(r.wait, endTimeout)
+	defer cancel()
+	if after, err := r.show(ctx); err == nil && after.Version > before.Version+1 {
+		r.before[after.Version] = before.Version
+	}
+	return err
+}
+
+// selectNamespace runs %ns.
+func (r *run) selectNamespace(s step) error {
+	if len(s.args) == 0 {
+		info, err := r.show(r.work)
+		if err == nil {
+			r.out.note("The namespace %s has %s.", r.name, contentText(info))
+		}
+		return err
+	}
+	if err := names.Name.Check("namespace", s.args[0]); err != nil {
+		return cmdline.UsageErrorf("%v", err)
+	}
+	r.use(s.args[0])
+	if err := os.WriteFile(r.memo, []byte(r.name), 0o600); err != nil {
+		r.io.Message("a restarted kernel will not return to this namespace: %v", err)
+	}
+	r.out.note("Cells now run in the namespace %s.", r.name)
+	return nil
+}
+
+// reset runs %reset.
+func (r *run) reset(step) error {
+	r.use(r.name)
+	return dropWithEngines(r.wait, r.conn, r.name)
+}
+
+// undo runs %undo.
+func (r *run) undo(step) error {
+	info, err := r.show(r.work)
+	if err != nil {
+		return err
+	}
+	from := info.Version
+	for r.restored[from] != 0 {
+		from = r.restored[from]
+	}
+	to, known := r.before[from]
+	if !known {
+		to = max(from, 1) - 1
+	}
+	if to == 0 {
+		return errors.New("the namespace has no earlier version; %reset empties it")
+	}
+	if err := r.namespace().Restore(r.wait, to); err != nil {
+		return err
+	}
+	after, err := r.show(r.wait)
+	if err != nil {
+		return err
+	}
+	if after.Version == info.Version+1 { // no other change happened in between
+		r.restored[after.Version] = to
+	}
+	r.out.note("The namespace is back at version %d.", to)
+	return nil
+}
+
+// who runs %who.
+func (r *run) who(step) error {
+	info, err := r.show(r.work)
+	if err != nil {
+		return err
+	}
+	for _, d := range info.Declarations {
+		first, _, more := strings.Cut(view.DeclarationText(d), "\n")
+		if more {
+			first += " …"
+		}
+		fmt.Fprintln(r.io.Out, console.Visible(first))
+	}
+	for _, v := range info.Variables {
+		fmt.Fprintln(r.io.Out, "var", v.Name, console.Visible(v.Type))
+	}
+	return nil
+}
+
+// setTimeout runs %timeout.
+func (r *run) setTimeout(s step) error {
+	d, err := time.ParseDuration(s.args[0])
+	if err != nil || d <= 0 {
+		return cmdline.UsageErrorf("%%timeout needs a duration above 0, such as 90s or 2h, not %s", console.QuoteStart(s.args[0]))
+	}
+	r.timeout = d
+	return nil
+}
