@@ -74,7 +74,7 @@ func (a *actions) runInstall(name, environment, addr, nsPrefix string) error {
 }
 
 // dataFolder returns the folder in which Jupyter looks for the kernels of a Python environment, or
-// without one for those of the user.
+// without one for the user's kernels.
 func dataFolder(environment string) (string, error) {
 	if environment != "" {
 		return filepath.Join(environment, "share", "jupyter"), nil

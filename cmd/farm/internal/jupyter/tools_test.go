@@ -5,6 +5,9 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"image"
+	"image/draw"
+	"image/png"
 	"net"
 	"net/http"
 	"os"
@@ -99,7 +102,7 @@ func TestPicture(t *testing.T) {
 	defer lab.Wait()
 	defer lab.Process.Signal(syscall.SIGTERM)
 
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
 	defer cancel()
 	for poll := time.Tick(100 * time.Millisecond); ; <-poll {
 		check(t, ctx.Err())
@@ -108,18 +111,34 @@ func TestPicture(t *testing.T) {
 			break
 		}
 	}
-	ctx, cancel = chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.DisableGPU,
+	ctx, cancel = chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.Flag("force-prefers-reduced-motion", true), chromedp.DisableGPU,
 		chromedp.WSURLReadTimeout(patience), chromedp.Flag("no-proxy-server", true), chromedp.Flag("disable-lcd-text", true),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))...)
 	defer cancel()
 	ctx, cancel = chromedp.NewContext(ctx)
 	defer cancel()
 	until := func(condition string) {
-		must(chromedp.Run(ctx, chromedp.Poll[bool]("Boolean("+condition+")", chromedp.WithPollingTimeout(patience))))(t)
+		t.Helper()
+		for poll := time.Tick(time.Second); ; <-poll {
+			check(t, ctx.Err())
+			met, _ := chromedp.Run(ctx, chromedp.Evaluate[bool]("Boolean("+condition+")")) // fails while the page is replaced
+			if met {
+				break
+			}
+		}
 	}
-	check(t, chromedp.Do(ctx, chromedp.EmulateViewport(900, 2600), chromedp.Navigate(fmt.Sprintf("http://%s/doc/tree/tour.ipynb?token=%s", address, token))))
-	until(`window.jupyterapp?.shell.currentWidget?.sessionContext?.session?.kernel?.status == "idle"`)
-	must(chromedp.Run(ctx, chromedp.Evaluate[int](`jupyterapp.shell.collapseLeft(); jupyterapp.commands.execute("notebook:run-all-cells").then(() => window.finished = true); 0`)))(t)
-	until(`window.finished && document.querySelectorAll(".jp-OutputArea img").length == 3`)
-	check(t, os.WriteFile(root+"docs/pictures/jupyter.png", must(chromedp.Run(ctx, chromedp.CaptureScreenshot()))(t), 0o644))
+	evaluate := func(script string) int { return must(chromedp.Run(ctx, chromedp.Evaluate[int](script)))(t) }
+	const width = 900
+	check(t, chromedp.Do(ctx, chromedp.EmulateViewport(width, 2400), chromedp.Navigate(fmt.Sprintf("http://%s/doc/tree/tour.ipynb?token=%s", address, token))))
+	until(`window.jupyterapp && (window.panel = [...jupyterapp.shell.widgets("main")].find(w => w.sessionContext?.isReady))`)
+	evaluate(`jupyterapp.shell.collapseLeft(); jupyterapp.shell.activateById(panel.id)
+		jupyterapp.commands.execute("notebook:run-all-cells").then(() => window.finished = true); 0`)
+	until(`window.finished && !document.getElementById("jupyterlab-splash")`)
+	whole := must(png.Decode(bytes.NewReader(must(chromedp.Run(ctx, chromedp.CaptureScreenshot()))(t))))(t)
+	endOfChart := evaluate(`Math.ceil(document.querySelector(".jp-OutputArea img").getBoundingClientRect().bottom)`)
+	top := image.NewRGBA(image.Rect(0, 0, width, endOfChart))
+	draw.Draw(top, top.Rect, whole, image.Point{}, draw.Src)
+	var file bytes.Buffer
+	check(t, png.Encode(&file, top))
+	check(t, os.WriteFile(root+"docs/pictures/jupyter.png", file.Bytes(), 0o644))
 }

@@ -84,7 +84,7 @@ func (s *Server) router(requests chan<- *Request) *socket {
 }
 
 // welcome answers a subscription, which is the byte 1 and a topic. A subscriber gets all messages,
-// and its library selects those of its topics.
+// and its library filters them by topic.
 func (s *Server) welcome(p *peer, frames [][]byte) {
 	topic, ok := strings.CutPrefix(string(frames[0]), "\x01")
 	if !ok {
