@@ -67,6 +67,14 @@ var testedMutations = []mutation{
 		edits: []edit{{"replica/consensus/pipeline.go", "x.req != nil {", "false {"}},
 	},
 	{
+		name: "early-apply", what: "a leader applies an entry that its disk lacks", test: "TestLeaderWritesBesideFollowers", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/overlap.go", "if len(logs) > 0 && f.disk.waitFor(", "if false && f.disk.waitFor("}},
+	},
+	{
+		name: "early-commit", what: "a leader announces the commit of an entry that its disk lacks", test: "TestLeaderWritesBesideFollowers", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/overlap.go", "return min(index, w.first-1)", "return index"}},
+	},
+	{
 		name: "slow-client", what: "a client leaves a node during a slow transfer", test: "TestSlowLinkCarriesVariable", pkg: "./replica",
 		edits: []edit{{"tasks/transfer.go", "if receiving || sending {", "if sending && false {"}},
 	},

@@ -41,4 +41,5 @@
 //     a follower needs after a snapshot (see outbound), and a follower works with a log of any length
 //     (see inbound).
 //   - A pipeline ends after a refusal, where raft's own could block for ever (see pipeline).
+//   - A leader writes commands while its followers do, instead of before (see overlap).
 package consensus

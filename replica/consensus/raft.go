@@ -159,7 +159,8 @@ func (r *Raft) launch(log hclog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.log, err = openSizedLog(newCache(r.guard, cachedEntries, cachedBytes), state, r.config.hooks.keptBytes); err != nil {
+	writes := &overlap{guard: r.guard, replicates: r.replicates, spawn: r.loops.Go}
+	if r.log, err = openSizedLog(newCache(writes, cachedEntries, cachedBytes), state, r.config.hooks.keptBytes); err != nil {
 		return err
 	}
 	r.log.needed = r.outbound.oldestNeeded
@@ -171,7 +172,7 @@ func (r *Raft) launch(log hclog.Logger) (err error) {
 			}
 		}
 	}()
-	r.raft, err = raft.NewRaft(r.config.raft(log), r.tracker, r.log, r.guard, r.config.Snapshots, r.inbound)
+	r.raft, err = raft.NewRaft(r.config.raft(log), overlapFSM{r.tracker, writes}, r.log, writes, r.config.Snapshots, overlapTransport{r.inbound, writes})
 	if failed := r.guard.failure(); failed != nil {
 		return failed
 	}
