@@ -122,6 +122,7 @@ var outside = map[string][]string{
 	"golang.org/x/text":                   {"internal/records", "internal/unicode15", "internal/present", "cmd/..."},
 	"github.com/klauspost/compress":       {"internal/records", "internal/atomicfile", "internal/tablefile", "backup", "cmd/..."},
 	"github.com/xuri/excelize":            {"internal/tablefile"},
+	"github.com/go-zeromq/zmq4":           {"cmd/farm/internal/jupyter/..."},
 	"github.com/parquet-go/parquet-go":    {"internal/tablefile"},
 	"github.com/andybalholm/brotli":       {"internal/tablefile"},
 	"github.com/pierrec/lz4":              {"internal/tablefile"},
