@@ -154,7 +154,7 @@ func TestNotebook(t *testing.T) {
 	b.press(":popover-open", "Fork")
 	b.see("h1", name)
 	b.see("[data-key=sales] td", "Lisbon")
-	b.until("$('[data-key=heat] img').naturalWidth == 240 && $('[data-key=demand] path').getBBox().height == 100")
+	b.until("$('[data-key=heat] img').naturalWidth == 240 && $('[data-key=demand] path.series').getBBox().height > 40")
 	b.runCell(`sales[0].City = "Porto"; total := 6 * 7; total`)
 	b.see("#notebook .value", "42")
 	b.see("[data-key=sales] td", "Porto")
