@@ -108,3 +108,27 @@ func TestAttachmentsAndOutputFiles(t *testing.T) {
 		t.Errorf("the room for files is %d", room)
 	}
 }
+
+func TestOfferKeepsChunksThatExpireSoon(t *testing.T) {
+	t.Parallel()
+	c, ctx := startWithoutWork(t), testContext(t)
+	parts := api.NewPartsClient(c.channel(0, c.token(tasks.TokenOptions{Role: tasks.RoleRun})))
+	_, err := parts.Put(ctx, &api.PutParts{Parts: [][]byte{[]byte("offered"), []byte("abandoned")}})
+	c.must(err)
+	neededLater := func(hashes ...[]byte) []byte {
+		store := c.nodes[0].store
+		store.Clock.FollowLeader(store.Clock.LogTime() + scheduler.UploadLease*3/4)
+		_, err := store.ProposeWait(ctx, &scheduler.Tick{})
+		c.must(err)
+		r, err := parts.Offer(ctx, &api.OfferParts{Hashes: slices.Concat(hashes...)})
+		c.must(err)
+		return r.Hashes
+	}
+	offered, abandoned := manifestOfText("offered").Hashes, manifestOfText("abandoned").Hashes
+	if needed := neededLater(offered); len(needed) > 0 {
+		t.Error("the farm asks for a chunk that it has")
+	}
+	if needed := neededLater(offered, abandoned); !slices.Equal(needed, abandoned) {
+		t.Errorf("the farm needs %x, want %x", needed, abandoned)
+	}
+}

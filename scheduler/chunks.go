@@ -133,6 +133,9 @@ func (c *chunkStore) putCount(h chunk.Hash, n counted) {
 // chunks are those of attempts that have ended without a result. They make room. A report that still
 // needs one of them gets the answer Missing.
 func (s *State) upload(u *Upload) Result {
+	if len(u.Bytes) == 0 && s.Level >= StatedKinds {
+		return s.chunks.renew(u.Hash, s.Clock)
+	}
 	if s.Level >= StatedKinds && s.chunks.uploaders[u.Owner]+chunk.MaxBytes > MaxUploaderBytes && s.workers.get(u.Owner) != nil {
 		s.chunks.endOldestLeases(u.Owner)
 	}
@@ -186,24 +189,33 @@ func (c *chunkStore) upload(u *Upload, now int64, limit uint64) Result {
 	case len(u.Bytes) > chunk.MaxBytes:
 		return refuse(Limit, "a chunk has %d bytes, the limit is %d", len(u.Bytes), chunk.MaxBytes)
 	}
-	l := c.leases[u.Hash]
-	if l != nil {
-		c.removeLease(l)
-	} else {
-		if _, there := c.count(u.Hash); there {
-			return Result{Code: Duplicate}
-		}
-		if r := c.uploadFits(u, limit); r.Code != OK {
-			return r
-		}
-		c.rec.Put(chunkKey(u.Hash), append([]byte{recordVersion}, u.Bytes...))
-		c.putCount(u.Hash, counted{size: uint64(len(u.Bytes))})
-		l = &lease{hash: u.Hash, owner: u.Owner, size: uint64(len(u.Bytes))}
+	if _, there := c.count(u.Hash); there {
+		return c.renew(u.Hash, now)
 	}
+	if r := c.uploadFits(u, limit); r.Code != OK {
+		return r
+	}
+	c.rec.Put(chunkKey(u.Hash), append([]byte{recordVersion}, u.Bytes...))
+	c.putCount(u.Hash, counted{size: uint64(len(u.Bytes))})
+	c.startLease(&lease{hash: u.Hash, owner: u.Owner, size: uint64(len(u.Bytes))}, now)
+	return Result{Code: OK}
+}
+
+// renew starts the lease of a chunk again. Without a lease, the result is Duplicate.
+func (c *chunkStore) renew(h chunk.Hash, now int64) Result {
+	l := c.leases[h]
+	if l == nil {
+		return Result{Code: Duplicate}
+	}
+	c.removeLease(l)
+	c.startLease(l, now)
+	return Result{Code: OK}
+}
+
+func (c *chunkStore) startLease(l *lease, now int64) {
 	l.until = now + UploadLease
 	c.addLease(l)
 	c.rec.Put(leaseKey(l.hash), l.record())
-	return Result{Code: OK}
 }
 
 func (c *chunkStore) uploadFits(u *Upload, limit uint64) Result {
@@ -350,3 +362,6 @@ func (c *chunkStore) needed(h chunk.Hash, now int64) bool {
 	}
 	return c.rec.Get(countKey(h)) == nil
 }
+
+// Renewable reports whether an Upload without bytes would extend the lease of a chunk.
+func (s *State) Renewable(h chunk.Hash) bool { return s.Level >= StatedKinds && s.chunks.leases[h] != nil }

@@ -370,3 +370,26 @@ func checkParts(s *State) error {
 	}
 	return nil
 }
+
+func TestUploadWithoutBytesExtendsTheLease(t *testing.T) {
+	for level, renews := range map[uint64]bool{StatedKinds - 1: false, StatedKinds: true} {
+		s := mustLoad(plainRecords{})
+		s.Step(&RaiseLevel{level})
+		u, unknown := uploadOf("chunk"), chunk.Hash{1}
+		s.Step(u)
+		s.Advance(UploadLease - 1)
+		if r := s.Step(&Upload{Hash: u.Hash}); (r.Code == OK) != renews || s.Renewable(u.Hash) != renews {
+			t.Errorf("level %d: %v", level, r)
+		}
+		if r := s.Step(&Upload{Hash: unknown}); r.Code == OK || s.Renewable(unknown) || !s.Needed(unknown) {
+			t.Errorf("level %d, an unknown chunk: %v", level, r)
+		}
+		s = mustLoad(s.settled())
+		if s.Advance(2*UploadLease - 2); (s.Part(u.Hash) != nil) != renews {
+			t.Errorf("level %d: the chunk is %q", level, s.Part(u.Hash))
+		}
+		if s.Advance(2 * UploadLease); s.Part(u.Hash) != nil {
+			t.Errorf("level %d: the chunk has outlived its lease", level)
+		}
+	}
+}

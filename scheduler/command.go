@@ -241,7 +241,8 @@ type Tick struct{}
 
 // Upload stores a chunk of a large value before the command that refers to it. The leader has
 // checked that Hash is the hash of Bytes. Repeating an upload extends the lease of the chunk. A
-// chunk without references is removed after UploadLease.
+// chunk without references is removed after UploadLease. From the level StatedKinds, an Upload
+// without Bytes only extends the lease.
 type Upload struct {
 	Owner string // worker that sends the chunk; for clients empty, or from the level StatedKinds any other name
 	Hash  chunk.Hash

@@ -61,11 +61,12 @@ func (c *conn) withChunkClient(ctx context.Context, do func(ctx context.Context,
 	}
 }
 
-// uploadValue uploads the chunks of a value and returns their manifest.
-func (c *conn) uploadValue(ctx context.Context, value []byte) (*api.Manifest, error) {
-	m, parts := chunk.Split(value)
-	err := c.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Upload(ctx, pc, "", parts) })
-	return transfer.EncodeManifest(&m), err
+// uploadChunks uploads all chunks of a request. The farm keeps the first ones until the last have arrived.
+func (c *conn) uploadChunks(ctx context.Context, chunks []chunk.Chunk) error {
+	if len(chunks) == 0 {
+		return nil
+	}
+	return c.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Upload(ctx, pc, "", chunks) })
 }
 
 // downloadValue downloads a large value. It returns chunk.ErrMismatch if the farm no longer has it.
@@ -101,10 +102,11 @@ func (n *Namespace) setCall(ctx context.Context, key string, value []byte, q *ap
 	case len(value) <= maxPlainSet:
 		q.Json = value
 	default:
-		var err error
-		if q.Parts, err = n.c.conn.uploadValue(ctx, value); err != nil {
+		m, chunks := chunk.Split(value)
+		if err := n.c.conn.uploadChunks(ctx, chunks); err != nil {
 			return nil, err
 		}
+		q.Parts = transfer.EncodeManifest(&m)
 	}
 	return &api.Call{Op: &api.Call_Set{Set: q}}, nil
 }
@@ -118,18 +120,17 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 		}
 	}
 	out := make([]*api.Item, len(keys))
+	var all []chunk.Chunk
 	for i, large := range selectImportChunks(keys, sizes) {
 		out[i] = &api.Item{Key: keys[i]}
 		if !large {
 			out[i].Value = items[keys[i]]
 			continue
 		}
-		var err error
-		if out[i].Parts, err = n.c.conn.uploadValue(ctx, items[keys[i]]); err != nil {
-			return nil, err
-		}
+		m, chunks := chunk.Split(items[keys[i]])
+		out[i].Parts, all = transfer.EncodeManifest(&m), append(all, chunks...)
 	}
-	return out, nil
+	return out, n.c.conn.uploadChunks(ctx, all)
 }
 
 // selectImportChunks reports which items of an import travel in chunks. A namespace can have more small

@@ -23,8 +23,8 @@ import (
 
 // Limits of uploads.
 const (
-	// maxUploads is how often a request sends its parcels. The farm removes chunks that nothing has used for
-	// ten minutes, and those of a task that is dropped.
+	// maxUploads is how often a request sends its parcels. The farm removes the chunks of an upload that has
+	// stalled for minutes, and those of a task that is dropped.
 	maxUploads = 4
 	// maxUploadWait is how long an upload waits while the unused chunks of others fill the farm's limit. It is
 	// longer than the farm keeps those.
@@ -182,7 +182,7 @@ func (c *Client) upload(ctx context.Context, parcels []*parcel, progress *meter)
 	case <-ctx.Done():
 		return contextError(ctx)
 	}
-	parcels, err := c.selectLacking(ctx, parcels, progress)
+	lacking, err := c.selectLacking(ctx, parcels, progress)
 	if err != nil {
 		return err
 	}
@@ -191,6 +191,9 @@ func (c *Client) upload(ctx context.Context, parcels []*parcel, progress *meter)
 	u := transfer.NewUploader(ctx, c.putChunks)
 	u.Progress = progress.add
 	for _, p := range parcels {
+		u.Keep(p.manifest) // also of those that the farm has
+	}
+	for _, p := range lacking {
 		m, err := u.Add(p.content)
 		switch {
 		case err != nil:

@@ -6,6 +6,8 @@ package transfer
 import (
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -34,55 +36,75 @@ func refusal(e *api.Error) error {
 	return &RefusedError{e}
 }
 
-// Upload uploads the chunks that the farm lacks. owner is the ID of the worker that sends
-// them, or empty for a client. Errors are *RefusedError or errors of the connection.
-// Repeating the call is safe.
+// renewInterval is the time after which an upload that makes progress offers its earlier chunks again. The farm
+// removes a chunk that is unused for ten minutes, and an offer in the second half of that time starts it again.
+const renewInterval = time.Minute
+
+// Upload uploads the chunks that the farm lacks. A chunk without bytes is only offered, so that the farm
+// keeps it longer. owner is the ID of the worker that sends them, or empty for a client. Errors are
+// *RefusedError or errors of the connection. Repeating the call is safe.
 func Upload(ctx context.Context, c api.PartsClient, owner string, chunks []chunk.Chunk) error {
 	byHash := make(map[chunk.Hash][]byte, len(chunks))
 	var hashes []chunk.Hash
 	for _, p := range chunks {
-		if byHash[p.Hash] == nil {
-			byHash[p.Hash] = p.Bytes
+		b, known := byHash[p.Hash]
+		if !known {
 			hashes = append(hashes, p.Hash)
 		}
+		if b == nil {
+			byHash[p.Hash] = p.Bytes
+		}
 	}
-	g, ctx := errgroup.WithContext(ctx)
+	needed, err := offer(ctx, c, hashes)
+	if err != nil {
+		return err
+	}
+	var parts [][]byte
+	for _, h := range needed {
+		b, offered := byHash[h]
+		if !offered {
+			return fmt.Errorf("%w: the farm requested a chunk that was not offered", chunk.ErrMismatch)
+		}
+		if b != nil {
+			parts = append(parts, b)
+		}
+	}
+	g, each := errgroup.WithContext(ctx)
 	g.SetLimit(maxInFlight)
-	for len(hashes) > 0 && ctx.Err() == nil {
-		n := min(len(hashes), MaxHashes)
-		needed, err := offer(ctx, c, hashes[:n])
-		if err != nil {
-			g.Go(func() error { return err })
-			break
+	for renewed := time.Now(); len(parts) > 0 && each.Err() == nil; {
+		if time.Since(renewed) >= renewInterval {
+			renewed = time.Now()
+			g.Go(func() error {
+				_, err := offer(each, c, hashes)
+				return err
+			})
 		}
-		hashes = hashes[n:]
-		for len(needed) > 0 && ctx.Err() == nil {
-			m := &api.PutParts{Owner: owner}
-			size := 0
-			for len(needed) > 0 && size < MessageBytes && len(m.Parts) < MaxChunks {
-				b := byHash[needed[0]]
-				if b == nil {
-					return fmt.Errorf("%w: the farm requested a chunk that was not offered", chunk.ErrMismatch)
-				}
-				m.Parts = append(m.Parts, b)
-				size += len(b)
-				needed = needed[1:]
-			}
-			g.Go(func() error { return put(ctx, c, m) })
+		m := &api.PutParts{Owner: owner}
+		for size := 0; len(parts) > 0 && size < MessageBytes && len(m.Parts) < MaxChunks; parts = parts[1:] {
+			m.Parts, size = append(m.Parts, parts[0]), size+len(parts[0])
 		}
+		g.Go(func() error { return put(each, c, m) })
 	}
-	return g.Wait()
+	if err := g.Wait(); err != nil || len(parts) == 0 {
+		return err
+	}
+	return ctx.Err()
 }
 
+// offer returns the hashes whose chunks the farm needs.
 func offer(ctx context.Context, c api.PartsClient, hashes []chunk.Hash) ([]chunk.Hash, error) {
-	r, err := c.Offer(ctx, &api.OfferParts{Hashes: chunk.Hashes(hashes)})
-	if err == nil {
-		err = refusal(r.GetError())
+	var needed []byte
+	for some := range slices.Chunk(hashes, MaxHashes) {
+		r, err := c.Offer(ctx, &api.OfferParts{Hashes: chunk.Hashes(some)})
+		if err == nil {
+			err = refusal(r.GetError())
+		}
+		if err != nil {
+			return nil, err
+		}
+		needed = append(needed, r.Hashes...)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return chunk.ParseHashes(r.Hashes)
+	return chunk.ParseHashes(needed)
 }
 
 func put(ctx context.Context, c api.PartsClient, m *api.PutParts) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"time"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -20,7 +21,8 @@ const (
 type Put func(context.Context, []chunk.Chunk) error
 
 // Uploader uploads values of any size with a few MiB of memory. Small values share their requests.
-// It is not safe for concurrent use. Create it with NewUploader.
+// While it makes progress, the farm keeps all its chunks. It is not safe for concurrent use. Create it
+// with NewUploader.
 type Uploader struct {
 	// Progress can be nil. It gets the number of further bytes that the farm has, within Add and Flush.
 	Progress func(bytes int64)
@@ -32,17 +34,27 @@ type Uploader struct {
 	sending int64      // size of the batch that is on its way; 0 if there is none
 	sent    chan error // gets the result for that batch
 	err     error      // the first error of put
+
+	earlier []chunk.Chunk // chunks of earlier batches and of Keep, without their bytes
+	renewed time.Time     // when earlier was last offered
 }
 
 // NewUploader returns an Uploader that passes ctx to put. After an error of put, all its calls fail.
 func NewUploader(ctx context.Context, put Put) *Uploader {
-	return &Uploader{ctx: ctx, put: put, sent: make(chan error, 1)}
+	return &Uploader{ctx: ctx, put: put, sent: make(chan error, 1), renewed: time.Now()}
 }
 
 // Add uploads the value that content writes, and returns its manifest. The farm has all its chunks
 // only after Flush. A *bundle.List, an *os.File and a *bytes.Reader are such contents.
 func (u *Uploader) Add(content io.WriterTo) (*api.Manifest, error) {
 	return split(content, u.addChunk)
+}
+
+// Keep makes the farm keep a value that it already has, like those that are added.
+func (u *Uploader) Keep(m *api.Manifest) {
+	for i := range countChunks(m) {
+		u.earlier = append(u.earlier, chunk.Chunk{Hash: hashAt(m, i)})
+	}
 }
 
 // Describe returns the manifest that Add would return, without an upload.
@@ -85,11 +97,24 @@ func (u *Uploader) Flush() error {
 // send starts the upload of the batch, when that of the previous one has ended.
 func (u *Uploader) send() {
 	u.wait()
+	u.renew()
 	if batch := u.batch; u.size > 0 && u.err == nil {
 		u.sending = u.size
 		go func() { u.sent <- u.put(u.ctx, batch) }()
+		for _, c := range batch {
+			u.earlier = append(u.earlier, chunk.Chunk{Hash: c.Hash})
+		}
 	}
 	u.batch, u.size = nil, 0
+}
+
+// renew offers the earlier chunks again if that is due. They do not join a batch, because put repeats a batch while the farm
+// has no room. Uploads that wait for each other would then keep their chunks for ever.
+func (u *Uploader) renew() {
+	if u.err == nil && len(u.earlier) > 0 && time.Since(u.renewed) >= renewInterval {
+		u.renewed = time.Now()
+		u.err = u.put(u.ctx, u.earlier)
+	}
 }
 
 func (u *Uploader) wait() {

@@ -27,7 +27,8 @@ func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded
 		}
 		return c.Offer(ctx, &api.OfferParts{Hashes: q.Hashes, Forwarded: true})
 	}
-	return &api.PartsNeeded{Hashes: chunk.Hashes(n.values.Needed(hashes))}, nil
+	needed, err := n.values.Offer(ctx, hashes)
+	return &api.PartsNeeded{Hashes: chunk.Hashes(needed), Error: toAPIError(err)}, nil
 }
 
 // Put implements api.PartsServer. It commits chunks to the log.
@@ -49,6 +50,9 @@ func (n *Router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, erro
 	}
 	parts := make([]chunk.Chunk, len(q.Parts))
 	for i, b := range q.Parts {
+		if len(b) == 0 {
+			return &api.PartsKept{Error: errs.API(api.Code_INVALID, "a chunk is empty")}, nil
+		}
 		parts[i] = chunk.Chunk{Hash: chunk.HashOf(b), Bytes: b}
 	}
 	return &api.PartsKept{Error: toAPIError(n.values.CommitChunks(ctx, q.Owner, parts))}, nil

@@ -61,16 +61,33 @@ func (n *Values) ReadChunks(hashes []chunk.Hash, have func(chunk.Hash, []byte)) 
 	}
 }
 
-// Needed returns the hashes whose chunks the farm needs.
-func (n *Values) Needed(hashes []chunk.Hash) (needed []chunk.Hash) {
+// Offer returns the hashes whose chunks the farm needs. It first extends the leases that end soon, so that
+// their chunks need not travel again. Errors are those of CommitChunks.
+func (n *Values) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, error) {
+	needed, renewable := n.needed(hashes)
+	if len(renewable) == 0 {
+		return needed, nil
+	}
+	if err := n.CommitChunks(ctx, "", renewable); err != nil {
+		return nil, err
+	}
+	needed, _ = n.needed(needed)
+	return needed, nil
+}
+
+// needed returns the chunks that are missing or expire soon. renewable has the latter again, without bytes.
+func (n *Values) needed(hashes []chunk.Hash) (needed []chunk.Hash, renewable []chunk.Chunk) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range hashes {
-			if s.Needed(h) {
-				needed = append(needed, h)
+			if !s.Needed(h) {
+				continue
+			}
+			if needed = append(needed, h); s.Renewable(h) {
+				renewable = append(renewable, chunk.Chunk{Hash: h})
 			}
 		}
 	})
-	return needed
+	return needed, renewable
 }
 
 // FindChunks returns the first chunks, about as many as fit into a message. A missing chunk is nil.
