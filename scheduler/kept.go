@@ -9,8 +9,8 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// keptTasks contains the finished tasks with their own retention period. They are not in the list
-// of finished tasks. Each one has a record k/<task>.
+// keptTasks contains the finished tasks with their own retention period, or with an extended one. They
+// are not in the list of finished tasks. Each one has a record k/<task>.
 type keptTasks struct {
 	rec      Records
 	byID     map[string]*kept
@@ -80,6 +80,12 @@ func (a *keptTasks) remove(k *kept) {
 
 // full reports whether a limit is exceeded.
 func (a *keptTasks) full() bool { return len(a.byID) > MaxKept || a.bytes > MaxKeptBytes }
+
+// hasRoomForJobs reports whether a further task of this size can be kept because of its job. Such tasks
+// leave a tenth of each limit to those with their own retention period.
+func (a *keptTasks) hasRoomForJobs(size uint64) bool {
+	return len(a.byID) < MaxKept/10*9 && a.bytes+size <= MaxKeptBytes/10*9
+}
 
 // extend changes the end of a retention period.
 func (a *keptTasks) extend(k *kept, until int64) {

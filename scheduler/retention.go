@@ -12,7 +12,7 @@ import (
 
 // Finished tasks and jobs are in a list, from which the oldest expire first (see finished.go).
 // Tasks with a retention period of their own expire at its end (see kept.go). A task that is still
-// needed remains after its retention period.
+// needed remains after its retention period, and so does a task of a long job.
 
 // retainTask keeps a task that has just become final. size is the result of TaskRecord.retainedBytes.
 func (s *State) retainTask(t *TaskRecord, size uint64) {
@@ -59,13 +59,21 @@ func (s *State) expireOldest() bool {
 		return false
 	}
 	l := f.min()
-	if l.kind != listedNothing && f.next-f.first <= MaxFinished && f.bytes <= MaxFinishedBytes && l.at+Retention > s.Clock {
+	aged := l.at+Retention <= s.Clock
+	if l.kind != listedNothing && f.next-f.first <= MaxFinished && f.bytes <= MaxFinishedBytes && !aged {
 		return false
 	}
 	if l.kind == listedJob && !s.removeUnfinished(l.id) {
 		return false // the next call removes the rest
 	}
+	var forJob int64
+	// A busy farm removes a task for each one that ends. It does not read the records of ordinary ones.
+	if (aged && l.isTask() || l.kind == listedLarge) && s.kept.hasRoomForJobs(l.size) {
+		forJob = s.keptForJob(l.id)
+	}
 	switch {
+	case forJob > s.Clock:
+		s.kept.add(&kept{id: l.id, ended: l.at, until: forJob, size: l.size})
 	case s.Level >= OrderedFolds && l.isTask() && s.needed(l.id):
 		s.kept.add(&kept{id: l.id, ended: l.at, until: s.Clock + neededExtension, size: l.size})
 	case l.kind == listedParked || l.kind == listedLarge:
@@ -88,9 +96,35 @@ func (s *State) expireOldest() bool {
 // removes more.
 const maxExpiredTasks = 1000
 
+// RetentionAfterJob is the time for which the tasks of a job remain after its end, even if their Retention
+// is over. It does not apply to tasks with a retention period of their own.
+const RetentionAfterJob = 3 * 24 * 3600 * second
+
+// keptForJob returns the time until which a finished task remains because of its job, or 0. If the job has not
+// ended, the caller must ask again at that time.
+func (s *State) keptForJob(task string) int64 {
+	if s.Level < WholeJobs {
+		return 0
+	}
+	t := mustTask(s.rec.Get("t/" + task))
+	if t.Job == "" || t.timing().Keep != 0 {
+		return 0
+	}
+	j := s.Job(t.Job)
+	if j == nil || j.Created > t.Submitted { // a later job can have the same ID
+		return 0
+	}
+	return cmp.Or(j.Finished, s.Clock) + RetentionAfterJob
+}
+
 // expireKept removes the tasks whose own retention period is over.
 func (s *State) expireKept() {
 	for n := 0; n < maxExpiredTasks && s.kept.byExpiry.Len() > 0 && s.kept.byExpiry.Min().until <= s.Clock; n++ {
+		k := s.kept.byExpiry.Min()
+		if until := s.keptForJob(k.id); until > s.Clock {
+			s.kept.extend(k, until)
+			continue
+		}
 		s.expireSoonest()
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/kinds"
 )
 
 // retainedSize returns the bytes that the limits of retention count for a record.
@@ -222,5 +224,78 @@ func TestKeptForDependents(t *testing.T) {
 	s.wait(neededExtension)
 	if s.Task("short") != nil || s.Task("plain") != nil || len(s.dependencies.count) != 0 {
 		t.Error("they are kept after the task that ran after them ended")
+	}
+}
+
+// longJob returns a scene in which the job j runs the task last, and its tasks first and short have ended.
+func longJob(t *testing.T, level uint64) *scene {
+	s := newScene(t, 3)
+	s.do(&RaiseLevel{level})
+	s.do(&OpenJob{ID: "j"})
+	for _, id := range []string{"first", "short", "last"} {
+		s.do(&Submit{ID: id, Job: "j", Kind: Run, Options: &TaskOptions{Timing: Timing{Keep: map[string]int64{"short": second}[id]}}})
+	}
+	s.do(&SealJob{ID: "j", Total: 3})
+	s.end("first", Success)
+	s.end("short", Success)
+	return s
+}
+
+// has lets time pass and another task end, and reports whether the state still has a task.
+func (s *scene) has(id string, after int64) bool {
+	s.t.Helper()
+	s.wait(after)
+	s.submit(fmt.Sprint("other", s.now), "", Timing{})
+	s.end(fmt.Sprint("other", s.now), Success)
+	return s.Task(id) != nil
+}
+
+func TestLongJobKeepsItsResults(t *testing.T) {
+	if longJob(t, WholeJobs-1).has("first", Retention) {
+		t.Error("an earlier level keeps the task")
+	}
+	s := longJob(t, WholeJobs)
+	if !s.has("first", Retention) || !s.has("first", Retention) || s.has("short", 1) {
+		t.Fatalf("while the job runs: %+v and %+v", s.Task("first"), s.Task("short"))
+	}
+	s.reload()
+	if err := checkRetained(s.State); err != nil {
+		t.Error(err)
+	}
+	s.end("last", Success)
+	if !s.has("first", RetentionAfterJob-1) || s.has("first", 1) {
+		t.Error("the task does not expire at RetentionAfterJob")
+	}
+
+	s = longJob(t, WholeJobs)
+	s.kept.bytes += MaxKeptBytes / 10 * 9
+	if s.has("first", Retention) {
+		t.Error("the task is kept beyond the limit")
+	}
+}
+
+// Output files outlast both the age and the amount of the finished tasks.
+func TestOpenJobKeepsItsFiles(t *testing.T) {
+	for _, full := range []bool{false, true} {
+		s := newScene(t, 1)
+		s.do(&RaiseLevel{NewestLevel})
+		s.do(&WorkerUp{Worker: "x", Incarnation: 1, Slots: 1, Has: runsEverything})
+		s.do(uploadOf("exe"))
+		s.do(&OpenJob{ID: "j", Work: string(kinds.Program), Attached: programOf("exe")})
+		s.do(&Submit{ID: "a", Job: "j", Kind: Run, Options: workOptions(kinds.Program, nil)})
+		s.do(uploadOf("files"))
+		s.do(&Complete{Task: "a", Attempt: 1, Worker: "x", Incarnation: 1, Status: Success, Files: manifestOf("files")})
+		if full {
+			s.finished.bytes += MaxFinishedBytes
+		} else {
+			s.wait(Retention)
+		}
+		if s.wait(1); s.finished.first == 0 || s.Part(uploadOf("files").Hash) == nil {
+			t.Fatalf("full: %v; the list begins at %d, and the task is %+v", full, s.finished.first, s.Task("a"))
+		}
+		s.do(&CancelJob{ID: "j"})
+		if s.wait(RetentionAfterJob); s.Part(uploadOf("files").Hash) != nil {
+			t.Errorf("full: %v; the files remain", full)
+		}
 	}
 }

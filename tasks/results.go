@@ -87,10 +87,11 @@ func (c *Client) jobResults(ctx context.Context, job *Job, pages *mapPages, yiel
 		}
 		if i == nil && errors.Is(err, ErrNotFound) {
 			// The job may have ended meanwhile, or its client may still submit tasks.
+			submitted := first < job.Inputs
 			if job, err = c.Job(ctx, id); err != nil {
 				return err
 			}
-			if job.State != "open" && job.hasMore(first, n) {
+			if submitted || job.State != "open" && job.hasMore(first, n) {
 				return job.explain(fmt.Errorf("%w: farm does not have the task of input %d", ErrNotFound, first))
 			}
 			break
