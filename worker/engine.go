@@ -84,6 +84,7 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 		Imports: req.imports, Omitted: req.omitted, Message: req.message,
 	}
 	r.Task.CPUs, r.Task.Memory, r.Task.Resources = req.allotment.cpus, req.allotment.memory, req.units
+	r.Inputs = slices.Grow(r.Inputs, len(req.inputs))
 	for _, in := range req.inputs {
 		r.Inputs = append(r.Inputs, in)
 	}
@@ -135,6 +136,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 	if res.Display != "" {
 		resp.valueShown = []byte(res.Display)
 	}
+	resp.results.JSON = slices.Grow(resp.results.JSON, len(res.Results))
 	for _, r := range res.Results {
 		if r.Error == "" {
 			resp.results.Add(r.JSON, r.Encoded, r.Missing)

@@ -1,6 +1,13 @@
 package frame
 
-import "farm/internal/wire"
+import (
+	"slices"
+
+	"farm/internal/wire"
+)
+
+// trustedCount is the number of elements for which a reader allocates room before it has read them.
+const trustedCount = 1 << 12
 
 // AppendItems appends items in any order, because the reader puts them into a map.
 func AppendItems(b []byte, items map[string][]byte) []byte {
@@ -64,7 +71,7 @@ func AppendBlobs(b []byte, list [][]byte) []byte {
 // ReadBlobs reads what AppendBlobs has written.
 func ReadBlobs(r *wire.Reader) [][]byte {
 	n := r.Count()
-	var list [][]byte
+	list := slices.Grow([][]byte(nil), min(n, trustedCount))
 	for range n {
 		list = append(list, r.Bytes())
 	}

@@ -21,6 +21,24 @@ func Marshal(v any) ([]byte, error) {
 	return b.Bytes()[:b.Len()-1], nil // without the line break
 }
 
+// Valid is like json.Valid, but much faster for a number without an exponent.
+func Valid(j []byte) bool { return isDecimal(j) || json.Valid(j) }
+
+func isDecimal(j []byte) bool {
+	if len(j) > 0 && j[0] == '-' {
+		j = j[1:]
+	}
+	whole := len(j) // number of digits before the point
+	for i, c := range j {
+		if c == '.' && whole == len(j) && i < len(j)-1 {
+			whole = i
+		} else if c < '0' || c > '9' {
+			return false
+		}
+	}
+	return whole == 1 || whole > 1 && j[0] != '0'
+}
+
 // Size returns the length of a JSON text, in which each escape counts like the character for which
 // it stands.
 func Size(text []byte) int {

@@ -7,6 +7,21 @@ import (
 	"pgregory.net/rapid"
 )
 
+func TestValidAgreesWithTheStandardLibrary(t *testing.T) {
+	var check func(j []byte)
+	check = func(j []byte) {
+		if Valid(j) != json.Valid(j) {
+			t.Errorf("%q: %v", j, Valid(j))
+		}
+		for _, c := range []byte("-+.01e ") {
+			if len(j) < 5 {
+				check(append(j, c))
+			}
+		}
+	}
+	check(nil)
+}
+
 func TestSizeCountsTheBytesOfTheText(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := rapid.StringOf(rapid.OneOf(rapid.Rune(), rapid.SampledFrom([]rune("<&\"\\u\n\x00\u2028")))).Draw(t, "s")

@@ -26,7 +26,7 @@ func (t *tx) setArgs(ctx context.Context, u *unit, i int) error {
 	if t.run.InputType == argv.OutputType {
 		return t.setOutputArgs(ctx, u, t.run.Inputs[i])
 	}
-	if len(u.In) == 1 && t.run.InputType+string(t.encodedInput(i)) != "" {
+	if len(u.In) == 1 && (t.run.InputType != "" || len(t.encodedInput(i)) > 0) {
 		if done, err := t.setEncodedArg(u.In[0], i); done || err != nil {
 			return err
 		}
@@ -53,10 +53,11 @@ func (t *tx) setOutputArgs(ctx context.Context, u *unit, result json.RawMessage)
 func (t *tx) setJSONArgs(ctx context.Context, u *unit, input json.RawMessage) error {
 	args := []json.RawMessage{input}
 	if len(u.In) > 1 {
-		args = nil // decoding must not overwrite the input
-		if err := json.Unmarshal(input, &args); err != nil {
+		var list []json.RawMessage
+		if err := json.Unmarshal(input, &list); err != nil {
 			return fmt.Errorf("%w: the input must be a JSON array with %d arguments: %w", ns.ErrBadValue, len(u.In), err)
 		}
+		args = list
 	}
 	if len(args) != len(u.In) {
 		return fmt.Errorf("%w: the input has %d arguments, but the function has %d parameters", ns.ErrBadValue, len(args), len(u.In))
@@ -81,6 +82,9 @@ func (t *tx) encodedInput(i int) []byte {
 // setEncodedArg sets a parameter from the result of another task, which kept its Go type.
 // done is false if the types differ; the caller then converts the value through JSON.
 func (t *tx) setEncodedArg(v cell.Var, i int) (done bool, err error) {
+	if t.encodedInput(i) == nil && v.Expr != "any" {
+		return false, nil
+	}
 	s := t.inst.vars[v.Name]
 	s.clear()
 	codec := t.codec(t.env, t.live.lim.Value)

@@ -82,6 +82,14 @@ func jsonArray(list []json.RawMessage) json.RawMessage {
 	return append(b, ']')
 }
 
+// callResult is like encodeResult, but it can omit the binary format if the JSON is exact.
+func (t *tx) callResult(ctx context.Context, v cell.Var) (result, error) {
+	if j, ok := value.MarshalBasic(v.Type, t.inst.vars[v.Name].v, min(t.live.lim.Value, t.live.lim.Result)); ok {
+		return result{json: j, exact: true}, nil
+	}
+	return t.encodeResult(ctx, v)
+}
+
 // encodeResult encodes the variable v in the binary format and as JSON. If there is no JSON
 // for it, noJSON holds the reason, and err is nil.
 func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {

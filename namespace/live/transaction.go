@@ -446,9 +446,9 @@ func (t *tx) call(ctx context.Context, u *unit, i int, wanted bool) (ns.CallResu
 	if len(outs) == 0 || !wanted {
 		return ns.CallResult{JSON: json.RawMessage("null")}, nil
 	}
-	list := make([]json.RawMessage, 0, len(outs))
+	var list []json.RawMessage
 	for _, v := range outs {
-		r, err := t.encodeResult(ctx, v)
+		r, err := t.callResult(ctx, v)
 		if err != nil {
 			return ns.CallResult{}, err
 		}

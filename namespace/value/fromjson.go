@@ -135,6 +135,14 @@ func (opt ReadOptions) DecodeJSON(typ types.Type, v reflect.Value, j []byte) (er
 	}
 	defer recoverError(&err)
 	pl := planOf(typ, v.Type())
+	if pl.isPredeclared() && setBasic(v, j) {
+		return nil
+	}
+	return opt.decodeThroughUnit(pl, typ, v, j)
+}
+
+// decodeThroughUnit encodes JSON as a unit of type pl, and decodes that into v. It panics with a *JSONError.
+func (opt ReadOptions) decodeThroughUnit(pl *plan, typ types.Type, v reflect.Value, j []byte) error {
 	b := jsonBuilder{json: parseJSON(j), opt: opt}
 	data := b.unit(pl.singleTable())
 	lim := CodecLimits{MaxBytes: len(data) + 1}

@@ -172,8 +172,11 @@ func (c *caller) setArg(i int, j []byte) (err error) {
 
 // encode encodes a result. A fold gets the exact value also if its JSON lacks something.
 func encode(v reflect.Value, forFold bool) protocol.Result {
+	if j, ok := value.MarshalBasic(nil, v, protocol.MaxResult); ok {
+		return protocol.Result{JSON: j}
+	}
 	r := limited(marshal(v))
-	if !forFold || r.JSON != nil && (v.CanInt() || v.CanUint()) && v.Type().PkgPath() == "" {
+	if !forFold {
 		return r
 	}
 	variable := reflect.New(v.Type()).Elem()
