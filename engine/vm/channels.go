@@ -60,7 +60,7 @@ func (t *thread) waitForCase(cases []reflect.SelectCase, timed bool) (int, refle
 	if !timed && t.beginWait() {
 		defer t.endWait()
 	}
-	cases = append(cases, reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(t.run.done)})
+	cases = append(cases, reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(t.run.stopped())})
 	i, v, ok := reflect.Select(cases)
 	if i == len(cases)-1 {
 		t.stopWhileWaiting()

@@ -150,7 +150,7 @@ func sleep(t *thread, _, nregs rtype.Pointer) {
 	defer x.Stop()
 	select {
 	case <-x.C:
-	case <-t.run.done:
+	case <-t.run.stopped():
 		panic(stopPanic{})
 	}
 }
@@ -177,7 +177,7 @@ func (t *thread) lockOrStop(try func() bool) {
 		x := time.NewTimer(min(time.Microsecond<<min(i-20, 10), time.Millisecond))
 		select {
 		case <-x.C:
-		case <-t.run.done:
+		case <-t.run.stopped():
 			x.Stop()
 			t.stopWhileWaiting()
 		}
@@ -200,7 +200,7 @@ func (t *thread) wait(wait func()) {
 		if r != nil {
 			panic(r)
 		}
-	case <-t.run.done:
+	case <-t.run.stopped():
 		t.stopWhileWaiting()
 	}
 }

@@ -72,6 +72,7 @@ type Machine struct {
 	globals   map[*ssa.Global]rtype.Pointer
 
 	currentRun      atomic.Pointer[run] // the latest run; calls from native code belong to it
+	watched         <-chan struct{}     // identifies the context of Watch; nil without one
 	callbacks       atomic.Int64
 	threads         sync.Pool
 	programCounters pcTable
@@ -85,7 +86,7 @@ func New(prog *ssa.Program, opt MachineOptions) (*Machine, error) {
 		return nil, err
 	}
 	m := &Machine{options: opt, limits: opt.Limits.withDefaults(), symbols: opt.Symbols, prog: prog, funcCodes: map[*ssa.Function]*funcCode{}, globals: map[*ssa.Global]rtype.Pointer{}}
-	m.currentRun.Store(newRun())
+	m.currentRun.Store(&run{})
 	m.types.machine, m.types.prog = m, prog
 	if v := m.symbols.Func("bufio", "ScanLines"); v.IsValid() { // package bufio itself stores this function in values
 		m.nativeNames.Store(rtype.PointerWord(v), "bufio.ScanLines")

@@ -13,32 +13,56 @@ import (
 // run is one execution of the program: from a call into the machine until all goroutines of that
 // call have ended. Its goroutines check it to find out whether they must stop.
 type run struct {
-	stop    atomic.Bool
-	done    chan struct{} // closed when stop is set
-	failed  atomic.Pointer[failure]
-	onStop  func()                  // called when the run is stopped; may be nil
-	mapUses atomic.Pointer[mapUses] // nil while the run has only one goroutine
+	stop        atomic.Bool
+	failed      atomic.Pointer[failure]
+	mapUses     atomic.Pointer[mapUses] // nil while the run has only one goroutine
+	contextDone <-chan struct{}         // identifies the context of the call
 
+	onStuck     func(CallResult) // see CallOptions; can be nil
+	stopTimeout time.Duration
+	firstOver   atomic.Bool // with onStuck: the first goroutine has returned, or its time is over
+
+	// Most runs are short and need no channels, so these are made on demand.
 	mu             sync.Mutex
+	done           chan struct{} // see stopped
 	goroutineCount int           // goroutines of the program, without the first one
-	noGoroutines   chan struct{} // receives a value when goroutineCount becomes zero
+	noGoroutines   chan struct{} // receives a value when goroutineCount becomes zero; nil before the first goroutine
 	deadlockDetector
 }
 
 // failure is the first error that stopped a run.
 type failure struct{ err error }
 
-func newRun() *run { return &run{done: make(chan struct{}), noGoroutines: make(chan struct{}, 1)} }
+// usualEnd stops the goroutines that remain after a call.
+var usualEnd = &failure{ErrCancelled}
 
 // fail stops the run. Each goroutine ends at its next loop iteration, call or wait.
-func (r *run) fail(err error) {
-	if r.failed.CompareAndSwap(nil, &failure{err}) {
-		r.stop.Store(true)
+func (r *run) fail(err error) { r.end(&failure{err}) }
+
+func (r *run) end(f *failure) {
+	if !r.failed.CompareAndSwap(nil, f) {
+		return
+	}
+	r.mu.Lock()
+	if r.stop.Store(true); r.done != nil {
 		close(r.done)
-		if r.onStop != nil {
-			r.onStop()
+	}
+	r.mu.Unlock()
+	if r.onStuck != nil && !r.firstOver.Load() {
+		time.AfterFunc(r.stopTimeout, r.reportStuck)
+	}
+}
+
+// stopped returns a channel that is closed when stop is set.
+func (r *run) stopped() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.done == nil {
+		if r.done = make(chan struct{}); r.stop.Load() {
+			close(r.done)
 		}
 	}
+	return r.done
 }
 
 // goroutineStarted and goroutineEnded count the goroutines of the program.
@@ -46,6 +70,9 @@ func (r *run) goroutineStarted() {
 	r.mapUses.Store(sharedMapUses())
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.noGoroutines == nil {
+		r.noGoroutines = make(chan struct{}, 1)
+	}
 	r.others.Add(1)
 	r.goroutineCount++
 }
@@ -107,7 +134,7 @@ func (m *Machine) Goroutines() int { return m.currentRun.Load().goroutines() + 1
 // RunMain initialises a package and calls its function main. When main returns, RunMain stops the
 // other goroutines.
 func (m *Machine) RunMain(ctx context.Context, pkg *ssa.Package) error {
-	r := newRun()
+	r := &run{}
 	m.currentRun.Store(r)
 	defer context.AfterFunc(ctx, func() { r.fail(context.Cause(ctx)) })()
 	err := m.runFirst(r, pkg.Func("init"))
@@ -152,7 +179,7 @@ func (r *run) waitAfterGoexit() error {
 	for r.goroutines() > 0 {
 		select {
 		case <-r.noGoroutines:
-		case <-r.done:
+		case <-r.stopped():
 			return r.panicToError(stopPanic{})
 		}
 	}
@@ -243,23 +270,44 @@ func (m *Machine) Do(ctx context.Context, f func() error, opt CallOptions) CallR
 	})
 }
 
+// Watch makes the following calls with ctx cheaper, until stop is called: they share one reaction to the end of ctx.
+func (m *Machine) Watch(ctx context.Context) (stop func()) {
+	done := ctx.Done()
+	m.watched = done
+	forget := context.AfterFunc(ctx, func() {
+		if r := m.currentRun.Load(); r.contextDone == done {
+			r.fail(context.Cause(ctx))
+		}
+	})
+	return func() {
+		m.watched = nil
+		forget()
+	}
+}
+
 // runAndWait calls f as the first goroutine of a new run and waits until all goroutines of the run
 // have ended.
 func (m *Machine) runAndWait(ctx context.Context, opt CallOptions, f func(r *run) error) CallResult {
-	r := newRun()
-	runFirst := r.inNewGoroutine
-	if opt.OnStuck != nil {
-		runFirst = r.inCallerGoroutine(opt)
-	}
+	r := &run{contextDone: ctx.Done(), onStuck: opt.OnStuck, stopTimeout: opt.StopTimeout}
 	m.currentRun.Store(r)
-	defer context.AfterFunc(ctx, func() { r.fail(context.Cause(ctx)) })()
-	err, stuck := runFirst(f, opt.StopTimeout)
-	unfinished := 0
-	if err == nil && !opt.Program {
-		unfinished = r.waitForGoroutines(r.done, opt.Grace)
+	if r.contextDone != m.watched {
+		defer context.AfterFunc(ctx, func() { r.fail(context.Cause(ctx)) })()
+	} else if ctx.Err() != nil { // Watch may have reacted before this run
+		r.fail(context.Cause(ctx))
 	}
-	r.fail(ErrCancelled)
-	if f := r.failed.Load(); !errors.Is(f.err, ErrCancelled) {
+	var err error
+	stuck := false
+	if r.onStuck != nil {
+		err = r.inCallerGoroutine(f)
+	} else {
+		err, stuck = r.inNewGoroutine(f)
+	}
+	unfinished := 0
+	if err == nil && !opt.Program && r.goroutines() > 0 {
+		unfinished = r.waitForGoroutines(r.stopped(), opt.Grace)
+	}
+	r.end(usualEnd)
+	if f := r.failed.Load(); f != usualEnd && !errors.Is(f.err, ErrCancelled) {
 		err, unfinished = f.err, 0
 	}
 	err = publicExitError(err)
@@ -279,33 +327,26 @@ func publicExitError(err error) error {
 
 // inNewGoroutine calls f in a new goroutine. It stops waiting if f does not end in time after the
 // run is stopped.
-func (r *run) inNewGoroutine(f func(r *run) error, timeout time.Duration) (err error, stuck bool) {
+func (r *run) inNewGoroutine(f func(r *run) error) (err error, stuck bool) {
 	result := make(chan error, 1)
 	go func() { result <- f(r) }()
-	return awaitFirst(r, result, timeout)
+	return awaitFirst(r, result, r.stopTimeout)
 }
 
-// inCallerGoroutine returns a function that calls f in the caller's goroutine. If f does not end in
-// time after the run is stopped, another goroutine calls how.OnStuck, and the returned function
-// blocks forever. inCallerGoroutine must be called before anything can stop the run.
-func (r *run) inCallerGoroutine(opt CallOptions) func(f func(r *run) error, timeout time.Duration) (err error, stuck bool) {
-	var over atomic.Bool // set by whichever comes first: f returns, or the time is over
-	r.onStop = func() {
-		if over.Load() {
-			return
-		}
-		time.AfterFunc(opt.StopTimeout, func() {
-			if over.CompareAndSwap(false, true) {
-				opt.OnStuck(CallResult{Err: publicExitError(r.panicToError(stopPanic{})), Stuck: true})
-			}
-		})
+// inCallerGoroutine calls f in the caller's goroutine. If f does not end in time after the run is
+// stopped, another goroutine calls onStuck, and inCallerGoroutine blocks forever.
+func (r *run) inCallerGoroutine(f func(r *run) error) error {
+	err := f(r)
+	if !r.firstOver.CompareAndSwap(false, true) {
+		select {}
 	}
-	return func(f func(r *run) error, _ time.Duration) (error, bool) {
-		err := f(r)
-		if !over.CompareAndSwap(false, true) {
-			select {}
-		}
-		return err, false
+	return err
+}
+
+// reportStuck calls onStuck, unless the first goroutine has returned.
+func (r *run) reportStuck() {
+	if r.firstOver.CompareAndSwap(false, true) {
+		r.onStuck(CallResult{Err: publicExitError(r.panicToError(stopPanic{})), Stuck: true})
 	}
 }
 
@@ -315,7 +356,7 @@ func awaitFirst(r *run, result <-chan error, timeout time.Duration) (err error, 
 	select {
 	case err = <-result:
 		return err, false
-	case <-r.done:
+	case <-r.stopped():
 	}
 	t := time.NewTimer(timeout)
 	defer t.Stop()

@@ -66,7 +66,7 @@ type target struct {
 
 // Sizes of a new thread, unless MachineLimits are smaller.
 const (
-	initialRegisters = 1024
+	initialRegisters = maxCallRegisters + 128 // few, because release clears them after each call
 	initialFrames    = 32
 )
 
@@ -80,7 +80,7 @@ func newThread(m *Machine, r *run) *thread {
 }
 
 // maxPooledRegisters is the greatest size of a thread that is kept for reuse.
-const maxPooledRegisters = 16 * initialRegisters
+const maxPooledRegisters = 16 << 10
 
 // release makes a thread available for reuse after its call has returned.
 func (t *thread) release() {

@@ -27,6 +27,8 @@ type engine interface {
 	// Run runs the function of a loaded unit. It returns when the function and its
 	// goroutines have ended, or when ctx ends. Tasks that the code submits are added to s.
 	Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *submissions) runStatus
+	// Watch prepares many runs with ctx. The caller must call stop after them.
+	Watch(ctx context.Context) (stop func())
 	// Codec returns the codec's access to the types that values in interfaces have, for the
 	// namespace env.
 	Codec(env *cell.Env) value.Engine

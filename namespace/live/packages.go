@@ -45,7 +45,7 @@ type hostPackages struct {
 
 	mu            sync.Mutex
 	args          []string
-	maxProcsValue int // the value of GOMAXPROCS, as the cell sees it
+	maxProcsValue int // the value of GOMAXPROCS, that the cell has set, or 0
 }
 
 func (s *hostPackages) init(opt LoadOptions, exit func(code int), goroutines func() int) {
@@ -58,13 +58,18 @@ func (s *hostPackages) init(opt LoadOptions, exit func(code int), goroutines fun
 
 // beginRun prepares for a run.
 func (s *hostPackages) beginRun(t *ns.TaskInfo, x *submissions) {
-	s.task.Store(t)
+	sameTask := s.task.Swap(t) == t
 	s.submissions.Store(x)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.args, s.maxProcsValue = []string{programName}, runtime.GOMAXPROCS(0)
+	if !sameTask || !slices.Equal(s.args, []string{programName}) {
+		s.args = []string{programName}
+	}
+	s.maxProcsValue = 0
 	s.log.SetFlags(log.LstdFlags)
-	s.log.SetPrefix("")
+	if s.log.Prefix() != "" {
+		s.log.SetPrefix("")
+	}
 }
 
 // packages returns package farm, and those parts of the standard library that farm provides
@@ -205,7 +210,7 @@ func (s *hostPackages) runtimeMembers() map[string]any {
 func (s *hostPackages) maxProcs(n int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.maxProcsValue
+	old := cmp.Or(s.maxProcsValue, runtime.GOMAXPROCS(0))
 	if n > 0 {
 		s.maxProcsValue = n
 	}

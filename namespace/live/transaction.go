@@ -377,6 +377,9 @@ func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
 	if n == 0 && len(u.In) == 0 || t.run.Message {
 		n = 1
 	}
+	if n > 1 {
+		defer t.inst.eng.Watch(ctx)()
+	}
 	out := make([]ns.CallResult, 0, n)
 	for i := range n {
 		if next := t.live.opt.NextInput; i > 0 && next != nil {

@@ -271,6 +271,9 @@ func (m *vmEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *
 	return runStatus{err: err, broken: end.Stuck, spent: end.Stuck}
 }
 
+// Watch implements engine.
+func (m *vmEngine) Watch(ctx context.Context) (stop func()) { return m.parts.Watch(ctx) }
+
 // TranslateError implements engine.
 func (m *vmEngine) TranslateError(err error) error {
 	if err == nil {

@@ -102,6 +102,9 @@ func (*yaegiEngine) CompiledSeesMethods() bool { return false }
 // Broken implements engine.
 func (y *yaegiEngine) Broken() bool { return y.broken }
 
+// Watch implements engine. Yaegi needs no preparation.
+func (*yaegiEngine) Watch(context.Context) (stop func()) { return func() {} }
+
 // TranslateError implements engine.
 func (y *yaegiEngine) TranslateError(err error) error {
 	return runError(err, tracer{unit: y.unit, generated: y.inCall})
