@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"strings"
+
+	"farm/internal/plainjson"
 )
 
 // jsonReader reads JSON values.
@@ -119,7 +121,7 @@ func (j *jsonReader) followed(n int) bool {
 // value returns the next value at the top. The usual case, a value on its own line, is fast.
 func (j *jsonReader) value() (Record, error) {
 	line, n, err := j.t.peekLine()
-	if err == nil && json.Valid(line) {
+	if err == nil && plainjson.Valid(line) {
 		rec := Record{bytes.Clone(trimBlank(line)), j.t.line}
 		j.t.skip(n)
 		j.records++

@@ -47,7 +47,14 @@ var newline = []byte{'\n'}
 // blank is the white space of JSON.
 const blank = " \t\r\n"
 
-func trimBlank(b []byte) []byte { return bytes.Trim(b, blank) }
+func isBlank(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
+
+func trimBlank(b []byte) []byte {
+	if len(b) > 0 && !isBlank(b[0]) && !isBlank(b[len(b)-1]) { // usual, and much faster
+		return b
+	}
+	return bytes.Trim(b, blank)
+}
 
 // readMore reads more text. It returns false at the end of the text, after an error, and if
 // a record exceeds the limit. Then failure returns the error.
@@ -148,6 +155,9 @@ func (t *textBuffer) peekLine() (line []byte, n int, err error) {
 func (t *textBuffer) skipBlank() (bool, error) {
 	for {
 		b := t.unread()
+		if len(b) > 0 && !isBlank(b[0]) {
+			return true, nil
+		}
 		n := len(b) - len(bytes.TrimLeft(b, blank))
 		t.skip(n)
 		if n < len(b) {

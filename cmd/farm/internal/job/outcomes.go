@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -33,6 +34,7 @@ type display struct {
 // addAll writes the outcomes of a job. It reports failed inputs, and ends with the error of one when
 // more than most have failed. A negative most allows any number.
 func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most int) (failed int, err error) {
+	defer func() { err = cmp.Or(err, r.lines.flush()) }()
 	for o, err := range outcomes {
 		r.missedFile = r.missedFile || o.Error != nil && work.MissesFile(o.Error.Message)
 		switch {
@@ -58,6 +60,7 @@ func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most i
 
 // report tells the user about a failed input that does not end the job.
 func (r *resultFile) report(o tasks.InputResult) {
+	_ = r.lines.flush() // the next write returns the error
 	failure, _ := errors.AsType[*tasks.InputError](o.Err())
 	if r.display.failure != nil {
 		r.display.failure(failure)
@@ -90,7 +93,8 @@ func (r *resultFile) add(o tasks.InputResult) (err error) {
 	if r.io.Template != nil {
 		return console.Execute(r.to, r.io.Template, record)
 	}
-	_, err = r.to.Write(append(record, '\n'))
+	r.line = append(append(r.line[:0], record...), '\n')
+	_, err = r.to.Write(r.line)
 	return err
 }
 

@@ -53,6 +53,9 @@ type resultFile struct {
 	format records.Format
 	plain  bool      // the display writes the results as text
 	to     io.Writer // receives the results: the table, or content
+	line   []byte    // buffer for one result
+
+	lines *lineBuffer // before standard output; can be nil
 
 	file       *atomicfile.File // nil if the results go to standard output or nowhere
 	buffered   *bufio.Writer
@@ -78,6 +81,9 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 	if o.out == "" || o.out == "-" {
 		if r.to, r.plain = a.io.JSONOut(), o.asText(records.Auto); r.plain {
 			r.to = a.io.TextOut()
+		} else if !a.io.OutTerm && o.display.each == nil { // otherwise each line must appear in its place among other output
+			r.lines = newLineBuffer(r.to)
+			r.to = r.lines
 		}
 		return r, nil
 	}

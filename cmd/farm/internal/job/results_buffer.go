@@ -1,0 +1,50 @@
+package job
+
+import (
+	"bufio"
+	"io"
+	"sync"
+	"time"
+)
+
+// maxLineDelay is the time for which a result can wait in a lineBuffer.
+const maxLineDelay = 5 * time.Millisecond
+
+// lineBuffer joins lines that follow each other closely into one write, because a write costs more than a short call.
+// It never divides the bytes of one Write.
+type lineBuffer struct {
+	mu    sync.Mutex
+	lines *bufio.Writer // keeps its first error
+	timer *time.Timer
+}
+
+func newLineBuffer(w io.Writer) *lineBuffer {
+	b := &lineBuffer{lines: bufio.NewWriter(w)}
+	b.timer = time.AfterFunc(maxLineDelay, func() { _ = b.flush() }) // the next call returns the error
+	return b
+}
+
+func (b *lineBuffer) Write(line []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(line) > b.lines.Available() {
+		if err := b.lines.Flush(); err != nil {
+			return 0, err
+		}
+	}
+	if b.lines.Buffered() == 0 {
+		b.timer.Reset(maxLineDelay)
+	}
+	return b.lines.Write(line)
+}
+
+// flush writes the waiting lines. b can be nil.
+func (b *lineBuffer) flush() error {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.timer.Stop()
+	return b.lines.Flush()
+}
