@@ -45,6 +45,9 @@ const (
 	taskTimeAim = 100 * time.Millisecond
 	// adaptInterval is the interval at which a map adjusts its batch size.
 	adaptInterval = 50 * time.Millisecond
+	// roundWindows is the number of windows of tasks after which a map doubles its batch size before adaptInterval
+	// has passed. Each batch remains a small part of the inputs that have been fast.
+	roundWindows = 4
 	// maxBatchWait is how long an incomplete batch waits for more inputs.
 	maxBatchWait = 20 * time.Millisecond
 	// cancelTimeout limits the attempt to cancel the job of an abandoned map.
@@ -256,7 +259,7 @@ type mapper struct {
 
 	// Only the goroutine that submits uses these fields.
 	batch       []json.RawMessage // current batch, not yet submitted
-	timer       *time.Timer       // fires maxBatchWait after the batch's first input
+	timer       *time.Timer       // fires maxBatchWait after the batch's first input; can be nil
 	batchBytes  int
 	maxBytes    int             // size of a batch that has several inputs
 	leftOver    json.RawMessage // input that did not fit into the current batch
@@ -273,6 +276,7 @@ type mapper struct {
 	adaptedAt      time.Time
 	adaptedCount   int64         // completed inputs at the time adaptedAt
 	consumerTime   time.Duration // time that the consumer has used since adaptedAt
+	roundTasks     int           // tasks whose results were yielded since adaptedAt
 	rightRounds    int           // how often in a row the batch size was right
 	yieldedResults int64         // number of yielded results, and in yieldedBytes their size
 	yieldedBytes   int64
@@ -548,18 +552,27 @@ func readInputs(ctx context.Context, inputs iter.Seq2[json.RawMessage, error], o
 	defer close(out)
 	n := 0
 	for j, err := range inputs {
-		if err == nil && !json.Valid(j) {
+		if err == nil && !plainjson.Valid(j) {
 			err = fmt.Errorf("%w: input %d is not JSON", ErrInvalid, n)
 		}
 		n++
-		select {
-		case out <- mapInput{j, err}:
-		case <-ctx.Done():
+		if !passInput(ctx, out, mapInput{j, err}) || err != nil {
 			return
 		}
-		if err != nil {
-			return
-		}
+	}
+}
+
+// passInput sends an input, and reports false if ctx has ended.
+func passInput(ctx context.Context, out chan<- mapInput, in mapInput) bool {
+	if len(out) < cap(out) { // there is no other sender, and a select costs much more
+		out <- in
+		return ctx.Err() == nil
+	}
+	select {
+	case out <- in:
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 
@@ -589,12 +602,18 @@ func (m *mapper) submitAll(ctx context.Context) error {
 	}
 }
 
-// fillBatch adds inputs to the current batch until it is full, the inputs have ended, or its first
-// input has waited for maxBatchWait.
+// fillBatch adds inputs to the current batch until it is full or the inputs have ended. If the map has a
+// timer, it also stops when the first input has waited for maxBatchWait.
 func (m *mapper) fillBatch(ctx context.Context, inputs <-chan mapInput) error {
 	for !m.inputsEnded && !m.full() {
+		if len(m.batch) > 0 && len(inputs) > 0 { // there is no other receiver, and a select costs much more
+			if err := m.offerInput(<-inputs, true); err != nil {
+				return err
+			}
+			continue
+		}
 		var late <-chan time.Time
-		if len(m.batch) > 0 && m.chunk == 0 {
+		if len(m.batch) > 0 && m.chunk == 0 && m.timer != nil {
 			late = m.timer.C
 		}
 		select {
@@ -718,7 +737,7 @@ func (m *mapper) nextBatch() {
 	m.submitted.Add(int64(len(m.batch)))
 	m.tasks++
 	m.first += uint64(len(m.batch))
-	m.batch, m.batchBytes = nil, 0
+	m.batch, m.batchBytes = make([]json.RawMessage, 0, len(m.batch)), 0
 	if m.leftOver != nil {
 		m.extendBatch(m.leftOver)
 		m.leftOver = nil
@@ -986,18 +1005,19 @@ func (m *mapper) adaptBatchSize() {
 		return
 	}
 	passed := time.Since(m.adaptedAt) - m.consumerTime
-	if passed < adaptInterval {
-		return
-	}
-	done := m.completed.Load()
-	perSlot := float64(done-m.adaptedCount) / float64(max(m.slots.Load(), 1)) / passed.Seconds()
-	m.adaptedAt, m.adaptedCount, m.consumerTime = time.Now(), done, 0
+	done, slots := m.completed.Load(), max(m.slots.Load(), 1)
+	perSlot := float64(done-m.adaptedCount) / float64(slots) / max(passed, time.Microsecond).Seconds()
 	aim := int(perSlot * taskTimeAim.Seconds())
 	if m.yieldedResults > 0 && m.yieldedBytes > 0 {
 		aim = min(aim, int(MaxChunkBytes/2*m.yieldedResults/m.yieldedBytes))
 	}
 	old := int(m.batchSize.Load())
 	target := min(max(aim, 1), 2*old, m.largestBatch())
+	m.roundTasks++
+	if early := target == 2*old && m.roundTasks >= roundWindows*max(minWindow, windowPerSlot*int(slots)); passed < adaptInterval && !early {
+		return
+	}
+	m.adaptedAt, m.adaptedCount, m.consumerTime, m.roundTasks = time.Now(), done, 0, 0
 	m.batchSize.Store(int64(target))
 	if target > old {
 		m.rightRounds = 0
@@ -1068,7 +1088,7 @@ func (m *mapper) handOver(ctx context.Context) (*Job, error) {
 		return nil, err
 	}
 	for {
-		if err := m.completeBatch(ctx, inputs); err != nil {
+		if err := m.fillBatch(ctx, inputs); err != nil {
 			return nil, err
 		}
 		if len(m.batch) == 0 {
@@ -1084,21 +1104,6 @@ func (m *mapper) handOver(ctx context.Context) (*Job, error) {
 		}
 	}
 	return m.sealJob(ctx)
-}
-
-// completeBatch adds inputs to the current batch until it is full or the inputs have ended.
-func (m *mapper) completeBatch(ctx context.Context, inputs <-chan mapInput) error {
-	for !m.inputsEnded && !m.full() {
-		select {
-		case in, ok := <-inputs:
-			if err := m.offerInput(in, ok); err != nil {
-				return err
-			}
-		case <-ctx.Done():
-			return contextError(ctx)
-		}
-	}
-	return nil
 }
 
 // takeToken waits for a token and returns it: nil, or the error of an earlier submission.
