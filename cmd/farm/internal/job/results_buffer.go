@@ -15,14 +15,10 @@ const maxLineDelay = 5 * time.Millisecond
 type lineBuffer struct {
 	mu    sync.Mutex
 	lines *bufio.Writer // keeps its first error
-	timer *time.Timer
+	due   bool          // a timer will write the lines
 }
 
-func newLineBuffer(w io.Writer) *lineBuffer {
-	b := &lineBuffer{lines: bufio.NewWriter(w)}
-	b.timer = time.AfterFunc(maxLineDelay, func() { _ = b.flush() }) // the next call returns the error
-	return b
-}
+func newLineBuffer(w io.Writer) *lineBuffer { return &lineBuffer{lines: bufio.NewWriter(w)} }
 
 func (b *lineBuffer) Write(line []byte) (int, error) {
 	b.mu.Lock()
@@ -32,8 +28,9 @@ func (b *lineBuffer) Write(line []byte) (int, error) {
 			return 0, err
 		}
 	}
-	if b.lines.Buffered() == 0 {
-		b.timer.Reset(maxLineDelay)
+	if !b.due {
+		b.due = true
+		time.AfterFunc(maxLineDelay, func() { _ = b.flush() }) // the next call returns the error
 	}
 	return b.lines.Write(line)
 }
@@ -45,6 +42,6 @@ func (b *lineBuffer) flush() error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.timer.Stop()
+	b.due = false
 	return b.lines.Flush()
 }
