@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/xuri/excelize/v2"
-
 	"farm/internal/records"
 )
 
@@ -30,8 +28,24 @@ const (
 // workbook is an open .xlsx file.
 type workbook struct {
 	parts     map[string]*zip.File // by name in lower case
-	outline   *excelize.File       // the workbook without its sheets
+	outline   outline
+	styles    styleList
 	relations []relation
+}
+
+// outline is what the reader needs of the main part of a workbook.
+type outline struct {
+	Properties struct {
+		Date1904 bool `xml:"date1904,attr"`
+	} `xml:"workbookPr"`
+	Calculation struct {
+		OnLoad bool `xml:"fullCalcOnLoad,attr"`
+	} `xml:"calcPr"`
+	Sheets []struct {
+		Name  string `xml:"name,attr"`
+		State string `xml:"state,attr"`
+		ID    string `xml:"id,attr"` // of a relation
+	} `xml:"sheets>sheet"`
 }
 
 // relation is a reference from the main part of a workbook to another one.
@@ -47,14 +61,7 @@ func OpenXLSX(file io.ReaderAt, size int64, o records.SourceOptions) (records.So
 	if err != nil {
 		return nil, err
 	}
-	defer b.outline.Close()
-	s := &sheet{styles: cellStyles(b.outline), maxRecord: o.MaxRecord}
-	if p := b.outline.WorkBook.WorkbookPr; p != nil {
-		s.date1904 = p.Date1904
-	}
-	if p := b.outline.WorkBook.CalcPr; p != nil && p.FullCalcOnLoad != nil {
-		s.uncalculated = *p.FullCalcOnLoad
-	}
+	s := &sheet{styles: b.styles.cellStyles(), maxRecord: o.MaxRecord, date1904: b.outline.Properties.Date1904, uncalculated: b.outline.Calculation.OnLoad}
 	part, err := b.choose(s, o.Sheet)
 	if err != nil {
 		return nil, err
@@ -109,13 +116,9 @@ func (b *workbook) readRelations(from string) ([]relation, error) {
 	if part == nil {
 		return nil, nil
 	}
-	content, err := readPart(part)
-	if err != nil {
-		return nil, err
-	}
 	var list struct{ Relationship []relation }
-	if err := xml.Unmarshal(content, &list); err != nil {
-		return nil, damaged(err)
+	if err := decodePart(part, &list); err != nil {
+		return nil, err
 	}
 	for i, r := range list.Relationship {
 		if !strings.HasPrefix(r.Target, "/") {
@@ -134,30 +137,15 @@ func (b *workbook) related(matches func(relation) bool) *zip.File {
 	return nil
 }
 
-// readOutline gives excelize the list of sheets and the styles. With the whole file it would
-// unpack all sheets and pictures.
+// readOutline reads the list of sheets and the styles.
 func (b *workbook) readOutline(main, styles *zip.File) error {
 	if main == nil {
 		return damaged(errors.New("the list of sheets is missing"))
 	}
-	b.outline = excelize.NewFile()
-	b.outline.WorkBook, b.outline.Styles = nil, nil
-	for name, part := range map[string]*zip.File{"xl/workbook.xml": main, stylesPart: styles} {
-		if part == nil {
-			continue
-		}
-		content, err := readPart(part)
-		if err != nil {
-			return err
-		}
-		b.outline.Pkg.Store(name, content)
+	if err := decodePart(main, &b.outline); err != nil || styles == nil {
+		return err
 	}
-	// These calls make excelize parse the two parts.
-	_, err := b.outline.GetWorkbookProps()
-	if _, styleErr := b.outline.GetStyle(0); err == nil && errors.As(styleErr, new(*xml.SyntaxError)) {
-		err = styleErr
-	}
-	return damaged(err)
+	return decodePart(styles, &b.styles)
 }
 
 // choose returns the part of the sheet to read, and tells s about it.
@@ -168,7 +156,7 @@ func (b *workbook) choose(s *sheet, wanted string) (*zip.File, error) {
 	}
 	var chosen *zip.File
 	var names []string
-	for _, entry := range b.outline.WorkBook.Sheets.Sheet {
+	for _, entry := range b.outline.Sheets {
 		r := byID[entry.ID]
 		if path.Base(r.Type) != "worksheet" { // a chart
 			continue
@@ -201,18 +189,21 @@ func openPart(part *zip.File, limit uint64) (io.ReadCloser, error) {
 	return r, damaged(err)
 }
 
-// readPart returns the content of a part of the outline.
-func readPart(part *zip.File) ([]byte, error) {
+// decodePart decodes the XML of a part of the outline.
+func decodePart(part *zip.File, into any) error {
 	r, err := openPart(part, maxOutlineBytes)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer r.Close()
 	content, err := io.ReadAll(r)
 	if elements := bytes.Count(content, []byte("<")); elements > maxOutlineTags {
-		return nil, fmt.Errorf("has %d tags in its part %.80q, and the limit is %d; save the sheet as CSV: %w", elements, part.Name, maxOutlineTags, records.ErrLimit)
+		return fmt.Errorf("has %d tags in its part %.80q, and the limit is %d; save the sheet as CSV: %w", elements, part.Name, maxOutlineTags, records.ErrLimit)
 	}
-	return content, damaged(err)
+	if err == nil {
+		err = xml.Unmarshal(content, into)
+	}
+	return damaged(err)
 }
 
 // maxOutlineTags limits the memory for a part of the outline, where a short tag becomes a large struct.

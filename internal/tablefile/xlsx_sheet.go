@@ -14,13 +14,10 @@ import (
 	"time"
 	"unicode/utf16"
 
-	"github.com/xuri/excelize/v2"
-
 	"farm/internal/records"
 )
 
-// partReader reads the XML of a large part piece by piece. The row iterator of excelize is no
-// alternative: it drops the types of cells, and takes damaged XML for the end of the sheet.
+// partReader reads the XML of a large part piece by piece.
 type partReader struct {
 	part    io.ReadCloser
 	decoder *xml.Decoder
@@ -271,7 +268,7 @@ func (s *sheet) readRow() (r sheetRow, err error) {
 	if text := attribute(start, "r"); text != "" {
 		number, _ = strconv.Atoi(text) // 0 is refused below
 	}
-	if number <= s.number || number > excelize.TotalRows {
+	if number <= s.number || number > lastRow {
 		return r, damaged(fmt.Errorf("row %d follows row %d", number, s.number))
 	}
 	s.number = number
@@ -309,7 +306,7 @@ func (s *sheet) readRow() (r sheetRow, err error) {
 func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column int, err error) {
 	column = next
 	if name := attribute(start, "r"); name != "" {
-		if column, _, err = excelize.CellNameToCoordinates(name); err != nil {
+		if column, err = columnOf(name); err != nil {
 			return 0, damaged(err)
 		}
 	}
@@ -327,8 +324,7 @@ func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column 
 	kind := attribute(start, "t")
 	// Libraries that cannot calculate store no value, or 0 and the request for a calculation.
 	if formula && (text == "" && kind != "str" || text == "0" && s.uncalculated) {
-		name, _ := excelize.CoordinatesToCellName(column, s.number) // both are in range
-		return 0, fmt.Errorf("has a formula without a value in cell %s; farm calculates nothing, so open the workbook in a spreadsheet and save it", name)
+		return 0, fmt.Errorf("has a formula without a value in cell %s%d; farm calculates nothing, so open the workbook in a spreadsheet and save it", columnLetters(column), s.number)
 	}
 	if formula && s.uncalculated {
 		s.note("the workbook asks for a new calculation, so the stored values of its formulas may be wrong; open it in a spreadsheet and save it")
@@ -395,9 +391,9 @@ func (s *sheet) numberOf(text string, as display) (records.Cell, error) {
 		hours := days*24 + int64(clock/time.Hour)
 		return records.Cell{Text: fmt.Sprintf("%02d%s", hours, time.Time{}.Add(clock).Format(clockLayout)[2:])}, nil
 	}
-	date, err := excelize.ExcelDateToTime(float64(days), s.date1904)
+	date := dateOf(int(days), s.date1904)
 	if as == asDate && clock == 0 {
-		return timeCell(date.Format(dateLayout)), err
+		return timeCell(date.Format(dateLayout)), nil
 	}
-	return timeCell(date.Add(clock).Format(dateTimeLayout)), err
+	return timeCell(date.Add(clock).Format(dateTimeLayout)), nil
 }

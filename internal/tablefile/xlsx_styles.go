@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/xuri/excelize/v2"
-
 	"farm/internal/records"
 )
 
@@ -43,7 +41,7 @@ func (m mark) style() int {
 }
 
 // styleSheet returns the part of a workbook that defines namedStyles. The header is bold.
-func styleSheet() []byte {
+func styleSheet() string {
 	var bases, formats, names strings.Builder
 	for i, s := range namedStyles {
 		font, builtIn := 0, ""
@@ -57,12 +55,12 @@ func styleSheet() []byte {
 		fmt.Fprintf(&formats, `<xf numFmtId="0" fontId="%d" fillId="0" borderId="0" xfId="%d"/>`, font, i)
 		fmt.Fprintf(&names, `<cellStyle name="%s" xfId="%d"%s/>`, s.name, i, builtIn)
 	}
-	return fmt.Appendf(nil, `%s<styleSheet xmlns="%s">`+
+	return fmt.Sprintf(`<styleSheet xmlns="%s">`+
 		`<fonts count="2"><font><sz val="11"/><name val="Calibri"/></font><font><b/><sz val="11"/><name val="Calibri"/></font></fonts>`+
 		`<fills count="2"><fill><patternFill patternType="none"/></fill><fill><patternFill patternType="gray125"/></fill></fills>`+
 		`<borders count="1"><border><left/><right/><top/><bottom/><diagonal/></border></borders>`+
-		`<cellStyleXfs count="%[3]d">%[4]s</cellStyleXfs><cellXfs count="%[3]d">%[5]s</cellXfs><cellStyles count="%[3]d">%[6]s</cellStyles></styleSheet>`,
-		xmlHeader, excelize.NameSpaceSpreadSheet.Value, len(namedStyles), &bases, &formats, &names)
+		`<cellStyleXfs count="%[2]d">%[3]s</cellStyleXfs><cellXfs count="%[2]d">%[4]s</cellXfs><cellStyles count="%[2]d">%[5]s</cellStyles></styleSheet>`,
+		sheetSchema, len(namedStyles), &bases, &formats, &names)
 }
 
 // display is what the number in a cell stands for.
@@ -81,18 +79,28 @@ type cellStyle struct {
 	display display
 }
 
+// styleList is what the reader needs of the part with the styles.
+type styleList struct {
+	Formats []struct {
+		ID   int    `xml:"numFmtId,attr"`
+		Code string `xml:"formatCode,attr"`
+	} `xml:"numFmts>numFmt"`
+	Cells []struct {
+		Format *int `xml:"numFmtId,attr"`
+		Base   *int `xml:"xfId,attr"`
+	} `xml:"cellXfs>xf"`
+	Named []struct {
+		Name string `xml:"name,attr"`
+		Base int    `xml:"xfId,attr"`
+	} `xml:"cellStyles>cellStyle"`
+}
+
 // cellStyles returns the styles of a workbook, by their number.
-func cellStyles(book *excelize.File) []cellStyle {
-	sheet := book.Styles
-	if sheet == nil || sheet.CellXfs == nil {
-		return nil
-	}
+func (l *styleList) cellStyles() []cellStyle {
 	marks, displays := map[int]mark{}, map[int]display{}
-	if sheet.CellStyles != nil {
-		for _, named := range sheet.CellStyles.CellStyle {
-			if i := slices.IndexFunc(namedStyles, func(s namedStyle) bool { return s.name == named.Name }); i >= 0 {
-				marks[named.XfID] = namedStyles[i].mark
-			}
+	for _, named := range l.Named {
+		if i := slices.IndexFunc(namedStyles, func(s namedStyle) bool { return s.name == named.Name }); i >= 0 {
+			marks[named.Base] = namedStyles[i].mark
 		}
 	}
 	for kind, ids := range builtInDisplays {
@@ -100,18 +108,16 @@ func cellStyles(book *excelize.File) []cellStyle {
 			displays[id] = kind
 		}
 	}
-	if sheet.NumFmts != nil {
-		for _, f := range sheet.NumFmts.NumFmt {
-			displays[f.NumFmtID] = displayOf(f.FormatCode)
-		}
+	for _, f := range l.Formats {
+		displays[f.ID] = displayOf(f.Code)
 	}
-	styles := make([]cellStyle, len(sheet.CellXfs.Xf))
-	for i, xf := range sheet.CellXfs.Xf {
-		if xf.XfID != nil {
-			styles[i].mark = marks[*xf.XfID]
+	styles := make([]cellStyle, len(l.Cells))
+	for i, c := range l.Cells {
+		if c.Base != nil {
+			styles[i].mark = marks[*c.Base]
 		}
-		if xf.NumFmtID != nil {
-			styles[i].display = displays[*xf.NumFmtID]
+		if c.Format != nil {
+			styles[i].display = displays[*c.Format]
 		}
 	}
 	return styles

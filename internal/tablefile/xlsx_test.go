@@ -194,3 +194,36 @@ func TestLimitsOfASheet(t *testing.T) {
 		}
 	}
 }
+
+func TestColumnsAndDatesAgreeWithAnotherLibrary(t *testing.T) {
+	for column := 1; column <= records.MaxColumns; column++ {
+		want, err := excelize.ColumnNumberToName(column)
+		must(t, err)
+		if back, err := columnOf(want + "7"); columnLetters(column) != want || back != column {
+			t.Fatalf("column %d is %s, want %s, which is column %d: %v", column, columnLetters(column), want, back, err)
+		}
+	}
+	for _, name := range []string{"$b$7", "b1048576", "", "B", "7", "B0", "B-1", "B7x", "B1048577", "XFE1", "Ä1", "[1", strings.Repeat("Z", 40) + "1"} {
+		want, _, wantErr := excelize.CellNameToCoordinates(name)
+		if got, err := columnOf(name); (err == nil) != (wantErr == nil) || err == nil && got != want {
+			t.Errorf("%q is in column %d (%v), want %d (%v)", name, got, err, want, wantErr)
+		}
+	}
+	for _, day := range []int{0, 1, 59, 60, 61, 62, 45_322, lastDay} {
+		for _, from1904 := range []bool{false, true} {
+			want, err := excelize.ExcelDateToTime(float64(day), from1904)
+			if got := dateOf(day, from1904); !got.Equal(want) || err != nil {
+				t.Errorf("day %d, from 1904 %t: %v, want %v: %v", day, from1904, got, want, err)
+			}
+		}
+	}
+}
+
+// Excel's strict format has other names for its schemas.
+func TestStrictWorkbook(t *testing.T) {
+	const main = `<workbook xmlns="http://purl.oclc.org/ooxml/spreadsheetml/main" xmlns:r="http://purl.oclc.org/ooxml/officeDocument/relationships">` +
+		`<sheets><sheet name="S" sheetId="4" r:id="rId1"/></sheets></workbook>`
+	if got, _, err := read(records.XLSX, withPart(t, mustWrite(t, records.XLSX, `{"a":1}`), mainPart, main, 0), records.ReaderOptions{}); got != `{"a":1}`+"\n" {
+		t.Errorf("%s%v", got, err)
+	}
+}

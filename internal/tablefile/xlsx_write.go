@@ -10,19 +10,19 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"github.com/xuri/excelize/v2"
-
 	"farm/internal/records"
 )
 
 // Limits of a sheet. Excel sets the first two.
 const (
 	// MaxSheetRows is the largest number of records in a sheet, below its header.
-	MaxSheetRows = 1<<20 - 1
+	MaxSheetRows = lastRow - 1
 	// MaxCellChars is the largest length of a cell's text, in UTF-16 units.
 	MaxCellChars = 32_767
 	// MaxSheetBytes is the largest size of the XML of a sheet.
 	MaxSheetBytes = 4000 << 20
+	// lastRow is the number of the last row of a sheet.
+	lastRow = 1 << 20
 	// maxRowBytes is the largest size of the XML of a row.
 	maxRowBytes = 16 << 20
 	// excelDigits is the number of digits that Excel shows and keeps of a whole number.
@@ -31,8 +31,15 @@ const (
 
 const xmlHeader = `<?xml version="1.0" encoding="UTF-8" standalone="yes"?>` + "\n"
 
+// Names of XML schemas.
+const (
+	schemas     = "http://schemas.openxmlformats.org/"
+	sheetSchema = schemas + "spreadsheetml/2006/main"
+)
+
 // Parts of a new workbook.
 const (
+	mainPart   = "xl/workbook.xml"
 	sheetPart  = "xl/worksheets/sheet1.xml"
 	stylesPart = "xl/styles.xml"
 )
@@ -51,23 +58,51 @@ func WriteXLSX(to io.Writer, t *records.Table) (longNumbers int, err error) {
 	if err := CheckSheetRows(int64(t.Len())); err != nil {
 		return 0, err
 	}
-	book := excelize.NewFile()
-	defer book.Close()
-	book.Styles = nil
-	book.Pkg.Store(stylesPart, styleSheet())
-	w := &sheetWriter{Writer: zip.NewWriter(to), table: t}
-	book.SetZipWriter(func(io.Writer) excelize.ZipWriter { return w })
-	if _, err = book.WriteToBuffer(); err != nil { // the buffer stays empty
-		return 0, err
+	archive := zip.NewWriter(to)
+	w := &sheetWriter{table: t}
+	for _, p := range append(frameParts(), part{name: sheetPart}) {
+		out, err := archive.Create(p.name)
+		if err == nil {
+			_, err = io.WriteString(out, xmlHeader+p.content)
+		}
+		if err == nil && p.name == sheetPart {
+			err = w.sheet(bufio.NewWriter(out))
+		}
+		if err != nil {
+			return 0, err
+		}
 	}
-	return w.longNumbers, nil
+	return w.longNumbers, archive.Close()
 }
 
-// sheetWriter is the archive into which excelize writes a workbook. It replaces the empty sheet
-// with the table. The stream writer of excelize is no alternative: it cuts floats to 15 digits,
-// and replaces control characters.
+// part is a file in the archive of a workbook.
+type part struct{ name, content string }
+
+// frameParts returns the parts of a new workbook, except its sheet.
+func frameParts() []part {
+	const (
+		types     = "application/vnd.openxmlformats-officedocument.spreadsheetml."
+		relations = schemas + "officeDocument/2006/relationships"
+		list      = `<Relationships xmlns="` + schemas + `package/2006/relationships">`
+	)
+	return []part{
+		{"[Content_Types].xml", `<Types xmlns="` + schemas + `package/2006/content-types">` +
+			`<Default Extension="rels" ContentType="application/vnd.openxmlformats-package.relationships+xml"/>` +
+			`<Default Extension="xml" ContentType="application/xml"/>` +
+			`<Override PartName="/` + mainPart + `" ContentType="` + types + `sheet.main+xml"/>` +
+			`<Override PartName="/` + sheetPart + `" ContentType="` + types + `worksheet+xml"/>` +
+			`<Override PartName="/` + stylesPart + `" ContentType="` + types + `styles+xml"/></Types>`},
+		{"_rels/.rels", list + `<Relationship Id="rId1" Type="` + relations + `/officeDocument" Target="` + mainPart + `"/></Relationships>`},
+		{mainPart, `<workbook xmlns="` + sheetSchema + `" xmlns:r="` + relations + `"><bookViews><workbookView/></bookViews>` +
+			`<sheets><sheet name="Sheet1" sheetId="1" r:id="rId1"/></sheets></workbook>`},
+		{"xl/_rels/workbook.xml.rels", list + `<Relationship Id="rId1" Type="` + relations + `/worksheet" Target="worksheets/sheet1.xml"/>` +
+			`<Relationship Id="rId2" Type="` + relations + `/styles" Target="styles.xml"/></Relationships>`},
+		{stylesPart, styleSheet()},
+	}
+}
+
+// sheetWriter writes a table as the XML of a sheet.
 type sheetWriter struct {
-	*zip.Writer
 	table       *records.Table
 	letters     []string     // names of the columns: A, B, …
 	number      int          // of the current row
@@ -76,26 +111,15 @@ type sheetWriter struct {
 	longNumbers int
 }
 
-// Create begins a part of the workbook.
-func (w *sheetWriter) Create(name string) (io.Writer, error) {
-	part, err := w.Writer.Create(name)
-	if err != nil || name != sheetPart {
-		return part, err
-	}
-	return io.Discard, w.sheet(bufio.NewWriter(part))
-}
-
 func (w *sheetWriter) sheet(out *bufio.Writer) error {
 	names := w.table.Columns()
-	for i := range names {
-		letters, err := excelize.ColumnNumberToName(i + 1)
-		if err != nil {
-			return err
-		}
-		w.letters = append(w.letters, letters)
+	if len(names) > records.MaxColumns {
+		return fmt.Errorf("%w: a sheet holds %d columns, not %d", records.ErrLimit, records.MaxColumns, len(names))
 	}
-	fmt.Fprintf(out, `%s<worksheet xmlns="%s"><dimension ref="A1:%s%d"/><sheetData>`,
-		xmlHeader, excelize.NameSpaceSpreadSheet.Value, w.letters[len(names)-1], w.table.Len()+1)
+	for i := range names {
+		w.letters = append(w.letters, columnLetters(i+1))
+	}
+	fmt.Fprintf(out, `<worksheet xmlns="%s"><dimension ref="A1:%s%d"/><sheetData>`, sheetSchema, w.letters[len(names)-1], w.table.Len()+1)
 	if w.table.Len() > 0 {
 		err := w.writeRow(out, func(i int) (records.Cell, mark) { return records.Cell{Text: names[i]}, mark{header: true} })
 		if err != nil {
