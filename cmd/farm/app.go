@@ -119,7 +119,11 @@ func (a *app) cli(args []string) *cli.App {
 			return cmdline.UsageErrorf("%v (flags go after the verb: farm VERB [flags] [args])", err)
 		},
 	}
-	for _, cmd := range c.Commands {
+	needed := c.Commands
+	if len(args) > 1 && c.Command(args[1]) != nil { // no other command can run or show its help
+		needed = []*cli.Command{c.Command(args[1])}
+	}
+	for _, cmd := range needed {
 		a.prepare("", cmd, args)
 	}
 	return c

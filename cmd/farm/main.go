@@ -23,6 +23,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/node"
+	"farm/internal/gcpace"
 	"farm/worker"
 )
 
@@ -31,6 +32,7 @@ func main() {
 	// it again for its handlers. In such a process one of the two calls never returns.
 	worker.Child()
 	chaos.Worker()
+	gcpace.DelayFirst()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)

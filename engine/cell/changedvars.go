@@ -7,6 +7,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"sync"
 )
 
 // ChangedVars returns the sorted names of the package variables that a call of the function fn in
@@ -273,7 +274,7 @@ func (f *changeFinder) targets(x ast.Expr) nameSet {
 		return f.place(x.X)
 	case *ast.CallExpr:
 		o := f.object(x.Fun)
-		if len(x.Args) > 0 && (f.info.Types[x.Fun].IsType() || wrapsArgument.MatchString(qualifiedName(o))) {
+		if len(x.Args) > 0 && (f.info.Types[x.Fun].IsType() || wrapsArgument().MatchString(qualifiedName(o))) {
 			return f.targets(x.Args[0])
 		}
 		return f.refersTo[o]
@@ -284,14 +285,22 @@ func (f *changeFinder) targets(x ast.Expr) nameSet {
 // The functions of libraries, as qualifiedName writes them.
 var (
 	// wrapsArgument matches functions whose result refers to their first argument.
-	wrapsArgument = regexp.MustCompile(`^(append|math/rand(/v2)?\.New(Zipf)?|sort\.Reverse)$`)
+	wrapsArgument = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^(append|math/rand(/v2)?\.New(Zipf)?|sort\.Reverse)$`)
+	})
 	// changesArgument matches functions that change their first argument.
-	changesArgument = regexp.MustCompile(`^(clear|copy|delete|container/heap\.\w+|fmt\.Fprint\w*|io\.(WriteString|ReadFull)|maps\.(DeleteFunc|Insert)|` +
-		`slices\.(Reverse|Sort|SortFunc|SortStableFunc)|sort\.(Ints|Float64s|Strings|Slice|SliceStable|Sort|Stable)|sync/atomic\.(Add|And|Or|Store|Swap|Compare)\w+)$`)
+	changesArgument = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^(clear|copy|delete|container/heap\.\w+|fmt\.Fprint\w*|io\.(WriteString|ReadFull)|maps\.(DeleteFunc|Insert)|` +
+			`slices\.(Reverse|Sort|SortFunc|SortStableFunc)|sort\.(Ints|Float64s|Strings|Slice|SliceStable|Sort|Stable)|sync/atomic\.(Add|And|Or|Store|Swap|Compare)\w+)$`)
+	})
 	// changesReceiver matches methods that change their receiver, unless readsReceiver matches too.
-	changesReceiver = regexp.MustCompile(`^\(\*?(math/rand|bufio\.|container/|hash|io\.|sync/atomic\.|sync\.Map|bytes\.|strings\.(Builder|Reader))|\)\.(Rand|Set\w*)$|` +
-		`^\(\*math/big\.\w+\)\.(Add|Sub|Mul|Div|Quo|Mod|Rem|Exp|Neg|Lsh|Rsh)$`)
-	readsReceiver = regexp.MustCompile(`\)\.(Len|Cap|Size|String|Bytes|Load|Range|Front|Back|Next|Prev|Sum\w*)$`)
+	changesReceiver = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^\(\*?(math/rand|bufio\.|container/|hash|io\.|sync/atomic\.|sync\.Map|bytes\.|strings\.(Builder|Reader))|\)\.(Rand|Set\w*)$|` +
+			`^\(\*math/big\.\w+\)\.(Add|Sub|Mul|Div|Quo|Mod|Rem|Exp|Neg|Lsh|Rsh)$`)
+	})
+	readsReceiver = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`\)\.(Len|Cap|Size|String|Bytes|Load|Range|Front|Back|Next|Prev|Sum\w*)$`)
+	})
 )
 
 func qualifiedName(o types.Object) string {
@@ -311,7 +320,7 @@ func (f *changeFinder) call(x *ast.CallExpr) bool {
 	if name == "(*sync.Once).Do" {
 		return false // the result is the same as if the variable had been initialized
 	}
-	if len(x.Args) > 0 && changesArgument.MatchString(name) {
+	if len(x.Args) > 0 && changesArgument().MatchString(name) {
 		f.change(f.targets(x.Args[0]))
 	}
 	fn, ok := o.(*types.Func)
@@ -326,7 +335,7 @@ func (f *changeFinder) call(x *ast.CallExpr) bool {
 		} else if _, pointer := recv.Type().(*types.Pointer); pointer {
 			receiver = f.contents(sel.X)
 		}
-		if changesReceiver.MatchString(name) && !readsReceiver.MatchString(name) && fn.Pkg() != f.pkg {
+		if changesReceiver().MatchString(name) && !readsReceiver().MatchString(name) && fn.Pkg() != f.pkg {
 			f.change(receiver)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"go/token"
 	"go/types"
 	"maps"
-	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/tools/go/gcexportdata"
@@ -62,14 +62,13 @@ func NewImporter(fset *token.FileSet, export func(path string) ([]byte, error), 
 	return im, nil
 }
 
-// typeDecl matches the beginning of a declaration that may export a type.
-var typeDecl = regexp.MustCompile(`(?m)^type [A-Z(]`)
-
 // exportsTypes reports whether the files may declare exported types.
 func exportsTypes(files map[string]string) bool {
 	for _, text := range files {
-		if typeDecl.MatchString(text) {
-			return true
+		for line := range strings.Lines(text) {
+			if rest, ok := strings.CutPrefix(line, "type "); ok && rest != "" && (rest[0] == '(' || rest[0] >= 'A' && rest[0] <= 'Z') {
+				return true
+			}
 		}
 	}
 	return false

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"sync"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -124,7 +125,9 @@ var signatures = []struct {
 }
 
 // secretText matches tokens, and the keys and certificates of age, PEM and SSH.
-var secretText = regexp.MustCompile(`(?m)farm1-[a-z]+-[a-z2-7]{52}-|AGE-SECRET-KEY-|^age1[a-z0-9]{58}|^-----BEGIN [A-Z]|^(ssh|ecdsa)-[a-z0-9-]+ AAAA`)
+var secretText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?m)farm1-[a-z]+-[a-z2-7]{52}-|AGE-SECRET-KEY-|^age1[a-z0-9]{58}|^-----BEGIN [A-Z]|^(ssh|ecdsa)-[a-z0-9-]+ AAAA`)
+})
 
 func kindOfContent(start []byte) Kind {
 	for _, s := range signatures {
@@ -136,7 +139,7 @@ func kindOfContent(start []byte) Kind {
 		start = bytes.ReplaceAll(start[2:], []byte{0}, nil)
 	}
 	switch {
-	case secretText.Match(start):
+	case secretText().Match(start):
 		return secret
 	case bytes.IndexByte(start, 0) >= 0:
 		return unknown

@@ -43,6 +43,23 @@ func AdjustEachCycle(room uint64) {
 	runtime.SetFinalizer(&cycle{f}, (*cycle).collected)
 }
 
+// firstPercent is GOGC until the first collection after DelayFirst, which then comes at a heap of 16 MiB.
+const firstPercent = 400
+
+// DelayFirst lets a short command end without a collection. Afterwards the pace is the usual one, unless the
+// process has set another. It does nothing if the environment sets GOGC.
+func DelayFirst() {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
+	usual := debug.SetGCPercent(firstPercent)
+	runtime.SetFinalizer(&cycle{}, func(*cycle) {
+		if now := debug.SetGCPercent(usual); now != firstPercent {
+			debug.SetGCPercent(now)
+		}
+	})
+}
+
 // follower is the state that one collection passes to the next.
 type follower struct {
 	sample  []metrics.Sample

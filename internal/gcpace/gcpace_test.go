@@ -49,6 +49,18 @@ func TestRuntimeTellsOfTheHeap(t *testing.T) {
 	}
 }
 
+// This test precedes TestFollow, whose follower never ends.
+func TestDelayFirst(t *testing.T) {
+	t.Setenv("GOGC", "")
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	runtime.GC() // so that no collection is under way
+	DelayFirst()
+	if p := percent(); p != firstPercent {
+		t.Fatalf("%d%% at first", p)
+	}
+	settles(t, 100)
+}
+
 // TestFollow checks that the percentage follows the heap after each collection, not only
 // after the first.
 func TestFollow(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // Fold is a cell with a function of the user's package, and with the declarations that it needs.
@@ -133,14 +134,16 @@ func (n *needs) reason(d *decl) string {
 }
 
 // cellPosition matches a position in the cell at the start of a text, or one in a declaration of a namespace.
-var cellPosition = regexp.MustCompile(`^(?:cell[ :]|(?:in )?([\pL_][\pL\pN_.]*)[ :])?(\d+):(\d+)\b`)
+var cellPosition = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:cell[ :]|(?:in )?([\pL_][\pL\pN_.]*)[ :])?(\d+):(\d+)\b`)
+})
 
 // Locate replaces the position in the cell at the start of each line of a message with that in the user's
 // file. It also returns why the fold needs the code at the first position, in brackets, or "".
 func (f *Fold) Locate(message string) (located, reason string) {
 	lines := strings.Split(message, "\n")
 	for i, text := range slices.Backward(lines) {
-		m := cellPosition.FindStringSubmatch(text)
+		m := cellPosition().FindStringSubmatch(text)
 		if m == nil {
 			continue
 		}
@@ -177,7 +180,7 @@ func (p *Package) Sketch(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	w := newCellWriter(p, n)
-	w.writeImports(plainPackage.MatchString)
+	w.writeImports(plainPackage().MatchString)
 	written := map[*decl]bool{}
 	var write func(d *decl)
 	write = func(d *decl) {

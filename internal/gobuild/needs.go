@@ -7,6 +7,7 @@ import (
 	"go/types"
 	"regexp"
 	"slices"
+	"sync"
 )
 
 // graph knows what each declaration of the user's package mentions. It resolves names without the
@@ -153,10 +154,14 @@ func mayChange(v types.Object, id ast.Expr, stack []ast.Node) bool {
 
 var (
 	// plainPackage matches packages that call only those methods of other types that knownMethod matches.
-	plainPackage = regexp.MustCompile(`^(bufio|bytes|cmp|container/\w+|encoding/(csv|hex|base64|json)|errors|farm|fmt|io|iter|log|maps|math(/.+)?|os|` +
-		`path(/filepath)?|regexp|slices|sort|strconv|strings|sync(/atomic)?|text/tabwriter|time|unicode(/.+)?)$`)
-	knownMethod = regexp.MustCompile(`^(Error|String|GoString|Format|Scan|Unwrap|Is|As|IsZero|(Marshal|Unmarshal|Append)(JSON|JSONTo|JSONFrom|Text|Binary)|` +
-		`Len|Less|Swap|Push|Pop|Lock|Unlock|Int63|Uint64|Seed|Close|Seek|Read(At|From|Byte|Rune)?|Unread(Byte|Rune)|Write(At|To|Byte|String)?)$`)
+	plainPackage = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^(bufio|bytes|cmp|container/\w+|encoding/(csv|hex|base64|json)|errors|farm|fmt|io|iter|log|maps|math(/.+)?|os|` +
+			`path(/filepath)?|regexp|slices|sort|strconv|strings|sync(/atomic)?|text/tabwriter|time|unicode(/.+)?)$`)
+	})
+	knownMethod = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^(Error|String|GoString|Format|Scan|Unwrap|Is|As|IsZero|(Marshal|Unmarshal|Append)(JSON|JSONTo|JSONFrom|Text|Binary)|` +
+			`Len|Less|Swap|Push|Pop|Lock|Unlock|Int63|Uint64|Seed|Close|Seek|Read(At|From|Byte|Rune)?|Unread(Byte|Rune)|Write(At|To|Byte|String)?)$`)
+	})
 )
 
 // needs is a set of declarations that has all that they mention, and the methods that may be called.
@@ -195,11 +200,11 @@ func (n *needs) add(d, by *decl) {
 			for _, name := range u.methods {
 				n.called[name] = true
 			}
-			n.exported = n.exported || slices.ContainsFunc(u.imports, func(i importUse) bool { return !plainPackage.MatchString(i.path) })
+			n.exported = n.exported || slices.ContainsFunc(u.imports, func(i importUse) bool { return !plainPackage().MatchString(i.path) })
 		}
 		for _, t := range n.list {
 			for _, m := range n.methods[t.title()] {
-				if name := m.names[0]; n.called[name] || knownMethod.MatchString(name) || n.exported && token.IsExported(name) {
+				if name := m.names[0]; n.called[name] || knownMethod().MatchString(name) || n.exported && token.IsExported(name) {
 					push(m, t)
 				}
 			}

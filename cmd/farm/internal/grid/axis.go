@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"sort"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"farm/internal/records"
@@ -37,7 +38,9 @@ type span struct {
 // maxDigits is the largest number of digits before and after the point of a number in a range.
 const maxDigits = 40
 
-var decimal = regexp.MustCompile(fmt.Sprintf(`^([-+]?)([0-9]{1,%d})(?:\.([0-9]{1,%[1]d}))?$`, maxDigits))
+var decimal = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(fmt.Sprintf(`^([-+]?)([0-9]{1,%d})(?:\.([0-9]{1,%[1]d}))?$`, maxDigits))
+})
 
 // Parse reads NAME=VALUES. The values are separated by commas. Each one is a range, such as 1..9 or
 // 0..1..0.25, or a text. A text in double quotes can contain commas, dots and doubled quotes.
@@ -110,7 +113,7 @@ func cutValue(list string) (value string, quoted bool, rest string, err error) {
 // isRange reports whether a value is meant as a range. Paths such as ../data are not.
 func isRange(value string) bool {
 	before, _, dots := strings.Cut(value, "..")
-	return dots && (decimal.MatchString(before) || !strings.Contains(value, "/") && value != "..")
+	return dots && (decimal().MatchString(before) || !strings.Contains(value, "/") && value != "..")
 }
 
 // kindOf returns the kind of a value that is not in quotes. A number with leading zeros is text.
@@ -138,7 +141,7 @@ func (a *Axis) addRange(text string) error {
 	parts := strings.Split(text, "..")
 	var numbers [][]string // the sign, the digits before the point and those after it
 	for _, part := range parts {
-		m := decimal.FindStringSubmatch(part)
+		m := decimal().FindStringSubmatch(part)
 		if m == nil || len(parts) > 3 {
 			return fmt.Errorf(`has %s, which is not a range such as 1..100 or 0..1..0.25; put it in double quotes if it is text`, text)
 		}
