@@ -82,11 +82,12 @@ func (m *Machine) applyCommands(l *raft.Log) *Response {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	chained := chainedBytes(l.Data, cmds, m.state.Level)
 	results := m.step(l.Index, now, cmds)
 	effects := m.state.Effects()
 	before := m.pos.ChainIndex
 	m.decisionBuffer = decisions(m.decisionBuffer[:0], results, effects)
-	m.pos.addEntry(l.Index, l.Data, m.decisionBuffer)
+	m.pos.addEntry(l.Index, chained, m.decisionBuffer)
 	m.marks.add(&m.pos, before)
 	m.advance(l)
 	if m.opts.OnApply != nil {

@@ -3,6 +3,7 @@ package fsm
 import (
 	"crypto/sha256"
 	"fmt"
+	"unsafe"
 
 	"github.com/hashicorp/raft"
 
@@ -44,6 +45,29 @@ func (p *position) addEntry(index uint64, data, decided []byte) {
 	p.Chain = chainHash(p.Chain, encodedIndex, data)
 	p.Decisions = chainHash(p.Decisions, encodedIndex, decided)
 	p.ChainIndex = index
+}
+
+// shortChainLevel is the feature level from which the rolling hash leaves out the bytes of chunks.
+const shortChainLevel = scheduler.StatedKinds
+
+// chainedBytes returns the part of an entry that the rolling hash covers in a state of the given level. cmds
+// must come from DecodeEntry. The rest still has the SHA-256 of each chunk and the checksum of the whole entry,
+// and the state hash covers the stored bytes.
+func chainedBytes(entry []byte, cmds []scheduler.Command, level uint64) []byte {
+	if level < shortChainLevel {
+		return entry
+	}
+	var kept []byte
+	for _, c := range cmds {
+		if u, ok := c.(*scheduler.Upload); ok && len(u.Bytes) > 0 {
+			at := uintptr(unsafe.Pointer(&u.Bytes[0])) - uintptr(unsafe.Pointer(&entry[0]))
+			kept, entry = append(kept, entry[:at]...), entry[int(at)+len(u.Bytes):]
+		}
+	}
+	if kept == nil {
+		return entry
+	}
+	return append(kept, entry...)
 }
 
 func chainHash(last [sha256.Size]byte, index, data []byte) (next [sha256.Size]byte) {

@@ -14,10 +14,20 @@ import (
 // records with equal sums.
 type sum [4]uint64
 
+// sumBuffer is the size in bytes up to which recordSum copies a record to the stack.
+const sumBuffer = 512
+
 func recordSum(key string, value []byte) (s sum) {
-	b := make([]byte, 0, 512)
-	b = append(append(wire.AppendUint(b, uint64(len(key))), key...), value...)
-	h := sha256.Sum256(b)
+	b := append(wire.AppendUint(make([]byte, 0, sumBuffer), uint64(len(key))), key...)
+	var h [sha256.Size]byte
+	if len(b)+len(value) <= sumBuffer {
+		h = sha256.Sum256(append(b, value...))
+	} else {
+		large := sha256.New()
+		large.Write(b)
+		large.Write(value)
+		large.Sum(h[:0])
+	}
 	for i := range s {
 		s[i] = binary.LittleEndian.Uint64(h[8*i:])
 	}
