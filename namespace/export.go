@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"slices"
 
@@ -106,7 +107,7 @@ func appendWithLength(b, p []byte) []byte {
 // result share one piece of memory. ReadExport does not check the contents of items: call
 // Validate. It returns ErrNotExport, ErrNewerExport, *LimitError, or the error of the reader.
 func ReadExport(r io.Reader) (*Export, error) {
-	b, err := io.ReadAll(io.LimitReader(r, MaxExportBytes+1))
+	b, err := readAtMost(r, MaxExportBytes+1)
 	if err != nil {
 		return nil, err
 	}
@@ -129,6 +130,18 @@ func ReadExport(r io.Reader) (*Export, error) {
 		return nil, fmt.Errorf("%w: it is malformed", ErrNotExport)
 	}
 	return e, nil
+}
+
+// readAtMost reads up to limit bytes. For a file, it allocates the memory at once.
+func readAtMost(r io.Reader, limit int64) ([]byte, error) {
+	if f, ok := r.(fs.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			b := bytes.NewBuffer(make([]byte, 0, min(info.Size(), limit)+bytes.MinRead))
+			_, err := b.ReadFrom(io.LimitReader(r, limit))
+			return b.Bytes(), err
+		}
+	}
+	return io.ReadAll(io.LimitReader(r, limit))
 }
 
 // parseExport parses the bytes between the format version and the checksum. It reports false

@@ -49,13 +49,24 @@ var ErrMismatch = errors.New("chunks do not match")
 func Split(value []byte) (Manifest, []Chunk) {
 	m := Manifest{Size: uint64(len(value))}
 	var chunks []Chunk
-	for len(value) > 0 {
-		n := chunkLength(value)
-		p := Chunk{HashOf(value[:n]), value[:n:n]}
+	for b := range Cut(value) {
+		p := Chunk{HashOf(b), b}
 		m.Chunks, chunks = append(m.Chunks, p.Hash), append(chunks, p)
-		value = value[n:]
 	}
 	return m, chunks
+}
+
+// Cut returns the bytes of the chunks of a value.
+func Cut(value []byte) func(yield func([]byte) bool) {
+	return func(yield func([]byte) bool) {
+		for rest := value; len(rest) > 0; {
+			n := chunkLength(rest)
+			if !yield(rest[:n:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
 }
 
 // Rules for SelectChunked, in bytes.
