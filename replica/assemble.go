@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func (n *Node) openData() (err error) {
 // createParts creates the parts that need the state. Nothing applies entries before openRaft.
 func (n *Node) createParts() {
 	settings := membership.Config{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
-		Stop: n.stopFor, Describe: n.describe}
+		Heartbeat: cmp.Or(n.cfg.Heartbeat, consensus.DefaultHeartbeat), Stop: n.stopFor, Describe: n.describe}
 	n.members = membership.New(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.life, n.log)
 	vals := values.New(n.life.Ctx, n.store)
 	n.hub = watch.NewHub(func(id string) (live bool) {

@@ -260,6 +260,9 @@ func (n *Node) stopFor(ctx context.Context, reason error) error {
 
 func (n *Node) stop(ctx context.Context) error {
 	n.serving.Store(false)
+	if n.store != nil && n.store.Raft != nil {
+		n.store.Raft.Leave()
+	}
 	if n.health != nil {
 		n.health.Shutdown()
 	}

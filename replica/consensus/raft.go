@@ -43,6 +43,8 @@ type Raft struct {
 	changes     chan LeadershipChange
 	ready       atomic.Pointer[readiness]
 	fatalOnce   sync.Once
+	campaigning sync.Mutex
+	leave       sync.Once
 
 	stopping chan struct{} // closed when Shutdown starts to stop raft
 	loops    sync.WaitGroup
@@ -268,6 +270,7 @@ func (r *Raft) Shutdown() error {
 }
 
 func (r *Raft) stop() error {
+	r.Leave()
 	r.proposals.close()
 	r.tryTransfer()
 	r.mu.Lock()

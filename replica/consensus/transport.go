@@ -52,6 +52,7 @@ type acks struct {
 	mu         sync.Mutex
 	peers      map[raft.ServerID]ack
 	lastAnswer map[raft.ServerID]time.Time // time of each peer's last answer
+	failed     map[raft.ServerID]bool      // peers whose last message has failed
 }
 
 type ack struct{ term, round uint64 }
@@ -69,6 +70,8 @@ func (a *acks) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.
 	err := a.transport.AppendEntries(id, to, req, resp)
 	if err == nil {
 		a.recordAnswer(id)
+	} else {
+		a.recordFailure(id)
 	}
 	if err == nil && resp.Success && resp.Term == req.Term {
 		a.recordAccepted(id, ack{req.Term, round})
@@ -83,6 +86,23 @@ func (a *acks) recordAnswer(id raft.ServerID) {
 		a.lastAnswer = map[raft.ServerID]time.Time{}
 	}
 	a.lastAnswer[id] = time.Now()
+	delete(a.failed, id)
+}
+
+func (a *acks) recordFailure(id raft.ServerID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.failed == nil {
+		a.failed = map[raft.ServerID]bool{}
+	}
+	a.failed[id] = true
+}
+
+// reachesMajority reports whether a majority of the voters remains without those whose last message has failed.
+func (a *acks) reachesMajority(servers []raft.Server) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return isMajority(servers, func(id raft.ServerID) bool { return !a.failed[id] })
 }
 
 func (a *acks) recordAccepted(id raft.ServerID, got ack) {
@@ -107,13 +127,21 @@ func (a *acks) beginRound() uint64 { return a.round.Add(1) }
 func (a *acks) majority(servers []raft.Server, self raft.ServerID, term, round uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return isMajority(servers, func(id raft.ServerID) bool {
+		p := a.peers[id]
+		return id == self || p.term == term && p.round >= round
+	})
+}
+
+// isMajority reports whether counts is true for most voters.
+func isMajority(servers []raft.Server, counts func(raft.ServerID) bool) bool {
 	voters, have := 0, 0
 	for _, s := range servers {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
 		voters++
-		if p := a.peers[s.ID]; s.ID == self || p.term == term && p.round >= round {
+		if counts(s.ID) {
 			have++
 		}
 	}

@@ -134,15 +134,15 @@ func clearAfter(f *os.File, from int64) error {
 
 // contentEnd returns the offset after the last byte that is not zero.
 func contentEnd(f io.ReaderAt, size int64) (int64, error) {
-	b := make([]byte, 64<<10)
+	b, zeros := make([]byte, 64<<10), make([]byte, 64<<10)
 	for end := size; end > 0; {
 		from := max(end-int64(len(b)), 0)
 		chunk := b[:end-from]
 		if _, err := f.ReadAt(chunk, from); err != nil {
 			return 0, err
 		}
-		if content := bytes.TrimRight(chunk, "\x00"); len(content) > 0 {
-			return from + int64(len(content)), nil
+		if !bytes.Equal(chunk, zeros[:len(chunk)]) { // much faster than TrimRight
+			return from + int64(len(bytes.TrimRight(chunk, "\x00"))), nil
 		}
 		end = from
 	}

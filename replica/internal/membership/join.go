@@ -16,8 +16,23 @@ import (
 	"farm/scheduler"
 )
 
-// joinRetryPause is the pause between two attempts to become a member.
-const joinRetryPause = 100 * time.Millisecond
+const (
+	// joinRetryPause is the pause between two attempts to become a member.
+	joinRetryPause = 100 * time.Millisecond
+	// startingPause replaces it for one heartbeat timeout, in which a starting node assumes that the others start too.
+	startingPause = 10 * time.Millisecond
+	// stateEvery is the time between two looks of a starting node at its own state.
+	stateEvery = 2 * time.Millisecond
+)
+
+// pauseToJoin waits between two attempts of a node that has tried since begun. It returns false if ctx has ended.
+func (n *Members) pauseToJoin(ctx context.Context, begun time.Time) bool {
+	if time.Since(begun) > n.cfg.Heartbeat {
+		return background.Sleep(ctx, joinRetryPause)
+	}
+	n.peers.Reconnect()
+	return background.Sleep(ctx, startingPause)
+}
 
 // joinOrFound makes the node a member of a cluster. A node that is already a member only
 // contacts the others. A new node founds a cluster with the nodes of Config.Join, or joins
@@ -30,19 +45,17 @@ func (n *Members) joinOrFound(ctx context.Context) error {
 		return n.rejoin(ctx)
 	}
 	waiting := background.NewReminder(n.log, "this node is not a member of a farm yet")
-	for {
+	for begun := time.Now(); ; {
 		done, err := n.tryJoinOrFound(ctx)
 		if done || errors.Is(err, errs.ErrJoin) {
 			return err
 		}
 		waiting.Say(err)
-		select {
-		case <-ctx.Done():
+		if !n.pauseToJoin(ctx, begun) {
 			if err == nil {
 				err = ctx.Err()
 			}
 			return fmt.Errorf("%w: %w", errs.ErrJoin, err)
-		case <-time.After(joinRetryPause):
 		}
 	}
 }
@@ -104,7 +117,7 @@ func (n *Members) awaitCluster(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: no leader was elected: %w", errs.ErrJoin, ctx.Err())
-		case <-time.After(20 * time.Millisecond):
+		case <-time.After(stateEvery):
 		}
 	}
 	return nil
@@ -137,6 +150,9 @@ func (n *Members) bootstrap(servers []consensus.Server) (bool, error) {
 	err := n.store.Raft.Bootstrap(servers)
 	if errors.Is(err, consensus.ErrAlreadyBootstrapped) {
 		return false, err // another node has founded the cluster; the next attempt notices that
+	}
+	if err == nil {
+		n.store.Raft.Campaign() // the others cannot, because only this node knows the members
 	}
 	return true, err
 }

@@ -41,7 +41,7 @@ func (n *Members) followLevel(ctx context.Context) {
 // longer than levelWait, because another member can prevent that.
 func (n *Members) awaitLevel(ctx context.Context) {
 	for end := time.Now().Add(levelWait); n.store.Level() < n.cfg.Level && time.Now().Before(end); {
-		if !background.Sleep(ctx, levelEvery) {
+		if !background.Sleep(ctx, stateEvery) {
 			return
 		}
 	}

@@ -60,6 +60,7 @@ type Config struct {
 	BootstrapExpect int      // number of nodes that found a new cluster together
 	Level           uint64   // highest feature level that the node agrees to
 	Version         string
+	Heartbeat       time.Duration // heartbeat timeout of raft
 
 	Stop     func(ctx context.Context, reason error) error // stops the node
 	Describe func(*api.NodeInfo)                           // adds the figures of the node's other parts

@@ -17,8 +17,8 @@ import (
 )
 
 // rejoin waits until a restarted member hears from the leader. It stops waiting after
-// RemindAfter, or when no reachable node knows a leader. It returns an error if the farm has
-// removed this node, or if Config.Join leads to another farm.
+// RemindAfter, or after one heartbeat timeout if no reachable node knows a leader. It returns an error
+// if the farm has removed this node, or if Config.Join leads to another farm.
 func (n *Members) rejoin(ctx context.Context) error {
 	if err := n.checkJoin(ctx); err != nil {
 		return err
@@ -26,23 +26,38 @@ func (n *Members) rejoin(ctx context.Context) error {
 	if n.keys.Newcomer() && slices.ContainsFunc(n.peers.Probe(ctx, n.memberAddresses()), func(p peers.Probe) bool { return errors.Is(p.Err, credential.ErrOpenFarm) }) {
 		return fmt.Errorf(`%w: node %s is a member of a running open farm: start it without --secret and --token, and run "farm secure"`, errs.ErrJoin, n.store.ID)
 	}
-	patience := time.After(background.RemindAfter)
-	for {
+	for begun := time.Now(); ; {
 		done, err := n.CheckContact(ctx)
 		if done || isLasting(err) {
 			return err
 		}
-		if errors.Is(err, errNoLeader) {
-			return nil // all nodes may be restarting; keepContact tries again
+		leaderless := errors.Is(err, errNoLeader)
+		if waited := time.Since(begun); waited > background.RemindAfter || leaderless && waited > n.cfg.Heartbeat {
+			return nil // keepContact tries again
 		}
-		select {
-		case <-ctx.Done():
+		if leaderless && n.isFirstCandidate(ctx) {
+			n.store.Raft.Campaign()
+		}
+		if !n.pauseToJoin(ctx, begun) {
 			return fmt.Errorf("%w: %w", errs.ErrJoin, err)
-		case <-patience:
-			return nil
-		case <-time.After(joinRetryPause):
 		}
 	}
+}
+
+// isFirstCandidate reports whether this node should start an election without the usual wait: all voters answer,
+// none knows a leader, and this one has applied the most entries. The ID decides a tie, so that the votes do not split.
+func (n *Members) isFirstCandidate(ctx context.Context) bool {
+	applied := n.store.FSM.Applied()
+	for _, s := range n.store.Raft.Servers() {
+		if !s.Voter || s.ID == n.store.ID {
+			continue
+		}
+		i := n.MemberInfo(ctx, s)
+		if i == nil || i.Leader != "" || i.Applied > applied || i.Applied == applied && i.Id < n.store.ID {
+			return false
+		}
+	}
+	return true
 }
 
 // keepContact keeps this member in contact with the others until ctx ends. It stops the node if

@@ -63,6 +63,15 @@ func (p *Pool) Conn(addr string) (*credential.Channel, error) {
 	return c, err
 }
 
+// Reconnect makes broken connections try again at once.
+func (p *Pool) Reconnect() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.conns {
+		c.ResetConnectBackoff()
+	}
+}
+
 // Close closes all connections.
 func (p *Pool) Close() {
 	p.mu.Lock()
