@@ -40,7 +40,8 @@ func (c *Cluster) allow() (env []string, err error) {
 	if len(allowed) == 0 && len(grants) > 0 {
 		return nil, errors.Join(c.lacks...)
 	}
-	return []string{"FARM_NODE_ALLOW=" + strings.Join(allowed, ","), "FARM_NODE_HIDE=" + c.opt.Dir, "FARM_NODE_WORK_DIR=" + c.opt.WorkDir}, nil
+	list := strings.Join(allowed, ",")
+	return []string{"FARM_NODE_ALLOW=" + list, sandbox.CheckedVariable + "=" + list, "FARM_NODE_HIDE=" + c.opt.Dir, "FARM_NODE_WORK_DIR=" + c.opt.WorkDir}, nil
 }
 
 // Lacks returns an error for each kind of work that a secured farm does not run, because this system cannot confine it.

@@ -50,7 +50,7 @@ const (
 	firstPort    = 7400
 	portTries    = 100
 	maxNodes     = 9
-	pollInterval = 20 * time.Millisecond
+	pollInterval = 10 * time.Millisecond
 )
 
 // prepareFolder checks that a farm replaces no foreign files in dir, and keeps the folder out of

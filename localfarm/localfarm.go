@@ -22,6 +22,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/platform"
 	"farm/internal/ports"
+	"farm/internal/timerslack"
 	"farm/tasks"
 )
 
@@ -227,7 +228,7 @@ func (c *Cluster) startProcess(i int) error {
 	if p := c.procs[i]; p != nil && !p.hasExited() {
 		return fmt.Errorf("node %s is already running", n.ID)
 	}
-	if err := cmd.Start(); err != nil {
+	if err := timerslack.Inherit(timerslack.NodeSlack, cmd.Start); err != nil {
 		return err
 	}
 	p := &nodeProcess{cmd: cmd, exited: make(chan struct{})}

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -13,8 +15,15 @@ import (
 	"farm/internal/kinds"
 )
 
+// CheckedVariable lists the kinds, as in "programs,commands", that the parent of this process has just checked.
+// Check starts no processes for them. If the list is wrong, their tasks fail to start; none runs unconfined.
+const CheckedVariable = "FARM_SANDBOX_CHECKED"
+
 // Check returns an error that names what this system lacks for a kind of work, or nil.
 func Check(kind kinds.Name) error {
+	if slices.Contains(strings.Split(os.Getenv(CheckedVariable), ","), kind.Plural()) {
+		return nil
+	}
 	if kind == kinds.Command {
 		return CheckCommands()
 	}

@@ -48,6 +48,17 @@ func SetProcess(d time.Duration) error {
 	return syscall.Exec(program, os.Args, append(os.Environ(), restartedVariable+"=1"))
 }
 
+// Inherit calls start, which starts a process, and gives that process a timer slack of at least d. SetProcess
+// then has nothing to do in it.
+func Inherit(d time.Duration, start func() error) error {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if was, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err == nil && was < int(d) && setThreadSlack(d) == nil {
+		defer func() { _ = setThreadSlack(time.Duration(was)) }()
+	}
+	return start()
+}
+
 // setThreadSlack sets the timer slack of the calling thread and of threads that it starts.
 func setThreadSlack(d time.Duration) error {
 	return unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(d), 0, 0, 0)

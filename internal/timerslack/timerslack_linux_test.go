@@ -1,6 +1,7 @@
 package timerslack
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -86,5 +87,22 @@ func TestProcess(t *testing.T) {
 		if len(lines) == 1 {
 			t.Log("what threads have is not to be seen here")
 		}
+	}
+}
+
+func TestInherit(t *testing.T) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	own := func() string {
+		out, err := exec.Command("cat", "/proc/self/timerslack_ns").Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	before, during := own(), ""
+	err := Inherit(7*NodeSlack, func() error { during = own(); return os.ErrClosed })
+	if after := own(); during != fmt.Sprint(7*NodeSlack.Nanoseconds()) || after != before || !errors.Is(err, os.ErrClosed) {
+		t.Errorf("processes had a slack of %s, then %s, then %s: %v", before, during, after, err)
 	}
 }

@@ -6,3 +6,6 @@ import "time"
 
 // SetProcess does nothing: only Linux supports timer slack.
 func SetProcess(time.Duration) error { return nil }
+
+// Inherit calls start.
+func Inherit(_ time.Duration, start func() error) error { return start() }
