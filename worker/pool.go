@@ -52,7 +52,11 @@ func (e *cellExecutor) startSpares() {
 			unused++
 		}
 	}
-	for unused < min(spareChildren, e.cfg.MaxChildren) && len(e.children)+e.starting < e.cfg.MaxChildren {
+	wanted := min(spareChildren, e.cfg.MaxChildren)
+	if e.stats.Started == 0 {
+		wanted = 1 // the first child is ready sooner if it need not share the processors
+	}
+	for unused < wanted && len(e.children)+e.starting < e.cfg.MaxChildren {
 		unused++
 		e.starting++
 		e.startTokens <- struct{}{}
@@ -89,7 +93,10 @@ func (e *cellExecutor) startChildren(ctx context.Context) {
 // serveChild adds a child to the pool as soon as it is ready, and returns when the child
 // has ended.
 func (e *cellExecutor) serveChild(p *process) {
-	if err := p.awaitReady(e.cfg.Limits); err != nil {
+	keep := context.AfterFunc(e.runContext, func() { _ = p.cmd.Process.Kill() }) // a worker that stops does not wait for it
+	err := p.awaitReady(e.cfg.Limits)
+	keep()
+	if err != nil {
 		e.startFailed(err)
 		return
 	}
@@ -132,7 +139,7 @@ func (e *cellExecutor) startFailed(err error) {
 	defer e.agent.Unlock()
 	e.starting--
 	e.retryAt = time.Now().Add(restartDelay)
-	if e.closing {
+	if e.runContext.Err() != nil {
 		return
 	}
 	if len(e.children) > 0 || e.starting > 0 {
