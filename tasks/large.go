@@ -102,7 +102,7 @@ func (n *Namespace) setCall(ctx context.Context, key string, value []byte, q *ap
 	case len(value) <= maxPlainSet:
 		q.Json = value
 	default:
-		m, chunks := chunk.Split(value)
+		m, chunks := transfer.Split(value)
 		if err := n.c.conn.uploadChunks(ctx, chunks); err != nil {
 			return nil, err
 		}
@@ -127,7 +127,7 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 			out[i].Value = items[keys[i]]
 			continue
 		}
-		m, chunks := chunk.Split(items[keys[i]])
+		m, chunks := transfer.Split(items[keys[i]])
 		out[i].Parts, all = transfer.EncodeManifest(&m), append(all, chunks...)
 	}
 	return out, n.c.conn.uploadChunks(ctx, all)
