@@ -63,6 +63,10 @@ func (a *Assistant) refresh(ctx context.Context) (ok bool) {
 	return err == nil
 }
 
-// survive keeps a fault of the type checker from ending the process. The checker gets broken code here.
-// Its caller then returns no help.
-func survive() { _ = recover() }
+// guarded calls f with a.mu. If the type checker panics on broken code, the user only gets no help.
+func (a *Assistant) guarded(f func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	defer func() { _ = recover() }()
+	f()
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -157,6 +158,23 @@ func TestCompletionFollowsTheNamespace(t *testing.T) {
 	expect("swi", "switch")
 }
 
+// BenchmarkComplete uses a namespace with the greatest numbers of variables and declarations.
+func BenchmarkComplete(b *testing.B) {
+	a, s := sample()
+	own := s.namespaces["own"]
+	for i := range namespace.DefaultMaxVariables {
+		own.Variables = append(own.Variables, tasks.VariableInfo{Name: fmt.Sprint("v", i), Type: "map[string][]Point", Bytes: 1 << 20})
+	}
+	for i := range namespace.DefaultMaxDecls {
+		own.Declarations = append(own.Declarations, tasks.DeclarationInfo{Name: fmt.Sprint("f", i), Kind: "func", Source: fmt.Sprintf("func f%d(p Point) Shape { return p.Scale(2) }", i)})
+	}
+	for b.Loop() {
+		if got := matchTexts(a.Complete(b.Context(), "f7(p).Made.Yea", 99)); got != "Year YearDay" {
+			b.Fatal(got)
+		}
+	}
+}
+
 func TestInspect(t *testing.T) {
 	a, s := sample()
 	for text, want := range map[string]string{
@@ -202,7 +220,7 @@ func TestIsComplete(t *testing.T) {
 	}
 }
 
-// The test calls the functions behind survive, so that it sees each panic.
+// The test calls the functions behind guarded, so that it sees each panic.
 func TestAnyCursorInAnyCode(t *testing.T) {
 	a, _ := sample()
 	r := rand.New(rand.NewPCG(1, 2))
@@ -219,7 +237,8 @@ func TestAnyCursorInAnyCode(t *testing.T) {
 
 func FuzzCursor(f *testing.F) {
 	for _, c := range completions {
-		f.Add(cursorIn(c[0]))
+		code, cursor := cursorIn(c[0])
+		f.Add(code, cursor)
 	}
 	a, _ := sample()
 	f.Fuzz(func(t *testing.T, code string, cursor int) { checkCursor(t, a, code, cursor) })

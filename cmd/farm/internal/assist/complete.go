@@ -36,12 +36,11 @@ type Match struct {
 
 // Complete returns the ways to finish the word before the cursor. Comments and strings have none,
 // except for import paths.
-func (a *Assistant) Complete(ctx context.Context, code string, cursor int) (c Completion) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	defer survive()
-	c.Start, c.End = clamp(code, cursor), clamp(code, cursor)
-	return a.complete(ctx, code, c.End)
+func (a *Assistant) Complete(ctx context.Context, code string, cursor int) Completion {
+	cursor = clamp(code, cursor)
+	c := Completion{Start: cursor, End: cursor}
+	a.guarded(func() { c = a.complete(ctx, code, cursor) })
+	return c
 }
 
 func (a *Assistant) complete(ctx context.Context, code string, cursor int) Completion {

@@ -2,6 +2,7 @@ package assist
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -67,7 +68,7 @@ func (a *Assistant) check(ctx context.Context, code string, start, end int) *dra
 	guests := 0
 	conf := types.Config{
 		Error: func(err error) {
-			if e, ok := err.(types.Error); ok { //nolint:errorlint // the type checker never wraps it
+			if e, ok := errors.AsType[types.Error](err); ok {
 				d.errors = append(d.errors, e.Pos)
 			}
 		},
@@ -214,17 +215,28 @@ func (d *draft) cellDecls(current *piece) (decls []ast.Decl) {
 	if current != nil && current.decls != nil {
 		return append(decls, packageVariables(stmts)...)
 	}
-	// A cell can define a variable again with another type, so each definition opens a block.
-	body := &ast.BlockStmt{}
-	block := body
+	return append(decls, &ast.FuncDecl{Name: ast.NewIdent("_"), Type: &ast.FuncType{Params: &ast.FieldList{}}, Body: cellBody(stmts)})
+}
+
+// cellBody returns the statements as a block. A cell can define a variable again with another type, so such
+// a definition opens an inner block. Each of these makes lookups slower, which limits their number.
+func cellBody(stmts []ast.Stmt) *ast.BlockStmt {
+	body, defined := &ast.BlockStmt{}, map[string]bool{}
+	block, depth := body, 0
 	for _, s := range stmts {
-		if len(variablesOf(s)) > 0 {
+		again := false
+		for _, spec := range variablesOf(s) {
+			for _, name := range spec.(*ast.ValueSpec).Names {
+				again, defined[name.Name] = again || defined[name.Name], true
+			}
+		}
+		if again && depth < cell.MaxNesting {
 			inner := &ast.BlockStmt{}
-			block.List, block = append(block.List, inner), inner
+			block.List, block, depth = append(block.List, inner), inner, depth+1
 		}
 		block.List = append(block.List, s)
 	}
-	return append(decls, &ast.FuncDecl{Name: ast.NewIdent("_"), Type: &ast.FuncType{Params: &ast.FieldList{}}, Body: body})
+	return body
 }
 
 // variablesOf returns the variables that a statement defines.

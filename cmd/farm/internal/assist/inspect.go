@@ -41,10 +41,8 @@ func (i Inspection) String() string {
 
 // Inspect describes the name at the cursor, or else the function of the call around it.
 func (a *Assistant) Inspect(ctx context.Context, code string, cursor int) (i Inspection, found bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	defer survive()
-	return a.inspect(ctx, code, clamp(code, cursor))
+	a.guarded(func() { i, found = a.inspect(ctx, code, clamp(code, cursor)) })
+	return i, found
 }
 
 func (a *Assistant) inspect(ctx context.Context, code string, cursor int) (Inspection, bool) {

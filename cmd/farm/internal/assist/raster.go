@@ -13,12 +13,9 @@ import (
 // Rasterize returns a cell whose value [present.Render] shows as a picture, if the last expression of
 // code is an image.Image whose JSON has no pixels or no type. That applies to images that cells declare,
 // and to interfaces. Rasterize returns other cells as they are. All lines keep their numbers.
-func (a *Assistant) Rasterize(ctx context.Context, code string) (result string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	defer survive()
-	result = code
-	return a.rasterize(ctx, code)
+func (a *Assistant) Rasterize(ctx context.Context, code string) string {
+	a.guarded(func() { code = a.rasterize(ctx, code) })
+	return code
 }
 
 func (a *Assistant) rasterize(ctx context.Context, code string) string {
