@@ -63,9 +63,12 @@ func chunkLargeItems(items []*api.Item, smallBytes int64) (chunks []chunk.Chunk)
 // the results of the tasks on which a cell depends. If the attempt ends first, ready is
 // false and res is its result.
 func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, ready bool) {
+	in := cr.attempt.Assign
+	if in.LargeResult == nil && len(in.After) == 0 {
+		return res, true
+	}
 	ctx, cancel := context.WithTimeout(e.runContext, cr.timeout)
 	defer cancel()
-	in := cr.attempt.Assign
 	if in.LargeResult != nil {
 		o, res := e.fetchResult(ctx, p, in.Task, in.LargeResult)
 		if o == nil {
