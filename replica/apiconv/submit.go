@@ -99,7 +99,7 @@ func optionsOf(s *api.Submit) *scheduler.TaskOptions {
 	if o.None() {
 		return nil
 	}
-	return o
+	return new(*o) // o itself stays on the stack, so a task without options allocates none
 }
 
 // uniqueScopes contains the values of Unique.While in the API.
