@@ -1,0 +1,44 @@
+package bench
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// BenchmarkStore measures whole commands that store 50 MiB of new random bytes on three nodes:
+//
+//	go test ./bench -run XXX -bench Store -benchtime 7x
+func BenchmarkStore(b *testing.B) {
+	const size = 50 << 20
+	dir, binary := b.TempDir(), buildFarm(b)
+	runFarmIn(b, dir, binary)
+	farm := func(args ...string) timedCommand {
+		return timedCommand{dir: dir, name: binary, args: args}
+	}
+	b.Run("value", func(b *testing.B) {
+		farm("submit", "--ns", "zeros", "-c", fmt.Sprintf("x := make([]byte, %d)", size)).run(b)
+		export, _ := farm("ns", "export", "zeros", "-").run(b)
+		content := export[:len(export)-sha256.Size] // ends with the bytes of x
+		reportMedian(b, func() timedCommand {
+			rand.Read(content[len(content)-size:])
+			sum := sha256.Sum256(content)
+			writeFile(b, dir, "x.farm", append(content, sum[:]...))
+			return farm("ns", "import", "n"+strings.ToLower(rand.Text()), "x.farm")
+		})
+	})
+	b.Run("file", func(b *testing.B) {
+		program := b.TempDir()
+		writeFile(b, program, "go.mod", []byte("module empty\n\ngo 1.26\n"))
+		writeFile(b, program, "main.go", []byte("package main\n\nfunc main() {}\n"))
+		farm("submit", program).run(b) // builds and sends the program
+		data := make([]byte, size)
+		reportMedian(b, func() timedCommand {
+			rand.Read(data)
+			writeFile(b, dir, "data", data)
+			return farm("submit", "--detach", "--delay", "1h", "--file", "data", program)
+		})
+	})
+}
