@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"farm/api"
 )
@@ -66,6 +67,16 @@ func TestContradictionsAreRefused(t *testing.T) {
 			t.Error("the farm has got some of this work")
 		}
 	})
+}
+
+func TestDurationGivesCommandsNoTimeout(t *testing.T) {
+	cat := []string{"cat"}
+	for want, task := range map[time.Duration]Task{0: {Command: cat}, 3 * time.Hour: {Command: cat, Timeout: 3 * time.Hour}, 2 * time.Hour: {Program: someProgram}} {
+		task.Duration = time.Hour
+		if s, err := task.request(false); err != nil || s.Timeout != int64(want) {
+			t.Errorf("the timeout is %v, want %v; %v", time.Duration(s.GetTimeout()), want, err)
+		}
+	}
 }
 
 func TestOwnExecutablesTravel(t *testing.T) {

@@ -142,7 +142,7 @@ type Task struct {
 	Resources map[string]int
 	// Duration is how long an attempt is expected to take, with Inputs for each of them. A worker that ends
 	// sooner does not get the task. It must not exceed Timeout. If Timeout is 0 and Duration is more than
-	// 5 minutes, the timeout is twice the Duration.
+	// 5 minutes, the timeout is twice the Duration, except for a command.
 	Duration time.Duration
 	// Job is the ID of the task's job, and First the position of its first input in that job. See
 	// OpenJob.
@@ -232,6 +232,9 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 	optionsOfTask.Copy(&o, t)
 	if err := o.FillRequest(s); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	if k.Name == kinds.Command { // it has no default timeout that a long Duration would have to raise
+		s.Timeout = int64(t.Timeout)
 	}
 	if t.WaitForRoom {
 		s.RoomWait = int64(roomRound)
@@ -333,6 +336,7 @@ type Info struct {
 
 	Grants       []string // as in Task
 	CreatedBytes int64    // size of the created files with their names; 0 if it has kept none. See Client.SaveFiles
+	Discarded    string   // name of one file that it has created and lost, because it lacks KeepFiles; usually empty
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -388,6 +392,7 @@ func newInfo(t *api.Task) *Info {
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
 	i.Grants, i.created, i.CreatedBytes = grantsIn(t.GetNeeds()), t.GetFiles(), int64(t.GetFiles().GetSize())
+	i.Discarded = t.GetDiscarded()
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
 	if i.Handler = kinds.HandlerIn(t.GetNeeds()); i.Queue != "" {
 		i.Kind = string(kinds.Of(t.GetKind(), i.Handler).Name)

@@ -29,6 +29,8 @@ type InputResult struct {
 	// Stderr and StderrCut are as in Info. Only MapRun.ResultsWith sets them, for commands.
 	Stderr    string
 	StderrCut bool
+	// Discarded is as in Info, for the task of the input.
+	Discarded string
 }
 
 // maxResultPageBytes is the size of the results at which a page ends early.
@@ -96,7 +98,7 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 // setOutcome copies the outcome of input k of a task. The errors in i name that input by position.
 func (x *InputResult) setOutcome(i *Info, k int, position uint64) {
 	i.valueAsResult()
-	x.Task, x.State, x.Error = i.ID, i.State, i.Error
+	x.Task, x.State, x.Error, x.Discarded = i.ID, i.State, i.Error, i.Discarded
 	if k < len(i.Results) && i.Results[k] != nil {
 		x.State, x.Value, x.Error = Succeeded, i.Results[k], nil
 		return

@@ -373,6 +373,7 @@ components:
         earlier: {type: array, items: {allOf: [{$ref: "#/components/schemas/Earlier"}]}, description: "failed attempts before the last one whose usage is known; only in task show"}
         uses: {type: array, items: {type: string}, description: "grants that it needs, as in --use"}
         created_bytes: {type: integer, format: int64, description: "size of the created files that farm keeps"}
+        discarded: {type: string, description: "name of one created file, if farm has not kept them"}
         input: {nullable: true, description: "input of its handler or command"}
         call: {type: string, description: "function that it calls"}
         inputs: {type: array, items: {nullable: true}, description: "inputs of that function"}

@@ -41,7 +41,8 @@ type execution struct {
 
 	usage          *api.Usage // nil if the command has not run
 	stdout, stderr subprocess.Capture
-	reserved       int64 // bytes of the budget that the result uses
+	reserved       int64  // bytes of the budget that the result uses
+	lostFile       string // a file that the command has created, if the task keeps none
 
 	// The lock of output guards these fields while the command runs.
 	result     spool
@@ -141,6 +142,9 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	value, err := x.value()
 	if err != nil {
 		return none, err
+	}
+	if !a.Work.KeepFiles {
+		x.lostFile = folder.Created(x.ctx)
 	}
 	report := x.report(value, nil)
 	if budget, n := x.cfg.Budget, x.reserved; n > 0 {
@@ -331,6 +335,7 @@ func (x *execution) report(value []byte, f *outcome.Failure) attempts.Report {
 	a := x.attempt
 	r := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started)),
 		Usage: x.usage, Outcome: subprocess.OutcomeOf(x.stdout, x.stderr)}
+	r.Outcome.Discarded = x.lostFile
 	if r.Outcome.Value = value; f == nil && a.JobSpec.GetFoldCall() != "" && a.JobSpec.GetKind() == a.Assign.Kind {
 		r.Outcome.ResultType = argv.OutputType
 	}

@@ -170,6 +170,7 @@ func (c *exchange) handle(t byte, body []byte) error {
 		}
 		return c.link.Reply(protocol.FrameReply, []byte(id), nil)
 	case protocol.FrameClean:
+		c.findLostFile()
 		err := c.ownFolder().Prepare(c.ctx, c.contents())
 		c.watch()
 		if err != nil {

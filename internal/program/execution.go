@@ -42,6 +42,7 @@ type execution struct {
 	subtasks       subtasks
 	stdout, stderr subprocess.Capture
 	usage          api.Usage
+	lostFile       string // a file that a call has created, if the task keeps none
 
 	// The agent's lock guards these fields. The goroutine of the execution can read process without it.
 	process      *process // nil unless the attempt has one that has started
@@ -174,7 +175,10 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		if err := x.prepare(); err != nil {
 			return nil, err
 		}
-		switch f, err = x.useProcess(); {
+		if f, err = x.useProcess(); f == nil && err == nil && !x.process.tidy {
+			x.findLostFile()
+		}
+		switch {
 		case errors.Is(err, errStale): // only the first process comes from the pool
 			x.results, x.resultBytes, x.subtasks = outcome.Results{}, 0, subtasks{}
 		case f != nil || err != nil || len(x.request.Inputs) == 0:
@@ -184,7 +188,14 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 	}
 }
 
-// contents returns what the private folder must have.
+// findLostFile sets lostFile if the last call has created a file. It ends the watch of the folder.
+func (x *execution) findLostFile() {
+	if !x.attempt.Work.KeepFiles && x.lostFile == "" {
+		x.lostFile = x.process.ownFolder().Created(x.ctx)
+	}
+}
+
+// contents returns the files and links of the private folder.
 func (x *execution) contents() workdir.Contents {
 	return workdir.Contents{Shared: x.attached.Shared, Input: x.attached.Input, Links: x.grants.Links()}
 }

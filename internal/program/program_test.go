@@ -130,6 +130,22 @@ func TestEachInputStartsInTheSameFolder(t *testing.T) {
 	}
 }
 
+func TestTaskNamesAFileThatItLoses(t *testing.T) {
+	u := use(t, sample)
+	for inputs, want := range map[string]string{"": "", "temp,remove,chdir": "", "change": "d/f", "change,,": "d/f", ",change": "d/f"} {
+		task := tasks.Task{Call: "Soil", Files: map[string][]byte{"d/f": []byte("x")}}
+		for in := range strings.SplitSeq(inputs, ",") {
+			task.Inputs = append(task.Inputs, encode(in)...)
+		}
+		if info := u.run(task); info.Err() != nil || info.Discarded != want {
+			t.Errorf("inputs %q: %q, want %q; %v", inputs, info.Discarded, want, info.Err())
+		}
+	}
+	if info := u.run(tasks.Task{Call: "Soil", Inputs: encode("create"), KeepFiles: true}); info.Discarded != "" || info.CreatedBytes == 0 {
+		t.Errorf("with KeepFiles: %+v", info)
+	}
+}
+
 func TestFunctionMain(t *testing.T) {
 	u := use(t, sample)
 	main := func(args ...string) *tasks.Info { return u.run(tasks.Task{Argv: args}) }

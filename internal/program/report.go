@@ -20,6 +20,7 @@ func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 	a := x.attempt
 	r := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started)),
 		Usage: &x.usage, Outcome: subprocess.OutcomeOf(x.stdout, x.stderr)}
+	r.Outcome.Discarded = x.lostFile
 	if f == nil {
 		f = x.fillResults(r.Outcome)
 	}

@@ -49,11 +49,23 @@ func (f *Folder) Collect(ctx context.Context, r *attempts.Report) error {
 	return nil
 }
 
+// Created returns the name of one regular file that the call has created or changed, or "" if it finds none.
+func (f *Folder) Created(ctx context.Context) string {
+	c := collector{Folder: f, ctx: ctx, oneFile: true}
+	if !errors.Is(c.list(), errFoundFile) {
+		return ""
+	}
+	return c.found[len(c.found)-1].Name
+}
+
+var errFoundFile = errors.New("the call has created a file")
+
 type collector struct {
 	*Folder
-	ctx   context.Context
-	found []output
-	index bundle.Index
+	ctx     context.Context
+	oneFile bool // list ends with errFoundFile at the first file, and skips entries that Collect refuses
+	found   []output
+	index   bundle.Index
 }
 
 // list fills found and index.
@@ -86,7 +98,11 @@ func (c *collector) find(folder openFolder, prefix string) (empty bool, err erro
 		if err := c.ctx.Err(); err != nil {
 			return err
 		}
-		return c.examine(folder, base, prefix+base)
+		err := c.examine(folder, base, prefix+base)
+		if _, refused := errors.AsType[*TaskError](err); refused && c.oneFile {
+			return nil
+		}
+		return err
 	})
 	return empty, err
 }
@@ -111,14 +127,16 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 		}
 		defer child.close()
 		empty, err := c.find(child, name+"/")
-		if empty && (p == nil || p.Kind != bundle.Folder) {
+		if err == nil && empty && (p == nil || p.Kind != bundle.Folder) {
 			c.found = append(c.found, output{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}})
 		}
 		return err
 	case s.isFile():
 		e := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(s.mode)), Size: s.size}
 		if p == nil || e != p.Entry || s.id != p.stamp.id || s.modified != p.stamp.modified || !c.hasContent(folder.fd, base, s, p) {
-			c.found = append(c.found, output{e, s})
+			if c.found = append(c.found, output{e, s}); c.oneFile {
+				return errFoundFile
+			}
 		}
 		return nil
 	case c.links[name] != "":

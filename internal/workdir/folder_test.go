@@ -205,6 +205,18 @@ func TestCollectTakesWhatTheCallHasCreatedOrChanged(t *testing.T) {
 	must(t, r.spoolRoom[attempts.Small].Acquire(t.Context(), spoolBytes[attempts.Small]))
 }
 
+func TestCreatedFindsOnlyRegularFiles(t *testing.T) {
+	f := newRig(t, Config{}).prepared(Contents{})
+	must(t, os.MkdirAll(f.Path()+"/a/empty", 0o700), os.Symlink("a", f.Path()+"/link"), os.WriteFile(f.Temp()+"/scratch", nil, 0o600))
+	if name := f.Created(t.Context()); name != "" {
+		t.Errorf("found %q", name)
+	}
+	must(t, os.WriteFile(f.Path()+"/a/file", nil, 0o600))
+	if name := f.Created(t.Context()); name != "a/file" {
+		t.Errorf("found %q", name)
+	}
+}
+
 func TestCollectRefuses(t *testing.T) {
 	r := newRig(t, Config{})
 	outside := tree{"file": "outside"}.write(t, t.TempDir())

@@ -32,7 +32,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 		v.LargeResult = transfer.EncodeManifest(t.LargeResult)
 	}
 	v.Stdout, v.Stderr, v.StdoutCut, v.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut
-	v.StdoutBytes, v.StderrBytes, v.Whole = o.StdoutBytes, o.StderrBytes, o.Whole
+	v.StdoutBytes, v.StderrBytes, v.Whole, v.Discarded = o.StdoutBytes, o.StderrBytes, o.Whole, o.Discarded
 	v.Error = o.Error
 	if v.Error == nil {
 		v.Error = impliedError(t)

@@ -171,7 +171,7 @@ func (a *actions) runCronAdd(ctx context.Context, o *cronOptions) error {
 		return err
 	}
 	defer conn.Close()
-	o.WarnOfLostFiles(ctx, a.io, true)
+	o.WarnOfLostFiles(ctx, a.io)
 	if err := o.Build(ctx, a.io, conn); err != nil {
 		return err
 	}

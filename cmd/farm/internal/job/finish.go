@@ -47,7 +47,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	}
 	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: end}).line)
 	defer bar.End()
-	failed, err := results.addAll(o.outcomes(ctx, run), o.maxFailures)
+	failed, err := results.addAll(a.warnOfDiscarded(o.outcomes(ctx, run)), o.maxFailures)
 	if err != nil {
 		bar.End()
 		if input, ok := errors.AsType[*tasks.InputError](err); ok && len(input.Input) > 0 {
@@ -76,7 +76,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	if submitted, _ := run.Progress(); submitted == 0 {
 		a.io.Message("there are no inputs, so nothing ran")
 	} else {
-		a.tellOfFiles(conn, o, run.ID, results)
+		a.tellOfFiles(conn, o, run.ID)
 	}
 	if failed > 0 {
 		if o.FoldCall != "" { // fold the results of the other inputs
@@ -113,15 +113,29 @@ func (o *jobOptions) outcomes(ctx context.Context, run *tasks.MapRun) iter.Seq2[
 	}
 }
 
-// tellOfFiles tells the user what farm has done with the output files of a job.
-func (a *actions) tellOfFiles(conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
+// warnOfDiscarded passes outcomes on, and warns at the first one whose task has lost files.
+func (a *actions) warnOfDiscarded(outcomes iter.Seq2[tasks.InputResult, error]) iter.Seq2[tasks.InputResult, error] {
+	return func(yield func(tasks.InputResult, error) bool) {
+		warned := false
+		for r, err := range outcomes {
+			if r.Discarded != "" && !warned {
+				work.TellDiscarded(a.io, r.Task, r.Discarded)
+				warned = true
+			}
+			if !yield(r, err) {
+				return
+			}
+		}
+	}
+}
+
+// tellOfFiles tells the user where the output files of a job are.
+func (a *actions) tellOfFiles(conn *connect.Connection, o *jobOptions, job string) {
 	switch {
 	case o.outDir != "":
 		work.TellSaved(a.io, conn, o.outDir)
 	case o.KeepFiles:
 		a.tellKept(job)
-	case o.InputFiles != nil && results.empty+results.filled == 0 && !work.CanWriteElsewhere(o.Grants) && (o.folder == nil || !o.folder.Warned):
-		a.io.Message("no input has a result, and %s", work.FilesAreDiscarded)
 	}
 }
 

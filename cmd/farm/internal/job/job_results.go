@@ -103,7 +103,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 		watch := &jobProgress{ctx: ctx, conn: conn, id: id, begun: time.Now()}
 		endBar = a.io.Progress(func() string { return watch.line() + work.TransferText(conn.Transfers()) }).End
 	}
-	failed, err := results.addAll(conn.JobResultsWith(ctx, id, tasks.ResultOptions{OutDir: o.outDir}), o.maxFailures)
+	failed, err := results.addAll(a.warnOfDiscarded(conn.JobResultsWith(ctx, id, tasks.ResultOptions{OutDir: o.outDir})), o.maxFailures)
 	endBar()
 	if err == nil {
 		err = results.commit(id)

@@ -96,7 +96,9 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, e
 	o.explained = a.reportHiddenResult(sig, o.Call)
 	results := sig.Results()
 	o.noValues = results.Len() == 0 || results.Len() == 1 && results.At(0).Type().String() == "error"
-	o.folder.WarnOfLostFiles(ctx, a.io, o.Call, o.KeepFiles || o.outDir != "", o.detach, o.Grants)
+	if o.detach {
+		o.folder.WarnOfLostFiles(ctx, a.io, o.Call, o.KeepFiles, o.Grants)
+	}
 	return fold, nil
 }
 

@@ -44,7 +44,7 @@ func (a *actions) runCommand() *cli.Command {
 			"Each run has an empty folder of its own, with the files of --files and --file. A program with a relative path, such as ./simulate, " +
 			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create.\n\n" +
 			"An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +
-			"time limit unless --timeout or a long --duration sets one. Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
+			"time limit unless --timeout sets one. Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
 			"Workers need --allow commands, and tokens need that right. docs/commands.md describes the environment and the limits.",
 		Flags: o.flags(
 			&cli.BoolFlag{Name: "shell", Usage: "run the command with /bin/sh, so that it can have pipes and redirections", Destination: &o.Shell},
@@ -80,7 +80,7 @@ func (a *actions) runCommand() *cli.Command {
 	}
 	cmdline.Reword(c.Flags, "timeout", "10m", "no limit")
 	cmdline.Reword(c.Flags, "memory", "of a cell", "of the command (default: no limit)")
-	cmdline.Reword(c.Flags, "duration", "the timeout is at least twice this time", "a time over 5m also sets a timeout of twice that time")
+	cmdline.Reword(c.Flags, "duration", ". Without --timeout, the timeout is at least twice this time", "")
 	cmdline.Reword(c.Flags, "preview", "records as farm reads them", "command lines")
 	cmdline.Reword(c.Flags, "file", `the code. A cell reads it with farm.ReadFile("NAME"). A program or command finds`, "the command, which finds")
 	return c

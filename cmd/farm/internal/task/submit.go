@@ -136,7 +136,9 @@ func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
 	if err != nil {
 		return err
 	}
-	o.WarnOfLostFiles(ctx, a.io, o.detach)
+	if o.detach {
+		o.WarnOfLostFiles(ctx, a.io)
+	}
 	conn, err := a.farm.Connect(ctx, o.addr)
 	if err != nil {
 		return err

@@ -167,6 +167,7 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 		line("earlier", fmt.Sprintf("attempt %d: %s", e.Number, view.UsageText(e.Usage.CPU.Seconds(), e.Usage.PeakMemory)))
 	}
 	line("created", view.SizeText(i.CreatedBytes))
+	line("discarded", console.Visible(i.Discarded))
 	if i.Kind == string(kinds.Command) && i.Value != nil {
 		if out, err := tasks.CommandOutput(i.Value); err == nil {
 			line("output", fmt.Sprintf("%d bytes; \"farm task wait %s\" prints them", len(out), i.ID))

@@ -20,10 +20,12 @@ import (
 	"farm/tasks"
 )
 
-// FilesAreDiscarded is the message for a user who may have forgotten --out-dir.
-const FilesAreDiscarded = "farm discards the files that a task creates; --out-dir FOLDER brings them here"
+// TellDiscarded warns a user who may have forgotten --out-dir. file is one of the files that a task has created.
+func TellDiscarded(streams *console.Streams, task, file string) {
+	streams.Message("task %s has created %q, but farm keeps such files only if the work starts with --out-dir FOLDER or --keep-files", task, file)
+}
 
-// MissesFile reports whether the text of a failure says that a file is missing or forbidden.
+// MissesFile reports whether an error message is about a missing or forbidden file.
 func MissesFile(text string) bool {
 	text = strings.ToLower(text)
 	return !strings.HasPrefix(text, "cannot start ") && // the worker gives its own advice
@@ -59,8 +61,8 @@ func UseFlag(to *[]string) cli.Flag {
 	})
 }
 
-// CanWriteElsewhere reports whether the grants of a task include a folder for writing.
-func CanWriteElsewhere(grants []string) bool {
+// canWriteElsewhere reports whether the grants of a task include a folder for writing.
+func canWriteElsewhere(grants []string) bool {
 	return slices.ContainsFunc(grants, func(g string) bool { return strings.HasPrefix(g, string(kinds.Write)) })
 }
 
@@ -111,8 +113,11 @@ func TellSaved(streams *console.Streams, conn *connect.Connection, dir string) {
 }
 
 // SaveFiles writes the files of a successful task into a folder. If dir is "", it only names the
-// command that does so.
+// command that does so. It warns if the farm has discarded files.
 func SaveFiles(ctx context.Context, streams *console.Streams, conn *connect.Connection, task *tasks.Info, dir string) error {
+	if task.Discarded != "" {
+		TellDiscarded(streams, task.ID, task.Discarded)
+	}
 	if dir == "" {
 		if task.CreatedBytes > 0 {
 			streams.Message("the farm keeps the created files; \"farm task wait --out-dir FOLDER %s\" writes them", task.ID)

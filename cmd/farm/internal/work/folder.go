@@ -48,8 +48,6 @@ func BuildFlags(o *tasks.BuildOptions) []cli.Flag {
 // Folder is the Go package of a program.
 type Folder struct {
 	*gobuild.Package
-	Warned bool // the user knows that created files are discarded
-
 	options tasks.BuildOptions
 }
 
@@ -96,15 +94,10 @@ func BuildFailed(streams *console.Streams, err error) error {
 	return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 }
 
-// WarnOfLostFiles tells the user if a function seems to create files that a task would discard. keeps and
-// grants are those of the task. later says that the command does not wait for the end.
-func (f *Folder) WarnOfLostFiles(ctx context.Context, streams *console.Streams, call string, keeps, later bool, grants []string) {
-	if f.Warned = !keeps && !CanWriteElsewhere(grants) && f.CreatesFiles(ctx, call); !f.Warned {
-		return
+// WarnOfLostFiles tells the user if a function seems to create files that a task would discard. This guess is for
+// commands that do not wait for the task's own report. keeps and grants are the options of the task.
+func (f *Folder) WarnOfLostFiles(ctx context.Context, streams *console.Streams, call string, keeps bool, grants []string) {
+	if !keeps && !canWriteElsewhere(grants) && f.CreatesFiles(ctx, call) {
+		streams.Message("%s seems to create files, but farm discards them unless you add --keep-files", cmp.Or(call, f.Dir))
 	}
-	remedy := FilesAreDiscarded
-	if later {
-		remedy = "farm discards them unless you add --keep-files"
-	}
-	streams.Message("%s seems to create files, but %s", cmp.Or(call, f.Dir), remedy)
 }

@@ -179,9 +179,9 @@ func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn 
 }
 
 // WarnOfLostFiles is like the method of Folder for a loaded task of any kind.
-func (o *TaskOptions) WarnOfLostFiles(ctx context.Context, streams *console.Streams, later bool) {
+func (o *TaskOptions) WarnOfLostFiles(ctx context.Context, streams *console.Streams) {
 	if o.folder != nil {
-		o.folder.WarnOfLostFiles(ctx, streams, "", o.Task.KeepFiles, later, o.Task.Grants)
+		o.folder.WarnOfLostFiles(ctx, streams, "", o.Task.KeepFiles, o.Task.Grants)
 	}
 }
 
