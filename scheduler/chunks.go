@@ -364,4 +364,6 @@ func (c *chunkStore) needed(h chunk.Hash, now int64) bool {
 }
 
 // Renewable reports whether an Upload without bytes would extend the lease of a chunk.
-func (s *State) Renewable(h chunk.Hash) bool { return s.Level >= StatedKinds && s.chunks.leases[h] != nil }
+func (s *State) Renewable(h chunk.Hash) bool {
+	return s.Level >= StatedKinds && s.chunks.leases[h] != nil
+}

@@ -26,6 +26,10 @@ type Job struct {
 	Created    int64
 	Finished   int64 // unix nanoseconds; 0 while the job is open
 
+	// CancelledTasks counts the cancelled tasks among Failed, and CancelledFolds the same for FoldFailed. Both
+	// leave out tasks that ended below the level WholeJobs.
+	CancelledTasks, CancelledFolds uint64
+
 	// Inputs is the number of inputs with which its tasks were submitted. Done is the number of
 	// inputs that have a result. Both are 0 if the job does not count its inputs.
 	Inputs, Done uint64
@@ -71,6 +75,10 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == attachedVersion {
 		attached, released, v = readAttachments(r), r.Bool(), r.Byte()
 	}
+	var cancelledTasks, cancelledFolds uint64
+	if v == cancelledTasksVersion {
+		cancelledTasks, cancelledFolds, v = r.Uint(), r.Uint(), r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -78,6 +86,7 @@ func decodeJob(b []byte) (*Job, error) {
 		Failed: r.Uint(), Folds: r.Uint(), Folded: r.Uint(), FoldFailed: r.Uint(), LastFold: r.String(), FirstError: r.String(), Created: r.Int(), Finished: r.Int()}
 	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
 	j.Attached, j.released = attached, released
+	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
 	}
@@ -106,6 +115,9 @@ const orderedVersion = 6
 // cancelledVersion is the record format of a job with AtCancel or Resuming. It has all fields of
 // orderedVersion.
 const cancelledVersion = 7
+
+// cancelledTasksVersion is the mark before the format of a job's record that counts cancelled tasks.
+const cancelledTasksVersion = 35
 
 // counted reports whether the job counts its inputs. Such a job also records its failed tasks
 // for a retry.
@@ -137,6 +149,9 @@ func (j *Job) append(b []byte) []byte {
 	}
 	if j.Attached != nil {
 		b = wire.AppendBool(j.Attached.append(append(b, attachedVersion)), j.released)
+	}
+	if j.CancelledTasks+j.CancelledFolds > 0 {
+		b = wire.AppendUint(wire.AppendUint(append(b, cancelledTasksVersion), j.CancelledTasks), j.CancelledFolds)
 	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)
@@ -268,6 +283,9 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 			s.foldInTurn(j, t, false)
 		}
 	}
+	if t.State == Cancelled && s.Level >= WholeJobs {
+		*j.cancelledCount(t)++
+	}
 	if j.counted() {
 		s.countInputs(j, t, owed)
 	}
@@ -275,6 +293,21 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 		j.FirstError = t.ID
 	}
 	s.endJob(j)
+}
+
+// cancelledCount returns CancelledFolds for a fold task, and CancelledTasks for any other one.
+func (j *Job) cancelledCount(t *TaskRecord) *uint64 {
+	if t.FoldOf != "" {
+		return &j.CancelledFolds
+	}
+	return &j.CancelledTasks
+}
+
+// uncountCancelled removes a task that a retry handles from the job's cancelled tasks, if it is one.
+func (j *Job) uncountCancelled(t *TaskRecord) {
+	if n := j.cancelledCount(t); t.State == Cancelled && *n > 0 {
+		*n--
+	}
 }
 
 // foldResults creates the fold task for the results of t, at once or in its turn. It returns

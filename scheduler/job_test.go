@@ -17,6 +17,9 @@ func checkJobs(s *State) error {
 		if j.Succeeded+j.Failed+live != j.Total || j.Folded+j.FoldFailed+j.Waiting+folds != j.Folds {
 			return fmt.Errorf("job %s: %d and %d live, counted as %+v", id, live, folds, *j)
 		}
+		if j.CancelledTasks > j.Failed || j.CancelledFolds > j.FoldFailed {
+			return fmt.Errorf("job %s counts too many cancelled tasks: %+v", id, *j)
+		}
 		if j.Sealed && live+folds == 0 && !j.Resuming { // the next step of its retry ends such a job
 			return fmt.Errorf("job %s is over and open", id)
 		}

@@ -357,6 +357,9 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 		s.rec.Put("t/"+t.ID, s.record(t))
 	}
 	s.rec.Delete(key)
+	if !onlyUnfolded {
+		j.uncountCancelled(t)
+	}
 	switch {
 	case onlyUnfolded:
 	case t.FoldOf != "":

@@ -137,6 +137,7 @@ func (s *State) reopenJobOf(t *TaskRecord) {
 	if j.counted() {
 		s.rec.Delete(unfinishedKey(j.ID, t.Order))
 	}
+	j.uncountCancelled(t)
 	if t.FoldOf != "" {
 		j.FoldFailed--
 	} else {

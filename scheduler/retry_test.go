@@ -46,6 +46,32 @@ func TestRetry(t *testing.T) {
 	}
 }
 
+func TestJobCountsItsCancelledTasks(t *testing.T) {
+	for level, want := range map[uint64]uint64{WholeJobs - 1: 0, WholeJobs: 1} {
+		s := newScene(t, 1)
+		s.do(&RaiseLevel{level})
+		s.do(&OpenJob{ID: "j", Fold: "f"})
+		for _, id := range []string{"failed", "folded", "cancelled"} {
+			s.do(&Submit{ID: id, Job: "j", Kind: Run})
+		}
+		s.do(&Cancel{ID: "cancelled"})
+		s.end("failed", Permanent)
+		s.do(&DrainWorker{Worker: "w", Drain: true})
+		s.end("folded", Success)
+		s.do(&Cancel{ID: "folded/fold"})
+		s.reload()
+		if j := s.Job("j"); j.Failed != 2 || j.FoldFailed != 1 || j.CancelledTasks != want || j.CancelledFolds != want {
+			t.Errorf("level %d: %+v", level, j)
+		}
+		s.Step(&RaiseLevel{NewestLevel})
+		s.do(&Retry{ID: "cancelled"})
+		s.do(&Retry{ID: "folded/fold"})
+		if j := s.Job("j"); j.Failed != 1 || j.CancelledTasks+j.CancelledFolds != 0 {
+			t.Errorf("level %d, after the retries: %+v", level, j)
+		}
+	}
+}
+
 // TestRetryOfJob checks the counts of open and finished jobs when their tasks are retried.
 func TestRetryOfJob(t *testing.T) {
 	s := newScene(t, 9)

@@ -459,6 +459,9 @@ type Job struct {
 	Created    time.Time
 	Finished   time.Time
 	By         string // ID of the token that opened the job; empty in an open farm
+	// Cancelled is the number of cancelled tasks among Failed, and FoldCancelled the same for FoldFailed. A farm
+	// counts them from feature level 3.
+	Cancelled, FoldCancelled uint64
 	// Incomplete is empty if the job has received the end of its input. Otherwise it is a sentence
 	// that says so, and how to continue the job. Such a job does not succeed.
 	Incomplete string
@@ -483,6 +486,7 @@ func newJob(j *api.Job) *Job {
 		Folds: j.GetFolds(), Folded: j.GetFolded(), FoldFailed: j.GetFoldFailed(), LastFold: j.GetLastFold(), FirstError: j.GetFirstError(),
 		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(), Incomplete: incompleteText(j), cancelling: j.GetCancelling(),
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
+	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
 	if s := j.GetSpec(); s != nil {
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles

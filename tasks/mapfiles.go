@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/internal/bundle"
 	"farm/internal/chunk"
+	"farm/internal/text"
 )
 
 // Limits of a map with input files.
@@ -82,7 +83,7 @@ func hashOfNames(entries []bundle.Entry) chunk.Hash {
 
 // scanInput returns the bundle of an input and its entries, or nil if the input has no files.
 func (m *mapper) scanInput(position uint64, input json.RawMessage) (*parcel, []bundle.Entry, error) {
-	what := fmt.Sprintf("the files of input %d", position)
+	what := "the files of " + text.Input(position)
 	paths, err := m.spec.InputFiles(input)
 	if err != nil {
 		return nil, nil, invalid(fmt.Errorf("%s: %w", what, err))

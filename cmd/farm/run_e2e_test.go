@@ -189,9 +189,14 @@ func (f commandFarm) testOutputLimit(t *testing.T) {
 
 func (f commandFarm) testFailures(t *testing.T) {
 	r := f.run(t, "1\n2\n3\n", "run --max-failures -1 --shell --", "echo {}; test {} != 2 || { seq 50000 >&2; exit 3; }")
-	r.has(t, exitFailed, `input 1, "2", failed`, "exit code 3 on worker n", "\n    50000\n")
+	r.has(t, exitFailed, `input 1 (the 2nd), "2", failed`, "exit code 3 on worker n", "\n    50000\n")
 	if r.out != "1\n3\n" {
 		t.Errorf("%q", r.out)
+	}
+	f.run(t, "", "run --id stopped --detach --label nowhere=1 --grid n=1..3 -- echo {n}").has(t, 0)
+	f.run(t, "", "job cancel stopped").has(t, 0)
+	if r := f.run(t, "", "job show stopped"); !strings.Contains(r.out, "cancelled    3\n") || strings.Contains(r.out, "failed") {
+		t.Errorf("%+v", r)
 	}
 	f.run(t, "", "run --shell --", "kill -SEGV $$").has(t, exitFailed, "signal SIGSEGV")
 	f.run(t, "", "run -- no-such-program").has(t, exitFailed, `cannot start "no-such-program" on worker n`)

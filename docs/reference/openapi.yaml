@@ -211,6 +211,8 @@ components:
         folds: {type: integer, format: int64, description: "number of tasks that fold results"}
         folded: {type: integer, format: int64, description: "number of successful ones"}
         fold_failed: {type: integer, format: int64, description: "number of failed ones"}
+        cancelled: {type: integer, format: int64, description: "number of cancelled tasks, which failed includes"}
+        fold_cancelled: {type: integer, format: int64, description: "number of cancelled fold tasks, which fold_failed includes"}
         last_fold: {type: string, description: "newest successful fold task; its value is the value of the fold"}
         first_error: {type: string, description: "first unsuccessful task"}
         inputs: {type: integer, format: int64, description: "number of inputs"}

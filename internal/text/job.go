@@ -2,6 +2,16 @@ package text
 
 import "fmt"
 
+// Input names an input of a job, as in "input 2 (the 3rd)". Positions count from 0, while people and the
+// placeholder {#} count from 1.
+func Input(position uint64) string {
+	n, suffix := position+1, "th"
+	if last := n % 10; last >= 1 && last <= 3 && n%100/10 != 1 {
+		suffix = [...]string{"st", "nd", "rd"}[last-1]
+	}
+	return fmt.Sprintf("input %d (the %d%s)", position, n, suffix)
+}
+
 // OpenJob returns the sentence about a job that waits for the end of its input.
 func OpenJob(id string) string {
 	return fmt.Sprintf(`job %s has not received the end of its input; if its command has ended, repeat it with "--id %[1]s" to continue the job`, id)

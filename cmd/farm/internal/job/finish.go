@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/text"
 	"farm/tasks"
 )
 
@@ -56,7 +57,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 				a.io.Message("job %s is cancelled", run.ID)
 				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 			} else {
-				a.io.Message("input %d failed, with the value %s; job %s is cancelled", input.Position, shortenText(string(input.Input)), run.ID)
+				a.io.Message("%s failed, with the value %s; job %s is cancelled", text.Input(input.Position), shortenText(string(input.Input)), run.ID)
 			}
 			if o.withInputs {
 				a.io.Message("with --max-failures -1 the job continues, and the output has the error beside each failed input")

@@ -77,7 +77,7 @@ func (a *actions) runJobLs(ctx context.Context, conn *connect.Connection, f task
 		if j.Folds > 0 {
 			folded = fmt.Sprintf("%d/%d", j.Folded, j.Folds)
 		}
-		t.Row(j.ID, j.State, view.DoneText(j), j.Failed+j.FoldFailed, folded, a.io.TimeText(j.Created), jobDuration(j))
+		t.Row(j.ID, j.State, view.DoneText(j), failedTasks(j), folded, a.io.TimeText(j.Created), jobDuration(j))
 	}
 	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
 		t.Print()
@@ -166,6 +166,9 @@ func explainWaiting(ctx context.Context, streams *console.Streams, conn *connect
 	}
 }
 
+// failedTasks returns the number of a job's failed tasks, with its folds and without the cancelled ones.
+func failedTasks(j *tasks.Job) uint64 { return j.Failed - j.Cancelled + j.FoldFailed - j.FoldCancelled }
+
 // showJob shows a job. first has the options of its first task, or is nil.
 func (a *actions) showJob(j *tasks.Job, first *tasks.Task) {
 	line := func(name string, v any) {
@@ -189,9 +192,10 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task) {
 	line("retries", j.Retries)
 	line("tasks", j.Total)
 	line("succeeded", j.Succeeded)
-	line("failed", j.Failed)
+	line("failed", j.Failed-j.Cancelled)
+	line("cancelled", j.Cancelled+j.FoldCancelled)
 	line("folded", j.Folded)
-	line("fold failed", j.FoldFailed)
+	line("fold failed", j.FoldFailed-j.FoldCancelled)
 	line("last fold", j.LastFold)
 	line("first error", j.FirstError)
 	line("created", view.Time(j.Created))
@@ -275,7 +279,7 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	if j.State == "succeeded" {
 		return nil
 	}
-	err := fmt.Errorf("job %s %s: %d of %d tasks succeeded, %d folds failed", j.ID, j.State, j.Succeeded, j.Total, j.FoldFailed)
+	err := fmt.Errorf("job %s %s: %d of %d tasks succeeded, %d folds failed", j.ID, j.State, j.Succeeded, j.Total, j.FoldFailed-j.FoldCancelled)
 	a.noteIncomplete(j)
 	if !tell {
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
@@ -292,7 +296,7 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 func (a *actions) jobFailuresCommand() *cli.Command {
 	return &cli.Command{
 		Name: "failures", Usage: "list the failed inputs of a job", UsageText: "farm job failures [flags] ID",
-		Description: "An input appears in the list when its task has no retries left. \"farm job retry\" runs the inputs again.",
+		Description: "An input appears in the list when its task has no retries left. The column INPUT counts from 0. \"farm job retry\" runs the inputs again.",
 		Flags:       cmdline.ClientFlags(),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			return a.runJobFailures(ctx, conn, args[0], c.Bool("json"))

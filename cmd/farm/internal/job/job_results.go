@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/work"
 	"farm/internal/kinds"
 	"farm/internal/records"
+	"farm/internal/text"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -118,7 +119,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 			case results.withInputs:
 				all = "all, with the error beside each failed input"
 			}
-			a.io.Message("the results end at input %d, which has failed; --max-failures -1 prints %s", input.Position, all)
+			a.io.Message("the results end at %s, which has failed; --max-failures -1 prints %s", text.Input(input.Position), all)
 			a.noteJobEnd(ctx, conn, id)
 			if o.display.failure != nil {
 				o.display.failure(input)

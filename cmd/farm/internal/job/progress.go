@@ -112,8 +112,11 @@ func jobLine(first, j *tasks.Job, passed time.Duration) string {
 	if j.Inputs > 0 && j.Folds > 0 {
 		line += fmt.Sprintf("  %d/%d tasks folded", j.Folded, j.Folds)
 	}
-	if f := j.Failed + j.FoldFailed; f > 0 {
+	if f := failedTasks(j); f > 0 {
 		line += fmt.Sprintf("  %d failed", f)
+	}
+	if n := j.Cancelled + j.FoldCancelled; n > 0 {
+		line += fmt.Sprintf("  %d cancelled", n)
 	}
 	return line
 }

@@ -19,6 +19,7 @@ import (
 	"farm/cmd/farm/internal/work"
 	"farm/internal/argv"
 	"farm/internal/records"
+	"farm/internal/text"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -125,7 +126,7 @@ func (o *runOptions) validate() (err error) {
 // checkLine returns an error if an input has no command line.
 func (o *runOptions) checkLine(position int64, input json.RawMessage) error {
 	if _, err := o.template.Expand(input, position+1); err != nil {
-		return templateError(fmt.Errorf("input %d: %w", position, err))
+		return templateError(fmt.Errorf("%s: %w", text.Input(uint64(position)), err))
 	}
 	return nil
 }
@@ -186,7 +187,7 @@ func (a *actions) previewRun(ctx context.Context, o *runOptions) error {
 		}
 		line, err := o.template.Preview(input, number+1)
 		if err != nil {
-			return templateError(fmt.Errorf("input %d: %w", number, err))
+			return templateError(fmt.Errorf("%s: %w", text.Input(uint64(number)), err))
 		}
 		if number++; a.io.OutTerm {
 			line = console.Visible(line)

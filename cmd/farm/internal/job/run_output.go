@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"farm/internal/argv"
+	"farm/internal/text"
 	"farm/tasks"
 )
 
@@ -39,7 +40,7 @@ func (a *actions) commandDisplay(tag bool) display {
 				_ = write(a.io.TextErr(), r.Input, []byte(r.Stderr)) // there is no other place to report this
 			}
 			if r.StderrCut {
-				a.io.Message("input %d wrote more to standard error than farm keeps; redirect it to a file, and get that with --out-dir", r.Position)
+				a.io.Message("%s wrote more to standard error than farm keeps; redirect it to a file, and get that with --out-dir", text.Input(r.Position))
 			}
 		},
 		failure: func(e *tasks.InputError) {
@@ -47,7 +48,7 @@ func (a *actions) commandDisplay(tag bool) display {
 				a.io.Message("task %s failed: %s", e.Task, e.Err.Message)
 				return
 			}
-			a.io.Message("input %d, %s, failed in task %s: %s", e.Position, shortenText(string(e.Input)), e.Task, e.Err.Message)
+			a.io.Message("%s, %s, failed in task %s: %s", text.Input(e.Position), shortenText(string(e.Input)), e.Task, e.Err.Message)
 		},
 	}
 }
@@ -72,12 +73,12 @@ var printedNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+([eE][0-9]+)?
 // outputAsCell returns the result of a command without its final newline, and as a number if it is one.
 // Binary output stays as it is.
 func outputAsCell(result json.RawMessage) json.RawMessage {
-	var text string
-	if !bytes.HasPrefix(result, []byte(`"`)) || json.Unmarshal(result, &text) != nil {
+	var out string
+	if !bytes.HasPrefix(result, []byte(`"`)) || json.Unmarshal(result, &out) != nil {
 		return result
 	}
-	if text = strings.TrimSuffix(text, "\n"); printedNumber.MatchString(text) {
-		return json.RawMessage(text)
+	if out = strings.TrimSuffix(out, "\n"); printedNumber.MatchString(out) {
+		return json.RawMessage(out)
 	}
-	return argv.EncodeOutput([]byte(text))
+	return argv.EncodeOutput([]byte(out))
 }

@@ -349,6 +349,9 @@ type JobJSON struct {
 	Finished   string `json:"finished,omitempty" about:"end of its last task"`
 	Incomplete string `json:"incomplete,omitempty" about:"if it has not received the end of its input: a sentence that says so, and how to continue it"`
 
+	Cancelled     uint64 `json:"cancelled,omitempty" about:"number of cancelled tasks, which failed includes"`
+	FoldCancelled uint64 `json:"fold_cancelled,omitempty" about:"number of cancelled fold tasks, which fold_failed includes"`
+
 	CPUSeconds float64 `json:"cpu_seconds,omitempty" about:"processor time of all attempts of its tasks"`
 	PeakMemory int64   `json:"peak_memory,omitempty" about:"greatest peak memory of these attempts in bytes, without those of the fold"`
 
@@ -383,7 +386,7 @@ func Failure(f *tasks.InputError) FailureJSON {
 // Job returns the object for a job.
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
-		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.CPUSeconds, j.PeakMemory,
+		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.CPUSeconds, j.PeakMemory,
 		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil}
 }
 
