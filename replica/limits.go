@@ -73,7 +73,8 @@ func (n *Node) grantFiles() openfiles.Needs {
 	if n.cfg.NoWork {
 		slots, processes = 0, 0
 	}
-	granted := limit.Grant(openfiles.Needs{Connections: MaxConnections, Slots: slots, Processes: processes}, logSegments(n.cfg.Data))
+	want := openfiles.Needs{Connections: MaxConnections, Slots: slots, Processes: processes, Sandboxed: len(n.cfg.Allow.Kinds) > 0}
+	granted := limit.Grant(want, logSegments(n.cfg.Data))
 	if granted.Slots < slots {
 		n.log.Warn("this node has fewer slots, because it may open too few files: raise ulimit -n", "slots", granted.Slots, "wanted", slots, "open_files", int(limit))
 	}

@@ -28,6 +28,23 @@ const (
 	leastFree = 192
 )
 
+// Files of a slot that also runs programs or commands.
+const (
+	// PerProgram counts the four pipes of a program's process, its handle and its two files in /proc. A
+	// running command has fewer.
+	PerProgram = 7
+	// IdlePrograms is the number of processes that can wait for a task.
+	IdlePrograms = 2
+	// Bundles is the number of bundles that can wait on disk for their upload, in each of the two lanes.
+	Bundles = 4
+	// perSupervisor counts the connection to the supervisor of commands, and its handle.
+	perSupervisor = 2
+	// perStart counts the files that are open only while a process starts, or while the worker fills a folder.
+	perStart = 8
+
+	perSandboxedSlot = (1+IdlePrograms)*PerProgram + 2*Bundles + perSupervisor + perStart
+)
+
 // Limit is a number of files that a process may open.
 type Limit int
 
@@ -58,7 +75,8 @@ func (l Limit) share(parts, most int) int { return min(max(int(l)/parts, 1), mos
 type Needs struct {
 	Connections int // to the API, including strangers
 	Slots       int
-	Processes   int // for cells; at least Slots
+	Processes   int  // for cells; at least Slots
+	Sandboxed   bool // the slots also run programs or commands
 }
 
 // ProcessesFor returns the number of processes that a worker wants for its slots. Those without an
@@ -69,10 +87,14 @@ func ProcessesFor(slots int) int { return max(4*slots, 16) }
 // is the number of files that the log has at the start.
 func (l Limit) Grant(want Needs, segments int) Needs {
 	free := max(leastFree, int(l)-segments-l.Web()-l.Strangers()-l.Peers()-max(leastOwn, int(l)/8))
-	var n Needs
+	n, perSlot := Needs{Sandboxed: want.Sandboxed}, 0
+	if want.Sandboxed {
+		perSlot = perSandboxedSlot
+	}
 	// Further processes only save time, so they leave more for clients than slots do.
-	n.Slots = min(want.Slots, free*2/3/filesPerProcess)
-	n.Processes = max(n.Slots, min(want.Processes, free/2/filesPerProcess))
-	n.Connections = min(want.Connections, free-n.Processes*filesPerProcess)
+	n.Slots = min(want.Slots, free*2/3/(filesPerProcess+perSlot))
+	sandboxes := n.Slots * perSlot
+	n.Processes = max(n.Slots, min(want.Processes, (free/2-sandboxes)/filesPerProcess))
+	n.Connections = min(want.Connections, free-sandboxes-n.Processes*filesPerProcess)
 	return n
 }

@@ -3,6 +3,8 @@ package program
 import (
 	"slices"
 	"time"
+
+	"farm/internal/openfiles"
 )
 
 // Limits of the processes that wait for a task. The caller of each function in this file must hold the agent's lock.
@@ -10,14 +12,14 @@ const (
 	// IdleTime is the time after which a waiting process ends.
 	IdleTime = time.Minute
 	// IdlePerSlot is the number of waiting processes for each slot of the worker.
-	IdlePerSlot = 2
+	IdlePerSlot = openfiles.IdlePrograms
 	// idleCPU is the processor time after which a waiting process ends. It has concealed a goroutine, or init has started one.
 	idleCPU = 200 * time.Millisecond
 	// idleBytes is the resident memory that a waiting process can hold while an attempt has booked memory.
 	idleBytes = 48 << 20
 )
 
-// identity has what the tasks of one process have in common. A process can keep anything that it has seen, and its
+// identity has the settings that all tasks of one process share. A process can keep anything that it has seen, and its
 // sandbox and limits never change.
 type identity struct {
 	token              string

@@ -14,13 +14,11 @@ import (
 
 	"farm/internal/attempts"
 	"farm/internal/bundle"
+	"farm/internal/openfiles"
 )
 
-// Limits of the bundles that wait for their uploads.
-const (
-	memoryBytes   = 32 << 10 // size of one that waits in memory
-	maxSpoolFiles = 128      // number of small ones on disk
-)
+// memoryBytes is the greatest size of a bundle that waits in memory for its upload.
+const memoryBytes = 32 << 10
 
 // spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits for room.
 var spoolBytes = [attempts.Lanes]int64{attempts.Small: 512 << 20, attempts.Large: 2 * bundle.MaxSize}
@@ -158,9 +156,10 @@ func changedWhileRead(name string, err error) error {
 // spool writes the bundle into a file without a name, which the report keeps open.
 func (c *collector) spool(r *attempts.Report) error {
 	size := c.index.Size()
-	room := c.dir.spoolRoom[attempts.LaneOf(size)]
+	lane := attempts.LaneOf(size)
+	room := c.dir.spoolRoom[lane]
 	// Each bundle counts with a minimum, which limits the open files.
-	weight := max(size, spoolBytes[attempts.Small]/maxSpoolFiles)
+	weight := max(size, spoolBytes[lane]/int64(openfiles.Bundles*c.dir.cfg.Slots))
 	if err := room.Acquire(c.ctx, weight); err != nil {
 		return err
 	}

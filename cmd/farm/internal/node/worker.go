@@ -154,7 +154,7 @@ func uniqueName() string {
 
 func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 	limit := openfiles.Current()
-	granted := limit.Grant(openfiles.Needs{Slots: o.slots, Processes: openfiles.ProcessesFor(o.slots)}, 0)
+	granted := limit.Grant(openfiles.Needs{Slots: o.slots, Processes: openfiles.ProcessesFor(o.slots), Sandboxed: len(o.allow.Kinds) > 0}, 0)
 	if granted.Slots < o.slots {
 		o.log.Warn("this worker has fewer slots, because it may open too few files: raise ulimit -n", "slots", granted.Slots, "wanted", o.slots, "open_files", int(limit))
 	}

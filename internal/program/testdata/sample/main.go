@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -110,6 +112,20 @@ func Wait() {
 	for {
 		farm.Progress(1, 2)
 		time.Sleep(time.Millisecond)
+	}
+}
+
+// Hold reports the ID of its process as its progress, and returns after a SIGUSR1.
+func Hold() int {
+	released := make(chan os.Signal, 1)
+	signal.Notify(released, syscall.SIGUSR1)
+	for {
+		farm.Progress(os.Getpid(), math.MaxInt32)
+		select {
+		case <-released:
+			return os.Getpid()
+		case <-time.After(time.Millisecond):
+		}
 	}
 }
 
