@@ -153,8 +153,8 @@ func writeFiles(dir string, files map[string][]byte) error {
 	return nil
 }
 
-// outputProblems describes what is wrong with the files in a folder. With the results of the job, the folder
-// must have exactly the files of these. Without, each file must be whole.
+// outputProblems checks the output files in a folder, and returns a text for each fault. Each file must be whole.
+// lines has the results of the job, or is nil. If it has them, the folder needs exactly the files that they name.
 func (w *fileWork) outputProblems(dir string, lines []string) (problems []string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && (lines != nil || !os.IsNotExist(err)) {

@@ -263,7 +263,7 @@ func (s *fileSender) send(ctx context.Context) error {
 	return nil
 }
 
-// read sets the manifests of the group's parcels. It uploads those of new tasks.
+// read sets the manifests of the group's parcels. If the tasks are new, it also uploads the parcels.
 func (s *fileSender) read(ctx context.Context, parcels []*parcel) error {
 	if !s.exists {
 		return s.c.upload(ctx, parcels, s.progress)

@@ -15,8 +15,8 @@ import (
 
 // Limits of the results whose files are on their way into a folder.
 const (
-	// savedResults is the number of results that wait for their files, and that of the results whose files
-	// arrive together. The latter end early at savedBytes of files.
+	// At most savedResults results wait for their files. One download has the files of as many results, or of
+	// fewer if they reach savedBytes.
 	savedResults, savedBytes = 512, 64 << 20
 	// waitingValues is the size in bytes of the values of all these results, unless one has more.
 	waitingValues = 32 << 20
@@ -54,7 +54,7 @@ func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 // A resultSource yields the ends of inputs, until yield returns false.
 type resultSource func(ctx context.Context, yield func(inputEnd) bool) error
 
-// deliver passes the results of source to yield, each after its files if o names a folder. keeps says whether the
+// deliver passes the results of source to yield, each after its files if o names a folder. keeps is true if the
 // tasks keep files. deliver returns no error after yield has returned false.
 func (c *Client) deliver(ctx context.Context, o ResultOptions, keeps bool, yield func(InputResult, error) bool, source resultSource) error {
 	switch {

@@ -149,7 +149,7 @@ func withoutExtension(path string) string {
 	return path
 }
 
-// folder returns what the program dirname prints. Unlike path.Dir, it keeps "." and ".." in the path.
+// folder returns the folder of a path, like the program dirname. Unlike path.Dir, it keeps "." and ".." in the path.
 func folder(path string) string {
 	name := strings.TrimRight(path, "/")
 	if dir := strings.TrimRight(name[:strings.LastIndexByte(name, '/')+1], "/"); dir != "" {

@@ -242,7 +242,7 @@ func (s *scanner) expression(at place) {
 	}
 }
 
-// command skips at least one byte outside quotes. start says whether it begins a word.
+// command skips at least one byte outside quotes. start is true if that byte begins a word.
 func (s *scanner) command(start bool) {
 	nested := len(s.open) > 1
 	switch c := s.rest[0]; {

@@ -30,16 +30,16 @@ type piece struct {
 	form form
 }
 
-// form says what the text of a piece can mean.
+// form is the kind of a piece: plain text, a placeholder, or braces whose meaning depends on the input.
 type form uint8
 
 const (
 	literal  form = iota
-	whole         // {} or a part of it
+	whole         // {}, or a form such as {.} that selects a part of the input
 	sequence      // {#}
 	named         // a word in braces. An input with columns must have it
 	numbered      // a number in braces. The input must have this column
-	attached      // the same after a letter, a digit or a point, where a regular expression can have it too
+	attached      // a number in braces after a letter, a digit or a point. It can also be a count, as in the regular expression a{3}
 	doubtful      // other braces, as in {print $1}, ${HOME} or [0-9]{3}. They are text unless a column has this name
 )
 
@@ -196,7 +196,7 @@ func (t *Template) Program() string {
 	return name
 }
 
-// word is a piece after its input is known.
+// word is a piece in which an input has replaced the placeholder.
 type word struct {
 	text    string
 	isValue bool     // values replace the text
@@ -337,7 +337,7 @@ func (f *filler) word(p piece) (w word, err error) {
 	return w, err
 }
 
-// checkText returns an error if braces that name no column are probably meant to.
+// checkText returns an error if braces name no column, although the user has probably meant one.
 func (f *filler) checkText(p piece, name string) error {
 	switch {
 	case p.form != doubtful && f.isRow:

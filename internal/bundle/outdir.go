@@ -52,7 +52,7 @@ type staged struct {
 	temp  string // empty for a folder
 }
 
-// OpenOutDir creates the folder if necessary, and removes what a killed process has left in it.
+// OpenOutDir creates the folder if necessary, and removes the temporary files of a killed process from it.
 func OpenOutDir(path string) (*OutDir, error) {
 	if err := os.MkdirAll(path, 0o777); err != nil {
 		return nil, err

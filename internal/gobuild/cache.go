@@ -33,7 +33,7 @@ type cache struct {
 	maxBytes int64
 }
 
-// openCache creates the cache in dir. By default it is in the user's cache folder, or else in that of Go.
+// openCache creates the cache in dir. By default it is in the user's cache folder, or else in Go's cache.
 func openCache(dir string, t *toolchain) (cache, error) {
 	if dir == "" {
 		base, err := os.UserCacheDir()

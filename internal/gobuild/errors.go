@@ -100,7 +100,7 @@ func (p *Package) explainCgo(ctx context.Context, arch, output string) string {
 	return ""
 }
 
-// excludedDirs returns the folders of which the go command says that it can use none of their files.
+// excludedDirs returns the folders in which build constraints exclude all files, from the output of the go command.
 func excludedDirs(output string) (dirs []string) {
 	for line := range strings.SplitSeq(output, "\n") {
 		if _, dir, ok := strings.Cut(line, "build constraints exclude all Go files in "); ok {

@@ -68,7 +68,7 @@ type File struct {
 	err error // the first syntax error
 }
 
-// listed is what "go list" says about a package.
+// listed is the output of "go list" for a package.
 type listed struct {
 	Dir, ImportPath, Name                            string
 	Standard                                         bool
@@ -272,7 +272,7 @@ func (p *Package) ownSource(ctx context.Context, arch string, l listed) (*Source
 	return s, nil
 }
 
-// imported returns what the go command knows about the packages with these import paths. A package that
+// imported returns the output of "go list" for the packages with these import paths. A package that
 // it cannot find has no name and no files.
 func (p *Package) imported(ctx context.Context, paths []string) (map[string]listed, error) {
 	p.mu.Lock()

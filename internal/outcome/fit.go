@@ -27,7 +27,7 @@ const (
 	maxShownBytes   = 64 << 10  // the shortened form of a value that is omitted
 )
 
-// Limits describes what the farm of a worker stores of an outcome.
+// Limits describes how much of an outcome a worker's farm can store.
 type Limits struct {
 	OutputBytes int  // of standard output that is kept with a task, and the same of standard error
 	Chunks      bool // the worker can upload chunks

@@ -90,7 +90,7 @@ func (x *execution) sizeLimit() subprocess.Size {
 	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory), Mapped: runtimeBytes + subprocess.Mappable(x.memory)}
 }
 
-// watch begins to limit what the program writes into its folder, unless it already does.
+// watch begins to limit the size of the program's folder. Further calls have no effect until ownFolder.
 func (p *process) watch() {
 	if p.stopWatch != nil {
 		return

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// CommandRules states what all commands of a worker cannot reach.
+// CommandRules lists the paths that no command of a worker can reach.
 type CommandRules struct {
 	Hidden []string // files and folders that commands can neither read nor change; they need not exist
 	// Work contains the folders of tasks. It is like Hidden, except for Command.Folders.

@@ -26,7 +26,7 @@ var (
 // ErrSupervisor reports that the process which watched a command has died. The command is not to blame.
 var ErrSupervisor = errors.New("the supervisor of the command has died")
 
-// Usage is what a program or all processes of a command have used.
+// Usage has the resources that a program, or all processes of a command, have used.
 type Usage struct {
 	CPU    time.Duration // processor time since the start
 	Memory int64         // present memory in bytes, without files that the kernel can read again

@@ -14,7 +14,7 @@ import (
 // MaxGrants is the greatest number of grants of a worker.
 const MaxGrants = 32
 
-// Grants is what a worker offers beyond private folders, or the part of it that a task has asked for. The
+// Grants has the access beyond private folders that a worker offers, or that a task has asked for. The
 // values are the real paths of the folders, and empty for the network.
 type Grants map[kinds.Grant]string
 
@@ -48,7 +48,7 @@ func ParseGrants(texts []string) (Grants, error) {
 	return grants, nil
 }
 
-// Capabilities returns what a worker with these grants announces, sorted.
+// Capabilities returns the sorted capabilities of a worker with these grants.
 func (gs Grants) Capabilities() []string {
 	var list []string
 	for g := range gs {

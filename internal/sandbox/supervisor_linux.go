@@ -185,7 +185,8 @@ func (s *supervisor) run(o order) (goOn bool) {
 	return goOn && s.link.send(last) == nil
 }
 
-// beyondOwnPeak returns the kernel's peak of a child, or 0 if it may be that of this process, with which each child begins.
+// beyondOwnPeak returns the peak memory that the kernel reports for a child. A child inherits the peak of this process,
+// so the result is 0 unless the child has exceeded it.
 func (s *supervisor) beyondOwnPeak(peak int64) int64 {
 	const margin = 1 << 20 // the kernel counts pages only approximately
 	if peak > s.ownPeak+margin {

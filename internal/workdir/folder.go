@@ -16,7 +16,7 @@ import (
 	"farm/internal/bundle"
 )
 
-// tempSuffix turns the path of a folder into that of its temporary folder.
+// tempSuffix follows a folder's path in the path of its temporary folder.
 const tempSuffix = ".tmp"
 
 // bloatedBytes is the size of a directory from which it is not used again. It would stay slow, because some file
@@ -134,7 +134,7 @@ func (f *Folder) openRoot() (*os.Root, error) {
 	return root, nil
 }
 
-// Clean removes what the last call has left, and its input. Prepare does so too, so Clean only frees the
+// Clean removes the input and the created files of the last call. Prepare does so too, so Clean only frees the
 // disk earlier. After an error the caller must call Remove.
 func (f *Folder) Clean() error {
 	defer f.dir.forgetUse(f)

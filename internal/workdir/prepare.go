@@ -19,7 +19,7 @@ import (
 	"farm/internal/bundle"
 )
 
-// Contents is what a call finds in its folder.
+// Contents lists the files and links that a call finds in its folder.
 type Contents struct {
 	Shared, Input *api.Manifest     // bundles; can be nil
 	Links         map[string]string // paths of granted folders, by their names in the folder
@@ -150,7 +150,7 @@ func (f *Folder) unpack(root *os.Root, r *bundle.Reader) (map[string]*placed, er
 	})
 }
 
-// place creates a file or a folder, and records what it needs to recognise a change.
+// place creates a file or a folder, and records its state, so that a change is noticed.
 func (f *Folder) place(root *os.Root, p *placed, content io.Reader) (err error) {
 	sum := newSum()
 	p.present = f.sweeps
@@ -188,7 +188,7 @@ func (f *Folder) placeLinks(links map[string]string) error {
 	return nil
 }
 
-// placedAt returns what the worker has put at a name, or nil.
+// placedAt returns the file or folder that the worker has created under a name, or nil.
 func (f *Folder) placedAt(name string) *placed { return cmp.Or(f.input[name], f.shared[name]) }
 
 // readClock reads the time of the file system, unless the last reading is later than all placed files.

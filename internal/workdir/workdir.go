@@ -2,8 +2,8 @@
 // and shared bundles, and a private [Folder] for each running call.
 //
 // A folder has its own copy of the shared files, and keeps it from one call to the next. Before each call, the
-// package compares the files with what it has written, and replaces the changed ones. So a call never sees
-// what an earlier one has done, and a large shared folder is copied once for each slot.
+// package compares the files with their recorded state, and replaces the changed ones. So a call never sees
+// the changes of an earlier one, and a large shared folder is copied once for each slot.
 //
 // The package never starts a process, never follows a link in a folder, and never trusts a folder to stay
 // unchanged while it reads.

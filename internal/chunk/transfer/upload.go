@@ -94,7 +94,7 @@ func (u *Uploader) Flush() error {
 	return u.err
 }
 
-// send starts the upload of the batch, when that of the previous one has ended.
+// send waits until the previous batch has arrived, and then starts the upload of the present one.
 func (u *Uploader) send() {
 	u.wait()
 	u.renew()

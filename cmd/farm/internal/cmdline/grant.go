@@ -2,8 +2,8 @@ package cmdline
 
 import "github.com/urfave/cli/v2"
 
-// RepeatedFlag returns a flag that appends each of its values to a list. In contrast to those of ListFlag,
-// the values can contain commas.
+// RepeatedFlag returns a flag that the user can repeat, and that appends each value to a list. Unlike
+// ListFlag, it does not split a value at commas.
 func RepeatedFlag(name, usage string, list *[]string) cli.Flag {
 	return &cli.GenericFlag{Name: name, Usage: usage, Value: Setter(func(text string) error {
 		*list = append(*list, text)

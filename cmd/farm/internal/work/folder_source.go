@@ -23,7 +23,8 @@ func (f *Folder) Signature(ctx context.Context, streams *console.Streams, call s
 	return sig, sourceFailed(ctx, streams, err)
 }
 
-// sourceFailed reports an error of the source: those of the compiler as they are, and others as wrong usage.
+// sourceFailed handles an error that occurred while farm read the source. It prints the compiler's messages
+// unchanged, and turns other errors into usage errors.
 func sourceFailed(ctx context.Context, streams *console.Streams, err error) error {
 	if _, compile := errors.AsType[*gobuild.CompileError](err); compile || err == nil || ctx.Err() != nil {
 		return BuildFailed(streams, err)
