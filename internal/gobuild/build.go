@@ -69,7 +69,7 @@ func (p *Package) sourceFor(ctx context.Context, arch string) (*Source, error) {
 	if arch == hostArch {
 		return p.Source, nil
 	}
-	list, err := p.list(ctx, arch, nil, "-find", ".")
+	list, err := p.find(ctx, arch, ".")
 	if err != nil {
 		return nil, p.compileError(err)
 	}

@@ -351,6 +351,14 @@ func TestErrorsNameTheUsersCode(t *testing.T) {
 	wantParts(t, fmt.Sprint(err), "plain has no go.mod")
 }
 
+// Reading the imports of the runtime would take a sixth of the start of an unchanged program.
+func TestLoadSkipsTheImportsOfTheRuntime(t *testing.T) {
+	p := load(t, tree{"go.mod": goMod, "a.go": "package a\n\nimport _ \"farm\"\n"}.write(t, t.TempDir()))
+	if list, err := p.find(t.Context(), hostArch, "-find=false", "-deps", "."); err != nil || len(list) != 2 {
+		t.Errorf("the go command has read %d packages; %v", len(list), err)
+	}
+}
+
 func TestCheckCall(t *testing.T) {
 	t.Parallel()
 	p := load(t, tree{"go.mod": goMod, "c.go": "package main\n\nimport \"C\"\n\nfunc Fast() {}\n",

@@ -95,11 +95,11 @@ func Load(ctx context.Context, dir string, o Options) (*Package, error) {
 	if err := p.prepareOverlay(); err != nil {
 		return nil, err
 	}
-	list, err := p.list(ctx, hostArch, nil, "-find", ".", runtimePath)
+	list, err := p.find(ctx, hostArch, ".", runtimePath)
 	if err == nil && slices.ContainsFunc(list, clashesWithRuntime) {
 		p.runtimePath = otherRuntimePath
 		if p.root, err = p.cache.goroot(p.tool, p.runtimePath); err == nil {
-			list, err = p.list(ctx, hostArch, nil, "-find", ".")
+			list, err = p.find(ctx, hostArch, ".")
 		}
 	}
 	if err != nil {
@@ -240,7 +240,29 @@ func (p *Package) writeOverlay(temp string, generated map[string][]byte) (string
 
 // list runs "go list", and returns at least one package.
 func (p *Package) list(ctx context.Context, arch string, env []string, args ...string) ([]listed, error) {
-	out, err := p.run(ctx, invocation{verb: "list", arch: arch, env: env, args: append([]string{"-e", listedFields}, args...)})
+	return p.listWith(ctx, invocation{arch: arch, env: env, args: args})
+}
+
+// find is list for the user's own package. Even with -find, the go command reads all imported packages, and the
+// runtime imports half of the standard library. So the go command gets empty files in place of the runtime's.
+func (p *Package) find(ctx context.Context, arch string, patterns ...string) ([]listed, error) {
+	dir := filepath.Join(p.root, "src", p.runtimePath)
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, fmt.Errorf("read the cache of programs: %w", err)
+	}
+	empty := map[string][]byte{}
+	for _, e := range entries {
+		if !e.IsDir() {
+			empty[filepath.Join(dir, e.Name())] = []byte("package farm\n")
+		}
+	}
+	return p.listWith(ctx, invocation{arch: arch, generated: empty, args: append([]string{"-find"}, patterns...)})
+}
+
+func (p *Package) listWith(ctx context.Context, in invocation) ([]listed, error) {
+	in.verb, in.args = "list", append([]string{"-e", listedFields}, in.args...)
+	out, err := p.run(ctx, in)
 	if err != nil {
 		return nil, err
 	}
