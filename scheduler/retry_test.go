@@ -51,9 +51,9 @@ func TestJobCountsItsCancelledTasks(t *testing.T) {
 		s := newScene(t, 1)
 		s.do(&RaiseLevel{level})
 		s.do(&OpenJob{ID: "j", Fold: "f"})
-		for _, id := range []string{"failed", "folded", "cancelled"} {
-			s.do(&Submit{ID: id, Job: "j", Kind: Run})
-		}
+		s.do(&Submit{ID: "failed", Job: "j", Kind: Run})
+		s.do(&Submit{ID: "folded", Job: "j", Kind: Run})
+		s.do(&Submit{ID: "cancelled", Job: "j", Kind: Run, Delay: second})
 		s.do(&Cancel{ID: "cancelled"})
 		s.end("failed", Permanent)
 		s.do(&DrainWorker{Worker: "w", Drain: true})

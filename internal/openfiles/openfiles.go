@@ -30,9 +30,9 @@ const (
 
 // Files of a slot that also runs programs or commands.
 const (
-	// PerProgram counts the four pipes of a program's process, its handle and its two files in /proc. A
-	// running command has fewer.
-	PerProgram = 7
+	// PerProgram counts the four pipes of a program's process, its handle, its two files in /proc and the
+	// notifications of its seccomp filter. A running command has fewer.
+	PerProgram = 8
 	// IdlePrograms is the number of processes that can wait for a task.
 	IdlePrograms = 2
 	// Bundles is the number of bundles that can wait on disk for their upload, in each of the two lanes.

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -255,14 +257,24 @@ func TestIdleProcessExpires(t *testing.T) {
 func TestOpenFilesOfAProcessAreCounted(t *testing.T) {
 	m := startMachine(t, 0)
 	m.warm("a")
-	open := func() int {
-		list, err := os.ReadDir("/proc/self/fd")
-		m.must(err)
-		return len(list)
-	}
-	before := open()
+	before := openFiles(t)
 	m.warm("b")
-	if added := open() - before; added > openfiles.PerProgram {
-		t.Errorf("a process has %d files, but package openfiles counts %d", added, openfiles.PerProgram)
+	added := slices.DeleteFunc(openFiles(t), func(file string) bool { return slices.Contains(before, file) })
+	if len(added) > openfiles.PerProgram {
+		t.Errorf("a process has the files %q, but package openfiles counts %d", added, openfiles.PerProgram)
 	}
+}
+
+// openFiles describes the descriptors of this process, without the connections and the data of the shared farm.
+func openFiles(t *testing.T) (files []string) {
+	list, err := os.ReadDir("/proc/self/fd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range list {
+		if target, err := os.Readlink("/proc/self/fd/" + e.Name()); err == nil && !strings.HasPrefix(target, "socket:") && !strings.HasPrefix(target, shared.dir) {
+			files = append(files, e.Name()+" "+target)
+		}
+	}
+	return files
 }
