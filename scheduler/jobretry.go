@@ -356,10 +356,10 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	if s.releaseTask(t) {
 		s.rec.Put("t/"+t.ID, s.record(t))
 	}
-	s.rec.Delete(key)
 	if !onlyUnfolded {
 		j.uncountCancelled(t)
 	}
+	s.rec.Delete(key)
 	switch {
 	case onlyUnfolded:
 	case t.FoldOf != "":
