@@ -356,6 +356,9 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	if s.releaseTask(t) {
 		s.rec.Put("t/"+t.ID, s.record(t))
 	}
+	if !onlyUnfolded {
+		j.uncountCancelled(t)
+	}
 	s.rec.Delete(key)
 	switch {
 	case onlyUnfolded:

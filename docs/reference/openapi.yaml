@@ -211,6 +211,8 @@ components:
         folds: {type: integer, format: int64, description: "number of tasks that fold results"}
         folded: {type: integer, format: int64, description: "number of successful ones"}
         fold_failed: {type: integer, format: int64, description: "number of failed ones"}
+        cancelled: {type: integer, format: int64, description: "number of cancelled tasks, which failed includes"}
+        fold_cancelled: {type: integer, format: int64, description: "number of cancelled fold tasks, which fold_failed includes"}
         last_fold: {type: string, description: "newest successful fold task; its value is the value of the fold"}
         first_error: {type: string, description: "first unsuccessful task"}
         inputs: {type: integer, format: int64, description: "number of inputs"}
@@ -373,6 +375,7 @@ components:
         earlier: {type: array, items: {allOf: [{$ref: "#/components/schemas/Earlier"}]}, description: "failed attempts before the last one whose usage is known; only in task show"}
         uses: {type: array, items: {type: string}, description: "grants that it needs, as in --use"}
         created_bytes: {type: integer, format: int64, description: "size of the created files that farm keeps"}
+        discarded: {type: string, description: "name of one created file, if farm has not kept them"}
         input: {nullable: true, description: "input of its handler or command"}
         call: {type: string, description: "function that it calls"}
         inputs: {type: array, items: {nullable: true}, description: "inputs of that function"}

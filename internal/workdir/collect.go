@@ -14,13 +14,11 @@ import (
 
 	"farm/internal/attempts"
 	"farm/internal/bundle"
+	"farm/internal/openfiles"
 )
 
-// Limits of the bundles that wait for their uploads.
-const (
-	memoryBytes   = 32 << 10 // size of one that waits in memory
-	maxSpoolFiles = 128      // number of small ones on disk
-)
+// memoryBytes is the greatest size of a bundle that waits in memory for its upload.
+const memoryBytes = 32 << 10
 
 // spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits for room.
 var spoolBytes = [attempts.Lanes]int64{attempts.Small: 512 << 20, attempts.Large: 2 * bundle.MaxSize}
@@ -49,11 +47,23 @@ func (f *Folder) Collect(ctx context.Context, r *attempts.Report) error {
 	return nil
 }
 
+// Created returns the name of one regular file that the call has created or changed, or "" if it finds none.
+func (f *Folder) Created(ctx context.Context) string {
+	c := collector{Folder: f, ctx: ctx, oneFile: true}
+	if !errors.Is(c.list(), errFoundFile) {
+		return ""
+	}
+	return c.found[len(c.found)-1].Name
+}
+
+var errFoundFile = errors.New("the call has created a file")
+
 type collector struct {
 	*Folder
-	ctx   context.Context
-	found []output
-	index bundle.Index
+	ctx     context.Context
+	oneFile bool // list ends with errFoundFile at the first file, and skips entries that Collect refuses
+	found   []output
+	index   bundle.Index
 }
 
 // list fills found and index.
@@ -86,7 +96,11 @@ func (c *collector) find(folder openFolder, prefix string) (empty bool, err erro
 		if err := c.ctx.Err(); err != nil {
 			return err
 		}
-		return c.examine(folder, base, prefix+base)
+		err := c.examine(folder, base, prefix+base)
+		if _, refused := errors.AsType[*TaskError](err); refused && c.oneFile {
+			return nil
+		}
+		return err
 	})
 	return empty, err
 }
@@ -111,14 +125,16 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 		}
 		defer child.close()
 		empty, err := c.find(child, name+"/")
-		if empty && (p == nil || p.Kind != bundle.Folder) {
+		if err == nil && empty && (p == nil || p.Kind != bundle.Folder) {
 			c.found = append(c.found, output{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}})
 		}
 		return err
 	case s.isFile():
 		e := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(s.mode)), Size: s.size}
 		if p == nil || e != p.Entry || s.id != p.stamp.id || s.modified != p.stamp.modified || !c.hasContent(folder.fd, base, s, p) {
-			c.found = append(c.found, output{e, s})
+			if c.found = append(c.found, output{e, s}); c.oneFile {
+				return errFoundFile
+			}
 		}
 		return nil
 	case c.links[name] != "":
@@ -140,9 +156,10 @@ func changedWhileRead(name string, err error) error {
 // spool writes the bundle into a file without a name, which the report keeps open.
 func (c *collector) spool(r *attempts.Report) error {
 	size := c.index.Size()
-	room := c.dir.spoolRoom[attempts.LaneOf(size)]
+	lane := attempts.LaneOf(size)
+	room := c.dir.spoolRoom[lane]
 	// Each bundle counts with a minimum, which limits the open files.
-	weight := max(size, spoolBytes[attempts.Small]/maxSpoolFiles)
+	weight := max(size, spoolBytes[lane]/int64(openfiles.Bundles*c.dir.cfg.Slots))
 	if err := room.Acquire(c.ctx, weight); err != nil {
 		return err
 	}
