@@ -161,6 +161,7 @@ func TestPagesOnAFarm(t *testing.T) {
 		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
+	t.Run("README", func(t *testing.T) { runPage(t, "../README.md", bin) })
 	t.Run("http", func(t *testing.T) {
 		for _, tool := range []string{"curl", "jq", "python3"} {
 			if _, err := exec.LookPath(tool); err != nil && os.Getenv("FARM_TEST_TOOLS") != "required" {

@@ -54,7 +54,7 @@ func awaitReady(t *testing.T, nodes ...*runningNode) {
 	}
 }
 
-// The test follows the life of the farm in the README.
+// The test follows the life of a secured farm of three nodes, as docs/operate.md starts it.
 func TestSecuredFarm(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
