@@ -40,7 +40,26 @@ func (m *mixed) updateDespiteConflicts() (tries int) {
 	return tries
 }
 
-// The rules for guards, reservations and transactions without a worker begin when the last node is
+// followsInSeries reports whether a transaction is assigned while another one with its namespace runs.
+func (m *mixed) followsInSeries() bool {
+	m.t.Helper()
+	for range 40 { // a worker gets tasks in advance only after short attempts
+		m.expect("", `import "ns/pair"; pair.n++`, "")
+	}
+	first, err := m.Submit(m.ctx, tasks.Task{Source: `import ("time"; "ns/pair"); pair.n++; time.Sleep(time.Hour)`})
+	m.must(err)
+	second, err := m.Submit(m.ctx, tasks.Task{Source: `import "ns/pair"; pair.n++`})
+	m.must(err)
+	info, err := second.Get(m.ctx)
+	m.must(err)
+	_, err = m.Cancel(m.ctx, first.ID)
+	m.must(err)
+	_, err = second.Wait(m.ctx)
+	m.must(err)
+	return info.State == tasks.Running
+}
+
+// The rules for guards, reservations, series and transactions without a worker begin when the last node is
 // upgraded, although a new leader and a new worker could use them earlier.
 func TestWaitingRulesNeedAllNodes(t *testing.T) {
 	m := startMixed(t, released.Level2)
@@ -53,6 +72,9 @@ func TestWaitingRulesNeedAllNodes(t *testing.T) {
 		}
 		m.expect("", `import "farm"; farm.Send("box", "Put", 1); farm.Send("box", "Put", 2); farm.Send("box", "End"); 0`, "0")
 		m.expect("box", "In.Put(0)", "")
+		if m.expect("pair", "n := 0", ""); m.followsInSeries() {
+			t.Error("at level 2 a transaction is assigned in advance")
+		}
 	})
 	if tries := m.updateDespiteConflicts(); tries != 5 {
 		t.Errorf("at level 2 the update has needed %d tries", tries)

@@ -13,6 +13,7 @@ func (s *State) enqueueNamespace(n *NamespaceRecord) {
 		s.assignMore(n)
 	case n.tasks[0].IsTransaction():
 		s.enqueueIfFirst(n.tasks[0])
+		s.noteSeries(n)
 	case s.delayNamespace(n):
 	case n.tasks[0].Kind != Run:
 		s.workerless = append(s.workerless, n)
@@ -49,7 +50,7 @@ func (s *State) assignReady() {
 	for again := true; again; {
 		for s.followUp() {
 		}
-		again = s.assignCandidates()
+		again = s.assignCandidates() || len(s.extensible) > 0
 	}
 }
 
@@ -94,6 +95,8 @@ func (s *State) followUp() bool {
 		if t := takeFirst(&s.commits); t.State == Queued && t.behindIn() == nil {
 			s.carryOut(nil, t)
 		}
+	case len(s.extensible) > 0:
+		s.extendSeries(takeFirst(&s.extensible))
 	default:
 		return false
 	}
@@ -148,7 +151,7 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 	return !t.IsTransaction() && t.Order > before.Order && before.requires() == nil && !s.inBackoff(t) && (t.Attempt < maxInAdvance || woken)
 }
 
-// assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace.
+// assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace or series.
 func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	s.Seq++
 	t.seq = s.Seq
@@ -163,4 +166,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	s.uniqueKeys.release(t, true)
 	s.touch(t)
 	s.emit(Effect{Kind: Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
+	if len(t.places) > 0 && !shared {
+		s.noteSeries(t.places[0])
+	}
 }

@@ -12,6 +12,13 @@ func (s *State) complete(c *Complete) Result {
 		s.revokeNamespace(n)
 		return refuse(Stale, "namespace %s is at epoch %d version %d, the attempt began from epoch %d version %d", n.Name, n.Epoch, n.Version, c.Epoch, c.BaseVersion)
 	}
+	if t.InAdvance() {
+		if !t.continuesSeries(c.BaseVersion) { // likewise
+			s.revokeTransaction(t)
+			return refuse(Stale, "attempt %d of task %s did not begin from the current versions of its namespaces", c.Attempt, c.Task)
+		}
+		s.completeStamps(t, c.Access)
+	}
 	r := s.completeAllowed(c, n)
 	cause, parts := r.Detail, c.Parts
 	var children []*Submit
@@ -156,6 +163,7 @@ func (s *State) returnAttempts(c *Return) Result {
 		switch t := s.attemptOn(w, a); {
 		case t == nil:
 		case t.Cancelling:
+			s.revokeFollowers(t)
 			s.finish(t, Cancelled, nil)
 		default:
 			s.countReturn(w, t)
@@ -201,18 +209,26 @@ func (s *State) unassign(t *TaskRecord) {
 		s.Order++
 		served = s.Order
 	}
-	shared := false
+	series := t.series()
+	shared := len(series) > 1
 	if n := s.namespaces[t.Home()]; n != nil {
 		n.running--
 		shared = n.running > 0
 	}
 	s.placement.Release(s.workers.detach(t, shared, s.Level), served)
+	if len(series) > 1 && series[0] == t {
+		s.restartAge(series[1])
+	}
+	if t.InAdvance() {
+		t.Options.Sharing.inAdvance = false
+	}
 	s.leavePlaces(t)
 }
 
 // requeue changes a running task to queued. It keeps its position in its namespace. The caller
 // must queue it for assignment.
 func (s *State) requeue(t *TaskRecord) {
+	s.revokeFollowers(t)
 	s.unassign(t)
 	t.State = Queued
 	s.touch(t)
@@ -222,8 +238,11 @@ func (s *State) requeue(t *TaskRecord) {
 }
 
 // requeueWithSuccessors queues a running task again. It also revokes the later tasks of the same
-// namespace, because they build on this one.
+// namespace or series, because they build on this one. It does nothing for a task that is already revoked.
 func (s *State) requeueWithSuccessors(t *TaskRecord) {
+	if t.State != Running {
+		return
+	}
 	if t.Home() == "" {
 		s.requeue(t)
 		if s.inBackoff(t) {
@@ -243,6 +262,7 @@ func (s *State) requeueWithSuccessors(t *TaskRecord) {
 
 // revoke takes a running task back from its worker, and tells the worker.
 func (s *State) revoke(t *TaskRecord) {
+	s.revokeFollowers(t) // first, or the worker would return them
 	s.emit(Effect{Kind: Revoked, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()})
 	s.requeue(t)
 }

@@ -32,7 +32,7 @@ func (t *TaskRecord) Circling() bool {
 // countReturn counts the current attempt of a task if its worker returns it because the worker stops.
 func (s *State) countReturn(w *Worker, t *TaskRecord) {
 	ran := s.Clock - t.Started
-	if n := s.namespaces[t.Home()]; s.Level < Resources || !w.Drain || ran < cutShortAfter || n != nil && n.tasks[0] != t {
+	if s.Level < Resources || !w.Drain || ran < cutShortAfter || s.follows(t) {
 		return
 	}
 	c := &t.options().cutShort

@@ -76,7 +76,8 @@
 // as one change, which makes a new version.
 //
 // A task can also import other namespaces (transaction.go), or leave the queues until a
-// namespace changes (blocked.go).
+// namespace changes (blocked.go). Transactions with the same namespaces follow each other
+// on one worker too (series.go).
 //
 // # Records
 //

@@ -103,7 +103,8 @@ type traffic struct {
 
 	nodes bool // includes full disks and starts of nodes
 
-	reads map[AttemptRef][]Stamp // of running transactions; nil without transactions, see share
+	reads  map[AttemptRef][]Stamp // of running transactions; nil without transactions, see share
+	series bool                   // see shareInSeries
 }
 
 func newTraffic(seed uint64, s *State) *traffic {
@@ -334,6 +335,9 @@ func (g *traffic) complete() Command {
 	t := tasks[g.rnd.IntN(len(tasks))]
 	if n := g.s.namespaces[t.Home()]; n != nil && !g.one(10) {
 		t = n.tasks[0]
+	}
+	if t.InAdvance() && !g.one(10) {
+		t = t.series()[0]
 	}
 	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: Success, Outcome: []byte("out"),
 		Duration: int64(g.rnd.IntN(int(second / 10)))}

@@ -85,6 +85,8 @@ const (
 	Reservations = 3
 	// strandedTransactions is the level from which a transaction without a worker leaves its lines.
 	strandedTransactions = 3
+	// transactionSeries is the level from which a worker gets transactions of one line in advance, see series.go.
+	transactionSeries = 3
 	// exactPlacement is the level from which a replica that has just loaded its state places every task like
 	// the others, see placement.Placement.SetExact.
 	exactPlacement = 3

@@ -100,6 +100,9 @@ func (s *State) takePlaces(t *TaskRecord) {
 		t.places = append(t.places, n)
 	}
 	s.enqueueIfFirst(t)
+	if len(t.places) > 0 {
+		s.noteSeries(t.places[0])
+	}
 }
 
 // leavePlaces removes a transaction from its lines. It must not be a candidate.

@@ -28,7 +28,7 @@ type AwaitedAttempt struct {
 }
 
 // WorkerSilent is like WorkerLost, but the worker keeps the attempts in Awaited. It cannot keep an
-// attempt that is being cancelled, or that is behind another one in its namespace. If it keeps none,
+// attempt that is being cancelled, or that is behind another one in its namespace or series. If it keeps none,
 // Step removes the worker. The command needs the level Patience.
 type WorkerSilent struct {
 	WorkerLost
@@ -101,8 +101,19 @@ func (s *State) attemptOn(w *Worker, a AttemptRef) *TaskRecord {
 	return nil
 }
 
-// follows reports whether a running task is behind another one in its namespace.
-func (s *State) follows(t *TaskRecord) bool { return t.Home() != "" && s.Head(t.Namespace) != t }
+// firstInSlot returns the first of the running tasks that share a slot with a running one.
+func (s *State) firstInSlot(t *TaskRecord) *TaskRecord {
+	switch {
+	case t.InAdvance():
+		return t.places[0].tasks[0]
+	case t.Home() != "":
+		return s.Head(t.Namespace)
+	}
+	return t
+}
+
+// follows reports whether a running task is behind another one in its namespace or series.
+func (s *State) follows(t *TaskRecord) bool { return s.firstInSlot(t) != t }
 
 // patientWorker returns the worker to which a command about patience refers.
 func (s *State) patientWorker(id string, incarnation uint64) (*Worker, Result) {
@@ -134,13 +145,16 @@ func (s *State) workerSilent(c *WorkerSilent) Result {
 	}
 	s.workers.changed(w)
 	tasks := w.assigned()
-	spared := func(t *TaskRecord) bool { return kept[t] || t.Home() != "" && kept[s.Head(t.Namespace)] }
+	spared := func(t *TaskRecord) bool { return kept[s.firstInSlot(t)] }
 	s.blame(w, w.begun(tasks, c.Began, c.Guess), spared, c.Cause)
 	tasks = slices.DeleteFunc(tasks, func(t *TaskRecord) bool { return kept[t] })
 	for _, t := range tasks {
-		if t.Home() != "" && w.has(t) {
+		switch {
+		case !w.has(t): // it was revoked together with an earlier task
+		case t.Home() != "":
 			s.revokeWithSuccessors(t)
-		} else if t.Home() == "" { // the worker may have a new session already
+		default: // the worker may have a new session already
+			s.revokeFollowers(t)
 			s.emit(Effect{Kind: Revoked, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
 		}
 	}

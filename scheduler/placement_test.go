@@ -21,7 +21,7 @@ func checkWorkers(s *State) error {
 			if t.State != Running || s.tasks[t.ID] != t || !w.has(t) {
 				return fmt.Errorf("worker %s has task %s, which does not run", w.ID, t.ID)
 			}
-			if n := s.namespaces[t.Home()]; n == nil || n.tasks[0] == t {
+			if n := s.namespaces[t.Home()]; n == nil && t.behindIn() == nil || n != nil && n.tasks[0] == t {
 				load++
 			}
 		}

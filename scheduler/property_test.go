@@ -165,7 +165,7 @@ func checkTasks(s *State) error {
 		if n != nil {
 			places += count(n.tasks, func(x *TaskRecord) bool { return x == t })
 		}
-		if t.awaiting || t.Blocked() || t.stranded || t.Granted() || t.behindIn() != nil {
+		if t.awaiting || t.Blocked() || t.stranded || t.Granted() || t.State == Queued && t.behindIn() != nil {
 			places++
 		}
 		if n == nil || !s.inBackoff(t) {
@@ -312,7 +312,9 @@ func TestInvariants(t *testing.T) {
 		g := newTraffic(rapid.Uint64().Draw(t, "seed"), s)
 		g.nodes = rapid.Bool().Draw(t, "nodes")
 		if rapid.Bool().Draw(t, "sharing") {
-			g.share()
+			if g.share(); rapid.Bool().Draw(t, "series") {
+				g.shareInSeries()
+			}
 		}
 		h := newHistory()
 		twins := []*twin{s.twin()} // the first twin does not write its records before the end

@@ -53,6 +53,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 		condition.Closes = false
 	}
 	s.observe().Reported(t, c)
+	s.revokeFollowers(t)
 	if t.Cancelling {
 		s.finish(t, Cancelled, nil)
 		return

@@ -18,6 +18,22 @@ func (s *State) stamps(names []string) (list []Stamp) {
 	return list
 }
 
+func sumOfVersions(s *State, t *TaskRecord) (sum uint64) {
+	for _, r := range s.stamps(t.Namespaces()) {
+		sum += r.Version
+	}
+	return sum
+}
+
+// stampsInSeries returns the reads of a transaction whose worker has passed the namespaces on correctly.
+func stampsInSeries(s *State, t *TaskRecord) []Stamp {
+	reads := s.stamps(t.Namespaces())
+	for i := range reads {
+		reads[i].Changed = 0
+	}
+	return reads
+}
+
 // importing returns the Sharing of a submission, or nil without imports.
 func importing(reads, writes []string) *Sharing {
 	if len(reads)+len(writes) == 0 {
@@ -38,6 +54,12 @@ func (g *traffic) share() {
 	if !g.one(8) {
 		g.s.Step(&RaiseLevel{Transactions})
 	}
+}
+
+// shareInSeries makes most transactions use the same namespaces, on workers that know series.
+func (g *traffic) shareInSeries() {
+	g.series = true
+	g.s.Step(&RaiseLevel{transactionSeries})
 }
 
 // others returns random namespaces, which rarely include own.
@@ -66,6 +88,10 @@ func (g *traffic) sharingCommand() Command {
 		c = g.plainCommand()
 	}
 	switch c := c.(type) {
+	case *WorkerUp:
+		if g.series {
+			c.Node = c.Worker
+		}
 	case *Submit:
 		g.addImports(c)
 	case *PutSchedule:
@@ -104,6 +130,12 @@ func (g *traffic) addImports(c *Submit) {
 		names := g.others(c.Namespace)
 		c.Options.Sharing = importing(names, g.selection(names...))
 	}
+	if g.series && c.Kind == Run && !g.one(10) {
+		if c.Namespace != "n0" {
+			c.Namespace = ""
+		}
+		c.Options.Sharing = importing(nil, slices.DeleteFunc([]string{"n0", "n1"}, func(name string) bool { return name == c.Namespace }))
+	}
 }
 
 // access returns an access that writes some of its reads. It is rarely invalid.
@@ -124,6 +156,9 @@ func (g *traffic) access(reads []Stamp) *Access {
 func (g *traffic) addAccess(c *Complete) {
 	t := g.s.tasks[c.Task]
 	reads := g.reads[AttemptRef{t.ID, t.Attempt}]
+	if t.InAdvance() && !g.one(10) {
+		reads, c.BaseVersion = stampsInSeries(g.s, t), sumOfVersions(g.s, t)
+	}
 	switch k := g.rnd.IntN(20); {
 	case k < 4:
 		c.Status = Blocked
@@ -209,9 +244,29 @@ func hasLivingWorker(s *State, t *TaskRecord) bool {
 	})
 }
 
+// checkSeries checks a task of a line together with the one before it.
+func checkSeries(t, before *TaskRecord) error {
+	if t.State != Running || !t.IsTransaction() && !before.IsTransaction() {
+		return nil
+	}
+	names := func(t *TaskRecord) []string { return slices.Sorted(slices.Values(t.Namespaces())) }
+	if !t.InAdvance() || before.State != Running || before.Worker != t.Worker || t.Predecessor() != before || !slices.Equal(names(t), names(before)) {
+		return fmt.Errorf("task %s runs behind %s, but not in its series", t.ID, before.ID)
+	}
+	return nil
+}
+
 func checkLineMembers(s *State) error {
 	for name, n := range s.namespaces {
-		for _, t := range n.tasks {
+		for i, t := range n.tasks {
+			if t.InAdvance() && t.State != Running {
+				return fmt.Errorf("task %s is %s, but counts as assigned in advance", t.ID, t.State)
+			}
+			if i > 0 {
+				if err := checkSeries(t, n.tasks[i-1]); err != nil {
+					return err
+				}
+			}
 			if s.tasks[t.ID] != t || t.Home() != name && !slices.Contains(t.places, n) {
 				return fmt.Errorf("task %s does not belong in the line of %s", t.ID, name)
 			}
@@ -233,7 +288,7 @@ func checkBlocked(s *State) error {
 			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), name, len(s.blocked.byNamespace[name]))
 		}
 	}
-	if len(want) != len(s.blocked.byNamespace) || len(s.blocked.changed)+len(s.blocked.handOvers)+len(s.commits) > 0 {
+	if len(want) != len(s.blocked.byNamespace) || len(s.blocked.changed)+len(s.blocked.handOvers)+len(s.commits)+len(s.extensible) > 0 {
 		return fmt.Errorf("blocked tasks, changes or commits are left over")
 	}
 	return nil
@@ -300,6 +355,9 @@ func (p *player) access(id string) *Access {
 }
 
 func (p *player) addAccess(c *Complete) {
+	if t := p.s.Task(c.Task); t != nil && t.InAdvance() {
+		p.reads[t.ID] = stampsInSeries(p.s, t)
+	}
 	switch {
 	case p.f.has("blocked"):
 		c.Status = Blocked

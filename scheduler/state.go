@@ -102,6 +102,7 @@ type State struct {
 	delayed    delayedTasks
 	workerless []*NamespaceRecord      // namespaces whose first task needs no worker
 	commits    []*TaskRecord           // tasks of the kind Commit that are first in their lines
+	extensible []*NamespaceRecord      // namespaces whose series may get more transactions
 	dropped    int64                   // see droppedKey
 	deadlines  heap.Heap[deadlineItem] // live tasks with a deadline
 	unfolded   map[string]bool         // finished tasks whose results wait to be folded in order
@@ -239,7 +240,12 @@ func (s *State) loadTask(t *TaskRecord) error {
 		if w == nil || w.Incarnation != t.Incarnation {
 			return fmt.Errorf("runs on unknown worker %q", t.Worker)
 		}
-		s.placement.LoadBooking(s.workers.attach(t, w, n != nil && n.running > 0, s.Level))
+		shared := n != nil && n.running > 0
+		if t.InAdvance() { // earlier transactions of its series are already in the lines
+			first := s.Head(t.Options.imports()[0].Name)
+			shared = first != nil && first.State == Running
+		}
+		s.placement.LoadBooking(s.workers.attach(t, w, shared, s.Level))
 		if n != nil {
 			n.running++
 		}

@@ -10,6 +10,7 @@ import (
 // A transaction is a task that imports namespaces. It has a place in the line of its own namespace
 // and of each one that it writes, and it starts when it is first in all of them (line.go). For the
 // placement it is a private task: its worker gets a copy of each namespace and keeps none.
+// Further transactions with the same namespaces can follow it there (series.go).
 //
 // A transaction has no place in a namespace that it only reads. Its report names the versions that
 // it has read, and it runs again if one of them is no longer current (access.go). After
@@ -41,6 +42,7 @@ type Sharing struct {
 	condition Condition // of the last wait, see condition.go
 	granted   bool      // see reservation.go
 	barred    []string  // tokens whose workers must not get the task, see machine.go
+	inAdvance bool      // see series.go
 }
 
 func (x *Sharing) append(b []byte) []byte {
@@ -49,11 +51,14 @@ func (x *Sharing) append(b []byte) []byte {
 		b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, im.Name), im.Written), im.absent)
 	}
 	b = wire.AppendString(wire.AppendBool(wire.AppendUint(b, uint64(x.Conflicts)), x.Blocked), x.RerunBy)
-	if x.granted || x.condition != (Condition{}) || len(x.barred) > 0 { // only from level 3
+	if x.granted || x.condition != (Condition{}) || len(x.barred) > 0 || x.inAdvance { // only from level 3
 		b = x.condition.append(wire.AppendBool(b, x.granted))
 	}
-	if len(x.barred) > 0 {
+	if len(x.barred) > 0 || x.inAdvance {
 		b = appendStrings(b, x.barred)
+	}
+	if x.inAdvance {
+		b = wire.AppendBool(b, true)
 	}
 	return b
 }
@@ -69,6 +74,9 @@ func readSharing(r *wire.Reader) *Sharing {
 	}
 	if len(r.Rest()) > 0 {
 		x.barred = readStrings(r)
+	}
+	if len(r.Rest()) > 0 {
+		x.inAdvance = r.Bool()
 	}
 	return x
 }

@@ -386,6 +386,9 @@ func (p *player) complete(id string) Command {
 		if n := p.s.Namespace(t.Namespace); n != nil {
 			c.BaseVersion = n.Version
 		}
+		if t.InAdvance() {
+			c.BaseVersion = sumOfVersions(p.s, t)
+		}
 	}
 	c.Attempt = uint32(f.number("attempt", int64(c.Attempt)))
 	c.Worker = f.text("worker", c.Worker)

@@ -175,6 +175,9 @@ func (s *State) blame(w *Worker, begun []*TaskRecord, spared func(*TaskRecord) b
 // requeueLost queues or ends the tasks that a worker has lost. Those in namespaces must have been revoked.
 func (s *State) requeueLost(tasks []*TaskRecord) {
 	for _, t := range tasks {
+		if t.State.Final() { // it was being cancelled, and an earlier transaction of its series has revoked it
+			continue
+		}
 		if t.Home() == "" {
 			s.requeueWithSuccessors(t)
 		}

@@ -94,8 +94,8 @@ func declarationsHash(a *attempts.Attempt) uint64 {
 	switch {
 	case a.Namespace != nil:
 		return a.Namespace.DeclarationsHash
-	case a.Assign.GetShared() != nil: // sources that differ only in the names of namespaces share their code
-		return uint64(len(a.Assign.Shared.Namespaces))
+	case a.Shared != nil: // sources that differ only in the names of namespaces share their code
+		return uint64(len(a.Shared.Namespaces))
 	case a.JobSpec != nil:
 		return maphash.String(sourceHashSeed, a.JobSpec.Source)
 	case a.Work != nil:
@@ -184,8 +184,8 @@ func newRequest(a *attempts.Attempt) *request {
 	if a.Namespace != nil {
 		req.namespace = a.Namespace.Name
 	}
-	if a.Assign.Shared != nil {
-		req.addShared(a.Assign.Shared)
+	if a.Shared != nil {
+		req.addShared(a.Shared)
 	}
 	wk := a.Work
 	req.args, req.files = wk.Args, wk.Files

@@ -185,7 +185,7 @@ func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
 	switch res, ready := e.fetchInputs(p, cr); {
 	case !ready:
 		return res
-	case a.Assign.Shared != nil:
+	case a.Shared != nil:
 		return e.runShared(p, cr, exchange)
 	}
 	return exchange()

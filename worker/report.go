@@ -96,7 +96,7 @@ func (e *cellExecutor) buildReport(a *attempts.Attempt, res result, out attemptO
 		e.stored().FillPartial(r.Outcome, &res.response.results)
 	}
 	chunks := e.stored().Seal(r, a.Assign, f)
-	chunks = append(chunks, e.addAccess(r, a.Assign.Shared, res.response)...)
+	chunks = append(chunks, e.addAccess(r, a.Shared, res.response)...)
 	addCondition(r, res.response)
 	report := attempts.Report{Complete: r, Chunks: chunks}
 	if res.response != nil && res.response.reservedBytes > 0 {

@@ -21,7 +21,7 @@ import (
 	"farm/namespace"
 )
 
-// The leader sends a transaction with the items of all its namespaces, and the worker keeps none of
+// A transaction gets the items of all its namespaces from the leader or its predecessor, and the worker keeps none of
 // them. Of a large variable, the child first gets only the beginning, which has the types. It asks for
 // the values that its code can reach before it runs anything.
 
@@ -50,7 +50,7 @@ func (req *request) addShared(shared *api.Shared) {
 
 // runShared runs a transaction. exchange sends its request to the child.
 func (e *cellExecutor) runShared(p *process, cr *childRequest, exchange func() result) result {
-	if why := cr.attempt.Assign.Shared.Refusal; why != "" {
+	if why := cr.attempt.Shared.Refusal; why != "" {
 		return result{response: &response{failure: &outcome.Failure{Kind: outcome.Limit, Message: why, Permanent: true}}}
 	}
 	var needed []namespace.ItemName
@@ -73,7 +73,7 @@ func (e *cellExecutor) runShared(p *process, cr *childRequest, exchange func() r
 func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName, fetch func(m *api.Manifest, whole bool) ([]byte, error)) *outcome.Failure {
 	req, size := cr.request, uint64(0)
 	req.omitted = nil
-	for _, n := range cr.attempt.Assign.Shared.Namespaces {
+	for _, n := range cr.attempt.Shared.Namespaces {
 		items, imported := req.imports[n.Stamp.GetNamespace()]
 		if !imported {
 			items = req.items
@@ -196,7 +196,7 @@ func (e *cellExecutor) checkLevel(a *attempts.Attempt) *outcome.Failure {
 	if !a.Assign.MayCheckpoint && (nsimport.UsesResources(a.Work.GetSource()) || nsimport.UsesResources(a.JobSpec.GetSource())) {
 		return &outcome.Failure{Kind: outcome.Invalid, Message: noResources, Permanent: true}
 	}
-	if e.cfg.Messages == nil || e.cfg.Messages() || a.Assign.Shared != nil {
+	if e.cfg.Messages == nil || e.cfg.Messages() || a.Shared != nil {
 		return nil
 	}
 	if nsimport.Communicates(a.Work.GetSource()) || nsimport.Communicates(a.JobSpec.GetSource()) {

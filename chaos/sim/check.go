@@ -315,6 +315,7 @@ func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
 		b.valid = k != nil && k.current != nil && *k.current == (attemptID{x.Worker, x.Incarnation, x.Task, x.Attempt}) &&
 			c.workers[x.Worker] == x.Incarnation && (k.home() == "" || k.epoch == x.Epoch && c.version(k.namespace) == x.BaseVersion)
 		b.outdated = x.Access != nil && slices.ContainsFunc(x.Access.Reads, func(r scheduler.Stamp) bool { return r != c.state.Stamp(r.Namespace) })
+		b.outdated = b.outdated && !(b.valid && k.inAdvance) // see checkAdvanceReport
 	}
 	return b
 }
@@ -333,6 +334,9 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 			c.queues.set(x)
 		}
 	case *scheduler.Complete:
+		if ok && b.valid {
+			c.checkAdvanceReport(c.tasks[x.Task], x)
+		}
 		if !ok {
 			c.w.stats.Refused++
 		} else if !b.valid {
@@ -600,6 +604,7 @@ func (c *checker) checkAssignment(e *scheduler.Effect) {
 		c.w.fail("delay", "task %s starts %d ns too early", k.id, k.due-c.clock)
 	}
 	c.checkStart(k)
+	c.joinSeries(k, e)
 	c.checkTurn(k)
 	k.current = &attemptID{e.Worker, e.Incarnation, k.id, e.Attempt}
 	k.highest, k.epoch, k.started = e.Attempt, e.Task.Epoch, true
@@ -623,10 +628,10 @@ func (c *checker) checkBusySlots() {
 			l = &load{spaces: map[string]bool{}}
 			loads[k.current.worker] = l
 		}
-		if k.home() == "" || !l.spaces[k.home()] {
+		if k.slot() == "" || !l.spaces[k.slot()] {
 			l.units++
 		}
-		l.spaces[k.home()] = true
+		l.spaces[k.slot()] = true
 	}
 	for _, w := range c.state.Workers() {
 		c.checkSuspects(w.ID)

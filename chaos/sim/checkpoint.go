@@ -56,8 +56,12 @@ func (x *execution) seen() (b []byte) {
 	if x.Namespace != nil {
 		b = fmt.Append(b, x.cachedItems())
 	}
-	for _, n := range x.Assign.Shared.GetNamespaces() {
-		b = fmt.Append(b, n.Stamp.Namespace, n.Stamp.Version, n.Stamp.Changed)
+	if x.Shared != nil { // without the times of the stamps, which a transaction in a series does not know
+		versions := map[string]uint64{}
+		for _, n := range x.Shared.Namespaces {
+			versions[n.Stamp.Namespace] = n.Stamp.Version
+		}
+		b = fmt.Append(b, versions, x.view.fingerprint())
 	}
 	for _, d := range x.Assign.After {
 		b = fmt.Appendf(b, "%s=%s%x", d.Task, d.Value, d.LargeResult.GetHashes())

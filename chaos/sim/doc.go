@@ -42,7 +42,9 @@
 //	serial    a transaction with effects has read the state at its commit, and one without
 //	          has read the state of one entry during its attempt
 //	line      a transaction starts when no older task is in its lines, no task overtakes
-//	          it, and nothing else changes these namespaces while it runs
+//	          it, and nothing else changes these namespaces while it runs, except for its series
+//	series    a worker gets a transaction in advance only if it knows series, behind one with
+//	          the same namespaces, and while no task waits for a change of these
 //	starve    a transaction that has a place in all of its namespaces has no conflict
 //	wake      a task is blocked exactly until one of its namespaces changes
 //	fence     farm accepts reports only from the current attempt, based on the committed

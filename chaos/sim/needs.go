@@ -176,12 +176,12 @@ func (c *checker) candidatesOf(worker string, task *expectedTask) (n int, more b
 		if k.current == nil || k.current.worker != worker {
 			continue
 		}
-		if k.home() == "" || spaces[k.home()] == 0 {
+		if k.slot() == "" || spaces[k.slot()] == 0 {
 			n++
 		}
-		spaces[k.home()]++
+		spaces[k.slot()]++
 	}
-	return n, task.home() == "" || spaces[task.namespace] == 1
+	return n, task.slot() == "" || spaces[task.slot()] == 1
 }
 
 // checkSnooze checks a task that postponed itself.

@@ -249,5 +249,8 @@ func (c *checker) checkPatience() {
 }
 
 func (c *checker) follows(t *scheduler.TaskRecord) bool {
+	if t.InAdvance() {
+		return c.state.Head(t.Namespaces()[0]) != t
+	}
 	return t.Home() != "" && c.state.Head(t.Namespace) != t
 }

@@ -269,8 +269,10 @@ func (d *planner) addLevel() {
 	d.add(Event{At: at, Do: doRaise, N: scheduler.NewestLevel})
 }
 
-func (d *planner) addFault(kind string) {
-	e := Event{At: d.at(), Do: kind, For: time.Duration(1+d.below(400)) * 10 * time.Millisecond}
+func (d *planner) addFault(kind string) { d.addFaultAt(d.at(), kind) }
+
+func (d *planner) addFaultAt(at time.Duration, kind string) {
+	e := Event{At: at, Do: kind, For: time.Duration(1+d.below(400)) * 10 * time.Millisecond}
 	switch kind {
 	case doKill, doPause, doCut, doEcho, doForge, doDrain, doUse:
 		e.Who = fmt.Sprint("w", 1+d.below(len(d.plan.Slots)))

@@ -97,7 +97,7 @@ func (c *checker) checkBooking(k *expectedTask, worker string, units int, more b
 		c.w.stats.Booked++
 	}
 	asking := slices.DeleteFunc(slices.Clone(c.asking), func(o *expectedTask) bool { return o.current == nil || o.current.worker != worker })
-	if !more && slices.ContainsFunc(asking, func(o *expectedTask) bool { return o.home() == k.home() }) {
+	if !more && slices.ContainsFunc(asking, func(o *expectedTask) bool { return o.slot() == k.slot() }) {
 		c.w.fail("book", "task %s shares a slot of %s, although a task in that slot has requirements", k.id, worker)
 	}
 	if len(asking) == 0 || !more {

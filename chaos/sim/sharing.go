@@ -35,7 +35,7 @@ const accounts = "abcde"
 func letters(names string) []string { return strings.Split(names, "") }
 
 func (k work) shares() bool {
-	return k.op == opTransfer || k.op == opWait || k.op == opSend || k.op == opCommit
+	return k.op == opTransfer || k.op == opWait || k.op == opSend || k.op == opCommit || k.op == opOverdraw || k.op == opStall
 }
 
 // ---- generated events ----
@@ -56,6 +56,11 @@ func (d *planner) addSharing() {
 			} else {
 				d.addSharer(at)
 			}
+		}
+	}
+	if d.plan.Task < 50*time.Millisecond { // workers get no long attempts in advance
+		for range 2 + d.below(5) {
+			d.addSeries(max(d.at(), d.plan.Events[i].At))
 		}
 	}
 }
@@ -182,7 +187,7 @@ func (k *worker) viewOf(x *execution) view {
 	if x.Namespace != nil {
 		v.contents[x.Namespace.Name] = x.cachedItems()
 	}
-	for _, n := range x.Assign.Shared.GetNamespaces() {
+	for _, n := range x.Shared.GetNamespaces() {
 		items := map[string]string{}
 		for _, it := range n.Items {
 			items[it.Key] = string(it.Value)
@@ -192,11 +197,9 @@ func (k *worker) viewOf(x *execution) view {
 	return v
 }
 
-// reportShared completes the report of an attempt that has not failed. The cause, which farm
-// ignores then, tells the checker what the attempt has read.
+// reportShared completes the report of an attempt that has not failed.
 func (x *execution) reportShared(r *attempts.Report) {
 	v := x.view
-	r.Cause = v.fingerprint()
 	a := &api.Access{Reads: v.stamps}
 	lacking := slices.DeleteFunc(letters(x.work.reads+x.work.writes), func(name string) bool { return v.contents[name] != nil })
 	switch {
@@ -207,7 +210,7 @@ func (x *execution) reportShared(r *attempts.Report) {
 	case x.Namespace != nil:
 		addChanges(r, &v.transfer(x.Task, x.Namespace.Name)[0].Delta)
 	default:
-		for _, w := range v.transfer(x.Task, x.Assign.Shared.GetOwn()+x.work.writes) {
+		for _, w := range v.transfer(x.Task, x.Shared.GetOwn()+x.work.writes) {
 			a.Writes = append(a.Writes, &api.NamespaceDelta{Namespace: w.Namespace, Put: putItems(&w.Delta), Delete: w.Delta.Delete})
 		}
 	}

@@ -37,6 +37,8 @@ type expectedSharing struct {
 	waited    bool     // it has left its lines for a condition
 	backedOff bool     // it has left its lines for a backoff
 	stranded  bool     // it has left its lines for lack of a worker
+	inAdvance bool     // its newest attempt was assigned behind another transaction
+	series    string   // names the namespaces if that attempt is in a series
 	saw       string   // fingerprint of the reads of its last report
 	couldSee  []string // fingerprints of its namespaces after the entries of its attempt
 }
@@ -109,6 +111,9 @@ func (c *checker) checkTurn(k *expectedTask) {
 		if o == nil || o == k || t.Blocked() || len(k.imports)+len(o.imports) == 0 || !o.isAheadOf(k) || c.isStranded(t) {
 			continue
 		}
+		if o.current != nil && o.inSeriesWith(k) {
+			continue
+		}
 		for _, name := range k.uses() {
 			if c.needsPlace(k, name) && c.needsPlace(o, name) {
 				c.w.fail("line", "task %s starts, although task %s is ahead of it in namespace %s", k.id, o.id, name)
@@ -156,7 +161,7 @@ func (c *checker) followSharedReport(k *expectedTask, x *scheduler.Complete, b p
 	case t.State == scheduler.Succeeded:
 		c.addChildren(k)
 		return
-	case t.Failures != b.failed && c.state.Level >= scheduler.Transactions && len(k.uses()) > 0:
+	case t.Failures != b.failed && k.work.op != opOverdraw && c.state.Level >= scheduler.Transactions && len(k.uses()) > 0:
 		c.w.fail("blame", "a valid report of task %s counts as a failure: %q", k.id, t.Causes)
 	case t.State.Final():
 		return
@@ -185,7 +190,7 @@ func (c *checker) applyTransfer(k *expectedTask) {
 	now := c.contentsFor(k)
 	writes := now.transfer(k.id, k.namespace+k.work.writes)
 	if len(writes) == 0 && k.work.op != opSend {
-		if c.w.stats.Observed++; !slices.Contains(k.couldSee, k.saw) {
+		if c.w.stats.Observed++; !k.inAdvance && !slices.Contains(k.couldSee, k.saw) {
 			c.w.fail("serial", "task %s has observed a state of %q that did not exist during its attempt", k.id, k.uses())
 		}
 		return
@@ -211,7 +216,7 @@ func (c *checker) followChange(by *expectedTask, name string, was uint64) {
 	}
 	for _, k := range c.bank.sharers {
 		switch {
-		case k.current != nil && len(k.imports) > 0 && c.needsPlace(k, name):
+		case k.current != nil && len(k.imports) > 0 && c.needsPlace(k, name) && !(k.inAdvance && k.inSeriesWith(by)):
 			c.w.fail("line", "task %s changes namespace %s while transaction %s runs there", by.id, name, k.id)
 		case k.blocked && slices.Contains(k.uses(), name):
 			k.blocked = false

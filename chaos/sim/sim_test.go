@@ -29,7 +29,7 @@ func TestSearch(t *testing.T) {
 		t.Fail()
 	}
 	if s := f.Stats; s.Faults == 0 || s.Crashes == 0 || s.Refused == 0 || s.Losses == 0 || s.Spawned == 0 || s.Snoozed == 0 || s.Retried == 0 || s.Resized == 0 ||
-		min(s.Transfers, s.Observed, s.Reruns, s.Woken) == 0 || s.Leaders <= f.Histories || min(s.Awaited, s.Saved, s.Resumed, s.Booked, s.Passed) == 0 {
+		min(s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken) == 0 || s.Leaders <= f.Histories || min(s.Awaited, s.Saved, s.Resumed, s.Booked, s.Passed) == 0 {
 		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
 	}
 }

@@ -67,6 +67,9 @@ func children(op, name, job string) (list []child) {
 	if op == opSend {
 		return messages(name)
 	}
+	if op == opOverdraw {
+		return []child{{id: "not/derived"}}
+	}
 	if op != opSpawn && op != opRefused {
 		return nil
 	}

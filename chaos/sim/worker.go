@@ -169,7 +169,7 @@ func (k *worker) dial() {
 	}
 	l := &link{node: n, worker: k, incarnation: k.incarnation, life: n.life, started: map[string]uint32{}}
 	k.link, k.ready, k.out = l, false, &api.FromWorker{}
-	h := &api.Hello{Worker: k.id, Incarnation: k.incarnation, Slots: uint32(k.initialSlots), Has: k.has, Patience: int64(k.patience())}
+	h := &api.Hello{Worker: k.id, Incarnation: k.incarnation, Slots: uint32(k.initialSlots), Has: k.capabilities(), Patience: int64(k.patience())}
 	k.tracker.FillHello(h)
 	k.offer(h)
 	l.sendToNode(&api.FromWorker{Hello: h})
@@ -319,6 +319,8 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	switch x.work.op {
 	case opSlow:
 		d *= 20
+	case opStall:
+		d = stallTime
 	case opLong:
 		d = time.Duration(x.work.n) * time.Second
 	case opDie: // not at once: without a report of its start, the loss would not count for this attempt
@@ -359,6 +361,9 @@ func (k *worker) report(x *execution) attempts.Report {
 	}
 	report := attempts.Report{Complete: r}
 	again := int(x.Number) <= x.work.n
+	if r.Cause = "not yet"; x.work.shares() { // the cause tells the checker what the attempt has read
+		r.Cause = x.view.fingerprint()
+	}
 	switch {
 	case x.cancelled:
 		r.Ending, r.Done = api.Ending_STOPPED, 0
@@ -367,7 +372,7 @@ func (k *worker) report(x *execution) attempts.Report {
 	case op == opSnooze && again:
 		r.Ending, r.Done, r.Wait = api.Ending_SNOOZED, 0, int64(snoozeTime(x.Task))
 	case (op == opFail || op == opSpawn || x.work.shares()) && again:
-		r.Ending, r.Cause, r.Done = api.Ending_FAILURE, "not yet", 0
+		r.Ending, r.Done = api.Ending_FAILURE, 0
 	case x.work.shares():
 		x.reportShared(&report)
 	case x.Namespace != nil:

@@ -47,6 +47,7 @@ type EventCounts struct {
 	Resized   int // changes of a worker's slots
 	Transfers int // transactions that changed namespaces
 	Observed  int // transactions that only read
+	Followed  int // accepted reports of transactions that were assigned in advance
 	Reruns    int // attempts that had a conflict or lacked an import
 	Woken     int // wake-ups of blocked tasks
 	Awaited   int // attempts of silent workers for which farm waited
@@ -71,6 +72,7 @@ func (s *EventCounts) add(o EventCounts) {
 	s.Resized += o.Resized
 	s.Transfers += o.Transfers
 	s.Observed += o.Observed
+	s.Followed += o.Followed
 	s.Reruns += o.Reruns
 	s.Woken += o.Woken
 	s.Awaited += o.Awaited

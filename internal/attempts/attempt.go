@@ -40,10 +40,11 @@ type Attempt struct {
 	Work      *api.Work        // nil if the worker cannot decode it
 	JobSpec   *api.JobSpec     // program of its job; nil without a job, and for handlers
 	Namespace *CachedNamespace // nil if the namespace is private
+	Shared    *api.Shared      // namespaces of a transaction; nil for other attempts, and until its predecessor has ended
 	State     Phase
 	Arrived   time.Time
 	Started   time.Time
-	Base      uint64 // version of the namespace before the attempt
+	Base      uint64 // version of the namespace before the attempt; for a transaction, the sum of its versions
 
 	execution    Execution // nil before the start
 	report       Report
@@ -53,6 +54,13 @@ type Attempt struct {
 	uploaded     bool       // the cluster has the chunks
 	uploadQueued bool       // the chunks are being uploaded, or wait for it
 	saves        bool       // it has sent a checkpoint
+
+	queuedAt time.Time // time from which an attempt without a namespace has waited for a slot
+	follower *Attempt  // transaction that waits for this one, see series.go
+	pinned   bool      // it reads an earlier version of its namespaces, so it is in no series
+	// The report has an upload. The follower waits for the leader's answer, because its report must not
+	// overtake this one, and it gets large values from the farm.
+	waitsForCommit bool
 }
 
 // Execution is a running attempt, as the worker executes it.

@@ -72,17 +72,24 @@ func (t *Tracker) endCalls(a *Attempt) {
 }
 
 // basisOf returns a hash of the parts of an assignment that can differ between the attempts of a task:
-// its imports and the results of its dependencies. The scheduler adds a namespace that the worker keeps.
+// its imports and the results of its dependencies. The scheduler adds a namespace that the worker keeps, and
+// the stamps of a transaction that it has assigned in advance.
 func basisOf(in *api.Assign) []byte {
 	if in.Shared == nil && len(in.After) == 0 {
 		return nil
 	}
 	h := sha256.New()
-	for _, n := range in.Shared.GetNamespaces() {
-		h.Write(wire.AppendUint(wire.AppendUint(wire.AppendString(nil, n.Stamp.GetNamespace()), n.Stamp.GetVersion()), n.Stamp.GetChanged()))
-	}
 	for _, d := range in.After {
 		h.Write(wire.AppendBytes(wire.AppendBytes(wire.AppendString(nil, d.Task), d.Value), d.LargeResult.GetHashes()))
 	}
+	results := h.Sum(nil)
+	if in.Shared.GetInAdvance() {
+		return results
+	}
+	h.Reset()
+	for _, n := range in.Shared.GetNamespaces() {
+		h.Write(wire.AppendUint(wire.AppendUint(wire.AppendString(nil, n.Stamp.GetNamespace()), n.Stamp.GetVersion()), n.Stamp.GetChanged()))
+	}
+	h.Write(results)
 	return h.Sum(nil)
 }

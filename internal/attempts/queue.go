@@ -120,7 +120,7 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
 	t.queue.filter(func(c candidate) bool {
 		if a := c.attempt; a != nil {
-			if a.State == Waiting && late(a.Arrived) {
+			if a.State == Waiting && late(a.queuedAt) {
 				t.Return(a)
 			}
 			return a.State == Waiting
@@ -141,6 +141,11 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 	for _, ns := range t.namespaces { // attempts that wait for a running attempt of their namespace
 		if len(ns.queue) > 0 && late(ns.queue[0].Arrived) {
 			t.returnQueue(ns)
+		}
+	}
+	for _, a := range t.Attempts() { // likewise in a series
+		if a.State == Waiting && a.Assign.Shared != nil && a.Shared == nil && late(a.Arrived) {
+			t.Return(a)
 		}
 	}
 }

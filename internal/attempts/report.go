@@ -32,6 +32,9 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	}
 	if wanted {
 		t.sendReport(a)
+		if a.waitsForCommit = r.hasUpload(); !a.waitsForCommit {
+			t.passOn(a)
+		}
 	}
 }
 
@@ -71,14 +74,14 @@ func (t *Tracker) sendReport(a *Attempt) {
 // If the worker is busy, it has enough work until the leader answers, so the report of a
 // success can wait for others and share a message with them.
 func (t *Tracker) send(a *Attempt) bool {
-	ns, r := a.Namespace, &a.report
+	r := &a.report
 	switch {
 	case a.sent:
 		return true
 	case r.hasUpload() && !a.uploaded:
 		t.queueUpload(a)
 		return false
-	case r.Ending == api.Ending_SUCCESS && (t.queue.len() >= t.slots*BusyBacklog || ns != nil && len(ns.queue) >= BusyBacklog):
+	case r.Ending == api.Ending_SUCCESS && (t.queue.len() >= t.slots*BusyBacklog || a.hasBacklog()):
 		t.out.ReportSoon(r.Complete)
 	default:
 		t.out.Report(r.Complete)

@@ -137,7 +137,7 @@ func (t *Tracker) assign(in *api.Assign) bool {
 	if in.Spec != nil {
 		t.jobSpecs.put(in.Job, in.Spec)
 	}
-	a := &Attempt{Key: Key{in.Task, in.Attempt}, Assign: in, Work: &api.Work{}, Arrived: t.now, position: t.nextPosition()}
+	a := &Attempt{Key: Key{in.Task, in.Attempt}, Assign: in, Work: &api.Work{}, Arrived: t.now, queuedAt: t.now, position: t.nextPosition()}
 	if t.attempts[a.Key] != nil {
 		return true // a new leader repeats assignments
 	}
@@ -157,9 +157,14 @@ func (t *Tracker) assign(in *api.Assign) bool {
 			return false
 		}
 	}
+	if a.pinned = a.Work.GetReadAt() != 0; in.Shared != nil && in.Shared.Follows == nil {
+		a.receiveShared(in.Shared)
+	}
 	switch {
 	case t.Draining || t.nameBytes > MaxNameBytes:
 		t.Return(a)
+	case in.Shared.GetFollows() != nil:
+		t.follow(a, t.attempts[keyOf(in.Shared.Follows)])
 	case a.Namespace == nil:
 		t.queue.push(candidate{attempt: a}, false)
 	default:
@@ -253,6 +258,11 @@ func (t *Tracker) remove(a *Attempt) {
 		if i := slices.Index(ns.queue, a); i >= 0 {
 			ns.queue = slices.Delete(ns.queue, i, i+1)
 		}
+	}
+	if a.State == Reported {
+		t.passOn(a)
+	} else if next := a.takeFollower(); next != nil {
+		t.Return(next)
 	}
 	a.State = Removed
 	t.endCalls(a)

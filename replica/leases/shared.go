@@ -20,15 +20,22 @@ const itemBytes = 16
 // PinnedFunc returns namespaces as they were at a pinned log index, or nil if the node does not have it.
 type PinnedFunc func(index uint64, names []string) *scheduler.State
 
-// sharedNamespaces returns the content of the namespaces of a transaction.
+// sharedNamespaces returns the content of the namespaces of a transaction, or names the attempt from which
+// the worker gets it.
 func (x *Session) sharedNamespaces(s *scheduler.State, t *scheduler.TaskRecord) *api.Shared {
+	out := &api.Shared{Own: t.Namespace, InAdvance: t.InAdvance()}
+	if before := t.Predecessor(); before != nil {
+		out.Follows = &api.AttemptRef{Task: before.ID, Attempt: before.Attempt}
+		return out
+	}
 	names, size := t.Namespaces(), uint64(0)
 	if index := apiconv.ReadAt(t); index != 0 {
 		if s = nil; x.pinned != nil {
 			s = x.pinned(index, names)
 		}
 		if s == nil {
-			return &api.Shared{Own: t.Namespace, Refusal: fmt.Sprintf("the task reads log index %d, which the leader has not kept: read again", index)}
+			out.Refusal = fmt.Sprintf("the task reads log index %d, which the leader has not kept: read again", index)
+			return out
 		}
 	}
 	for _, name := range names {
@@ -36,7 +43,6 @@ func (x *Session) sharedNamespaces(s *scheduler.State, t *scheduler.TaskRecord) 
 			size += n.Bytes - n.ChunkedBytes + n.Items*itemBytes + n.ChunkedBytes/chunk.MinBytes*chunk.HashBytes
 		}
 	}
-	out := &api.Shared{Own: t.Namespace}
 	if size > MaxSharedBytes {
 		out.Refusal = fmt.Sprintf("the namespaces of the task hold %d bytes of declarations and small values, the limit is %d", size, MaxSharedBytes)
 		return out
