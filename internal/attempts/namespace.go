@@ -208,7 +208,12 @@ func (t *Tracker) undoReported(a *Attempt) {
 	if i < 0 {
 		return // already undone together with an earlier attempt
 	}
-	t.discard(ns.running)
+	// A new stream also voids a report that is committed. The leader then still expects the running attempt.
+	if next := ns.running; next != nil && next.State == Running {
+		t.discard(next)
+		t.Return(next)
+		t.out.Forgot(ns.Name)
+	}
 	t.undoFrom(ns, i)
 	t.enqueue(ns)
 }
