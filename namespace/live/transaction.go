@@ -377,6 +377,9 @@ func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
 	if n == 0 && len(u.In) == 0 || t.run.Message {
 		n = 1
 	}
+	if n > 1 {
+		defer t.inst.eng.Watch(ctx)()
+	}
 	out := make([]ns.CallResult, 0, n)
 	for i := range n {
 		if next := t.live.opt.NextInput; i > 0 && next != nil {
@@ -446,9 +449,9 @@ func (t *tx) call(ctx context.Context, u *unit, i int, wanted bool) (ns.CallResu
 	if len(outs) == 0 || !wanted {
 		return ns.CallResult{JSON: json.RawMessage("null")}, nil
 	}
-	list := make([]json.RawMessage, 0, len(outs))
+	var list []json.RawMessage
 	for _, v := range outs {
-		r, err := t.encodeResult(ctx, v)
+		r, err := t.callResult(ctx, v)
 		if err != nil {
 			return ns.CallResult{}, err
 		}
