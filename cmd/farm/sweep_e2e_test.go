@@ -80,4 +80,32 @@ func TestSweepOfACell(t *testing.T) {
 	startFarm(t, dir)
 	writeTree(t, dir, map[string]string{"model.go": sweepModel})
 	checkSweep(t, dir, "model.go")
+
+	// Each format gives the same table, with the columns that the function does not use.
+	writeTree(t, dir, map[string]string{
+		"grow.go": "package grow\n\ntype P struct{ Rate int }\n\ntype R struct{ Value int }\n\nfunc Grow(p P) R { return R{2 * p.Rate} }\n\n" +
+			"func Same(row any) any { return row }\n",
+		"in.csv":    "sample,rate,Value\n007,3,1\n",
+		"in.jsonl":  `{"sample":"007","rate":3,"Value":1}`,
+		"twice.csv": "Rate,rate\n3,4\n",
+		"args.csv":  "sample,rate,seed\nA1,2,3\n",
+	})
+	expect := func(line, message, table string) {
+		t.Helper()
+		if r := runProcess(t, dir, "", strings.Fields("map --with-inputs --out out.csv "+line)...); r.code != 0 || !strings.Contains(r.err, message) {
+			t.Errorf("%s: %+v; want %q", line, r, message)
+		}
+		wantFile(t, filepath.Join(dir, "out.csv"), table)
+	}
+	for _, file := range []string{"in.xlsx", "in.parquet"} {
+		runProcess(t, dir, "", "map", "--call", "Same", "--in", "in.jsonl", "--out", file, "grow.go").check(t, 0, "", "")
+	}
+	for _, file := range []string{"in.csv", "in.jsonl"} {
+		expect("--call Grow --in "+file+" grow.go", `"Value" is in the column "result_Value"`, "sample,rate,Value,result_Value,error\n007,3,1,6,\n")
+	}
+	for _, file := range []string{"in.xlsx", "in.parquet"} { // Same has sorted the keys
+		expect("--call Grow --in "+file+" grow.go", `"Value" is in the column "result_Value"`, "Value,rate,sample,result_Value,error\n1,3,007,6,\n")
+	}
+	expect("--call Grow --in twice.csv grow.go", `leaves out "rate"`, "Rate,Value,error\n3,6,\n")
+	expect("--call Simulate --in args.csv model.go", `leaves out "sample"`, "rate,seed,result_Seed,Value,error\n2,3,3,6,\n")
 }

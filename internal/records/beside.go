@@ -22,7 +22,13 @@ const (
 // before it. The name "error" is always taken.
 type Beside struct {
 	rows *Table // the name of each column is its part, "_" and its own name
+
+	// Renamed has the columns of results to which Table has given another name.
+	Renamed []Renaming
 }
+
+// Renaming is the old and the new name of a column.
+type Renaming struct{ From, To string }
 
 // NewBeside returns an empty table. The caller must close it.
 func NewBeside() (*Beside, error) {
@@ -30,7 +36,7 @@ func NewBeside() (*Beside, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Beside{rows}, nil
+	return &Beside{rows: rows}, nil
 }
 
 // Close releases the rows.
@@ -85,7 +91,9 @@ func (b *Beside) Table() (*Table, error) {
 				order, out.columns = append(order, i), append(out.columns, name)
 			}
 		}
-		renameTaken(out.columns[len(out.filled):], part+"_", taken)
+		if renamed := renameTaken(out.columns[len(out.filled):], part+"_", taken); part == resultPart {
+			b.Renamed = renamed
+		}
 		out.filled = make([]int, len(out.columns))
 	}
 	order, out.columns, out.filled = append(order, b.rows.index[errorPart]), append(out.columns, errorPart), append(out.filled, 0)
@@ -113,7 +121,7 @@ func (b *Beside) Table() (*Table, error) {
 
 // renameTaken puts a prefix before the names that are taken, and adds all names to taken. A name
 // that is free keeps its spelling. The keys of taken are in lower case.
-func renameTaken(names []string, prefix string, taken map[string]bool) {
+func renameTaken(names []string, prefix string, taken map[string]bool) (renamed []Renaming) {
 	var clashing []int
 	for i, name := range names {
 		if taken[strings.ToLower(name)] {
@@ -124,11 +132,14 @@ func renameTaken(names []string, prefix string, taken map[string]bool) {
 		taken[strings.ToLower(name)] = true
 	}
 	for _, i := range clashing {
+		old := names[i]
 		for taken[strings.ToLower(names[i])] {
 			names[i] = prefix + names[i]
 		}
 		taken[strings.ToLower(names[i])] = true
+		renamed = append(renamed, Renaming{old, names[i]})
 	}
+	return renamed
 }
 
 // NameArguments returns the list of a function's arguments as an object with the names of its

@@ -59,6 +59,7 @@ type ReaderOptions struct {
 	Header    int      // line of the column names; NoHeader: there is none
 	NoQuotes  bool     // quotation marks in tables are ordinary characters
 	Strict    bool     // a named column without a field in Type is an error
+	KeepAll   bool     // the record for a struct has all columns, with their own names; a note names any that it cannot have
 	Missing   []string // cells that mean "no value", besides empty ones
 	Type      *Type    // the type of record that the caller needs; nil: any
 	JSONType  *Type    // the type of a record of a JSON file, if it is not Type

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 )
 
 // rowReader reads the rows of a table. It returns a row without cells after the last one.
@@ -118,9 +119,43 @@ func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 			return at(max(b.header, 1), "has the column %s, but %s has no such field (--strict)", quote(c.name), b.typ.Name)
 		}
 	}
+	if o.KeepAll && b.typ.Kind == Struct && b.noFields == nil {
+		b.keepAll(o.Strict)
+	}
 	b.learn(b.data(rows))
 	b.noteUnusedHeader(names)
 	return nil
+}
+
+// keepAll makes the records like those of a JSON file: they have the names of the columns as keys, and
+// also the columns without a field. A list of arguments has no place for those, and a name that
+// differs from a field's only in case would replace the value of the field.
+func (b *tableReader) keepAll(strict bool) {
+	var lost []string
+	for i := range b.columns {
+		col := &b.columns[i]
+		switch f := b.typ.field(col.name); {
+		case col.typ != nil:
+			if f != nil && f.Type == col.typ && f.Tag == "" && !b.typ.renames {
+				col.key = append(appendText(nil, col.name), ':')
+			}
+		case f == nil && !b.typ.Tuple && !strict:
+			col.typ = &Type{Kind: Any}
+		case !col.unnamed:
+			lost = append(lost, col.name)
+		}
+	}
+	if len(lost) == 0 {
+		return
+	}
+	why := "another column fills the field with that name"
+	if b.typ.Tuple {
+		why = "the function has no such parameter; add one, or let the function take a struct, which keeps all columns"
+	}
+	for i, name := range lost {
+		lost[i] = quote(name)
+	}
+	b.r.note("--with-inputs leaves out %s: %s", strings.Join(lost, ", "), why)
 }
 
 // match assigns each column its name and the type that the function expects.

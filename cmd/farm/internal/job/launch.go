@@ -67,6 +67,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 // read reads the flags that have no destination.
 func (o *jobOptions) read(c *cli.Context) error {
 	o.addr, o.json = c.String("addr"), c.Bool("json")
+	o.inputs.KeepAll = o.withInputs
 	return o.inputs.read(o.verb, c)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -185,7 +186,20 @@ func (r *resultFile) commit(job string) error {
 	if note != "" {
 		r.io.Message("%s: %s", r.out, note)
 	}
+	r.tellRenamed()
 	return nil
+}
+
+// tellRenamed names the columns of results whose own names belong to other columns.
+func (r *resultFile) tellRenamed() {
+	if r.beside == nil || len(r.beside.Renamed) == 0 {
+		return
+	}
+	var list []string
+	for _, c := range r.beside.Renamed {
+		list = append(list, fmt.Sprintf("%q is in the column %q", c.From, c.To))
+	}
+	r.io.Message("%s: other columns have the names of results, so the result %s", r.out, strings.Join(list, ", "))
 }
 
 // writeTable writes the table, if there is one. The note tells the user about values that it changed.
