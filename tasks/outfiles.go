@@ -120,8 +120,9 @@ func (s *saver) offer(ctx context.Context, x inputEnd) bool {
 func (s *saver) run(ctx context.Context, yield func(InputResult, error) bool) (more bool, err error) {
 	for first := range s.ends {
 		batch := []inputEnd{first}
-		for bytes := first.created.GetSize(); len(s.ends) > 0 && len(batch) < savedResults && bytes < savedBytes; {
-			x := <-s.ends
+		// A failure ends the batch, so a consumer that stops there gets no files of later inputs.
+		for x, bytes := first, first.created.GetSize(); x.Error == nil && len(s.ends) > 0 && len(batch) < savedResults && bytes < savedBytes; {
+			x = <-s.ends
 			batch, bytes = append(batch, x), bytes+x.created.GetSize()
 		}
 		n, err := s.save(ctx, batch)

@@ -37,7 +37,8 @@ func (c *Client) JobResults(ctx context.Context, id string) iter.Seq2[json.RawMe
 type ResultOptions struct {
 	// OutDir, if not empty, is the folder into which the files that each input has created are written,
 	// before its result is yielded. The map must have KeepFiles. Each file appears as a whole, and replaces an
-	// existing one. Two inputs that create the same name are ErrConflict.
+	// existing one. Two inputs that create the same name are ErrConflict. If the loop ends at a failed input,
+	// the files of later inputs are not written.
 	OutDir string
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -43,6 +44,13 @@ func Size(path string) (int, error) {
 
 func Clash(n int) error { return os.WriteFile("same", []byte{byte(n)}, 0o666) }
 
+func Copy(path string) error {
+	if path == "many/3" {
+		return os.ErrInvalid
+	}
+	return os.WriteFile(path+".copy", nil, 0o666)
+}
+
 func Quit(n int) { fmt.Fprintln(os.Stderr, "bad config"); os.Exit(1) }
 
 var total int
@@ -81,12 +89,12 @@ func TestProgramsOnARealFarm(t *testing.T) {
 	expect("map --call Size --files "+dir+"/in/**/*.txt --with-inputs model", 0,
 		`{"input":"./-c.txt","result":0,"error":null}`+"\n"+`{"input":"a.txt","result":1,"error":null}`+"\n"+`{"input":"sub/b.txt","result":2,"error":null}`)
 	run("map --call Size --files in/**/*.txt --fold sizes:Add model").check(t, 0, "3\n", "")
-	expect("map --id lost --call Clash --grid n=1 model", 0, `task lost.0 has created "same"`, "--out-dir")
-	expect("job results lost", 0, `has created "same"`)
+	expect("map --id lost --call Clash --grid n=1 model", 0, `farm has discarded the created files, such as "same" of task lost.0`, "--out-dir")
+	expect("job results lost", 0, `discarded the created files, such as "same"`)
 	expect("map --detach --call Clash --grid n=1 model", 0, "Clash seems to create files", "--keep-files")
-	expect("run --files in/a.txt -- cp -v {} copy", 0, `has created "copy"`, "--out-dir")
+	expect("run --files in/a.txt -- cp -v {} copy", 0, `discarded the created files, such as "copy"`, "--out-dir")
 	run("run --files in/a.txt --file shared -- test -f {}").check(t, 0, "", "")
-	expect("submit model -- may", 0, `has created "report.txt"`)
+	expect("submit model -- may", 0, `discarded the created files, such as "report.txt"`)
 	expect("map --call Clash --grid n=1,2 --out-dir out model", exitRefused, "same")
 	expect("map --call Clash --files in/a.txt model", exitUsage, "must take a string and not int")
 	expect("map --call Sise --grid n=1 model", exitUsage, "Sise")
@@ -98,6 +106,24 @@ func TestProgramsOnARealFarm(t *testing.T) {
 	expect("job show later", 0, "kind         program\n", "call         Repeat\n", "created files")
 	expect("job results --out-dir none sweep", exitUsage, "without --out-dir")
 	expect("map --id lacking --call Repeat --files in/a.txt --grid times=2 --out-dir out model", exitFailed, "shared/end", "private folder")
+	for n := range 30 {
+		writeTree(t, dir, map[string]string{"many/" + strconv.Itoa(n): ""})
+	}
+	expect("map --id gap --call Copy --files many/* --keep-files --max-failures -1 model", exitFailed, "stored copies", "a repaired file needs a new job")
+	expect("job results --out-dir part gap", exitFailed, "wrote 23 files ", "--max-failures -1 --out-dir")
+	if files, err := os.ReadDir(filepath.Join(dir, "part/many")); len(files) != 23 {
+		t.Errorf("%d files, %v; want the 23 before the failed input", len(files), err)
+	}
+	expect("job results --max-failures -1 --out-dir part gap", exitFailed, "wrote 29 files ", "stored copies")
+	expect("map --id stopped --detach --use read:absent --call Clash --grid n=1,2 model", 0)
+	expect("job cancel stopped", 0)
+	if r := run("job results stopped"); r.code != exitFailed || !strings.Contains(r.err, "which was cancelled") || strings.Contains(r.err, "cancelled: cancelled") {
+		t.Errorf("results of a cancelled job: %+v", r)
+	}
+	expect("job results --max-failures -1 stopped", exitFailed, "input 1 was cancelled")
+	if r := run("job show stopped"); r.code != 0 || strings.Contains(r.out, "first error") {
+		t.Errorf("a cancelled job: %+v", r)
+	}
 	expect("map --id quit --call Quit --grid n=1 model", exitFailed, "exit status 1; standard error:\n    bad config")
 	expect("job failures quit", 0, "exit status 1: bad config")
 	expect("job failures lacking", 0, `["in/a.txt",2]`)

@@ -65,6 +65,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 			if place := o.inputs.Locate(int64(input.Position)); place != "" {
 				a.io.Message("input %d is on %s", input.Position, place)
 			}
+			if o.outDir != "" {
+				work.TellSavedUntil(a.io, conn, o.outDir, run.ID, input.Position)
+			}
 		}
 		if results.file != nil && results.file.Replaces() {
 			a.io.Message("%s is unchanged", o.out)
@@ -86,7 +89,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 			}
 		}
 		bar.End()
-		return failedInputsError(run.ID, failed)
+		return failedInputsError(run.ID, failed, len(o.inputs.sweep.patterns)+len(o.Shared) > 0)
 	}
 	if o.FoldCall == "" {
 		return nil

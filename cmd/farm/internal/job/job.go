@@ -143,7 +143,7 @@ func (a *actions) jobShowCommand() *cli.Command {
 				object.Options = new(taskopts.Of(first).JSON())
 			}
 			return a.io.PrintObject(c, object, func() {
-				a.showJob(j, first)
+				a.showJob(j, first, firstFailure(ctx, conn, j))
 				explainWaiting(ctx, a.io, conn, j.ID)
 			})
 		}),
@@ -169,8 +169,19 @@ func explainWaiting(ctx context.Context, streams *console.Streams, conn *connect
 // failedTasks returns the number of a job's failed tasks, with its folds and without the cancelled ones.
 func failedTasks(j *tasks.Job) uint64 { return j.Failed - j.Cancelled + j.FoldFailed - j.FoldCancelled }
 
-// showJob shows a job. first has the options of its first task, or is nil.
-func (a *actions) showJob(j *tasks.Job, first *tasks.Task) {
+// firstFailure returns the ID of a job's first unsuccessful task, or "" if that task was cancelled.
+func firstFailure(ctx context.Context, conn *connect.Connection, j *tasks.Job) string {
+	if j.FirstError == "" || j.Cancelled+j.FoldCancelled > 0 && failedTasks(j) == 0 {
+		return ""
+	}
+	if i, err := conn.Get(ctx, j.FirstError); err == nil && i.State == tasks.Cancelled {
+		return ""
+	}
+	return j.FirstError
+}
+
+// showJob shows a job. first has the options of its first task, or is nil. failure is the ID of a failed task, or "".
+func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line := func(name string, v any) {
 		if s := fmt.Sprint(v); s != "" && s != "0" {
 			a.io.PrintField(12, name, s)
@@ -197,7 +208,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task) {
 	line("folded", j.Folded)
 	line("fold failed", j.FoldFailed-j.FoldCancelled)
 	line("last fold", j.LastFold)
-	line("first error", j.FirstError)
+	line("first error", failure)
 	line("created", view.Time(j.Created))
 	line("finished", view.Time(j.Finished))
 	line("took", jobDuration(j))

@@ -24,6 +24,7 @@ type resultsOptions struct {
 	outOptions
 	maxFailures int
 	tag         bool
+	hasFiles    bool // the kind of the job can have input files
 }
 
 func (a *actions) jobResultsCommand() *cli.Command {
@@ -59,6 +60,7 @@ func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id s
 	case o.outDir == "" && j.KeepFiles:
 		a.tellKept(id)
 	}
+	o.hasFiles = j.Kind == string(kinds.Program) || j.Kind == string(kinds.Command)
 	if j.Kind == string(kinds.Command) {
 		o.display = a.commandDisplay(o.tag)
 	}
@@ -119,7 +121,14 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 			case results.withInputs:
 				all = "all, with the error beside each failed input"
 			}
-			a.io.Message("the results end at %s, which has failed; --max-failures -1 prints %s", text.Input(input.Position), all)
+			end := "has failed"
+			if errors.Is(input, tasks.ErrCancelled) {
+				end, all = "was cancelled", strings.Replace(all, "failed", "failed or cancelled", 1)
+			}
+			a.io.Message("the results end at %s, which %s; --max-failures -1 prints %s", text.Input(input.Position), end, all)
+			if o.outDir != "" {
+				work.TellSavedUntil(a.io, conn, o.outDir, id, input.Position)
+			}
 			a.noteJobEnd(ctx, conn, id)
 			if o.display.failure != nil {
 				o.display.failure(input)
@@ -132,7 +141,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 		work.TellSaved(a.io, conn, o.outDir)
 	}
 	if failed > 0 {
-		return failedInputsError(id, failed)
+		return failedInputsError(id, failed, o.hasFiles)
 	}
 	return nil
 }

@@ -62,11 +62,14 @@ func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most i
 func (r *resultFile) report(o tasks.InputResult) {
 	_ = r.lines.flush() // the next write returns the error
 	failure, _ := errors.AsType[*tasks.InputError](o.Err())
-	if r.display.failure != nil {
+	switch {
+	case r.display.failure != nil:
 		r.display.failure(failure)
-		return
+	case errors.Is(failure, tasks.ErrCancelled):
+		r.io.Message("input %d was cancelled; its value is %s", failure.Position, shortenText(string(failure.Input)))
+	default:
+		r.io.Message("%v; its value is %s", failure, shortenText(string(failure.Input)))
 	}
-	r.io.Message("%v; its value is %s", failure, shortenText(string(failure.Input)))
 }
 
 // add writes one outcome.
@@ -103,13 +106,20 @@ func failureText(e *tasks.TaskError) string {
 	if e == nil {
 		return ""
 	}
+	if e.Message == e.Kind {
+		return e.Kind
+	}
 	return strings.TrimSuffix(e.Kind+": "+strings.TrimPrefix(e.Message, e.Kind+": "), ": ")
 }
 
 // maxReportedInputs is the largest number of failed inputs that the command reports one by one.
 const maxReportedInputs = 10
 
-// failedInputsError returns the error of a job in which n inputs failed.
-func failedInputsError(job string, n int) error {
-	return fmt.Errorf("%d %s failed: \"farm job failures %s\" lists the reasons, and \"farm job retry %s\" runs failed inputs again", n, console.Plural(n, "input"), job, job)
+// failedInputsError returns the error of a job in which n inputs failed. hasFiles means that they can have files.
+func failedInputsError(job string, n int, hasFiles bool) error {
+	files := ""
+	if hasFiles {
+		files = ", with the stored copies of any files; a repaired file needs a new job, such as one with only that file in --files"
+	}
+	return fmt.Errorf("%d %s failed: \"farm job failures %s\" lists the reasons, and \"farm job retry %s\" runs failed inputs again%s", n, console.Plural(n, "input"), job, job, files)
 }

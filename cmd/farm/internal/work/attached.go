@@ -22,7 +22,7 @@ import (
 
 // TellDiscarded warns a user who may have forgotten --out-dir. file is one of the files that a task has created.
 func TellDiscarded(streams *console.Streams, task, file string) {
-	streams.Message("task %s has created %q, but farm keeps such files only if the work starts with --out-dir FOLDER or --keep-files", task, file)
+	streams.Message("warning: farm has discarded the created files, such as %q of task %s; to get them, run the work again with --out-dir FOLDER or --keep-files", file, task)
 }
 
 // MissesFile reports whether an error message is about a missing or forbidden file.
@@ -110,6 +110,12 @@ func TellSaved(streams *console.Streams, conn *connect.Connection, dir string) {
 		return
 	}
 	streams.Message("wrote %s to %s", savedText(t), dir)
+}
+
+// TellSavedUntil is TellSaved for results that end at an unsuccessful input.
+func TellSavedUntil(streams *console.Streams, conn *connect.Connection, dir, job string, position uint64) {
+	streams.Message("wrote %s to %s, and no files of the inputs after input %d; \"farm job results --max-failures -1 --out-dir FOLDER %s\" writes the files of all successful inputs",
+		savedText(conn.Transfers()), dir, position, job)
 }
 
 // SaveFiles writes the files of a successful task into a folder. If dir is "", it only names the

@@ -182,6 +182,9 @@ func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, 
 // terminals can open.
 func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, prefix string) {
 	msg := src.addName(err.Message)
+	if msg == err.Kind {
+		msg = ""
+	}
 	if err.Kind != "compile" && err.Kind != "not-allowed" || msg == "" {
 		msg = strings.TrimSuffix(err.Kind+": "+strings.TrimPrefix(msg, err.Kind+": "), ": ")
 		msg = strings.ReplaceAll(msg, "panic: panic: ", "panic: ")
