@@ -71,7 +71,7 @@ func (k *kernel) assistant(ctx context.Context, code string) *assist.Assistant {
 	if steps, _ := parseCell(code); len(steps) > 0 && steps[len(steps)-1].magic.name == "%%px" {
 		ctx, cancel := context.WithTimeout(ctx, assistTimeout)
 		defer cancel()
-		if targets, err := k.notebook.findTargets(ctx, conn, steps[len(steps)-1].args); err == nil {
+		if targets, _, err := k.notebook.findTargets(ctx, conn, steps[len(steps)-1].args); err == nil {
 			name = targets[0]
 		}
 	}

@@ -100,7 +100,7 @@ func TestBatchRunsAreEqualAndLeaveNothing(t *testing.T) {
 		} {
 			runs[i] = append(runs[i], c.run(code))
 		}
-		if len(must(f.Namespaces(t.Context(), "notebook-tmp-*"))(t)) != 3 {
+		if len(must(f.Namespaces(t.Context(), "notebook-tmp-*"))(t)) != 4 {
 			t.Error("the run has no temporary namespaces")
 		}
 		c.shutDown(false)

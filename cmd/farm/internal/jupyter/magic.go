@@ -44,7 +44,7 @@ func magics() []magic {
 		{name: "%undo", does: "take back the last cell that changed the namespace; again: go further back", run: (*run).undo, changesHistory: true},
 		{name: "%reset", does: "empty the namespace for good, and the numbered ones of %%px", run: (*run).reset, changesHistory: true},
 		{name: "%ns", usage: "[NAME]", does: "show the notebook's namespace, or run the following cells in another one", most: 1, run: (*run).selectNamespace, changesHistory: true},
-		{name: "%timeout", usage: "TIME", does: "let each later cell run for this time, such as 2h (at first: 10m)", least: 1, most: 1, run: (*run).setTimeout},
+		{name: "%timeout", usage: "TIME", does: "let each later cell run for this time, such as 2h, until the kernel restarts (at first: 10m)", least: 1, most: 1, run: (*run).setTimeout},
 		{name: "%help", does: "show this list", run: (*run).help},
 	}
 }

@@ -75,6 +75,52 @@ func TestUndoAndReset(t *testing.T) {
 	c.fails("%ns a/b", "contains '/'")
 }
 
+func (c *client) reopen() {
+	c.shutDown(false)
+	c.start()
+}
+
+func TestUndoInANewKernel(t *testing.T) {
+	c := open(t)
+	c.run("a, b := 0, 0")
+	c.run("a = 1")
+	c.run("a = 2\n%who\na = 3\nfunc f() {}")
+	c.reopen()
+	c.run("%undo\na", "Took back the change of a, f.", "farm ns restore --version 4 notebook-", "\n1")
+	c.reopen()
+	c.run("%undo\na", "Took back the change of a.", "\n0")
+
+	c.run("xs := []int{1}")
+	for magic, cell := range map[string]string{"%%px": "%%px 1\ny := 1", "%scatter": "%scatter xs 1"} {
+		c.run("a = 7")
+		c.run(cell)
+		c.fails("%undo", "cannot take back "+magic)
+		c.shows("a", "7")
+		c.run("%undo\na", "\n0")
+	}
+}
+
+func TestGatherFindsAllParts(t *testing.T) {
+	c := open(t)
+	c.run("a := []int{1, 2, 3, 4, 5, 6}\nb := []int{7, 8}\n%scatter a 6\n%%px\nold := []int{a[0]}")
+	c.run("%scatter a 5")
+	c.reopen()
+	c.run("%gather a\na", "[1, 2, 3, 4, 5, 6]")
+	c.run("%%px\nlen(a)", "[4] 1")
+	c.fails("%gather old", "also exists in [5]", `"%gather old 5"`)
+	c.fails("%gather a 6", "[5]", "no variable a")
+	c.run("%scatter b 2\n%gather a\na", "[1, 2, 3, 4, 5, 6]")
+	c.run("%%px\na[0] = 0")
+	c.fails("%gather a", "also exists in [2] [3] [4]")
+
+	c.run("%%px 3\nfunc first() int { return a[0] }")
+	c.run("%scatter a 2\n%gather a 3\na", "[1, 2, 3, 4, 5, 6]")
+
+	c.run("%scatter a part{0..2}\n%scatter b part{0..1}\n%gather a\na", "[1, 2, 3, 4, 5, 6]")
+	c.run("%%px\na[0] = 0")
+	c.fails("%gather a", "also exists in [part2]")
+}
+
 func TestTablesPicturesAndCharts(t *testing.T) {
 	c := open(t)
 	check(t, os.WriteFile(filepath.Join(c.dir, "my rows.csv"), []byte("name,x,y\n<b>,1,2.5\nc,2,NA\n"), 0o600))
@@ -129,6 +175,11 @@ outs := "old"`)
 	c.fails("%map outs = factor ins", "needs func(In) T")
 	c.fails("%map outs = convert factor", "not a list")
 	c.fails("%map outs = nope ins", "no function nope")
+	c.fails("%map outs = convert ins[:10]", "only a name can stand here")
+	c.fails("%map outs = math.Sqrt ins", "only a name can stand here")
+	c.fails("%scatter ins 2", "the type In, which is unknown here", `"%%px 2"`)
+	c.run("%%px 2\ntype In struct{ N int }")
+	c.run("%scatter ins")
 
 	id := c.submit("%map outs = slow ins")
 	f := sharedFarm(t)

@@ -67,6 +67,9 @@ func (r *run) explainCall(failure *tasks.TaskError) *cellError {
 // mappable returns the signature of a function that takes one element, and returns a value and perhaps
 // an error.
 func (s *scope) mappable(function string, element types.Type) (*types.Signature, error) {
+	if err := checkName(function); err != nil {
+		return nil, err
+	}
 	t := s.typeOf(function)
 	if t == nil {
 		return nil, fmt.Errorf("%w: there is no function %s", tasks.ErrNotFound, function)

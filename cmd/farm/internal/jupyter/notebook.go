@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -33,18 +32,13 @@ type notebook struct {
 	name    string        // the namespace in which cells run
 	greeted bool          // the user knows whether that has content
 	timeout time.Duration // set by %timeout
-	targets string        // set by %%px
-
-	// For each version that a cell with magics has created, before has the version before that cell. For each
-	// version that %undo has created, restored has the version with the same content.
-	before, restored map[uint64]uint64
 }
 
 func openNotebook(config protocol.Config, connectionFile, prefix string) *notebook {
 	n := &notebook{own: prefix + ownName(config), temporary: config.Notebook == "", memo: connectionFile + ".namespace"}
-	n.use(n.own)
+	n.name = n.own
 	if chosen, err := os.ReadFile(n.memo); err == nil && names.Name.Valid(string(chosen)) {
-		n.use(string(chosen))
+		n.name = string(chosen)
 	}
 	return n
 }
@@ -67,11 +61,6 @@ func ownName(config protocol.Config) string {
 	return fmt.Sprintf("%s-%x", stem[:min(len(stem), maxStem)], hash[:5])
 }
 
-// use makes cells run in a namespace.
-func (n *notebook) use(name string) {
-	n.name, n.before, n.restored = name, map[uint64]uint64{}, map[uint64]uint64{}
-}
-
 // close removes the things that only a restarted kernel would need.
 func (n *notebook) close(farm *link) error {
 	os.Remove(n.memo)
@@ -87,18 +76,13 @@ func (n *notebook) close(farm *link) error {
 	return dropWithEngines(ctx, conn, n.own)
 }
 
-// dropWithEngines removes a namespace, and those that %%px has created for it.
+// dropWithEngines removes a namespace, its notes, and the namespaces that %%px has created for it.
 func dropWithEngines(ctx context.Context, conn *connect.Connection, name string) error {
-	found, err := conn.Namespaces(ctx, name+engineMark+"*")
+	all, err := enginesOf(ctx, conn, name)
 	if err != nil {
 		return err
 	}
-	all := []string{name}
-	for _, ns := range found {
-		if isEngineOf(name, ns.Name) {
-			all = append(all, ns.Name)
-		}
-	}
+	all = append(all, name, name+notesMark)
 	return conn.View(all...).Each(ctx, func(ctx context.Context, ns *tasks.Namespace) error { return ns.Drop(ctx) })
 }
 
@@ -136,25 +120,6 @@ func (r *run) greet(first step) error {
 	return nil
 }
 
-// asOneChange calls do, which runs the steps. If these can create several versions, it remembers that
-// one %undo takes all of them back.
-func (r *run) asOneChange(steps []step, do func() error) error {
-	if len(steps) == 1 && steps[0].magic.name == "" || slices.ContainsFunc(steps, func(s step) bool { return s.magic.changesHistory }) {
-		return do()
-	}
-	before, err := r.show(r.work)
-	if err != nil {
-		return err
-	}
-	err = do()
-	ctx, cancel := context.WithTimeout(r.wait, endTimeout)
-	defer cancel()
-	if after, err := r.show(ctx); err == nil && after.Version > before.Version+1 {
-		r.before[after.Version] = before.Version
-	}
-	return err
-}
-
 // selectNamespace runs %ns.
 func (r *run) selectNamespace(s step) error {
 	if len(s.args) == 0 {
@@ -167,7 +132,10 @@ func (r *run) selectNamespace(s step) error {
 	if err := names.Name.Check("namespace", s.args[0]); err != nil {
 		return cmdline.UsageErrorf("%v", err)
 	}
-	r.use(s.args[0])
+	if !names.Name.Valid(s.args[0] + notesMark) {
+		return cmdline.UsageErrorf("the name is too long for a notebook, which adds endings such as %s to it", notesMark)
+	}
+	r.name = s.args[0]
 	if err := os.WriteFile(r.memo, []byte(r.name), 0o600); err != nil {
 		r.io.Message("a restarted kernel will not return to this namespace: %v", err)
 	}
@@ -177,39 +145,7 @@ func (r *run) selectNamespace(s step) error {
 
 // reset runs %reset.
 func (r *run) reset(step) error {
-	r.use(r.name)
 	return dropWithEngines(r.wait, r.conn, r.name)
-}
-
-// undo runs %undo.
-func (r *run) undo(step) error {
-	info, err := r.show(r.work)
-	if err != nil {
-		return err
-	}
-	from := info.Version
-	for r.restored[from] != 0 {
-		from = r.restored[from]
-	}
-	to, known := r.before[from]
-	if !known {
-		to = max(from, 1) - 1
-	}
-	if to == 0 {
-		return errors.New("the namespace has no earlier version; %reset empties it")
-	}
-	if err := r.namespace().Restore(r.wait, to); err != nil {
-		return err
-	}
-	after, err := r.show(r.wait)
-	if err != nil {
-		return err
-	}
-	if after.Version == info.Version+1 { // no other change happened in between
-		r.restored[after.Version] = to
-	}
-	r.out.note("The namespace is back at version %d.", to)
-	return nil
 }
 
 // who runs %who.

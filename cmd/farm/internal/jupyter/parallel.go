@@ -2,62 +2,19 @@ package jupyter
 
 import (
 	"cmp"
-	"context"
+	"errors"
 	"fmt"
+	"go/types"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 
 	"farm/cmd/farm/internal/assist"
-	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/namespace"
 	"farm/tasks"
 )
-
-const (
-	// maxTargets is the greatest number of namespaces of %%px, %scatter and %gather.
-	maxTargets = 256
-	// defaultTargets is their number until the user chooses.
-	defaultTargets = "4"
-	// engineMark stands between the notebook's namespace and a number in the name of a numbered namespace.
-	// ipyparallel calls such a namespace an engine.
-	engineMark = ".px"
-)
-
-// isEngineOf reports whether name is one of the numbered namespaces of a notebook's namespace.
-func isEngineOf(notebook, name string) bool {
-	number, ok := strings.CutPrefix(name, notebook+engineMark)
-	_, err := strconv.ParseUint(number, 10, 16)
-	return ok && err == nil
-}
-
-// findTargets returns the namespaces of a magic. args has their number or selection, or is empty.
-func (n *notebook) findTargets(ctx context.Context, conn *connect.Connection, args []string) ([]string, error) {
-	selection := cmp.Or(strings.Join(args, ""), n.targets, defaultTargets)
-	if count, err := strconv.Atoi(selection); err == nil {
-		if count < 1 || count > maxTargets {
-			return nil, cmdline.UsageErrorf("the number of namespaces must be 1 to %d", maxTargets)
-		}
-		selection = fmt.Sprintf("%s%s{0..%d}", n.name, engineMark, count-1)
-	}
-	targets, _, err := connect.SelectNamespaces(ctx, conn, selection)
-	if len(targets) > maxTargets {
-		return nil, fmt.Errorf("%w: %s selects %d namespaces, the limit in a notebook is %d", tasks.ErrLimit, selection, len(targets), maxTargets)
-	}
-	return targets, err
-}
-
-// chooseTargets is findTargets that remembers the choice for later magics.
-func (r *run) chooseTargets(args []string) ([]string, error) {
-	targets, err := r.findTargets(r.work, r.conn, args)
-	if err == nil && len(args) > 0 {
-		r.targets = args[0]
-	}
-	return targets, err
-}
 
 // label returns the text before the output of a target.
 func (r *run) label(target string) string {
@@ -100,8 +57,14 @@ func (r *run) forEach(targets []string, do func(i int) error) error {
 
 // parallel runs %%px. It shows the output of each namespace when that and all earlier ones have finished.
 func (r *run) parallel(s step) error {
-	targets, err := r.chooseTargets(s.args)
-	if err != nil || strings.TrimSpace(s.code) == "" {
+	targets, choice, err := r.findTargets(r.work, r.conn, s.args)
+	if err != nil {
+		return err
+	}
+	if strings.TrimSpace(s.code) == "" {
+		return r.noteChoice(choice)
+	}
+	if err := r.noteChange(s, targets, choice); err != nil {
 		return err
 	}
 	bar := r.out.progressBar()
@@ -150,7 +113,7 @@ func (r *run) showLabelled(label string, info *tasks.Info) {
 // scatter runs %scatter. The parts have the type of the list, so the targets must know that type.
 func (r *run) scatter(s step) error {
 	name := s.args[0]
-	targets, err := r.chooseTargets(s.args[1:])
+	targets, choice, err := r.findTargets(r.work, r.conn, s.args[1:])
 	if err != nil {
 		return err
 	}
@@ -167,15 +130,48 @@ func (r *run) scatter(s step) error {
 		return err
 	}
 	listType := "[]" + scope.source(element)
+	if err := r.forEach(targets, func(i int) error { return r.checkDeclared(targets[i], name, choice, scope, element) }); err != nil {
+		return err
+	}
+	if err := r.noteChange(s, targets, choice); err != nil {
+		return err
+	}
 	// As in "farm scatter", the first parts are the longer ones.
 	start := func(i int) int { return i*(len(list)/len(targets)) + min(i, len(list)%len(targets)) }
-	return r.forEach(targets, func(i int) error { return r.storeList(targets[i], name, listType, list[start(i):start(i+1)]) })
+	if err := r.forEach(targets, func(i int) error { return r.storeList(targets[i], name, listType, list[start(i):start(i+1)]) }); err != nil {
+		return err
+	}
+	if err := r.removeOldParts(targets, name); err != nil {
+		return err
+	}
+	return r.changeNotes(r.wait, func(n *notes) { n.Scattered[name] = choice })
+}
+
+// checkDeclared returns an error if a target lacks a type or an import that the elements of a list need.
+func (r *run) checkDeclared(target, list, choice string, notebook *scope, element types.Type) error {
+	_, err := r.scopeAfter(target, "var _ "+notebook.source(element))
+	if _, ok := errors.AsType[*namespace.CompileError](err); ok {
+		return fmt.Errorf("the elements of %s have the type %s, which is unknown here; first declare or import it in a cell that begins with \"%%%%px %s\"", list, notebook.source(element), choice)
+	}
+	return err
+}
+
+// gatherTargets returns the namespaces of a %gather.
+func (r *run) gatherTargets(s step) ([]string, error) {
+	if len(s.args) == 1 {
+		return r.findParts(s.args[0])
+	}
+	targets, choice, err := r.findTargets(r.work, r.conn, s.args[1:])
+	if err != nil {
+		return nil, err
+	}
+	return targets, r.noteChoice(choice)
 }
 
 // gather runs %gather.
 func (r *run) gather(s step) error {
 	name := s.args[0]
-	targets, err := r.chooseTargets(s.args[1:])
+	targets, err := r.gatherTargets(s)
 	if err != nil {
 		return err
 	}

@@ -5,11 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"go/token"
 	"go/types"
 	"maps"
 	"reflect"
 	"slices"
 
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/datafile"
 	"farm/namespace"
 	"farm/tasks"
@@ -60,8 +63,19 @@ func (s *scope) typeOf(name string) types.Type {
 	return nil
 }
 
+// checkName returns an error if the argument of a magic is an expression.
+func checkName(arg string) error {
+	if !token.IsIdentifier(arg) {
+		return cmdline.UsageErrorf("only a name can stand here, not %s; assign the expression to a variable first", console.QuoteStart(arg))
+	}
+	return nil
+}
+
 // element returns the type of the elements of a variable, which must be a list that JSON keeps.
 func (s *scope) element(name string) (types.Type, error) {
+	if err := checkName(name); err != nil {
+		return nil, err
+	}
 	t := s.typeOf(name)
 	if t == nil {
 		return nil, fmt.Errorf("%w: there is no variable %s", tasks.ErrNotFound, name)

@@ -1,0 +1,106 @@
+package jupyter
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/tasks"
+)
+
+// maxUndoneNames is the number of names in the message of %undo.
+const maxUndoneNames = 10
+
+// asOneChange calls do, which runs the steps. If these create several versions, it notes that one %undo
+// takes all of them back.
+func (r *run) asOneChange(steps []step, do func() error) error {
+	if len(steps) == 1 && steps[0].magic.name == "" || slices.ContainsFunc(steps, func(s step) bool { return s.magic.changesHistory }) {
+		return do()
+	}
+	before, err := r.show(r.work)
+	if err != nil {
+		return err
+	}
+	failure := do()
+	ctx, cancel := context.WithTimeout(r.wait, endTimeout)
+	defer cancel()
+	after, err := r.show(ctx)
+	if err == nil && after.Version > before.Version+1 {
+		err = r.changeNotes(ctx, func(n *notes) {
+			n.keepVersionsOf(after)
+			n.Before[after.Version] = before.Version
+		})
+	}
+	if err != nil && failure == nil {
+		r.io.Message("%%undo may take back only a part of this cell: %v", err)
+	}
+	return failure
+}
+
+// undo runs %undo.
+func (r *run) undo(step) error {
+	info, err := r.show(r.work)
+	if err != nil {
+		return err
+	}
+	n, err := r.notes(r.work)
+	if err != nil {
+		return err
+	}
+	n.keepVersionsOf(info)
+	if n.Remote != "" && n.RemoteAt == info.Version {
+		return cmp.Or(r.changeNotes(r.work, func(n *notes) { n.Remote = "" }),
+			fmt.Errorf("%%undo cannot take back %s, which has changed other namespaces; another %%undo takes back the last change of the notebook's own namespace", n.Remote))
+	}
+	from := cmp.Or(n.Restored[info.Version], info.Version)
+	to, known := n.Before[from]
+	if !known {
+		to = max(from, 1) - 1
+	}
+	if to == 0 {
+		return errors.New("the namespace has no earlier version; %reset empties it")
+	}
+	if err := r.namespace().Restore(r.wait, to); err != nil {
+		return err
+	}
+	after, err := r.show(r.wait)
+	if err != nil {
+		return err
+	}
+	r.out.note("Took back %s. The namespace is back at version %d; \"farm ns restore --version %d %s\" cancels this %%undo.", differenceText(info, after), to, info.Version, r.name)
+	if after.Version != info.Version+1 { // another change happened in between
+		return nil
+	}
+	return r.changeNotes(r.wait, func(n *notes) {
+		n.keepVersionsOf(after)
+		n.Restored[after.Version] = cmp.Or(n.Restored[to], to)
+	})
+}
+
+// differenceText names the variables and declarations that differ between two versions.
+func differenceText(a, b *tasks.NamespaceInfo) string {
+	var changed []string
+	for _, pair := range [][2]*tasks.NamespaceInfo{{a, b}, {b, a}} {
+		for _, v := range pair[0].Variables {
+			if !slices.Contains(pair[1].Variables, v) {
+				changed = append(changed, v.Name)
+			}
+		}
+		for _, d := range pair[0].Declarations {
+			if !slices.Contains(pair[1].Declarations, d) {
+				changed = append(changed, d.Name)
+			}
+		}
+	}
+	slices.Sort(changed)
+	switch changed = slices.Compact(changed); {
+	case len(changed) == 0:
+		return "a cell that left everything as it was"
+	case len(changed) > maxUndoneNames:
+		changed = append(changed[:maxUndoneNames], "…")
+	}
+	return "the change of " + strings.Join(changed, ", ")
+}
