@@ -107,7 +107,7 @@ func (p *clientPool) dial(lifetime context.Context, token string) (*tasks.Client
 		_, err = farm.PeekStatus(ctx, true)
 	}
 	if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid) {
-		return nil, unauthenticated(err)
+		return nil, errUnauthenticated
 	}
 	return farm, err
 }
@@ -119,7 +119,7 @@ func (p *clientPool) explain(ctx context.Context, c *client, err error) error {
 	}
 	if _, now := c.farm.PeekStatus(ctx, false); errors.Is(now, tasks.ErrDenied) {
 		p.forget(c)
-		return unauthenticated(err)
+		return errUnauthenticated
 	}
 	return err
 }

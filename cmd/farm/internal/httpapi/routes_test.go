@@ -186,7 +186,7 @@ func testTokens(t *testing.T, u user) {
 	}
 	// The node runs as the user who owns the farm, and could find that user's token.
 	for _, header := range []string{"", "Basic YTpi", "Bearer ", "Bearer nonsense"} {
-		u.with("Authorization", header).send("GET tasks", "", 401, "Bearer TOKEN")
+		u.with("Authorization", header).send("GET tasks", "", 401, `"send the header \"Authorization: Bearer TOKEN`)
 	}
 	u.with("X-Forwarded-Proto", "http").send("GET tasks", "", 403, "plain text")
 	u.with("Host", "farm.example").send("GET tasks", "", 200)

@@ -9,7 +9,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -17,7 +16,6 @@ import (
 	"time"
 
 	"farm/internal/names"
-	"farm/tasks"
 )
 
 // Prefix begins the path of each route.
@@ -146,7 +144,7 @@ func (s *Server) tokenOf(r *http.Request) (string, error) {
 	case header == "":
 		return "", nil
 	case !strings.EqualFold(scheme, "Bearer") || token == "":
-		return "", unauthenticated(tasks.ErrDenied)
+		return "", errUnauthenticated
 	case !isPrivate(r):
 		return "", refuse(http.StatusForbidden, "a token must not travel in plain text: use https, and replace this token")
 	}
@@ -165,6 +163,5 @@ func isPrivate(r *http.Request) bool {
 	return (r.TLS != nil || err == nil && from.Addr().IsLoopback()) && !strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "http")
 }
 
-func unauthenticated(cause error) error {
-	return &refusal{http.StatusUnauthorized, fmt.Sprintf(`%v; a secured farm needs the header "Authorization: Bearer TOKEN", with a token from "farm token create"`, cause)}
-}
+// errUnauthenticated is the answer to a request whose token is missing, wrong, expired or revoked.
+var errUnauthenticated = &refusal{http.StatusUnauthorized, `send the header "Authorization: Bearer TOKEN" with a valid token from "farm token create"`}
