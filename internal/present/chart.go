@@ -34,12 +34,15 @@ const (
 	LineChart ChartKind = iota
 	ScatterChart
 	Histogram // counts the Y of each series, and ignores X
+	BarChart  // has a bar for each label and series; X must be nil
 )
 
 func (k ChartKind) String() string {
 	switch k {
 	case ScatterChart:
 		return "scatter chart"
+	case BarChart:
+		return "bar chart"
 	case Histogram:
 		return "histogram"
 	}
@@ -51,8 +54,10 @@ type Chart struct {
 	Kind                  ChartKind
 	Title, XLabel, YLabel string
 	Series                []Series
-	Bins                  int // bins of a histogram; 0 chooses bins with round edges
-	Width, Height         int // pixels; 0 means 640 by 360
+	Labels                []string // of a bar chart
+	XTime                 bool     // X is the result of TimesOf
+	Bins                  int      // bins of a histogram; 0 chooses bins with round edges
+	Width, Height         int      // pixels; 0 means 640 by 360
 }
 
 // Text describes the chart for readers who cannot see it.
@@ -60,7 +65,15 @@ func (c Chart) Text() string {
 	var names []string
 	points := 0
 	for _, s := range c.Series {
-		if points += len(s.Y); s.Name != "" {
+		if c.Kind == Histogram || len(s.X) != len(s.Y) {
+			s.X = nil
+		}
+		for i := range s.Y {
+			if x, y := s.at(i); finite(x) && finite(y) {
+				points++
+			}
+		}
+		if s.Name != "" {
 			names = append(names, s.Name)
 		}
 	}
@@ -68,8 +81,11 @@ func (c Chart) Text() string {
 	if subject := cmp.Or(c.Title, strings.Join(names, ", ")); subject != "" {
 		text += " of " + oneLine(Clip(subject, MaxCellBytes))
 	}
-	if c.Kind == Histogram {
+	switch c.Kind {
+	case Histogram:
 		return text + ": " + Plural(points, "value")
+	case BarChart:
+		return text + ": " + Plural(points, "bar")
 	}
 	return text + ": " + Plural(points, "point")
 }
@@ -80,6 +96,9 @@ func (c Chart) check() error {
 	}
 	if c.Bins < 0 || c.Bins > MaxBins {
 		return fmt.Errorf("a histogram can have 1 to %d bins, not %d", MaxBins, c.Bins)
+	}
+	if c.Kind == BarChart {
+		return c.checkBars()
 	}
 	for _, s := range c.Series {
 		if c.Kind != Histogram && s.X != nil && len(s.X) != len(s.Y) {
@@ -101,6 +120,9 @@ func (c Chart) SVG() (string, error) {
 	d.measure()
 	d.heading()
 	d.axes()
+	if c.Kind == BarChart {
+		d.barLabels()
+	}
 	for i := range c.Series {
 		d.series(i)
 	}
@@ -139,6 +161,9 @@ func (d *drawing) measure() {
 				d.skipped++
 			}
 		}
+	}
+	if d.Kind == BarChart {
+		d.ys.add(0)
 	}
 	if d.Kind != Histogram || d.xs.count == 0 {
 		return
@@ -192,6 +217,17 @@ func (d *drawing) heading() {
 	d.top += lineHeight + margin
 }
 
+// newXAxis returns the horizontal axis, with about n ticks or fewer.
+func (d *drawing) newXAxis(n int) *axis {
+	switch {
+	case d.Kind == BarChart:
+		return &axis{low: -0.5, high: float64(max(len(d.Labels), 1)) - 0.5}
+	case d.XTime:
+		return newTimeAxis(d.xs, n)
+	}
+	return newAxis(d.xs, n, d.Kind != ScatterChart)
+}
+
 // axes chooses the axes, and draws their ticks and the grid.
 func (d *drawing) axes() {
 	const tickHeight, tickWidth, tickGap = 36, 60, 16
@@ -204,7 +240,7 @@ func (d *drawing) axes() {
 	}
 	n := int((d.width - left) / tickWidth)
 	for ; ; n-- {
-		d.x = newAxis(d.xs, n, d.Kind != ScatterChart)
+		d.x = d.newXAxis(n)
 		d.x.from, d.x.to = max(left, d.x.labelWidth()/2), d.width-margin-d.x.labelWidth()/2
 		if n <= 3 || float64(len(d.x.ticks))*(d.x.labelWidth()+tickGap) <= d.x.to-d.x.from {
 			break
@@ -249,6 +285,9 @@ func (d *drawing) series(i int) {
 		return
 	case d.Kind == Histogram:
 		draw(barPath(d.counts[i], d.edges, d.x, d.y), fmt.Sprintf(`fill="%s" fill-opacity="%.2f"`, palette[i], 0.6/float64(min(len(d.Series), 3))))
+		return
+	case d.Kind == BarChart:
+		draw(d.bars(i), fmt.Sprintf(`fill="%s" fill-opacity=".6"`, palette[i]))
 		return
 	case d.Kind != ScatterChart:
 		if p, ok := linePath(&d.Series[i], d.x, d.y); ok {

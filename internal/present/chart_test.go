@@ -201,3 +201,45 @@ func TestColoursSuitBothThemes(t *testing.T) {
 		}
 	}
 }
+
+func TestTextCountsOnlyDrawnPoints(t *testing.T) {
+	series := []Series{{X: []float64{1, math.Inf(1), 3}, Y: []float64{1, 2, math.NaN()}}}
+	for kind, want := range map[ChartKind]string{LineChart: "line chart: 1 point", Histogram: "histogram: 2 values"} {
+		if got := (Chart{Kind: kind, Series: series}).Text(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestTimeTicksAreRound(t *testing.T) {
+	for want, texts := range map[string][]string{
+		"10:00:00,10:00:01":                   {"2024-01-01T10:00:00.1Z", "2024-01-01T10:00:00.2Z"},
+		"Jan 1 10:00,Jan 1 11:00,Jan 1 12:00": {"2024-01-01T09:30:00+02:00", "2024-01-01T10:30:00Z"},
+		"2024-01,2024-04,2024-07,2024-10":     {"2024-01-01T00:00:00Z", "2024-12-01T00:00:00Z"},
+		"2000,2010,2020":                      {"1994-01-01T00:00:00Z", "", "2026-01-01T00:00:00Z"},
+		"1000,2000":                           {"0001-01-01T00:00:00Z", "2026-01-01T00:00:00Z"},
+	} {
+		x, _ := TimesOf(texts)
+		var labels []string
+		for _, tick := range newTimeAxis(extentOf(x[0], x[len(x)-1]), 4).ticks {
+			labels = append(labels, tick.label)
+		}
+		if got := strings.Join(labels, ","); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestBars(t *testing.T) {
+	for _, n := range []int{0, 1, MaxBars} {
+		c := Chart{Kind: BarChart, Labels: slices.Repeat([]string{"a long <label>"}, n), Series: []Series{{Y: slices.Repeat([]float64{-3}, n)}}}
+		svg, err := c.SVG()
+		if err != nil || strings.Count(svg, "a long &lt;label&gt;") != n || strings.Contains(svg, "NaN") {
+			t.Errorf("%d bars: %v\n%s", n, err, svg)
+		}
+		c.Labels = append(c.Labels, "one more")
+		if _, err := c.SVG(); err == nil {
+			t.Errorf("a chart with %d labels and %d values has no error", n+1, n)
+		}
+	}
+}

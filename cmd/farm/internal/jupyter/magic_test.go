@@ -139,7 +139,20 @@ func TestTablesPicturesAndCharts(t *testing.T) {
 	}
 	c.fails("%plot line rows.Name", "no column Name with numbers; it has X, Y")
 	c.fails("%plot line rows rows.X", "X must be one")
-	c.fails("%plot pie rows.X", "not line, scatter or hist")
+	c.fails("%plot pie rows.X", "not line, scatter, bar or hist")
+
+	c.run("import \"time\"\ntype Sale struct{ Day time.Time; Shop string `json:\"shop\"`; Price float64 `json:\"unit price\"` }\n" +
+		"type Noted struct{ Sale; note int }\n" +
+		`sales := []Sale{{time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC), "north", 2}, {time.Date(2024, 1, 5, 0, 0, 0, 0, time.UTC), "south", 3}}
+noted, sums := []Noted{{sales[0], 1}}, map[string]int{"east": 1, "west": -2}`)
+	for line, want := range map[string]string{
+		"line sales.Price": "2 points", "line 'sales.unit price'": "2 points", "line noted.Day noted.Price": ">Jan 1 00:00<",
+		"line sales.Day sales.Price": ">2024-01-03<", "bar sales.Shop sales.Price": ">south<", "bar sums": ">west<", "bar rows.X rows.Y": "1 bar",
+	} {
+		contains(t, c.run("%plot "+line).form("image/svg+xml"), want)
+	}
+	c.fails("%plot line sales.unit price", `needs quotes, as in "sales.unit price"`)
+	c.fails("%plot bar sales.Price", "needs a map of numbers")
 }
 
 func TestMap(t *testing.T) {

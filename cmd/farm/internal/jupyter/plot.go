@@ -2,7 +2,7 @@ package jupyter
 
 import (
 	"fmt"
-	"strings"
+	"strconv"
 
 	"github.com/urfave/cli/v2"
 
@@ -19,31 +19,23 @@ func plotFlags() []cli.Flag {
 
 // plot runs %plot.
 func (r *run) plot(s step) error {
-	kind, ok := map[string]present.ChartKind{"line": present.LineChart, "scatter": present.ScatterChart, "hist": present.Histogram}[s.args[0]]
+	kind, ok := map[string]present.ChartKind{"line": present.LineChart, "scatter": present.ScatterChart, "bar": present.BarChart, "hist": present.Histogram}[s.args[0]]
 	if !ok {
-		return s.usageError(console.QuoteStart(s.args[0]) + " is not line, scatter or hist")
+		return s.usageError(console.QuoteStart(s.args[0]) + " is not line, scatter, bar or hist")
 	}
 	chart := present.Chart{Kind: kind, Title: s.flags.String("title"), Bins: s.flags.Int("bins")}
 	paths := s.args[1:]
 	var x []float64
 	if kind != present.Histogram && len(paths) > 1 {
-		series, err := r.series(paths[0])
-		if err != nil {
+		var err error
+		if x, err = r.setX(s, &chart, paths[0]); err != nil {
 			return err
 		}
-		if len(series) != 1 {
-			return s.usageError(fmt.Sprintf("%s has %d columns, but X must be one", paths[0], len(series)))
-		}
-		x, chart.XLabel, paths = append([]float64{}, series[0].Y...), paths[0], paths[1:]
+		paths = paths[1:]
 	}
 	for _, path := range paths {
-		series, err := r.series(path)
-		if err != nil {
+		if err := r.addSeries(s, &chart, path, x); err != nil {
 			return err
-		}
-		for _, one := range series {
-			one.X = x
-			chart.Series = append(chart.Series, one)
 		}
 		if len(chart.Series) > present.MaxSeries {
 			break // SVG refuses the chart
@@ -62,23 +54,57 @@ func (r *run) plot(s step) error {
 	return nil
 }
 
-// series returns the numbers of a variable, or of one of its columns if path is VARIABLE.COLUMN.
-func (r *run) series(path string) ([]present.Series, error) {
-	name, column, _ := strings.Cut(path, ".")
-	v, err := r.namespace().Peek(r.work, name, maxPlotted)
+// setX takes the horizontal axis of a chart from an argument: labels for bars, and else times or numbers.
+// It returns the X of the series.
+func (r *run) setX(s step, chart *present.Chart, path string) ([]float64, error) {
+	c, err := r.column(path)
 	if err != nil {
 		return nil, err
 	}
-	all, err := present.SeriesOf(name, present.Value{JSON: v.JSON, Type: v.Type, Shown: v.Shown})
-	if err != nil || column == "" {
-		return all, err
+	chart.XLabel = path
+	texts, isText := c.texts()
+	if chart.Kind == present.BarChart && isText {
+		chart.Labels = texts
+		return nil, nil
 	}
-	var columns []string
-	for _, one := range all {
-		if one.Name == column {
-			return []present.Series{one}, nil
+	if x, ok := present.TimesOf(texts); ok {
+		chart.XTime = true
+		return x, nil
+	}
+	series, err := c.series()
+	if err != nil {
+		return nil, err
+	}
+	if len(series) != 1 {
+		return nil, s.usageError(fmt.Sprintf("%s has %d columns, but X must be one", path, len(series)))
+	}
+	if chart.Kind != present.BarChart {
+		return append([]float64{}, series[0].Y...), nil
+	}
+	for _, n := range series[0].Y {
+		chart.Labels = append(chart.Labels, strconv.FormatFloat(n, 'f', -1, 64))
+	}
+	return nil, nil
+}
+
+// addSeries adds the numbers of an argument to a chart. A bar chart without an X takes its labels from a map.
+func (r *run) addSeries(s step, chart *present.Chart, path string, x []float64) error {
+	c, err := r.column(path)
+	if err != nil {
+		return err
+	}
+	if chart.Kind == present.BarChart && chart.XLabel == "" {
+		labels, y, ok := present.BarsOf(c.value.JSON)
+		if !ok || c.field.inGo != "" {
+			return s.usageError("a bar chart needs a map of numbers, or labels as X and numbers as Y")
 		}
-		columns = append(columns, one.Name)
+		chart.Labels, chart.Series = labels, []present.Series{{Name: path, Y: y}}
+		return nil
 	}
-	return nil, fmt.Errorf("%s has no column %s with numbers; it has %s", name, column, strings.Join(columns, ", "))
+	series, err := c.series()
+	for _, one := range series {
+		one.X = x
+		chart.Series = append(chart.Series, one)
+	}
+	return err
 }
