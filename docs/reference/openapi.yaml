@@ -211,8 +211,6 @@ components:
         folds: {type: integer, format: int64, description: "number of tasks that fold results"}
         folded: {type: integer, format: int64, description: "number of successful ones"}
         fold_failed: {type: integer, format: int64, description: "number of failed ones"}
-        cancelled: {type: integer, format: int64, description: "number of cancelled tasks, which failed includes"}
-        fold_cancelled: {type: integer, format: int64, description: "number of cancelled fold tasks, which fold_failed includes"}
         last_fold: {type: string, description: "newest successful fold task; its value is the value of the fold"}
         first_error: {type: string, description: "first unsuccessful task"}
         inputs: {type: integer, format: int64, description: "number of inputs"}
@@ -221,6 +219,8 @@ components:
         created: {type: string, description: "time of its creation"}
         finished: {type: string, description: "end of its last task"}
         incomplete: {type: string, description: "if it has not received the end of its input: a sentence that says so, and how to continue it"}
+        cancelled: {type: integer, format: int64, description: "number of cancelled tasks, which failed includes"}
+        fold_cancelled: {type: integer, format: int64, description: "number of cancelled fold tasks, which fold_failed includes"}
         cpu_seconds: {type: number, description: "processor time of all attempts of its tasks"}
         peak_memory: {type: integer, format: int64, description: "greatest peak memory of these attempts in bytes, without those of the fold"}
         kind: {type: string, description: "kind of work of its tasks; this field and the next five are not in job list"}
