@@ -255,7 +255,7 @@ func TestLongJobKeepsItsResults(t *testing.T) {
 		t.Error("an earlier level keeps the task")
 	}
 	s := longJob(t, WholeJobs)
-	if !s.has("first", Retention) || !s.has("first", Retention) || s.has("short", 1) {
+	if !s.has("first", Retention) || !s.has("first", 2*Retention) || s.has("short", 1) {
 		t.Fatalf("while the job runs: %+v and %+v", s.Task("first"), s.Task("short"))
 	}
 	s.reload()
