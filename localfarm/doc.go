@@ -10,7 +10,7 @@
 //
 //	lock          locked (flock) while a process runs the farm
 //	users         locked (shared) by commands that use the farm of another process
-//	nodes.json    the nodes and their addresses, which never change
+//	nodes.json    the nodes and their usual addresses
 //	cluster.json  addresses and process IDs; exists only while the farm is ready
 //	secret        the token of the farm, unless it is open
 //	running/      copies of the token that clients find by address while the farm runs

@@ -166,7 +166,7 @@ func Attach(ctx context.Context, dir string) (*Attachment, error) {
 
 // loadNodes returns the nodes of the folder and reserves their ports. The first call
 // chooses the nodes.
-func loadNodes(dir string, n int, claim *ports.Claim) ([]NodeAddresses, error) {
+func loadNodes(dir string, n int, anyPorts bool, claim *ports.Claim) ([]NodeAddresses, error) {
 	path := filepath.Join(dir, "nodes.json")
 	var list []NodeAddresses
 	err := readJSON(path, &list)
@@ -182,10 +182,14 @@ func loadNodes(dir string, n int, claim *ports.Claim) ([]NodeAddresses, error) {
 	case n != 0 && len(list) != n:
 		return nil, fmt.Errorf("%w: %s has %d nodes, not %d", ErrNodes, dir, len(list), n)
 	}
-	if taken := claim.Reserve(addrsOf(list)...); taken != "" {
-		return nil, fmt.Errorf("%w: %s; %s contains the ports", ErrPort, taken, path)
+	switch taken := claim.Reserve(addrsOf(list)...); {
+	case taken == "":
+		return list, nil
+	case anyPorts:
+		return chooseNodes(len(list), claim)
+	default:
+		return nil, fmt.Errorf("%w: %s; stop the program that uses it, or change the ports in %s", ErrPort, taken, path)
 	}
-	return list, nil
 }
 
 func addrsOf(list []NodeAddresses) (addrs []string) {

@@ -59,6 +59,8 @@ type ClusterOptions struct {
 	// flags --grant and --work-dir of its nodes.
 	Grants  []string
 	WorkDir string
+	// AnyPorts lets the nodes use other ports for this run if one of their own is taken. Otherwise that is ErrPort.
+	AnyPorts bool
 	// OnExit, if set, is called in a new goroutine when a node ends unexpectedly. The error
 	// contains the exit status and the end of the log.
 	OnExit func(i int, err error)
@@ -141,7 +143,7 @@ func (c *Cluster) openFolder() error {
 			c.opt.Nodes = 3
 		}
 	}
-	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, &c.ports); err != nil {
+	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, c.opt.AnyPorts, &c.ports); err != nil {
 		err = errors.Join(err, keepOwner(c.opt.Dir))
 		unlock(c.lock)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/view"
+	"farm/internal/ports/portstest"
 	"farm/localfarm"
 )
 
@@ -248,6 +250,53 @@ func TestLocalFarmOfOneCommand(t *testing.T) {
 		if b, err := os.ReadFile(p); err == nil && bytes.Contains(b, []byte(data)) {
 			t.Errorf("left: %s", bytes.ReplaceAll(b, []byte{0}, []byte{' '}))
 		}
+	}
+}
+
+// The local farms of two folders can have the same ports. One of them runs on other ports meanwhile.
+func TestLocalFarmWithTakenPorts(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("starts real nodes")
+	}
+	dir, other := t.TempDir(), t.TempDir()
+	addrs := portstest.Reserve(t, 6)
+	var nodes []localfarm.NodeAddresses
+	for i := range 3 {
+		nodes = append(nodes, localfarm.NodeAddresses{ID: fmt.Sprint("n", i+1), Raft: addrs[2*i], API: addrs[2*i+1]})
+	}
+	stored, _ := json.Marshal(nodes)
+	for _, d := range []string{dir, other} {
+		if err := errors.Join(os.Mkdir(filepath.Join(d, localDir), 0o700), os.WriteFile(filepath.Join(d, localDir, "nodes.json"), stored, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	private := []string{"TMPDIR=" + t.TempDir()} // hides the test's own claim of the ports
+	shows := func(code, want string) {
+		t.Helper()
+		cmd := farmProcess(t.Context(), dir, "exec", "a", code)
+		cmd.Env = append(cmd.Env, private...)
+		if out, err := cmd.Output(); err != nil || string(out) != want {
+			t.Fatalf("got %q and %v, want %q", out, err, want)
+		}
+	}
+	shows("n := 1; n", "1\n")
+	dev := farmProcess(t.Context(), other, "dev")
+	dev.Env = append(dev.Env, private...)
+	if err := dev.Start(); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the other farm runs", func() bool {
+		_, err := os.Stat(filepath.Join(other, localDir, "cluster.json"))
+		return err == nil
+	})
+	shows("n++; n", "2\n")
+	if err := errors.Join(dev.Process.Signal(syscall.SIGTERM), dev.Wait()); err != nil {
+		t.Fatal(err)
+	}
+	shows("n++; n", "3\n")
+	if !fileHas(filepath.Join(dir, localDir, "nodes.json"), stored) {
+		t.Error("the usual ports have changed")
 	}
 }
 

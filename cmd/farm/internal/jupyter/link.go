@@ -17,7 +17,7 @@ type link struct {
 	addr string
 
 	mu    sync.Mutex
-	conns []*connect.Connection // the first is in use; later ones keep a local farm running
+	conns []*connect.Connection // the last is for new cells; a running cell can still use an earlier one
 	local bool                  // the farm is a local one
 	// A connection that has started a local farm waits for its other users when it is closed, until this
 	// context ends. Jupyter would kill a kernel that waits.
@@ -34,19 +34,19 @@ func (l *link) get() (*connect.Connection, error) {
 	if len(l.conns) == 0 {
 		l.local = connect.OrLogin(l.addr) == ""
 	} else if !l.local || l.isRunning() {
-		return l.conns[0], nil
+		return l.conns[len(l.conns)-1], nil
 	}
 	if l.ctx == nil {
 		l.ctx, l.cancel = context.WithCancel(context.Background())
 	}
 	// A local farm ends with the process that has started it, such as the kernel of another notebook. It
-	// keeps its addresses, so the first connection finds it again.
+	// keeps its addresses if they are free, so a running cell finds it again.
 	conn, err := l.farm.Connect(l.ctx, l.addr)
 	if err != nil {
 		return nil, err
 	}
 	l.conns = append(l.conns, conn)
-	return l.conns[0], nil
+	return conn, nil
 }
 
 // isRunning reports whether a process runs the local farm.
@@ -70,7 +70,7 @@ func (l *link) getRunning(ctx context.Context) *connect.Connection {
 		}
 		l.conns = append(l.conns, conn)
 	}
-	return l.conns[0]
+	return l.conns[len(l.conns)-1]
 }
 
 // close closes the connection, and stops a farm that the kernel has started. The next get looks for the
