@@ -49,6 +49,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: end}).line)
 	defer bar.End()
 	failed, err := results.addAll(a.warnOfDiscarded(o.outcomes(ctx, run)), o.maxFailures)
+	if results.lines.flush() != nil { // the last lines can fail after the loop, when the map no longer cancels its job
+		a.cancelJob(ctx, conn, run.ID)
+	}
 	if err != nil {
 		bar.End()
 		if input, ok := errors.AsType[*tasks.InputError](err); ok && len(input.Input) > 0 {
@@ -146,6 +149,18 @@ func (a *actions) tellOfFiles(conn *connect.Connection, o *jobOptions, job strin
 // tellKept names the command that writes the created files of a job.
 func (a *actions) tellKept(job string) {
 	a.io.Message("the farm keeps the created files; \"farm job results --out-dir FOLDER %s\" writes them", job)
+}
+
+// cancelTimeout limits the attempt to cancel a job whose command ends.
+const cancelTimeout = 5 * time.Second
+
+// cancelJob cancels a job, also if ctx has ended.
+func (a *actions) cancelJob(ctx context.Context, conn *connect.Connection, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	if _, err := conn.CancelJob(ctx, id); err != nil {
+		a.io.Message("job %s may still run: %v", id, err)
+	}
 }
 
 func (a *actions) mapFailed(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, err error) error {
