@@ -3,7 +3,6 @@ package fsm
 import (
 	"crypto/sha256"
 	"fmt"
-	"unsafe"
 
 	"github.com/hashicorp/raft"
 
@@ -60,8 +59,11 @@ func chainedBytes(entry []byte, cmds []scheduler.Command, level uint64) []byte {
 	var kept []byte
 	for _, c := range cmds {
 		if u, ok := c.(*scheduler.Upload); ok && len(u.Bytes) > 0 {
-			at := uintptr(unsafe.Pointer(&u.Bytes[0])) - uintptr(unsafe.Pointer(&entry[0]))
-			kept, entry = append(kept, entry[:at]...), entry[int(at)+len(u.Bytes):]
+			at := 0
+			for &entry[at] != &u.Bytes[0] { // the chunk shares the memory of the entry
+				at++
+			}
+			kept, entry = append(kept, entry[:at]...), entry[at+len(u.Bytes):]
 		}
 	}
 	if kept == nil {
