@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"farm/internal/diskreplay"
+	"farm/internal/ports/portstest"
 	"farm/replica/consensus"
 )
 
@@ -49,7 +50,10 @@ func TestFirstStartSurvivesEveryCrash(t *testing.T) {
 			r := diskreplay.Record(t, nil, func(dir string, mark func(string)) error {
 				ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 				defer cancel()
-				n, err := Start(ctx, shortConfig(dir, kind))
+				// The copies below run at once, on ports that the system chooses. One that got this port would look like the original.
+				cfg, addrs := shortConfig(dir, kind), portstest.Reserve(t, 2)
+				cfg.Listen, cfg.Raft = addrs[0], addrs[1]
+				n, err := Start(ctx, cfg)
 				if err != nil {
 					return err
 				}
