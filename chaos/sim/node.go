@@ -502,7 +502,12 @@ func (n *node) tick() {
 		}
 	}
 	n.sendInstructions()
-	n.after(tickTime, n.tick)
+	since := n.leadingSince
+	n.after(tickTime, func() {
+		if n.leadingSince == since { // a later leadership has its own ticks
+			n.tick()
+		}
+	})
 }
 
 func (n *node) proposeReviewed(command scheduler.Command) {
