@@ -24,7 +24,7 @@ import (
 // Limits of uploads.
 const (
 	// maxUploads is how often a request sends its parcels. The farm removes the chunks of an upload that has
-	// stalled for minutes, and those of a task that is dropped.
+	// stalled for minutes, and the chunks of a task that is dropped.
 	maxUploads = 4
 	// maxUploadWait is how long an upload waits while the unused chunks of others fill the farm's limit. It is
 	// longer than the farm keeps those.

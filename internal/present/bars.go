@@ -5,7 +5,7 @@ import "fmt"
 // MaxBars is the greatest number of labels of a bar chart.
 const MaxBars = 40
 
-// TextsOf returns the texts of a list, or for a field those of a list of structs. A missing text is empty.
+// TextsOf returns the texts of a list, or of one field in a list of structs. A missing text is empty.
 // TextsOf reports false if there is no text, or a value of another kind.
 func TextsOf(list []byte, field string) (texts []string, ok bool) {
 	if !isList(list) {

@@ -127,7 +127,7 @@ func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 	return nil
 }
 
-// keepAll makes the records like those of a JSON file: they have the names of the columns as keys, and
+// keepAll makes the records look as in a JSON file: they have the names of the columns as keys, and
 // also the columns without a field. A list of arguments has no place for those, and a name that
 // differs from a field's only in case would replace the value of the field.
 func (b *tableReader) keepAll(strict bool) {

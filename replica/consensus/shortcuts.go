@@ -7,8 +7,8 @@ import (
 )
 
 // raft waits for a timeout before it elects the first leader, and before a leader without a majority steps down.
-// When a whole cluster starts or stops, the outcome is known earlier. The methods of this file only make raft do at
-// once what it would do after the timeout.
+// When a whole cluster starts or stops, the outcome is known earlier. The methods of this file only let raft act
+// without waiting for the timeout.
 
 // leaveEvery is the time between two checks whether a leader that leaves still has a majority.
 const leaveEvery = 5 * time.Millisecond

@@ -62,7 +62,7 @@ func (n *Values) ReadChunks(hashes []chunk.Hash, have func(chunk.Hash, []byte)) 
 }
 
 // Offer returns the hashes whose chunks the farm needs. It first extends the leases that end soon, so that
-// their chunks need not travel again. Errors are those of CommitChunks.
+// their chunks need not travel again. It returns the same errors as CommitChunks.
 func (n *Values) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, error) {
 	needed, renewable := n.needed(hashes)
 	if len(renewable) == 0 {

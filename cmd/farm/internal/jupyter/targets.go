@@ -95,7 +95,7 @@ func (r *run) noteChoice(choice string) error {
 	return r.changeNotes(r.work, func(n *notes) { n.Targets = choice })
 }
 
-// holdersBeside returns those of the candidates that have a variable and are not among the targets.
+// holdersBeside returns the candidates that have a variable and are not among the targets.
 func (r *run) holdersBeside(targets, candidates []string, name string) ([]string, error) {
 	var holders []string
 	for _, candidate := range candidates {
