@@ -62,6 +62,9 @@ type script struct {
 	items map[string][]byte
 }
 
+// used keeps the memory of the command "use" from the garbage collector.
+var used []byte
+
 func (s *script) restore(items map[string][]byte) error {
 	if _, bad := items["v/broken"]; bad {
 		return fmt.Errorf("broken items")
@@ -82,6 +85,7 @@ func (s *script) update(d delta) error {
 
 func (s *script) run(ctx context.Context, req *request) *response {
 	resp := &response{delta: delta{Put: map[string][]byte{}}}
+	defer func() { used = nil }()
 	if req.call != "" {
 		resp.value = []byte(strconv.Quote(req.call))
 		resp.results.JSON = req.inputs
@@ -206,12 +210,12 @@ func hostile(verb, rest string) {
 			}()
 		}
 		all.Wait()
-	case "use": // number of bytes
+	case "use": // number of bytes, which stay in use until the attempt ends
 		b := make([]byte, n)
 		for i := 0; i < n; i += 4096 {
 			b[i] = 1
 		}
-		runtime.KeepAlive(b)
+		used = b
 	case "garbage":
 		_, _ = syscall.Write(responseFD, []byte(strings.Repeat("\xff", 100)))
 	case "short": // a frame that never ends

@@ -260,7 +260,7 @@ func TestLocalFarmWithTakenPorts(t *testing.T) {
 		t.Skip("starts real nodes")
 	}
 	dir, other := t.TempDir(), t.TempDir()
-	addrs := portstest.Reserve(t, 6)
+	addrs := portstest.Unclaimed(t, 6)
 	var nodes []localfarm.NodeAddresses
 	for i := range 3 {
 		nodes = append(nodes, localfarm.NodeAddresses{ID: fmt.Sprint("n", i+1), Raft: addrs[2*i], API: addrs[2*i+1]})
@@ -271,18 +271,15 @@ func TestLocalFarmWithTakenPorts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	private := []string{"TMPDIR=" + t.TempDir()} // hides the test's own claim of the ports
 	shows := func(code, want string) {
 		t.Helper()
 		cmd := farmProcess(t.Context(), dir, "exec", "a", code)
-		cmd.Env = append(cmd.Env, private...)
 		if out, err := cmd.Output(); err != nil || string(out) != want {
 			t.Fatalf("got %q and %v, want %q", out, err, want)
 		}
 	}
 	shows("n := 1; n", "1\n")
 	dev := farmProcess(t.Context(), other, "dev")
-	dev.Env = append(dev.Env, private...)
 	if err := dev.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -62,10 +62,11 @@ func (c *Claim) Release() {
 	c.locks = nil
 }
 
-// lock locks the file that stands for the port of an address.
+// lock locks the file that stands for the port of an address. Processes with different values of TMPDIR
+// share their ports, so the file does not depend on that variable.
 func (c *Claim) lock(addr string) error {
 	_, port, _ := net.SplitHostPort(addr)
-	dir := filepath.Join(os.TempDir(), fmt.Sprint("farm-ports-", os.Getuid()))
+	dir := filepath.Join("/tmp", fmt.Sprint("farm-ports-", os.Getuid()))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}

@@ -9,9 +9,8 @@ import (
 )
 
 func TestReserve(t *testing.T) {
-	addrs := portstest.Reserve(t, 3)
+	addrs := portstest.Unclaimed(t, 3)
 	free, claimed, listening := addrs[0], addrs[1], addrs[2]
-	t.Setenv("TMPDIR", t.TempDir()) // the claims below do not see the one above
 	l, err := net.Listen("tcp", listening)
 	if err != nil {
 		t.Fatal(err)
@@ -27,6 +26,7 @@ func TestReserve(t *testing.T) {
 		}
 	}
 	reserve(&a, "", claimed)
+	t.Setenv("TMPDIR", t.TempDir()) // batch systems give each job its own
 	reserve(&b, claimed, free, claimed)
 	reserve(&b, listening, free, listening)
 	reserve(&a, "", free) // the failures have reserved nothing
