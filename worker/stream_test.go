@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
 
 	"go.uber.org/goleak"
 )
@@ -279,7 +278,7 @@ func TestStopAsksFirst(t *testing.T) {
 }
 
 // TestReportsShareMessages checks that a busy worker puts many reports into one message. It
-// sends about one message per millisecond, except for the last reports.
+// sends one message in 8 ms, and one whenever it has halved its backlog.
 func TestReportsShareMessages(t *testing.T) {
 	l := start(t, nil)
 	l.onReport = settleReport
@@ -292,7 +291,7 @@ func TestReportsShareMessages(t *testing.T) {
 	before, began := l.soFar().messages, time.Now()
 	l.send(all...)
 	l.await("the reports", func() bool { return len(l.completes) == n })
-	most := int(time.Since(began)/time.Millisecond)*11/10 + 2*attempts.BusyBacklog + 20
+	most := int(time.Since(began)/(7*time.Millisecond)) + 30
 	if got := l.soFar().messages - before; got > most {
 		t.Errorf("%d messages in %v, at most %d were to be sent", got, time.Since(began), most)
 	}

@@ -50,6 +50,7 @@ type Attempt struct {
 	report       Report
 	undo         *ItemDelta // restores the namespace to Base; nil if nothing changed
 	position     uint64     // position among all arrivals and reports
+	urgent       bool       // the report does not wait for others
 	sent         bool       // the report was sent on this stream
 	uploaded     bool       // the cluster has the chunks
 	uploadQueued bool       // the chunks are being uploaded, or wait for it

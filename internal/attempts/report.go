@@ -6,8 +6,8 @@ import (
 	"farm/api"
 )
 
-// BusyBacklog is the number of waiting attempts per slot from which reports are not urgent.
-const BusyBacklog = 32
+// minBacklog is the number of waiting attempts from which a report can wait for others.
+const minBacklog = 2
 
 // Finish records the end of a running attempt, and sends or queues its report. If the
 // attempt was removed meanwhile, Finish ignores the report. After a success, the namespace
@@ -20,6 +20,8 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	}
 	if wanted {
 		a.State, a.report, a.position = Reported, r, t.nextPosition()
+		// If a handler ends the process, the leader blames the first attempts without a report.
+		a.urgent = r.Ending != api.Ending_SUCCESS || a.Work.GetHandler() != ""
 		a.Assign, a.Work, a.JobSpec = nil, nil, nil
 		t.endCalls(a)
 	}
@@ -71,8 +73,8 @@ func (t *Tracker) sendReport(a *Attempt) {
 // send sends a report, unless this stream already has it. If its chunks are not uploaded, it
 // requests the upload and returns false.
 //
-// If the worker is busy, it has enough work until the leader answers, so the report of a
-// success can wait for others and share a message with them.
+// A report that travels alone gets a log entry of its own, which costs more than many short cells. So reports
+// wait for each other while more attempts are ahead. These keep the worker busy until the leader answers.
 func (t *Tracker) send(a *Attempt) bool {
 	r := &a.report
 	switch {
@@ -81,9 +83,11 @@ func (t *Tracker) send(a *Attempt) bool {
 	case r.hasUpload() && !a.uploaded:
 		t.queueUpload(a)
 		return false
-	case r.Ending == api.Ending_SUCCESS && (t.queue.len() >= t.slots*BusyBacklog || a.hasBacklog()):
+	case !a.urgent && (t.queue.len() >= minBacklog+t.held || a.hasBacklog(minBacklog+t.held)):
+		t.held++
 		t.out.ReportSoon(r.Complete)
 	default:
+		t.held = 0
 		t.out.Report(r.Complete)
 	}
 	a.sent = true

@@ -104,12 +104,12 @@ func afterWrite(n *api.SharedNamespace, w *api.NamespaceDelta) *api.SharedNamesp
 	return &api.SharedNamespace{Stamp: &api.Stamp{Namespace: w.Namespace, Version: n.Stamp.GetVersion() + 1, Changed: n.Stamp.GetChanged()}, Items: items}
 }
 
-// hasBacklog reports whether at least BusyBacklog attempts wait behind a in its namespace or series.
-func (a *Attempt) hasBacklog() bool {
+// hasBacklog reports whether at least n attempts wait behind a in its namespace or series.
+func (a *Attempt) hasBacklog(n int) bool {
 	if a.Namespace != nil {
-		return len(a.Namespace.queue) >= BusyBacklog
+		return len(a.Namespace.queue) >= n
 	}
-	for range BusyBacklog {
+	for range n {
 		if a = a.follower; a == nil || a.State != Waiting {
 			return false
 		}

@@ -41,6 +41,7 @@ type Tracker struct {
 	nameBytes   int
 	position    uint64 // position of the last arrival or report
 	queue       slotQueue
+	held        int // reports since the last one that could not wait
 	jobSpecs    jobSpecCache
 	uploads     [Lanes][]*Attempt // attempts whose chunks must be uploaded, in order
 	namespaces  map[string]*CachedNamespace

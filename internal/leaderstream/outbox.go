@@ -16,8 +16,8 @@ const (
 	// maxOutputBytes limits the output that waits for the stream. Further output is
 	// dropped, so that attempts never wait for the leader.
 	maxOutputBytes = 1 << 20
-	elementBytes   = 128              // estimated bytes of the small fields of an element
-	sendDelay      = time.Millisecond // time that messages without urgency wait for others
+	elementBytes   = 128                  // estimated bytes of the small fields of an element
+	sendDelay      = 8 * time.Millisecond // time that messages without urgency wait for others
 )
 
 // Outbox collects messages for the leader. It needs no limit for reports and returns,

@@ -1,0 +1,50 @@
+package attempts
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"farm/api"
+)
+
+// messages records how many reports each urgent one takes with it.
+type messages struct {
+	outbox
+	waiting int
+	sizes   []int
+}
+
+func (m *messages) ReportSoon(*api.Complete) { m.waiting++ }
+
+func (m *messages) Report(*api.Complete) { m.sizes, m.waiting = append(m.sizes, m.waiting+1), 0 }
+
+// Reports share messages while work is ahead. The last ones, failures and those of handlers never wait.
+func TestReportsWaitWhileWorkIsAhead(t *testing.T) {
+	for _, c := range []struct {
+		attempts int
+		ending   api.Ending
+		handler  string
+		want     []int
+	}{
+		{2, api.Ending_SUCCESS, "", []int{1, 1}},
+		{30, api.Ending_SUCCESS, "", []int{15, 8, 4, 2, 1}},
+		{5, api.Ending_FAILURE, "", []int{1, 1, 1, 1, 1}},
+		{5, api.Ending_SUCCESS, "send", []int{1, 1, 1, 1, 1}},
+	} {
+		out := &messages{}
+		tr := New(out, 1)
+		for i := range c.attempts {
+			tr.Handle(assign(&api.Assign{Task: fmt.Sprint("t", i)}), time.Time{})
+		}
+		for a := tr.Next(); a != nil; a = tr.Next() {
+			a.Work = &api.Work{Handler: c.handler}
+			tr.Start(a, nil, time.Time{})
+			tr.Finish(a, Report{Complete: &api.Complete{Task: a.Task, Attempt: a.Number, Ending: c.ending}}, time.Time{})
+		}
+		if !slices.Equal(out.sizes, c.want) {
+			t.Errorf("%+v: the messages have %v reports", c, out.sizes)
+		}
+	}
+}
