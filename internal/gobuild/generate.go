@@ -26,6 +26,9 @@ func (p *Package) generate(s *Source) (files map[string][]byte, mainDir string, 
 			code = fmt.Appendf(code, "\t%s.InternalRegister(%q, %[2]s)\n", farm, fn.Name.Name)
 		}
 	}
+	if s.onlyComputes() {
+		code = fmt.Appendf(code, "\t%s.InternalOnlyComputes()\n", farm)
+	}
 	files, mainDir = map[string][]byte{}, "."
 	switch {
 	case s.HasMain(): // this init function is the last one, so the runtime starts just before main

@@ -70,13 +70,13 @@ type File struct {
 
 // listed is the output of "go list" for a package.
 type listed struct {
-	Dir, ImportPath, Name                            string
-	Standard                                         bool
-	GoFiles, CgoFiles, IgnoredGoFiles, EmbedPatterns []string
-	Error                                            *struct{ Err string }
+	Dir, ImportPath, Name                                    string
+	Standard                                                 bool
+	GoFiles, CgoFiles, SFiles, IgnoredGoFiles, EmbedPatterns []string
+	Error                                                    *struct{ Err string }
 }
 
-const listedFields = "-json=Dir,ImportPath,Name,Standard,GoFiles,CgoFiles,IgnoredGoFiles,EmbedPatterns,Error"
+const listedFields = "-json=Dir,ImportPath,Name,Standard,GoFiles,CgoFiles,SFiles,IgnoredGoFiles,EmbedPatterns,Error"
 
 // Load reads the package in a folder. It compiles nothing unless it finds an error, so the package can have
 // further errors. The errors of the go command are a *CompileError.

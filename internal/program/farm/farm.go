@@ -121,6 +121,9 @@ func Logf(format string, args ...any) { fmt.Fprintln(os.Stderr, fmt.Sprintf(form
 // InternalRegister is for the code that farm adds to a program. It makes a function available for calls.
 func InternalRegister(name string, function any) { host.Register(name, function) }
 
+// InternalOnlyComputes is for the code that farm adds to a program. It states that no call can change a file.
+func InternalOnlyComputes() { host.OnlyComputes() }
+
 // InternalServe is for the code that farm adds to a program. It answers calls, or returns if main has to run.
 // main is nil if the program has no such function.
 func InternalServe(main func()) { host.Serve(main != nil) }

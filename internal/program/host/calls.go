@@ -34,6 +34,12 @@ func Register(name string, function any) {
 	functions[name] = function
 }
 
+// onlyComputes is true if the folders need no check between two calls.
+var onlyComputes bool
+
+// OnlyComputes states that no call can change a file or the working directory. Only init functions can call it.
+func OnlyComputes() { onlyComputes = true }
+
 // server answers the requests for calls.
 type server struct {
 	baseline    baseline
@@ -98,7 +104,7 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 	for i, input := range inputs {
 		worker.callMu.Lock()
 		task.input, task.submitted = req.Skipped+i, false
-		if i > 0 && s.folders.changed() {
+		if i > 0 && !onlyComputes && s.folders.changed() {
 			_, _ = worker.call(protocol.FrameClean, emptyBody) // the worker ends the process if it fails
 			s.folders, announced = takeSnapshot(), time.Now()
 		} else if i > 0 && time.Since(announced) >= inputInterval {
