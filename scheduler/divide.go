@@ -65,7 +65,7 @@ func (s *State) divides(t *TaskRecord, status Status, parts []Part) bool {
 	switch {
 	case len(parts) < 2 || len(parts) > MaxParts || s.Level < DividedTasks:
 		return false
-	case status != Failure && status != Permanent && status != Blocked:
+	case status != Failure && status != Permanent && status != Blocked && status != Snoozed:
 		return false
 	case s.jobs[t.Job] == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
 		return false

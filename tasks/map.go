@@ -16,6 +16,7 @@ import (
 
 	"farm/api"
 	"farm/internal/argv"
+	"farm/internal/batches"
 	"farm/internal/kinds"
 	"farm/internal/plainjson"
 	"farm/internal/text"
@@ -23,7 +24,7 @@ import (
 
 // Limits of a map. A batch is the inputs of one task.
 const (
-	// MaxChunk is the greatest number of inputs in a batch.
+	// MaxChunk is the greatest value of Map.Chunk. A map chooses larger batches only for very short inputs.
 	MaxChunk = 256
 	// MaxChunkBytes is the greatest size of a batch in bytes, unless a single input is larger. A
 	// map also chooses its batches so that their results have at most half of this size.
@@ -273,6 +274,7 @@ type mapper struct {
 
 	// Only the goroutine that yields results uses these fields.
 	awaited        []*mapTask
+	trials         bool // the map can choose large batches, see package batches
 	adaptedAt      time.Time
 	adaptedCount   int64         // completed inputs at the time adaptedAt
 	consumerTime   time.Duration // time that the consumer has used since adaptedAt
@@ -365,7 +367,7 @@ func (m *mapper) run(ctx context.Context, yield func(inputEnd) bool) (finished b
 	if err := m.openOrResume(ctx); err != nil {
 		return false, err
 	}
-	m.flow = newFlow(m.maxAwaited)
+	m.flow, m.trials = newFlow(m.maxAwaited), m.suitsTrials(ctx)
 	ctx, cancel := context.WithCancel(ctx)
 	var sender sync.WaitGroup
 	var sendErr error
@@ -816,9 +818,7 @@ func (m *mapper) takeMissingInputs(ctx context.Context, inputs <-chan mapInput) 
 	if err != nil {
 		return err
 	}
-	if m.chunk > 0 {
-		n = min(n, m.chunk)
-	}
+	n = min(n, cmp.Or(m.chunk, MaxChunk))
 	if err := m.takeInputs(ctx, inputs, n); err != nil || len(m.batch) == n {
 		return err
 	}
@@ -884,7 +884,7 @@ func (m *mapper) inputsToNextTask(ctx context.Context) (int, error) {
 	if m.foundAll() {
 		return 0, nil
 	}
-	for n := 1; n <= MaxChunk; n++ {
+	for n := 1; n <= batches.Large; n++ {
 		t, err := m.findTask(ctx, m.first+uint64(n))
 		if err != nil {
 			return 0, err
@@ -945,7 +945,7 @@ func (m *mapper) resubmitBatch(ctx context.Context) error {
 		return err
 	}
 	if m.chunk == 0 {
-		m.batchSize.Store(max(m.batchSize.Load(), int64(len(m.batch))))
+		m.batchSize.Store(max(m.batchSize.Load(), int64(min(len(m.batch), MaxChunk))))
 	}
 	return m.submitBatch(ctx)
 }
@@ -973,6 +973,7 @@ func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(inp
 	begun := time.Now()
 	n, more, err := m.c.taskResults(ctx, newInfo(end.task), task.inputs, func(x inputEnd) bool {
 		m.yieldedResults++
+		m.trials = m.trials && x.Error == nil
 		m.yieldedBytes += int64(len(x.Value))
 		if m.keepInputs && m.template != nil && x.Task == task.id {
 			x.Stderr, x.StderrCut = string(end.task.Stderr), end.task.StderrCut
@@ -986,6 +987,7 @@ func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(inp
 	case n > task.n:
 		return false, fmt.Errorf("%w: task %s has %d inputs, not %d; give each map its own ID", ErrConflict, task.id, n, task.n)
 	case n < task.n: // farm has divided the task, and the next part has the following input
+		m.trials = false
 		first := task.first + uint64(n)
 		rest := &mapTask{id: mapTaskID(m.ID, first), first: first, n: task.n - n, size: task.size, inputs: task.inputs[min(n, len(task.inputs)):], counted: true, done: task.done}
 		m.awaited = slices.Insert(m.awaited, 0, rest)

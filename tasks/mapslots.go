@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/batches"
 	"farm/internal/pace"
 )
 
@@ -58,5 +59,18 @@ func (m *mapper) largestBatch() int {
 	if d := m.spec.Duration; d > 0 {
 		return int(min(max(taskTimeAim/d, 1), MaxChunk))
 	}
+	if m.trials {
+		return batches.Large
+	}
 	return MaxChunk
+}
+
+// suitsTrials reports whether the map can use large batches. farm cannot divide the task of a fold, and
+// calls with grants should not be repeated without need.
+func (m *mapper) suitsTrials(ctx context.Context) bool {
+	if m.chunk > 0 || m.spec.FoldCall != "" || len(m.spec.Grants) > 0 {
+		return false
+	}
+	ok, _ := m.c.conn.atLevel(ctx, batches.Level) // other calls of the map report the errors
+	return ok
 }

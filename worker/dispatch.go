@@ -7,6 +7,7 @@ import (
 
 	"farm/internal/agent"
 	"farm/internal/attempts"
+	"farm/internal/batches"
 	"farm/internal/kinds"
 	"farm/internal/subprocess"
 )
@@ -188,7 +189,7 @@ func newRequest(a *attempts.Attempt) *request {
 		req.addShared(a.Shared)
 	}
 	wk := a.Work
-	req.args, req.files = wk.Args, wk.Files
+	req.args, req.files, req.trial = wk.Args, wk.Files, batches.IsTrial(wk, a.Number)
 	req.attempt -= min(wk.DividedAfter, a.Number-1) // attempts with other inputs do not count for the code
 	for _, d := range a.Assign.After {
 		if d.ResultType != "" {

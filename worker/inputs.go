@@ -1,6 +1,10 @@
 package worker
 
-import "time"
+import (
+	"time"
+
+	"farm/internal/batches"
+)
 
 // A task of a job has many inputs, but each of them has its own timeout and its own outcome.
 
@@ -17,10 +21,13 @@ func (c *connection) nextInput() {
 	_ = c.send(frameNextInput, func(b []byte) []byte { return b }) // if this fails, sending the response fails too
 }
 
-// restarts returns how often the timeout of a request can begin again.
-func (req *request) restarts() int {
-	if req.job == "" || req.message {
-		return 0
+// timeLimit returns the time for a request whose task has the given timeout, and how often that time can begin again.
+func (req *request) timeLimit(timeout time.Duration) (limit time.Duration, restarts int) {
+	switch {
+	case req.trial:
+		return min(timeout, batches.TrialTime), 0
+	case req.job == "" || req.message:
+		return timeout, 0
 	}
-	return len(req.inputs) - 1
+	return timeout, len(req.inputs) - 1
 }

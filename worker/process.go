@@ -134,7 +134,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(do
 	if p.buf = b; cap(b) > frame.MaxKeptBuffer {
 		p.buf = nil
 	}
-	if r := p.link.Begin(timeout, req.restarts()); r != subprocess.NotInterrupted {
+	if r := p.link.Begin(req.timeLimit(timeout)); r != subprocess.NotInterrupted {
 		return result{interruption: r}
 	}
 	if n, err := p.link.Write(b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {

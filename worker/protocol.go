@@ -101,6 +101,7 @@ type request struct {
 	inputType string
 	first     uint64 // position of the first input among all inputs of the job
 	message   bool   // the inputs are the arguments of one call
+	trial     bool   // see package batches; the child does not get it
 	forFold   bool   // the results will be inputs of a fold
 	strict    bool   // refuse JSON with fields that a type does not have
 	fold      bool   // this is a fold: load the source only if the namespace does not contain it

@@ -100,6 +100,7 @@ var limitTables = []struct {
 	{"Jobs", []limit{
 		{"unfinished jobs", "scheduler.MaxJobs", "number"},
 		{"inputs in one task", "tasks.MaxChunk", "number"},
+		{"the same if they are very short, and farm chooses the number", "internal/batches.Large", "number"},
 		{"inputs in one task, together", "tasks.MaxChunkBytes", "bytes"},
 		{"results of one task, together", "internal/outcome.MaxLargeResults", "bytes"},
 		{"inputs of a --grid", "cmd/farm/internal/grid.MaxInputs", "number"},

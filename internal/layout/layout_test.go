@@ -65,6 +65,7 @@ var places = []place{
 	{pkg: "internal/confine", uses: []string{"internal/threadstack"}},
 	{pkg: "internal/kinds/kindtest", tests: []string{"embedded", "tasks", "api", "leaf"}},
 	{pkg: "internal/attempts", uses: []string{"api", "leaf"}},
+	{pkg: "internal/batches", uses: []string{"api"}},
 	{pkg: "internal/validate", uses: []string{"scheduler", "replica/leases", "api", "leaf"}},
 	{pkg: "internal/trouble", uses: []string{"api"}},
 	{pkg: "internal/text", uses: []string{"api"}},

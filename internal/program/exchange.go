@@ -1,7 +1,6 @@
 package program
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -11,8 +10,10 @@ import (
 	"unicode/utf8"
 
 	"farm/api"
+	"farm/internal/batches"
 	"farm/internal/frame"
 	"farm/internal/outcome"
+	"farm/internal/plainjson"
 	"farm/internal/program/protocol"
 	"farm/internal/resources"
 	"farm/internal/subprocess"
@@ -87,11 +88,13 @@ func (c *exchange) converse() (spent bool, err error) {
 	if c.buf = b; cap(b) > frame.MaxKeptBuffer {
 		c.buf = nil
 	}
-	restarts := 0
-	if c.request.Job != "" { // each input of a job has its own timeout
+	limit, restarts := c.timeout, 0
+	if batches.IsTrial(c.attempt.Work, c.attempt.Number) {
+		limit = min(limit, batches.TrialTime)
+	} else if c.request.Job != "" { // each input of a job has its own timeout
 		restarts = len(c.request.Inputs) - 1
 	}
-	if c.link.Begin(c.timeout, restarts) != subprocess.NotInterrupted {
+	if c.link.Begin(limit, restarts) != subprocess.NotInterrupted {
 		return true, os.ErrDeadlineExceeded
 	}
 	if n, err := c.link.Write(b); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
@@ -201,7 +204,7 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 			c.results.AddError(text.Valid(r.Error))
 			continue
 		case len(r.JSON) > protocol.MaxResult, len(r.Encoded) > protocol.MaxResult, r.Encoded != nil && !c.request.ForFold,
-			r.Missing == "" && (!json.Valid(r.JSON) || !utf8.Valid(r.JSON)):
+			r.Missing == "" && (!plainjson.Valid(r.JSON) || !utf8.Valid(r.JSON)):
 			return true, frame.ErrInvalid
 		}
 		c.results.Add(r.JSON, r.Encoded, text.Valid(r.Missing))

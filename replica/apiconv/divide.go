@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/batches"
 	"farm/scheduler"
 )
 
@@ -27,7 +28,8 @@ func MayDivide(c *scheduler.Complete) bool {
 }
 
 // AddParts adds the parts to a report into which the scheduler divides a task of a map. It adds none
-// if the report has the final outcome of each input.
+// if the report has the final outcome of each input. A failed trial becomes a report that puts the task off, so
+// that no input fails even if the scheduler cannot divide the task now.
 func AddParts(s *scheduler.State, c *scheduler.Complete) {
 	t := s.Task(c.Task)
 	if s.Level < scheduler.DividedTasks || t == nil || t.Job == "" || t.State != scheduler.Running {
@@ -38,12 +40,19 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 		return
 	}
 	var o api.Outcome
-	if proto.Unmarshal(c.Outcome, &o) != nil || len(o.Failed) > 0 && t.Failures >= t.Retries {
+	trial := batches.IsTrial(work, c.Attempt)
+	if !trial && (proto.Unmarshal(c.Outcome, &o) != nil || len(o.Failed) > 0 && t.Failures >= t.Retries) {
 		return
 	}
 	first, inputs := work.First, work.Inputs
 	work.Inputs = nil
 	most := min(max(maxRepeatedBytes/proto.Size(work), 2), scheduler.MaxParts)
+	if trial {
+		most = min(most, (len(inputs)+batches.Usual-1)/batches.Usual)
+		if c.Status == scheduler.Failure || c.Status == scheduler.Permanent {
+			c.Status, c.Outcome, c.LargeResult = scheduler.Snoozed, nil, nil
+		}
+	}
 	bounds := partBounds(len(inputs), o.Failed, most)
 	work.DividedAfter = c.Attempt
 	for i, from := range bounds[:len(bounds)-1] {

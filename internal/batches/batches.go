@@ -1,0 +1,31 @@
+// Package batches has the sizes of the batches of a map, and the rule that makes large ones harmless.
+//
+// Very short inputs need large batches, or the cost of their tasks dominates. But later inputs can be slow, and then
+// one slot would work for hours while others are idle. So a large batch is only a trial. If it does not succeed
+// quickly with all its inputs, the farm discards the attempt and divides the task into batches of the usual size.
+package batches
+
+import (
+	"time"
+
+	"farm/api"
+)
+
+const (
+	// Usual is the greatest number of inputs in a batch that is no trial.
+	Usual = 256
+	// Large is the greatest number of inputs in a trial.
+	Large = 4096
+	// TrialTime is the time that all inputs of a trial have together.
+	TrialTime = 2 * time.Second
+	// Level is the feature level from which all workers and leaders know trials.
+	Level = 3
+	// maxTrials is the number of attempts after which a large batch runs like any other. It ends the
+	// trials of a task that the farm cannot divide.
+	maxTrials = 3
+)
+
+// IsTrial reports whether the attempt with this number is a trial.
+func IsTrial(w *api.Work, attempt uint32) bool {
+	return w.GetDivisible() && len(w.GetInputs()) > Usual && attempt <= maxTrials
+}
