@@ -3,7 +3,6 @@ package job
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -302,64 +301,6 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 		}
 	}
 	return err
-}
-
-func (a *actions) jobFailuresCommand() *cli.Command {
-	return &cli.Command{
-		Name: "failures", Usage: "list the failed inputs of a job", UsageText: "farm job failures [flags] ID",
-		Description: "An input appears in the list when its task has no retries left. The column INPUT counts from 0. \"farm job retry\" runs the inputs again.",
-		Flags:       cmdline.ClientFlags(),
-		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			return a.runJobFailures(ctx, conn, args[0], c.Bool("json"))
-		}),
-	}
-}
-
-func (a *actions) runJobFailures(ctx context.Context, conn *connect.Connection, id string, asJSON bool) error {
-	t := a.io.Table("INPUT", "VALUE", "ERROR", "TASK").KeepReadable("ERROR")
-	n := 0
-	defer a.noteJobEnd(ctx, conn, id)
-	for f, err := range conn.Failures(ctx, id) {
-		if errors.Is(err, tasks.ErrIncomplete) {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		n++
-		if asJSON {
-			if err := a.io.PrintJSON(view.Failure(f)); err != nil {
-				return err
-			}
-			continue
-		}
-		position := fmt.Sprint(f.Position)
-		if f.Fold {
-			position = "fold"
-		}
-		cause, lastLine := splitStandardError(f.Err.Error())
-		if a.io.Width == 0 {
-			cause = shortenText(cause)
-		}
-		if lastLine != "" {
-			cause += ": " + shortenText(lastLine)
-		}
-		t.Row(position, shortenText(string(f.Input)), cause, f.Task)
-	}
-	if !asJSON && (n > 0 || !a.io.OutTerm) {
-		t.Print()
-	}
-	return nil
-}
-
-// splitStandardError divides the failure of a program or command into its cause and the last line of its
-// standard error, which is "" if the failure has none.
-func splitStandardError(failure string) (cause, lastLine string) {
-	cause, lines, ok := strings.Cut(failure, " standard error:\n")
-	if !ok {
-		return failure, ""
-	}
-	return strings.TrimSuffix(strings.TrimSuffix(cause, " the end of"), ";"), strings.TrimSpace(lines[strings.LastIndexByte(lines, '\n')+1:])
 }
 
 // maxShortText is the largest number of bytes that a table shows of an input or error.
