@@ -91,7 +91,7 @@ test-long: deps ## run the long tests, mostly fault scenarios; internal/suite/lo
 # writes the member's unchanged ID again, which its function updateLastAppended reads without the lock.
 # TestConformanceOfLimits exhausts the memory, where the race detector ends a process by itself.
 # The others in this list mostly wait, or repeat one path with many values. "make test" and "make test-long" run them.
-NO_RACE := TestAllNodesMove|TestConformanceOfLimits|TestOldestKernel|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestSlowLinkCarries(Task|Variable)
+NO_RACE := TestAllNodesMove|TestConformanceOfLimits|TestOldestKernel|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestSlowLinkCarries(Task|Variable)
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
 	$(GO) test -race -vet=off -timeout 30m -skip '^($(NO_RACE))$$' $(RACE)
