@@ -22,7 +22,7 @@ func (a *actions) jobFailuresCommand() *cli.Command {
 		Name: "failures", Usage: "list the failed inputs of a job", UsageText: "farm job failures [flags] ID",
 		Description: "An input appears in the list when its task has no retries left. The column INPUT counts from 0. Cancelled inputs come last, " +
 			"and a terminal shows only their number. With --json all appear, in no particular order. \"farm job retry\" runs the inputs again.",
-		Flags:       cmdline.ClientFlags(),
+		Flags: cmdline.ClientFlags(),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			return a.runJobFailures(ctx, conn, args[0], c.Bool("json"))
 		}),
