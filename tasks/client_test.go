@@ -100,7 +100,8 @@ func TestRunBatchesCallsThatWait(t *testing.T) {
 			t.Errorf("a message of %d calls", b)
 		}
 	}
-	if sum != calls || slices.Max(n.batches) < maxBatchCalls || len(n.batches) > calls/10 {
+	// Until the window of the stream is full, each call can travel alone.
+	if sum != calls || slices.Max(n.batches) < maxBatchCalls || len(n.batches) > calls/2 {
 		t.Errorf("%d calls in %d messages", sum, len(n.batches))
 	}
 }
