@@ -20,7 +20,7 @@ func (m *messages) ReportSoon(*api.Complete) { m.waiting++ }
 
 func (m *messages) Report(*api.Complete) { m.sizes, m.waiting = append(m.sizes, m.waiting+1), 0 }
 
-// Reports share messages while work is ahead. The last ones, failures and those of handlers never wait.
+// A report waits for others while more attempts are queued, unless it is a failure or comes from a handler.
 func TestReportsWaitWhileWorkIsAhead(t *testing.T) {
 	for _, c := range []struct {
 		attempts int
