@@ -53,7 +53,8 @@ func start(t *testing.T, stall time.Duration) *testServer {
 }
 
 func (s *testServer) dialRaw(port int) net.Conn {
-	raw, err := net.Dial(s.config.Address(port))
+	network, address := s.config.Address(port)
+	raw, err := net.Dial(network, address)
 	check(s.t, err)
 	check(s.t, raw.SetDeadline(time.Now().Add(patience)))
 	s.t.Cleanup(func() { raw.Close() })
