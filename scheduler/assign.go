@@ -158,7 +158,8 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	t.State = Running
 	t.Attempt++
 	t.Worker, t.Incarnation = w.ID, w.Incarnation
-	t.Started, t.Usage = s.Clock, AttemptUsage{}
+	t.setStarted(s.Clock)
+	t.Usage = AttemptUsage{}
 	if t.Home() != "" {
 		t.Epoch = s.namespaces[t.Namespace].Epoch
 	}

@@ -31,7 +31,7 @@ func (t *TaskRecord) Circling() bool {
 
 // countReturn counts the current attempt of a task if its worker returns it because the worker stops.
 func (s *State) countReturn(w *Worker, t *TaskRecord) {
-	ran := s.Clock - t.Started
+	ran := s.Clock - t.Began()
 	if s.Level < Resources || !w.Drain || ran < cutShortAfter || s.follows(t) {
 		return
 	}

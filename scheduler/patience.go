@@ -173,23 +173,43 @@ func (s *State) workerHeard(c *WorkerHeard) Result {
 	w.Patience, w.awaited = c.Patience, nil
 	s.workers.changed(w)
 	for _, a := range c.Resent {
-		if t := s.attemptOn(w, a); t != nil && !t.placing.HasRate() { // a start keeps the time at which it counted for a rate
-			s.restartAge(t)
+		// Started stays, because priorities, limits, pauses and unique keys were checked at that time.
+		if t := s.attemptOn(w, a); t != nil && s.Clock-t.Began() > second {
+			t.options().resent = s.Clock - t.Started
+			s.ageChanged(t)
 		}
 	}
 	return r
 }
 
-// restartAge records that a running task begins only now, if it was assigned long ago. Other tasks
-// keep their time, which saves a write.
-func (s *State) restartAge(t *TaskRecord) {
-	if s.Level >= Patience && s.Clock-t.Started > second {
-		t.Started = s.Clock
-		s.touch(t)
-		if w := s.workers.get(t.Worker); t.State == Running {
-			w.addBusy(t)
-			s.placement.SetCapacity(&w.place, w.capacity())
+// Began returns the log time from which the age of the current or last attempt counts. It is later
+// than Started if the worker had not received the attempt, and got it after it connected again.
+func (t *TaskRecord) Began() int64 { return t.Started + t.timing().resent }
+
+// setStarted sets the start of an attempt, from which its age counts too.
+func (t *TaskRecord) setStarted(now int64) {
+	t.Started = now
+	if t.timing().resent != 0 {
+		if t.Options.resent = 0; t.Options.None() {
+			t.Options = nil // as after decoding
 		}
+	}
+}
+
+// restartAge records that a task that was assigned in advance begins only now, if it was assigned
+// long ago. Other tasks keep their time, which saves a write.
+func (s *State) restartAge(t *TaskRecord) {
+	if s.Level >= Patience && s.Clock-t.Began() > second {
+		t.setStarted(s.Clock)
+		s.ageChanged(t)
+	}
+}
+
+func (s *State) ageChanged(t *TaskRecord) {
+	s.touch(t)
+	if w := s.workers.get(t.Worker); t.State == Running {
+		w.addBusy(t)
+		s.placement.SetCapacity(&w.place, w.capacity())
 	}
 }
 

@@ -145,7 +145,8 @@ func TestPatienceRefusals(t *testing.T) {
 	}
 }
 
-func TestResentAttemptKeepsItsPlaceInARate(t *testing.T) {
+// An attempt that is sent again is young, but keeps the start at which it passed the rules of its queue.
+func TestResentAttemptKeepsItsStart(t *testing.T) {
 	for _, rate := range []Rate{{}, {Count: 1, Period: second}} {
 		s := newPatientScene(t, 1)
 		s.do(&SetQueue{Name: DefaultQueue, Rate: &rate})
@@ -153,8 +154,17 @@ func TestResentAttemptKeepsItsPlaceInARate(t *testing.T) {
 		assigned := s.wantState("a", Running).Started
 		s.Advance(s.Clock + 5*second)
 		s.do(&WorkerHeard{Worker: "w", Incarnation: 1, Resent: []AttemptRef{{"a", 1}}})
-		if kept := s.Task("a").Started == assigned; kept != (rate.Count > 0) {
-			t.Errorf("with the rate %+v, the task keeps its start: %t", rate, kept)
+		s.reload()
+		if a := s.Task("a"); a.Started != assigned || a.Began() != s.Clock {
+			t.Errorf("with the rate %+v, the task started at %d and began at %d, want %d and %d", rate, a.Started, a.Began(), assigned, s.Clock)
+		}
+		s.do(&WorkerLost{Worker: "w", Incarnation: 1})
+		s.do(&WorkerUp{Worker: "v", Incarnation: 1, Slots: 1})
+		s.wait(60 * second)
+		if a := s.wantState("a", Running); a.Attempt != 2 || a.Began() != a.Started {
+			t.Errorf("attempt %d started at %d and began at %d", a.Attempt, a.Started, a.Began())
 		}
 	}
+	forged := &Submit{ID: "forged", Kind: Run, Options: &TaskOptions{Timing: Timing{resent: 1}}}
+	newPatientScene(t, 1).refused(forged, Invalid, "not its client's")
 }

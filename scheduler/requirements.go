@@ -110,7 +110,7 @@ const usualTimeout = 600 * second
 
 // expectedEnd returns the log time by which a running task will probably have ended.
 func (t *TaskRecord) expectedEnd() int64 {
-	return t.Started + cmp.Or(t.requires().request().Duration, min(t.Timeout, MaxAhead), usualTimeout)
+	return t.Began() + cmp.Or(t.requires().request().Duration, min(t.Timeout, MaxAhead), usualTimeout)
 }
 
 func (r *Requirements) append(b []byte) []byte {

@@ -32,6 +32,7 @@ type Timing struct {
 	endStates []byte // state of each task in After when it ended, see dependency.go
 	request   string // ID of the last request that retried the task
 	cutShort  cutShort
+	resent    int64 // time from TaskRecord.Started until the worker received the attempt, if it was sent again
 }
 
 // Tags of the options in Timing. They must differ from the other tags of Options.
@@ -45,6 +46,7 @@ const (
 	optEnded    = 30
 	optRequest  = 31
 	optCutShort = 32
+	optResent   = 33
 )
 
 // Limits of times.
@@ -58,7 +60,7 @@ const (
 // none reports whether no option is set.
 func (o *Timing) none() bool {
 	return o.Backoff == 0 && o.BackoffMax == 0 && o.Deadline == 0 && o.Within == 0 && o.At == 0 && o.Keep == 0 &&
-		len(o.After) == 0 && len(o.endStates) == 0 && o.request == "" && o.cutShort.all == 0
+		len(o.After) == 0 && len(o.endStates) == 0 && o.request == "" && o.cutShort.all == 0 && o.resent == 0
 }
 
 func (o *Timing) write(w *optionWriter) {
@@ -86,6 +88,7 @@ func (o *Timing) write(w *optionWriter) {
 	if o.cutShort.all > 0 {
 		w.put(optCutShort, append(w.room[:0], o.cutShort.all, o.cutShort.inVain))
 	}
+	whole(optResent, o.resent)
 }
 
 // set decodes the option with a tag. It returns false if the option is not in Timing.
@@ -109,6 +112,8 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 		o.request = string(r.Fixed(len(r.Rest())))
 	case optCutShort:
 		o.cutShort = cutShort{r.Byte(), r.Byte()}
+	case optResent:
+		o.resent = r.Int()
 	default:
 		return false
 	}
@@ -118,7 +123,7 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 // clone copies the options of a command.
 func (o *Timing) clone() Timing {
 	c := *o
-	c.After, c.cutShort = slices.Clone(o.After), cutShort{}
+	c.After, c.cutShort, c.resent = slices.Clone(o.After), cutShort{}, 0
 	return c
 }
 
@@ -133,7 +138,7 @@ func (o *Timing) allowed() Result {
 		return refuse(Invalid, "the time at which a task is to start is out of range")
 	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
 		return refuse(Invalid, "a finished task is kept for %d seconds to %d days", MinKeep/second, MaxKeep/second/24/3600)
-	case o.endStates != nil || o.request != "" || o.cutShort != cutShort{}:
+	case o.endStates != nil || o.request != "" || o.cutShort != cutShort{} || o.resent != 0:
 		return refuse(Invalid, "the task comes with options that are not its client's")
 	}
 	return o.checkAfter()

@@ -209,11 +209,6 @@ func (c *checker) followReturn(x *scheduler.WorkerHeard) {
 	delete(c.waits.silent, x.Worker)
 	c.waits.limits[workerLife{x.Worker, x.Incarnation}] = time.Duration(x.Patience)
 	for _, a := range x.Resent {
-		if t := c.tasks[a.Task]; t != nil {
-			if q := c.queues.queues[t.queue]; q != nil && (q.every.Count > 0 || t.key != "" && q.everyOfKey.Count > 0) {
-				continue // it keeps the time at which it counted for the rate
-			}
-		}
 		c.waits.since[attemptID{x.Worker, x.Incarnation, a.Task, a.Number}] = c.clock
 	}
 }

@@ -159,7 +159,7 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 		empty := int64(0)
 		for _, t := range c.state.Assigned(w.ID) {
 			if hinders(t) {
-				empty = max(empty, t.Started+cmp.Or(c.tasks[t.ID].requires.Duration, t.Timeout, int64(10*time.Minute)))
+				empty = max(empty, t.Began()+cmp.Or(c.tasks[t.ID].requires.Duration, t.Timeout, int64(10*time.Minute)))
 			}
 		}
 		if first = min(first, empty); !refilled[w.ID] {

@@ -199,9 +199,9 @@ func (v *review) timeLeft(w *scheduler.Worker, x *Session, k *contact, t *schedu
 	} else if k.greeted {
 		silence -= k.greetedAt
 	}
-	age := time.Duration(v.logTime-t.Started) - silence
+	age := time.Duration(v.logTime-t.Began()) - silence
 	if x == nil && !k.greeted { // the time without a leader is no proof of work
-		known := time.Duration(v.patience.inherited - t.Started)
+		known := time.Duration(v.patience.inherited - t.Began())
 		age = min(age, known+entryGap(known))
 	}
 	wait, lease := min(age, limitOf(w)), v.timesOf(w, x).Lease
@@ -220,7 +220,7 @@ func (v *review) withinTimeout(t *scheduler.TaskRecord, wait time.Duration) time
 	if t.Timeout <= 0 || t.Job != "" {
 		return wait
 	}
-	return min(wait-v.times.Lease, time.Duration(t.Timeout-(v.logTime-t.Started))) + v.times.Lease
+	return min(wait-v.times.Lease, time.Duration(t.Timeout-(v.logTime-t.Began()))) + v.times.Lease
 }
 
 // stillSilent gives up the attempts of a silent worker whose time is over, and saves the time of the
@@ -267,7 +267,7 @@ func (v *review) connected(w *scheduler.Worker, x *Session) {
 		x.link.Push(&api.Instruction{Do: &api.Instruction_Patience{Patience: w.Patience}})
 	}
 	x.resent = slices.DeleteFunc(x.resent, func(a scheduler.AttemptRef) bool {
-		return x.assigned[a.Task] != a.Number || !v.s.IsLive(a.Task) || v.logTime-v.s.Task(a.Task).Started <= int64(minEntryGap)
+		return x.assigned[a.Task] != a.Number || !v.s.IsLive(a.Task) || v.logTime-v.s.Task(a.Task).Began() <= int64(minEntryGap)
 	})
 	if !w.Silent() && w.Patience == x.patience && len(x.resent) == 0 {
 		return
@@ -290,7 +290,7 @@ func (v *review) recordTime() {
 			continue
 		}
 		for _, t := range v.s.Assigned(w.ID) {
-			if age := time.Duration(v.s.Clock - t.Started); age < limitOf(w) && time.Duration(v.logTime-v.s.Clock) >= entryGap(age) {
+			if age := time.Duration(v.s.Clock - t.Began()); age < limitOf(w) && time.Duration(v.logTime-v.s.Clock) >= entryGap(age) {
 				p.ticking = true
 				v.out = append(v.out, &scheduler.Tick{})
 				return

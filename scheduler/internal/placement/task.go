@@ -82,12 +82,6 @@ func (t *Task) Served() bool {
 	return sub.needs.served && sub.request == nil || sub.server != nil
 }
 
-// HasRate reports whether the starts of a task that has joined count for a rate of its queue or key.
-func (t *Task) HasRate() bool {
-	q := &t.bucket.subqueue.queue.settings
-	return q.Limits.Rate.Count > 0 || t.bucket.key != nil && q.KeyLimits.Rate.Count > 0
-}
-
 func (t *Task) group() *workerGroup { return t.bucket.subqueue.needs.group }
 
 // ---- candidates ----
