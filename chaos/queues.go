@@ -59,6 +59,7 @@ const (
 	schedules       = 2
 	everyTick       = time.Second
 	shortTask       = 40 * time.Millisecond // maximum duration
+	uniqueTask      = time.Second
 	afterNamespaces = 3
 	firstTryLimit   = 500 * time.Millisecond // an answer within this time belongs to the first try of a call
 	copyLimit       = 10 * time.Second       // time in which copies of a retried call can still arrive
@@ -181,18 +182,26 @@ func (l *load) queueCall(ctx context.Context, c *tasks.Client, o *Op, r *rand.Ra
 		l.submitAndWait(ctx, c, o, l.cellOrHandler(o, x, r))
 	case opUnique:
 		x := tasks.Task{Unique: tasks.Unique{Key: fmt.Sprint("only-", r.IntN(uniqueKeys))}}
+		long := false
 		switch r.IntN(3) {
 		case 0:
 			x.Unique.While = tasks.WhileQueued
 			x.Queue = queuePair // limited, so that some tasks wait
 		case 1:
 			x.Unique.For = time.Duration(1+r.IntN(2000)) * time.Millisecond
+		default:
+			long = true
 		}
 		x.Unique.Key += "-" + string(x.Unique.While) // so that all tasks with one key hold it in the same way
 		if x.Unique.For > 0 {
 			x.Unique.Key += "for"
 		}
-		l.submitAndWait(ctx, c, o, l.cellOrHandler(o, x, r))
+		if long { // so that workers die with the holder of a key, and others ask for the key during its next attempt
+			x = handlerTask(handlerInput{N: o.Arg, Duration: uniqueTask}, x, r)
+		} else {
+			x = l.cellOrHandler(o, x, r)
+		}
+		l.submitAndWait(ctx, c, o, x)
 	case opAfter:
 		l.submitDependent(ctx, c, o, r)
 	}

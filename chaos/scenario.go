@@ -50,7 +50,7 @@ func Scenarios() []Scenario {
 			Faults: []string{"kill-context", "kill-context", "kill-context"}, Traffic: Traffic{Clients: 24, Mix: mixWith(everyday, map[string]int{opKill: 6, opLong: 20, opFail: 6}), Pause: 20 * time.Millisecond}},
 		{Name: "nodes", About: "one node dies", Faults: []string{"kill-node", "kill-leader"}, Traffic: busy},
 		{Name: "majority", About: "most nodes or all nodes die at once", Faults: []string{"kill-majority", "kill-all"}, Traffic: busy},
-		{Name: "pauses", About: "the leader's process stops, and continues when another node leads", Faults: []string{"pause-leader", "pause-leader"}, Traffic: reading},
+		{Name: "pauses", About: "the leader's process stops, and continues when another node leads", Faults: []string{"pause-leader", "read-old-leader"}, Traffic: reading},
 		{Name: "zombies", About: "workers stop until farm considers them lost, and then report their attempts", Faults: []string{"pause-worker"},
 			Traffic: Traffic{Clients: 16, Mix: mixWith(everyday, map[string]int{opLong: 20}), Pause: 40 * time.Millisecond}},
 		{Name: "silence", About: "a node stops answering; only its cells may run again", Faults: silences,

@@ -148,8 +148,7 @@ func (x *run) checkSilence(ctx context.Context, n *node, silence func() (string,
 
 func (x *run) freeze(ctx context.Context, n *node) (string, error) {
 	return x.checkSilence(ctx, n, func() (string, error) {
-		acked := x.history.nextAck()
-		return x.pause(ctx, n, silence, func() error { return x.awaitAcknowledgement(ctx, acked) })
+		return x.pause(ctx, n, silence, func() error { return x.awaitAcknowledgement(ctx, x.history.nextAck()) })
 	})
 }
 

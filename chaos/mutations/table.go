@@ -100,7 +100,7 @@ var mutations = append([]mutation{
 		edits: []edit{
 			{"scheduler/internal/placement/booking.go", "\tShared bool\n", "\tShared bool\n\tRetry bool\n"},
 			{"scheduler/internal/placement/booking.go", "count func(*limiter)) {\n", "count func(*limiter)) {\n\tif b.Retry {\n\t\tcount = func(*limiter) {}\n\t}\n"},
-			{"scheduler/internal/placement/booking.go", "served uint64) {\n", "served uint64) {\n\tif b.Retry {\n\t\tp.book(Booking{Task: b.Task, Shared: true}, func(l *limiter) { l.running++ })\n\t}\n"},
+			{"scheduler/internal/placement/booking.go", "served uint64) {\n", "served uint64) {\n\tif b.Retry {\n\t\tp.book(Booking{Task: b.Task, Worker: b.Worker, Shared: true}, func(l *limiter) { l.running++ })\n\t}\n"},
 			{"scheduler/workerlist.go", "l.running++\n\treturn placement.Booking{", "l.running++\n\treturn placement.Booking{Retry: t.Attempt > 1, "},
 			{"scheduler/workerlist.go", "l.running--\n\treturn placement.Booking{", "l.running--\n\treturn placement.Booking{Retry: t.Attempt > 1, "},
 		},
