@@ -120,3 +120,33 @@ import "farm"
 func F(n int) string { return farm.Submit(farm.Task{Source: "1", InJob: true}) }
 
 func Last(id string) string { return id }`
+
+// The release would fail all inputs of a large batch together, so a map uses none until every node
+// can divide it.
+func TestLargeBatchesWaitForTheUpgrade(t *testing.T) {
+	const inputs = 100_000
+	m := startMixed(t, released.Level2)
+	largestBatch := func() (largest int) {
+		run := m.Map(tasks.Map{Source: "func F(n int) int { return n }", Call: "F"}, tasks.Values(slices.Repeat([]int{1}, inputs)))
+		sizes, sum := map[string]int{}, 0
+		for r, err := range run.ResultsWith(m.ctx, tasks.ResultOptions{}) {
+			m.must(errors.Join(err, r.Err()))
+			sizes[r.Task]++
+			largest, sum = max(largest, sizes[r.Task]), sum+1
+		}
+		if sum != inputs {
+			t.Errorf("%d results, want %d", sum, inputs)
+		}
+		return largest
+	}
+	for _, leader := range []int{oldNode, newNode} {
+		m.lead(leader)
+		if n := largestBatch(); n > tasks.MaxChunk {
+			t.Errorf("a batch has %d inputs before the upgrade", n)
+		}
+	}
+	m.upgradeAll()
+	t.Logf("the largest batch after the upgrade has %d inputs", largestBatch()) // it depends on the machine's speed
+	m.compare()
+	m.replay()
+}
