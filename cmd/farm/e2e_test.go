@@ -200,7 +200,7 @@ func TestInterruptedMapCancelsItsJob(t *testing.T) {
 	await(t, "tasks are running", func() bool { return listed("running") > 0 })
 	cmd.Process.Signal(syscall.SIGINT)
 	cmd.Wait()
-	if cmd.ProcessState.ExitCode() != exitInterrupted || !strings.Contains(errs.String(), "cancelled job") {
+	if cmd.ProcessState.ExitCode() != exitInterrupted || !strings.Contains(errs.String(), "cancelled job") || strings.Count(errs.String(), "--id") != 1 {
 		t.Errorf("exit %d, %s", cmd.ProcessState.ExitCode(), &errs)
 	}
 	await(t, "tasks are cancelled", func() bool { return listed("running") == 0 && listed("cancelled") > 0 })

@@ -120,7 +120,7 @@ func TestProgramsOnARealFarm(t *testing.T) {
 	if r := run("job results stopped"); r.code != exitFailed || !strings.Contains(r.err, "which was cancelled") || strings.Contains(r.err, "cancelled: cancelled") {
 		t.Errorf("results of a cancelled job: %+v", r)
 	}
-	expect("job results --max-failures -1 stopped", exitFailed, "input 1 was cancelled")
+	expect("job results --max-failures -1 stopped", exitFailed, "input 1 was cancelled", `2 inputs cancelled: "farm job retry stopped"`)
 	if r := run("job show stopped"); r.code != 0 || strings.Contains(r.out, "first error") {
 		t.Errorf("a cancelled job: %+v", r)
 	}

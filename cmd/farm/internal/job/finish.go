@@ -92,7 +92,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 			}
 		}
 		bar.End()
-		return failedInputsError(run.ID, failed, len(o.inputs.sweep.patterns)+len(o.Shared) > 0)
+		return results.failedInputsError(run.ID, failed, len(o.inputs.sweep.patterns)+len(o.Shared) > 0)
 	}
 	if o.FoldCall == "" {
 		return nil
@@ -164,10 +164,10 @@ func (a *actions) cancelJob(ctx context.Context, conn *connect.Connection, id st
 }
 
 func (a *actions) mapFailed(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, err error) error {
-	if ctx.Err() != nil {
-		a.io.Message("cancelled job %s", run.ID)
-	}
-	if !errors.Is(err, tasks.ErrIncomplete) {
+	switch {
+	case ctx.Err() != nil:
+		a.io.Message("cancelled job %s; to continue it, repeat the command with \"--id %[1]s\"", run.ID)
+	case !errors.Is(err, tasks.ErrIncomplete):
 		a.noteJobEnd(ctx, conn, run.ID)
 	}
 	if ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {

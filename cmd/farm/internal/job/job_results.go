@@ -141,7 +141,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 		work.TellSaved(a.io, conn, o.outDir)
 	}
 	if failed > 0 {
-		return failedInputsError(id, failed, o.hasFiles)
+		return results.failedInputsError(id, failed, o.hasFiles)
 	}
 	return nil
 }

@@ -47,6 +47,9 @@ func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most i
 			if failed++; failed <= maxReportedInputs {
 				r.report(o)
 			}
+			if errors.Is(o.Err(), tasks.ErrCancelled) {
+				r.cancelled++
+			}
 		}
 		if err := r.add(o); err != nil {
 			return failed, refusedIfLimit(err)
@@ -115,11 +118,18 @@ func failureText(e *tasks.TaskError) string {
 // maxReportedInputs is the largest number of failed inputs that the command reports one by one.
 const maxReportedInputs = 10
 
-// failedInputsError returns the error of a job in which n inputs failed. hasFiles means that they can have files.
-func failedInputsError(job string, n int, hasFiles bool) error {
-	files := ""
+// failedInputsError returns the error of a job in which n inputs have no result. hasFiles means that they can have files.
+func (r *resultFile) failedInputsError(job string, n int, hasFiles bool) error {
+	count := func(n int) string { return fmt.Sprintf("%d %s", n, console.Plural(n, "input")) }
+	if r.cancelled == n {
+		return fmt.Errorf("%s cancelled: \"farm job retry %s\" continues the job", count(n), job)
+	}
+	what, files := count(n-r.cancelled)+" failed", ""
+	if r.cancelled > 0 {
+		what += ", " + count(r.cancelled) + " cancelled"
+	}
 	if hasFiles {
 		files = ", with the stored copies of any files; a repaired file needs a new job, such as one with only that file in --files"
 	}
-	return fmt.Errorf("%d %s failed: \"farm job failures %s\" lists the reasons, and \"farm job retry %s\" runs failed inputs again%s", n, console.Plural(n, "input"), job, job, files)
+	return fmt.Errorf("%s: \"farm job failures %s\" lists the reasons, and \"farm job retry %[2]s\" runs failed inputs again%s", what, job, files)
 }

@@ -66,6 +66,7 @@ type resultFile struct {
 	beside     *records.Beside // has the rows of the table until the end, if they contain the inputs
 
 	missedFile    bool // an input has failed for lack of a file
+	cancelled     int  // inputs without a result that were cancelled, and have not failed
 	empty, filled int  // numbers of the results that are {}, and of the others except null and ""
 }
 
