@@ -4873,6 +4873,7 @@ type Task struct {
 	PeakMemory    int64     `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
 	Files         *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`         // as in Complete. The farm keeps the chunks as long as the task
 	Discarded     string    `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"` // one of the files that the task has created, if it does not keep files
+	Took          int64     `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`          // time on its worker, for a task of a map; 0 if it is not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5292,6 +5293,13 @@ func (x *Task) GetDiscarded() string {
 	return ""
 }
 
+func (x *Task) GetTook() int64 {
+	if x != nil {
+		return x.Took
+	}
+	return 0
+}
+
 // AttemptLog is the output of one attempt.
 type AttemptLog struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5469,6 +5477,7 @@ type Outcome struct {
 	Missing       []*InputError `protobuf:"bytes,157,rep,name=missing,proto3" json:"missing,omitempty"`
 	Whole         *Manifest     `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
 	Discarded     string        `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	Took          int64         `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5627,6 +5636,13 @@ func (x *Outcome) GetDiscarded() string {
 		return x.Discarded
 	}
 	return ""
+}
+
+func (x *Outcome) GetTook() int64 {
+	if x != nil {
+		return x.Took
+	}
+	return 0
 }
 
 // InputError describes why the call for one input failed.
@@ -13755,7 +13771,7 @@ const file_farm_proto_rawDesc = "" +
 	"\amembers\x18\xa6\x03 \x01(\bR\amembers\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xe4\f\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xf9\f\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -13818,7 +13834,8 @@ const file_farm_proto_rawDesc = "" +
 	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
 	"peakMemory\x12(\n" +
 	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1d\n" +
-	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\"\xa7\x01\n" +
+	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x13\n" +
+	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"\xa7\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -13830,7 +13847,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xd8\x04\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xed\x04\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -13853,7 +13870,8 @@ const file_farm_proto_rawDesc = "" +
 	"\fstderr_bytes\x18\x9c\x01 \x01(\x04R\vstderrBytes\x12.\n" +
 	"\amissing\x18\x9d\x01 \x03(\v2\x13.farm.v1.InputErrorR\amissing\x12(\n" +
 	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\x12\x1d\n" +
-	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\"L\n" +
+	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x13\n" +
+	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"L\n" +
 	"\n" +
 	"InputError\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12(\n" +

@@ -279,8 +279,10 @@ type mapper struct {
 	adaptedCount   int64         // completed inputs at the time adaptedAt
 	consumerTime   time.Duration // time that the consumer has used since adaptedAt
 	roundTasks     int           // tasks whose results were yielded since adaptedAt
-	rightRounds    int           // how often in a row the batch size was right
-	yieldedResults int64         // number of yielded results, and in yieldedBytes their size
+	roundInputs    int           // inputs of those of them whose duration is known, and in roundTook its sum
+	roundTook      time.Duration
+	rightRounds    int   // how often in a row the batch size was right
+	yieldedResults int64 // number of yielded results, and in yieldedBytes their size
 	yieldedBytes   int64
 
 	flow     *flow
@@ -994,14 +996,15 @@ func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(inp
 		return true, m.requestResult(ctx, rest)
 	}
 	m.flow.remove(task.size)
-	m.adaptBatchSize()
+	m.adaptBatchSize(n, time.Duration(end.task.GetTook()))
 	return true, nil
 }
 
 // adaptBatchSize changes the batch size so that a task takes taskTimeAim on its slot. It at most
 // doubles the size at a time, because small batches make the farm look slower than it is. When the
-// size is right, it lets the map submit further ahead.
-func (m *mapper) adaptBatchSize() {
+// size is right, it lets the map submit further ahead. The arguments describe the newest task, and
+// took is 0 if its time on the worker is not known.
+func (m *mapper) adaptBatchSize(inputs int, took time.Duration) {
 	if m.chunk > 0 {
 		m.flow.setLimit(m.maxTasksAhead())
 		return
@@ -1010,6 +1013,11 @@ func (m *mapper) adaptBatchSize() {
 	done, slots := m.completed.Load(), max(m.slots.Load(), 1)
 	perSlot := float64(done-m.adaptedCount) / float64(slots) / max(passed, time.Microsecond).Seconds()
 	aim := int(perSlot * taskTimeAim.Seconds())
+	// On a busy farm, even short inputs finish at a low rate. But a queue may be meant to slow them down.
+	if took > 0 && m.spec.Queue == "" && len(m.spec.Grants) == 0 {
+		m.roundInputs, m.roundTook = m.roundInputs+inputs, m.roundTook+took
+		aim = max(aim, int(taskTimeAim*time.Duration(m.roundInputs)/m.roundTook))
+	}
 	if m.yieldedResults > 0 && m.yieldedBytes > 0 {
 		aim = min(aim, int(MaxChunkBytes/2*m.yieldedResults/m.yieldedBytes))
 	}
@@ -1020,6 +1028,7 @@ func (m *mapper) adaptBatchSize() {
 		return
 	}
 	m.adaptedAt, m.adaptedCount, m.consumerTime, m.roundTasks = time.Now(), done, 0, 0
+	m.roundInputs, m.roundTook = 0, 0
 	m.batchSize.Store(int64(target))
 	if target > old {
 		m.rightRounds = 0

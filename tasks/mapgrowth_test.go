@@ -9,7 +9,8 @@ import (
 )
 
 // batchSizes returns the batch sizes that a map on four slots chooses for its first tasks, if each input takes a given time.
-func batchSizes(t *testing.T, tasks int, each time.Duration, trials bool) (sizes []int) {
+// A slot waits for the farm between two tasks.
+func batchSizes(t *testing.T, tasks int, each, between time.Duration, trials bool) (sizes []int) {
 	synctest.Test(t, func(*testing.T) {
 		const slots = 4
 		m := newMapper(&MapRun{spec: Map{Source: "func F(int) {}", Call: "F"}})
@@ -18,9 +19,9 @@ func batchSizes(t *testing.T, tasks int, each time.Duration, trials bool) (sizes
 		for range tasks {
 			n := m.batchSize.Load()
 			sizes = append(sizes, int(n))
-			time.Sleep(time.Duration(n) * each / slots) // on the clock of synctest
+			time.Sleep((time.Duration(n)*each + between) / slots) // on the clock of synctest
 			m.completed.Add(n)
-			m.adaptBatchSize()
+			m.adaptBatchSize(int(n), time.Duration(n)*each)
 		}
 	})
 	return sizes
@@ -29,7 +30,7 @@ func batchSizes(t *testing.T, tasks int, each time.Duration, trials bool) (sizes
 // Batches of short inputs reach their full size after a number of tasks instead of a time, and each of them is a small
 // part of the inputs before it. Batches of longer inputs keep to the intended time.
 func TestBatchesGrow(t *testing.T) {
-	sizes, before := batchSizes(t, 600, time.Microsecond, false), 0
+	sizes, before := batchSizes(t, 600, time.Microsecond, 0, false), 0
 	for i, n := range sizes {
 		if n > 1 && n > before/32 {
 			t.Fatalf("task %d has %d inputs, after only %d", i, n, before)
@@ -39,12 +40,22 @@ func TestBatchesGrow(t *testing.T) {
 	if last := sizes[len(sizes)-1]; last != MaxChunk {
 		t.Errorf("short inputs end with batches of %d", last)
 	}
-	if sizes := batchSizes(t, 900, time.Microsecond, true); sizes[len(sizes)-1] != batches.Large {
+	if sizes := batchSizes(t, 900, time.Microsecond, 0, true); sizes[len(sizes)-1] != batches.Large {
 		t.Errorf("with trials, short inputs end with batches of %d", sizes[len(sizes)-1])
 	}
-	for i, n := range batchSizes(t, 600, taskTimeAim/10, true) {
+	for i, n := range batchSizes(t, 600, taskTimeAim/10, 0, true) {
 		if n > 10 {
 			t.Fatalf("task %d has %d slow inputs", i, n)
+		}
+	}
+}
+
+// A busy farm finishes few tasks, however short they are. That is a reason for larger batches.
+func TestBatchesGrowOnABusyFarm(t *testing.T) {
+	for each, want := range map[time.Duration]int{taskTimeAim / 50: 50, taskTimeAim: 1} {
+		sizes := batchSizes(t, 100, each, 2*taskTimeAim, false)
+		if last := sizes[len(sizes)-1]; last != want {
+			t.Errorf("inputs of %v end with batches of %d, want %d", each, last, want)
 		}
 	}
 }

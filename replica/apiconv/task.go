@@ -33,11 +33,22 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	}
 	v.Stdout, v.Stderr, v.StdoutCut, v.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut
 	v.StdoutBytes, v.StderrBytes, v.Whole, v.Discarded = o.StdoutBytes, o.StderrBytes, o.Whole, o.Discarded
-	v.Error = o.Error
+	v.Error, v.Took = o.Error, o.Took
 	if v.Error == nil {
 		v.Error = impliedError(t)
 	}
 	return v
+}
+
+// Outcome returns the stored form of a report's outcome. A batch gets its duration, if there is room,
+// because a map chooses the size of its next batches by it.
+func Outcome(c *api.Complete) ([]byte, error) {
+	const room = 16 // bytes for the field
+	b, err := proto.Marshal(c.Outcome)
+	if err != nil || len(c.Outcome.GetResults()) == 0 || len(b)+room > scheduler.MaxOutcome {
+		return b, err
+	}
+	return proto.MarshalOptions{}.MarshalAppend(b, &api.Outcome{Took: c.Took})
 }
 
 // causes returns the causes of all failed attempts. The scheduler may have cut a cause in the

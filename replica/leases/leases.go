@@ -362,7 +362,7 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	if err != nil {
 		return nil, err
 	}
-	outcome, err := proto.Marshal(c.Outcome)
+	outcome, err := apiconv.Outcome(c)
 	if err != nil {
 		return nil, err
 	}
