@@ -170,7 +170,7 @@ func TestOutputFiles(t *testing.T) {
 	if got := readFile(t, "data.jsonl"); got != "[1]\n[2]\n" {
 		t.Errorf("%q", got)
 	}
-	if r := run("1\n{\n", "--out", "data.jsonl", "f.go"); r.code != exitUsage || !strings.Contains(r.err, "data.jsonl is unchanged") {
+	if r := run("1\n{\n", "--out", "data.jsonl", "f.go"); r.code != exitUsage || !strings.Contains(r.err, "data.jsonl was not written") {
 		t.Errorf("%+v", r)
 	}
 	if got := readFile(t, "data.jsonl"); got != "[1]\n[2]\n" {

@@ -17,7 +17,8 @@ func TestJobCommands(t *testing.T) {
 	run("job", "list", "--json").check(t, 0, `{"id":"j2","state":"open","total":0,"succeeded":3,"failed":0,"created":"1970-01-01T00:00:02Z","incomplete":`+strconv.Quote(open)+"}\n"+
 		`{"id":"j1","state":"failed","total":9,"succeeded":8,"failed":1,"folds":8,"folded":8,"created":"1970-01-01T00:00:01Z","finished":"1970-01-01T00:00:02.5Z"}`+"\n", "")
 	run("job", "wait", "good").check(t, 0, "{\n  \"sum\": 10\n}\n", "")
-	run("job", "wait", "bad").check(t, 1, "", "farm: task bad.1:\n  panic: no\nfarm: job bad failed: 2 of 3 tasks succeeded, 0 folds failed\n")
+	run("job", "wait", "bad").check(t, 1, "", "farm: task bad.1:\n  panic: no\nfarm: job bad failed: 2 of 3 tasks succeeded; "+
+		`"farm job failures bad" lists what is missing, and "farm job retry bad" runs it again`+"\n")
 	run("job", "wait", "-o", "{{.failed}} of {{.total}}", "bad").check(t, 1, "1 of 3\n", "")
 	run("job", "show", "bad").check(t, 0, "id           bad\nstate        failed\ntasks        3\nsucceeded    2\nfailed       1\nfirst error  bad.1\n"+
 		"created      1970-01-01T00:00:01Z\nfinished     1970-01-01T00:00:02Z\ntook         1s\n", "")

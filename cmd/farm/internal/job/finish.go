@@ -11,6 +11,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/text"
@@ -27,7 +28,8 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 		return a.mapFailed(ctx, conn, src, run, err)
 	}
 	submitted, _ := run.Progress()
-	a.io.Message("submitted %d inputs in %d tasks; \"farm job wait %s\" waits for them, and \"farm job results %s\" prints the results", submitted, job.Total, job.ID, job.ID)
+	a.io.Message("submitted %d %s in %d %s; \"farm job wait %s\" waits for the end, and \"farm job results %[5]s\" prints the results",
+		submitted, console.Plural(int(submitted), "input"), job.Total, console.Plural(int(job.Total), "task"), job.ID)
 	if o.KeepFiles {
 		a.tellKept(job.ID)
 	}
@@ -73,7 +75,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 			}
 		}
 		if results.file != nil && results.file.Replaces() {
-			a.io.Message("%s is unchanged", o.out)
+			a.io.Message("%s was not written", o.out)
 		}
 		return a.mapFailed(ctx, conn, src, run, err)
 	}
@@ -166,7 +168,7 @@ func (a *actions) cancelJob(ctx context.Context, conn *connect.Connection, id st
 func (a *actions) mapFailed(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, err error) error {
 	switch {
 	case ctx.Err() != nil:
-		a.io.Message("cancelled job %s; to continue it, repeat the command with \"--id %[1]s\"", run.ID)
+		a.io.Message("cancelled job %s; to continue it, repeat the command with \"--id %[1]s\" among its flags", run.ID)
 	case !errors.Is(err, tasks.ErrIncomplete):
 		a.noteJobEnd(ctx, conn, run.ID)
 	}

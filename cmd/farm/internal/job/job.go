@@ -289,7 +289,14 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	if j.State == "succeeded" {
 		return nil
 	}
-	err := fmt.Errorf("job %s %s: %d of %d tasks succeeded, %d folds failed", j.ID, j.State, j.Succeeded, j.Total, j.FoldFailed-j.FoldCancelled)
+	counts := fmt.Sprintf("%d of %d tasks succeeded", j.Succeeded, j.Total)
+	if n := int(j.FoldFailed - j.FoldCancelled); n > 0 {
+		counts += fmt.Sprintf(", %d %s failed", n, console.Plural(n, "fold"))
+	}
+	if j.Incomplete == "" {
+		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, j.ID)
+	}
+	err := fmt.Errorf("job %s %s: %s", j.ID, j.State, counts)
 	a.noteIncomplete(j)
 	if !tell {
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
