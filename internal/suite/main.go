@@ -22,6 +22,10 @@ import (
 //go:embed long.txt
 var longList string
 
+// lastPackage starts hundreds of workers at once. Beside the fault tests, which come first, it can
+// starve their nodes and its own.
+const lastPackage = "farm/bench"
+
 func main() {
 	if len(os.Args) < 2 || os.Args[1] != "short" && os.Args[1] != "long" {
 		fmt.Fprintln(os.Stderr, "usage: go run ./internal/suite short|long [flags of go test]")
@@ -41,6 +45,9 @@ func run(out io.Writer, listed list, long bool, flags []string) error {
 	}
 	selection := []string{"-skip", listed.pattern(), "./..."}
 	if long {
+		if i := slices.Index(packages, lastPackage); i >= 0 {
+			packages = append(slices.Delete(packages, i, i+1), lastPackage)
+		}
 		selection = append([]string{"-run", listed.pattern()}, packages...)
 	}
 	r := newReport(out)
