@@ -201,6 +201,13 @@ func (ns *CachedNamespace) countItem(k string, v []byte, sign int) {
 	ns.DeclarationsHash += uint64(sign) * h.Sum64()
 }
 
+// returnUndone returns an attempt that was undone with an earlier one, and whose report the leader
+// lacks. The leader still waits for it if the earlier report was committed.
+func (t *Tracker) returnUndone(a *Attempt) {
+	t.Return(a)
+	t.out.Forgot(a.Namespace.Name)
+}
+
 // undoReported restores the namespace to its content before a reported attempt.
 func (t *Tracker) undoReported(a *Attempt) {
 	ns := a.Namespace
@@ -214,7 +221,13 @@ func (t *Tracker) undoReported(a *Attempt) {
 		t.Return(next)
 		t.out.Forgot(ns.Name)
 	}
+	later := slices.Clone(ns.unsettled[i+1:])
 	t.undoFrom(ns, i)
+	for _, b := range later {
+		if !b.sent {
+			t.returnUndone(b)
+		}
+	}
 	t.enqueue(ns)
 }
 

@@ -1,6 +1,7 @@
 package attempts
 
 import (
+	"slices"
 	"time"
 
 	"farm/api"
@@ -61,6 +62,10 @@ func (t *Tracker) applyReport(a *Attempt) {
 func (t *Tracker) sendReport(a *Attempt) {
 	if a.Namespace == nil {
 		t.send(a)
+		return
+	}
+	if !slices.Contains(a.Namespace.unsettled, a) {
+		t.returnUndone(a)
 		return
 	}
 	for _, b := range a.Namespace.unsettled {

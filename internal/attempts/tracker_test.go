@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/chunk"
 )
 
 // outbox records the messages to the leader as text.
@@ -73,5 +74,41 @@ func TestHashIgnoresEngine(t *testing.T) {
 	}
 	if hashes[0] != hashes[1] || hashes[0] == hashes[2] {
 		t.Errorf("the hashes are %v", hashes)
+	}
+}
+
+// A new leader voids a report that its predecessor has committed, which undoes the next attempt of the
+// namespace too. If the leader lacks the report of that attempt, it must get the attempt back, or
+// the namespace would wait for ever.
+func TestUndoneAttemptIsReturned(t *testing.T) {
+	ref := func(task string) *api.AttemptRef { return &api.AttemptRef{Task: task, Attempt: 1} }
+	for name, c := range map[string]struct {
+		uploaded bool
+		then     func(*Tracker)
+	}{
+		"its upload is not finished": {false, func(*Tracker) {}},
+		"its stream has broken":      {true, (*Tracker).Resume},
+		"its chunks are lost": {true, func(tr *Tracker) {
+			tr.Handle(&api.Instruction{Do: &api.Instruction_Missing{Missing: ref("b")}}, time.Time{})
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			out := &outbox{}
+			tr := New(out, 1)
+			tr.Handle(assign(&api.Assign{Task: "a", Namespace: "n", Load: &api.Load{Version: 1}}), time.Time{})
+			tr.Handle(assign(&api.Assign{Task: "b", Namespace: "n"}), time.Time{})
+			for _, chunks := range [][]chunk.Chunk{nil, {{Bytes: []byte("large")}}} {
+				a := tr.Next()
+				tr.Start(a, nil, time.Time{})
+				tr.Finish(a, Report{Complete: &api.Complete{Task: a.Task, Attempt: 1, Ending: api.Ending_SUCCESS}, Chunks: chunks}, time.Time{})
+			}
+			if b := tr.TakeUploads(Small)[0]; c.uploaded {
+				tr.Uploaded(b, nil)
+			}
+			*out = nil
+			tr.Handle(&api.Instruction{Do: &api.Instruction_Voided{Voided: ref("a")}}, time.Time{})
+			c.then(tr)
+			out.expect(t, "return b.1", "forgot n")
+		})
 	}
 }
