@@ -3,6 +3,7 @@ package records
 import (
 	"bytes"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -120,11 +121,23 @@ func findSeparator(sample []byte, line int, noQuotes bool) (rune, error) {
 // separatorLine returns the separator in a line such as "sep=;", which Excel writes at the
 // beginning of a file.
 func separatorLine(line []byte) (rune, bool) {
+	if bytes.Count(line, []byte(`"`))%2 != 0 { // a cell continues in the next line
+		return 0, false
+	}
 	value, ok := strings.CutPrefix(strings.ToLower(strings.Trim(string(line), `" `)), "sep=")
 	if r := []rune(value); ok && len(r) == 1 && r[0] != '"' && r[0] != '\r' {
 		return r[0], true
 	}
 	return 0, false
+}
+
+// isQuotedAboveNumber reports whether a sample begins with a quotation mark and has a single number in its
+// second line. The first line is then the name of a column, even if it looks like "sep=;".
+func isQuotedAboveNumber(sample []byte) bool {
+	_, rest, _ := bytes.Cut(sample, []byte("\n"))
+	second, _, _ := bytes.Cut(rest, []byte("\n"))
+	_, err := strconv.ParseFloat(string(bytes.TrimSpace(second)), 64)
+	return err == nil && sample[0] == '"'
 }
 
 // isNumberColumn reports whether a sample is a single column of numbers below a name, and whether

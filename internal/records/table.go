@@ -58,7 +58,7 @@ func (r *Reader) openTable(t *textBuffer, f Format, o *ReaderOptions) (scanner, 
 	split := &textRows{splitter{o.Separator, o.NoQuotes}, t}
 	b := r.newTable(split, o)
 	if line, n, err := t.peekLine(); err == nil && o.Header != t.line {
-		if sep, ok := separatorLine(line); ok {
+		if sep, ok := separatorLine(line); ok && !isQuotedAboveNumber(t.sample()) {
 			t.skip(n)
 			split.separator = cmp.Or(split.separator, sep)
 		}
