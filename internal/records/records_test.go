@@ -170,6 +170,7 @@ func TestTables(t *testing.T) {
 		{text: "\"sep=;\"\nid;name;price\n1;Müller, Anna;12,5\n2;007;1234,50\n", typ: person, want: want},
 		{text: "\"sep=a\"\n0.5\n", typ: "map[string]float64{}", want: `{"sep=a":0.5}` + "\n"},
 		{text: "\"sep=a\n\"\n0.5\n", typ: "map[string]float64{}", want: `{"sep=a\n":0.5}` + "\n"},
+		{text: "\ufeff\"\x00\"\n1.001\n", typ: "map[string]float64{}", want: `{"\u0000":1.001}` + "\n"},
 		{text: "Report 2024,,\n,,\nid,name,price\n1,\"Müller, Anna\",12.5\n2,007,\"1,234.50\"\n", typ: person, want: want},
 		{text: "# Exported: today\nprice,NAME , id,extra\n12.5, \"Müller, Anna\",1,x\n1234.50, 007 ,2,\n", typ: person,
 			want: `{"Price":12.5,"Name":"Müller, Anna","ID":1}` + "\n" + `{"Price":1234.50,"Name":"007","ID":2}` + "\n"},

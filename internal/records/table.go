@@ -75,7 +75,8 @@ func (r *Reader) openTable(t *textBuffer, f Format, o *ReaderOptions) (scanner, 
 		}
 	}
 	rows := split.sampleRows(sample, t.line)
-	asWritten := t.plain && !bytes.HasSuffix(sample, []byte("\r\n")) // a TableWriter may have written it
+	plain := t.plain || bytes.HasPrefix(sample, []byte("\"\x00"))  // such a name needs a byte-order mark
+	asWritten := plain && !bytes.HasSuffix(sample, []byte("\r\n")) // a TableWriter may have written it
 	names, err := b.names(rows, o.Header)
 	if err != nil {
 		return nil, err
