@@ -80,7 +80,23 @@ func (b *tableReader) chooseSeparator(sample []byte, line int, f Format, o *Read
 	case !hasField && len(rows) > 0 && len(rows[0].cells) == 1 && b.isOnlyName(rows[0].cells[0].Text):
 		return ',', nil // other signs belong to the texts
 	}
+	if cells, _ := width(rows); cells < 2 && err == nil {
+		b.noteOtherSeparator(sample, line, o.NoQuotes)
+	}
 	return sep, err
+}
+
+// noteOtherSeparator reports a table of one column if a separator splits most of its rows, although
+// into different numbers of cells.
+func (b *tableReader) noteOtherSeparator(sample []byte, line int, noQuotes bool) {
+	for _, sep := range separators {
+		rows := body(splitter{sep, noQuotes}.sampleRows(sample, line))
+		all := len(rows)
+		if split := len(slices.DeleteFunc(rows, func(r row) bool { return len(r.cells) < 2 })); split > 1 && 2*split >= all {
+			b.r.note("is read as a table of one column (--separator %s splits it)", quote(string(sep)))
+			return
+		}
+	}
 }
 
 // isOnlyName reports whether a line with a single name is the header of one column, not a title.
