@@ -279,10 +279,10 @@ type mapper struct {
 	adaptedCount   int64         // completed inputs at the time adaptedAt
 	consumerTime   time.Duration // time that the consumer has used since adaptedAt
 	roundTasks     int           // tasks whose results were yielded since adaptedAt
-	roundInputs    int           // inputs of those of them whose duration is known, and in roundTook its sum
-	roundTook      time.Duration
-	rightRounds    int   // how often in a row the batch size was right
-	yieldedResults int64 // number of yielded results, and in yieldedBytes their size
+	roundInputs    int           // number of inputs that roundTook covers
+	roundTook      time.Duration // time that workers have reported for the tasks since adaptedAt
+	rightRounds    int           // how often in a row the batch size was right
+	yieldedResults int64         // number of yielded results, and in yieldedBytes their size
 	yieldedBytes   int64
 
 	flow     *flow
