@@ -45,12 +45,18 @@ func TestDescendants(t *testing.T) {
 }
 
 func TestProcessesAreCounted(t *testing.T) {
-	child := exec.Command("sleep", "60")
-	if err := child.Start(); err != nil {
+	// The child holds 6.9 MB until its input ends. Before it prints its line, it may have no memory at all.
+	child := exec.Command("sh", "-c", "numbers=$(seq 1000000); echo; read -r end")
+	in, errIn := child.StdinPipe()
+	out, errOut := child.StdoutPipe()
+	if err := errors.Join(errIn, errOut, child.Start()); err != nil {
 		t.Fatal(err)
 	}
 	defer child.Wait()
-	defer child.Process.Kill()
+	defer in.Close()
+	if _, err := out.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
 	p := watchProcesses([]int{os.Getpid()})
 	p.sample()
 	for own := (syscall.Rusage{}); time.Duration(own.Utime.Nano()+own.Stime.Nano()) < 60*time.Millisecond; {
@@ -59,7 +65,7 @@ func TestProcessesAreCounted(t *testing.T) {
 		}
 	}
 	p.stop()
-	if m := p.peaks(); m.Node < 1<<20 || m.Children < 1<<10 {
+	if m := p.peaks(); m.Node < 1<<20 || m.Children < 4<<20 {
 		t.Errorf("%+v", m)
 	}
 	if p.cpu() < 30*time.Millisecond {
