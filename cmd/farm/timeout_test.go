@@ -1,10 +1,14 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"strings"
 	"testing"
 
 	"farm/api"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
 )
 
 // A command whose --timeout is over ends with exit code 3 and names the operation for which
@@ -16,7 +20,16 @@ func TestTimeout(t *testing.T) {
 		{"task", "wait", "--timeout", "50ms", "c"},
 		{"--timeout", "50ms", "task", "wait", "c"},
 	} {
-		r := farmCommand(t.Context(), t, f, "", args...)
+		var out, errs bytes.Buffer
+		a := fakeApp(t, f, &console.Streams{In: strings.NewReader(""), Out: &out, Err: &errs})
+		// The test connects first, because the time could otherwise be over before the command waits for the task.
+		conn, err := a.farm.Connect(t.Context(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.farm.Connect = func(context.Context, string) (*connect.Connection, error) { return conn, nil }
+		code := a.run(t.Context(), append([]string{"farm"}, args...))
+		r := commandResult{code, out.String(), errs.String()}
 		if r.code != exitUnreachable || !strings.Contains(r.err, "wait for c") || !strings.Contains(r.err, "timed out") {
 			t.Errorf("%q: exit %d, %s", args, r.code, r.err)
 		}
