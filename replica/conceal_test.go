@@ -104,13 +104,13 @@ func (f *tenantFarm) serve(t *testing.T, name string) {
 	eventually(t, "a worker", func() bool { return f.node.dispatch.Attached()[name].Up })
 }
 
-// clearVarying removes the fields that differ between any two farms: times, positions in the log, nodes, and
-// the IDs of tokens.
+// clearVarying removes the fields that differ between any two farms: times, positions in the log, nodes,
+// the measured use of workers, and the IDs of tokens.
 func clearVarying(m protoreflect.Message) {
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
 		case f.Kind() == protoreflect.Int64Kind, f.IsList() && f.Kind() == protoreflect.Uint32Kind,
-			slices.Contains(strings.Fields("order epoch index by nodes cluster security term next"), string(f.Name())):
+			slices.Contains(strings.Fields("order epoch index by nodes cluster security term next used_millicpus"), string(f.Name())):
 			m.Clear(f)
 		case f.IsList() && f.Message() != nil:
 			for i := range v.List().Len() {
