@@ -25,6 +25,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/ports"
 )
 
 // The test binary also acts as a node. If this variable is set and the first argument is
@@ -110,6 +111,14 @@ func start(t *testing.T, o ClusterOptions, how string) *Cluster {
 	return c
 }
 
+// avoidFirstPort makes the new farms of a test choose random ports. Each new farm on the machine tries
+// firstPort first, so another process could take that port while a farm of the test is stopped.
+func avoidFirstPort(t *testing.T) {
+	var claim ports.Claim
+	t.Cleanup(claim.Release)
+	claim.Reserve(fmt.Sprint("127.0.0.1:", firstPort)) // if it is in use, the farms avoid it too
+}
+
 // alive reports whether a process exists and is not a zombie.
 func alive(pid int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
@@ -117,6 +126,7 @@ func alive(pid int) bool {
 }
 
 func TestLifeOfACluster(t *testing.T) {
+	avoidFirstPort(t)
 	dir := filepath.Join(t.TempDir(), "deep", "farm")
 	c := start(t, ClusterOptions{Dir: dir, Args: []string{"--slots", "5"}}, "good")
 	if len(c.Nodes()) != 3 {
@@ -246,6 +256,7 @@ func TestExitIsTold(t *testing.T) {
 }
 
 func TestANodeThatDiesAtStart(t *testing.T) {
+	avoidFirstPort(t)
 	dir := t.TempDir()
 	_, err := Start(t.Context(), ClusterOptions{Dir: dir, Env: []string{nodeEnv + "=dies"}})
 	if err == nil || !strings.Contains(err.Error(), "the disk is full") || !strings.Contains(err.Error(), "exit status 7") {
@@ -266,6 +277,7 @@ func TestANodeThatIsNeverReady(t *testing.T) {
 }
 
 func TestPortOfANodeIsTaken(t *testing.T) {
+	avoidFirstPort(t)
 	dir := t.TempDir()
 	c := start(t, ClusterOptions{Dir: dir, Nodes: 1}, "good")
 	c.Stop()
