@@ -495,7 +495,6 @@ func TestLeaderDiskFaults(t *testing.T) {
 			fatal := make([]fatals, 3)
 			c := newCluster(t, 3, func(i int, c *Config) {
 				c.hooks.store = func(s store) store { disks[i] = &faultyStore{store: s}; return disks[i] }
-				c.hooks.stallLimit = limit
 				c.Fatal = fatal[i].add
 			})
 			l := c.leader()
@@ -506,6 +505,7 @@ func TestLeaderDiskFaults(t *testing.T) {
 					break
 				}
 			}
+			l.guard.limit = limit // only now, because a sound write can take longer on a busy machine
 			disks[i].mu.Lock()
 			release := fault.set(disks[i])
 			disks[i].mu.Unlock()
