@@ -148,11 +148,13 @@ func TestCopiedFolder(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t)
 	at := (c.leader() + 1) % 3
+	c.awaitRecordedStart(at)
 	c.stop(at)
 	cfg := c.cfg[at]
 	cfg.Data, cfg.Listen, cfg.Raft = copyFolder(t, cfg.Data), freeAddr(t), freeAddr(t)
 	c.start(at)
 	eventually(t, "the node takes part again", func() bool { done, _ := c.nodes[at].members.CheckContact(testContext(t)); return done })
+	c.awaitRecordedStart(at)
 	wantRefused(t, cfg, ErrOutdated, cfg.ID, cfg.Data, c.cfg[at].Listen)
 	if r := dial(t, c.nodes[at].API()).set("s", "c0", "x", "1"); r.Error != nil {
 		t.Errorf("a set through the original: %v", r.Error)
