@@ -19,6 +19,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/credential"
+	"farm/internal/ports/portstest"
 	"farm/replica"
 	"farm/tasks"
 	"farm/worker"
@@ -85,7 +86,7 @@ func serve(t testing.TB, c *tasks.Client, answer func() string) {
 
 func TestSecuredFarm(t *testing.T) {
 	ctx, secret := t.Context(), credential.NewFounder()
-	n := startNode(t, replica.Config{Data: t.TempDir(), Token: &secret})
+	n := startNode(t, replica.Config{Data: t.TempDir(), Listen: portstest.Reserve(t, 1)[0], Token: &secret})
 	admin := connect(t, secret.Text(), n.API())
 	token, _, err := admin.CreateToken(ctx, tasks.TokenOptions{Name: "alice", Role: tasks.RoleRun})
 	must(t, err)
