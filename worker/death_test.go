@@ -93,15 +93,16 @@ func TestKilledChild(t *testing.T) {
 	l.onReport = settleReport
 	l.send(l.inNamespace("s", 1, "a", "append x 1\npid", loadOf(0, 0)))
 	pid, _ := strconv.Atoi(string(l.report("a", 1).Outcome.Value))
-	l.send(l.inNamespace("s", 1, "b", "wait", nil), l.inPrivate("p", "sleep 300ms\nvalue 1"))
-	l.awaitStarted("b")
-	l.awaitStarted("p")
+	l.send(l.inNamespace("s", 1, "b", "hold", nil), l.inPrivate("p", "hold\nvalue 1"))
+	l.awaitHeld("b")
+	release := l.awaitHeld("p")
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	if c := l.report("b", 1); c.Ending != api.Ending_FAILURE || c.Base != 1 || !strings.Contains(c.Cause, "signal 9") {
 		t.Errorf("the killed one: %v", c)
 	}
+	release()
 	if c := l.report("p", 1); c.Ending != api.Ending_SUCCESS {
 		t.Errorf("its neighbour: %v", c)
 	}

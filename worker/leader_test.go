@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -273,6 +274,25 @@ func (l *leader) awaitStarted(task string) {
 		}
 		return false
 	})
+}
+
+// awaitHeld waits until a script has reached the command "hold". It continues after release.
+func (l *leader) awaitHeld(task string) (release func()) {
+	l.t.Helper()
+	pid := 0
+	l.await(task+" to be held", func() bool {
+		for _, p := range l.progress {
+			if p.Task == task {
+				pid = int(p.Done)
+			}
+		}
+		return pid > 0
+	})
+	return func() {
+		if err := syscall.Kill(pid, syscall.SIGUSR1); err != nil {
+			l.t.Errorf("cannot release %s: %v", task, err)
+		}
+	}
 }
 
 func (l *leader) awaitReturn(task string) {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"strconv"
 	"strings"
@@ -139,6 +140,11 @@ func (s *script) do(ctx context.Context, verb, rest string, resp *response) *out
 		resp.submitted = append(resp.submitted, []byte(rest))
 	case "progress":
 		s.h.progress(3, 3)
+	case "hold": // reports the ID of its process as its progress, and continues after a SIGUSR1
+		released := make(chan os.Signal, 1)
+		signal.Notify(released, syscall.SIGUSR1)
+		s.h.progress(os.Getpid(), os.Getpid())
+		<-released
 	case "wait":
 		<-ctx.Done()
 		return &outcome.Failure{Kind: outcome.Cancelled}

@@ -65,9 +65,10 @@ func TestReconnect(t *testing.T) {
 // receives the reports in the order in which the attempts ran.
 func TestLeaderAway(t *testing.T) {
 	l := start(t, nil)
-	l.send(l.inNamespace("s", 1, "a", "append x 1\nsleep 50ms", loadOf(0, 0)), l.inNamespace("s", 1, "b", "append x 2", nil), l.inNamespace("s", 1, "c", "append x 3", nil))
-	l.awaitStarted("a")
+	l.send(l.inNamespace("s", 1, "a", "append x 1\nhold", loadOf(0, 0)), l.inNamespace("s", 1, "b", "append x 2", nil), l.inNamespace("s", 1, "c", "append x 3", nil))
+	release := l.awaitHeld("a")
 	l.disconnect(true)
+	release()
 	l.awaitStats("all attempts to finish", func(s Stats) bool { return s.Unsettled == 3 })
 	l.mu.Lock()
 	l.unreachable = false
@@ -161,9 +162,13 @@ func TestDrain(t *testing.T) {
 	files := openFiles(t)
 	l := start(t, func(c *Setup) { c.Slots, c.Limits.DrainTimeout = 1, testTimeout })
 	l.onReport = settleReport
-	l.send(l.inPrivate("a", "sleep 100ms\nvalue 1"), l.inPrivate("b", "value 2"), l.inNamespace("s", 1, "c", "value 3", loadOf(0, 0)))
-	l.awaitStarted("a")
-	l.end()
+	l.send(l.inPrivate("a", "hold\nvalue 1"), l.inPrivate("b", "value 2"), l.inNamespace("s", 1, "c", "value 3", loadOf(0, 0)))
+	release := l.awaitHeld("a")
+	drained := make(chan struct{})
+	go func() { defer close(drained); l.end() }()
+	l.awaitStats("the return of b and c", func(s Stats) bool { return s.Returned == 2 })
+	release()
+	<-drained
 	if c := l.report("a", 1); c.Ending != api.Ending_SUCCESS {
 		t.Errorf("%v", c)
 	}
