@@ -186,12 +186,12 @@ func TestNoProcessIsLeft(t *testing.T) {
 func TestSIGTERMComesFirst(t *testing.T) {
 	m, out := newMachine(t), newOutput(t)
 	tree := must(m.commands(t, true).Start(m.command(out, "tree")))
-	out.pid(t)
-	out.pid(t)
+	a, b := out.pid(t), out.pid(t)
 	tree.Stop()
 	if line, _ := out.ReadString('\n'); line != "terminated\n" {
 		t.Errorf("the grandchild says %q", line)
 	}
+	eventually(t, "the first process ends", func() bool { return syscall.Kill(a, 0) != nil || syscall.Kill(b, 0) != nil })
 	tree.Kill()
 	if exit := must(tree.Wait()); exit.String() != "signal SIGTERM (terminated)" {
 		t.Error(exit)
