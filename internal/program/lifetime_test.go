@@ -260,6 +260,11 @@ func TestOpenFilesOfAProcessAreCounted(t *testing.T) {
 	before := openFiles(t)
 	m.warm("b")
 	added := slices.DeleteFunc(openFiles(t), func(file string) bool { return slices.Contains(before, file) })
+	// The watch of a folder opens further files during each measurement.
+	for begun := time.Now(); len(added) > openfiles.PerProgram && time.Since(begun) < program.IdleTime/2; time.Sleep(time.Millisecond) {
+		open := openFiles(t)
+		added = slices.DeleteFunc(added, func(file string) bool { return !slices.Contains(open, file) })
+	}
 	if len(added) > openfiles.PerProgram {
 		t.Errorf("a process has the files %q, but package openfiles counts %d", added, openfiles.PerProgram)
 	}
