@@ -52,7 +52,11 @@ func TestPipeDeadline(t *testing.T) {
 		t.Errorf("%d read, %v", n, err)
 	}
 	sent := bytes.Repeat([]byte("0123456789a"), 1<<17)
-	_ = w.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
+	_ = r.SetReadDeadline(time.Time{})
+	go func() {
+		_, _ = r.Read(make([]byte, 1)) // the write has begun
+		_ = w.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
+	}()
 	if n, err := w.Write(sent); n == 0 || n == len(sent) || !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("%d written, %v", n, err)
 	}
