@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -73,7 +74,9 @@ func TestProcessesAreCounted(t *testing.T) {
 	}
 }
 
-func TestMeasureRunKeepsCallsInFlight(t *testing.T) {
+func TestMeasureRunKeepsCallsInFlight(t *testing.T) { synctest.Test(t, keepsCallsInFlight) }
+
+func keepsCallsInFlight(t *testing.T) {
 	const inFlight = 8
 	var mu sync.Mutex
 	var waiting []func(error)
@@ -88,26 +91,13 @@ func TestMeasureRunKeepsCallsInFlight(t *testing.T) {
 		all := waiting
 		waiting = nil
 		go func() {
+			time.Sleep(time.Millisecond) // the clock moves only here, so the run ends between two rounds
 			for _, done := range all {
 				done(nil)
 			}
 		}()
 		return nil
 	}
-	time.AfterFunc(100*time.Millisecond, func() { // answers the last calls of the run, which are fewer than inFlight
-		for {
-			mu.Lock()
-			all := waiting
-			waiting = nil
-			mu.Unlock()
-			for _, done := range all {
-				done(nil)
-			}
-			if len(all) == 0 {
-				return
-			}
-		}
-	})
 	r, err := measureRun(t.Context(), watch(t), load, inFlight, 20*time.Millisecond)
 	if err != nil || rounds < 2 || r.calls < 2*inFlight || r.errors != 0 {
 		t.Errorf("%d rounds, %+v, %v", rounds, r, err)
@@ -120,15 +110,17 @@ func watch(t *testing.T) *processes {
 	return p
 }
 
-func TestMeasureRunCountsErrors(t *testing.T) {
+func TestMeasureRunCountsErrors(t *testing.T) { synctest.Test(t, countsErrors) }
+
+func countsErrors(t *testing.T) {
 	n := 0
 	load := func(_ context.Context, done func(error)) error {
 		n++
 		if n%2 == 0 {
-			go done(nil)
+			time.AfterFunc(time.Millisecond, func() { done(nil) })
 			return nil
 		}
-		go done(errors.New("no"))
+		time.AfterFunc(time.Millisecond, func() { done(errors.New("no")) })
 		return nil
 	}
 	r, err := measureRun(t.Context(), watch(t), load, 1, 5*time.Millisecond)
