@@ -309,12 +309,11 @@ func TestNoLeaderForTooLong(t *testing.T) {
 		}
 		return defaultAnswer(n, st, c)
 	})
-	c := dialFake(t, Options{Timeout: 400 * time.Millisecond}, n)
-	for name, call := range map[string]func() error{
-		"short": func() error { _, err := c.Submit(testContext(t), Task{}); return err },
-		"long":  func() error { _, err := c.Run(testContext(t), Task{}); return err },
+	for name, call := range map[string]func(*Client) error{
+		"short": func(c *Client) error { _, err := c.Submit(testContext(t), Task{}); return err },
+		"long":  func(c *Client) error { _, err := c.Run(testContext(t), Task{}); return err },
 	} {
-		err := call()
+		err := call(dialImpatient(t, 400*time.Millisecond, n)) // one client for both would reach refusedTimeout
 		if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), "there is no leader") {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -347,7 +346,7 @@ func TestLongTaskExceedsTimeout(t *testing.T) {
 		}
 		return defaultAnswer(n, st, c)
 	})
-	c := dialFake(t, Options{Timeout: 200 * time.Millisecond}, n)
+	c := dialImpatient(t, 200*time.Millisecond, n)
 	if _, err := c.Run(testContext(t), Task{}); err != nil {
 		t.Fatal(err)
 	}
@@ -365,7 +364,7 @@ func TestDialWithoutNodes(t *testing.T) {
 		t.Errorf("Dial: %v", err)
 	}
 	n := startFake(t, defaultAnswer)
-	c := dialFake(t, Options{Timeout: 150 * time.Millisecond}, n)
+	c := dialImpatient(t, 150*time.Millisecond, n)
 	n.stop()
 	for name, call := range map[string]func() error{
 		"short": func() error { _, err := c.Get(testContext(t), "x"); return err },

@@ -153,6 +153,21 @@ func dialFake(t *testing.T, o Options, nodes ...*fakeNode) *Client {
 	return c
 }
 
+// dialImpatient returns a client with a short timeout, which applies only after the first answer of the node.
+func dialImpatient(t *testing.T, timeout time.Duration, n *fakeNode) *Client {
+	t.Helper()
+	c := dialFake(t, Options{}, n)
+	eventually(t, "the node answers", func() bool {
+		c.conn.mu.Lock()
+		defer c.conn.mu.Unlock()
+		return c.conn.downSince.IsZero()
+	})
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
+	c.conn.timeout = timeout
+	return c
+}
+
 func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	t.Cleanup(cancel)
