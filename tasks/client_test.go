@@ -392,20 +392,21 @@ func TestContextEndsACall(t *testing.T) {
 	if err := <-ended; !errors.Is(err, context.Canceled) || errors.Is(err, ErrTimeout) {
 		t.Errorf("cancelled: %v", err)
 	}
-	ctx, cancel = context.WithTimeout(testContext(t), 20*time.Millisecond)
-	defer cancel()
-	if _, err := c.Wait(ctx, "x"); !errors.Is(err, ErrTimeout) || !errors.Is(err, context.DeadlineExceeded) {
+	late, expire := expiringContext(t, 20*time.Millisecond)
+	go func() { _, err := c.Wait(late, "x"); ended <- err }()
+	eventually(t, "the wait is at the node", func() bool { return len(n.calls()) == 2 })
+	expire()
+	if err := <-ended; !errors.Is(err, ErrTimeout) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("deadline: %v", err)
 	}
 	// The node need not keep the request open for longer than the caller waits.
-	eventually(t, "the wait is at the node", func() bool { return len(n.calls()) == 2 })
 	if held := n.calls()[1].GetWait().GetTimeout(); held <= 0 || held > int64(20*time.Millisecond) {
 		t.Errorf("held for %v", time.Duration(held))
 	}
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	if n := len(c.conn.pending); n != 0 {
-		t.Errorf("%d calls pending", n)
+	if !c.conn.idle() { // the client's own question for the members can be pending
+		t.Errorf("%d calls pending", len(c.conn.pending))
 	}
 }
 

@@ -174,6 +174,28 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
+// expiringContext returns a context with a deadline after d. It ends only when the test calls expire, as if
+// its timer were late.
+func expiringContext(t *testing.T, d time.Duration) (_ context.Context, expire func()) {
+	ctx, cancel := context.WithCancel(testContext(t))
+	t.Cleanup(cancel)
+	return lateContext{ctx, time.Now().Add(d)}, cancel
+}
+
+type lateContext struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c lateContext) Deadline() (time.Time, bool) { return c.deadline, true }
+
+func (c lateContext) Err() error {
+	if c.Context.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
 // eventually waits until a condition is true, and fails the test after a while.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()

@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -201,15 +200,15 @@ func TestSubmitMapThatFails(t *testing.T) {
 // answer.
 func TestSubmitMapEndsWithItsContext(t *testing.T) {
 	f := &jobFarm{tasks: map[string]*api.Submit{}}
+	ctx, expire := expiringContext(t, 100*time.Millisecond)
 	n := startFake(t, func(n *fakeNode, st *fakeStream, c *api.Call) *api.Reply {
 		if c.GetSubmit() != nil {
+			expire()
 			return nil
 		}
 		return f.answer(n, st, c)
 	})
 	c := dialFake(t, Options{}, n)
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
 	if _, err := c.Map(Map{Call: "f"}, Values(numbers(3))).Submit(ctx); !errors.Is(err, ErrTimeout) || !f.cancel {
 		t.Errorf("%v, cancelled: %v", err, f.cancel)
 	}

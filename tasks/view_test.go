@@ -291,15 +291,17 @@ func TestViewLimitsParallelCalls(t *testing.T) {
 }
 
 func TestViewEndsWithItsContext(t *testing.T) {
+	ctx, expire := expiringContext(t, 50*time.Millisecond)
 	n := startFake(t, func(n *fakeNode, st *fakeStream, c *api.Call) *api.Reply {
 		if c.GetGetNamespace() != nil {
+			if len(n.calls()) == 3 {
+				expire()
+			}
 			return nil
 		}
 		return defaultAnswer(n, st, c)
 	})
 	c := dialFake(t, Options{}, n)
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
 	if _, err := c.View("a", "b").Stale().Pull(ctx, "x"); !errors.Is(err, ErrTimeout) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%v", err)
 	}
