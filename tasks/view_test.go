@@ -258,7 +258,7 @@ func TestViewLimitsParallelCalls(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		waiting = append(waiting, c)
-		if most = max(most, len(waiting)); len(waiting) == viewParallel {
+		if most = max(most, len(waiting)); len(waiting) == viewParallel && answered == 0 {
 			close(full)
 		}
 		if answered > 0 { // the first calls have arrived: answer the later ones at once
