@@ -23,7 +23,7 @@ func ExampleClient_Schedule() {
 	c := farm.Client()
 
 	// No worker has the handler, so the tasks wait.
-	_, err = c.Schedule(ctx, tasks.Schedule{Name: "nightly", Spec: "30 2 * * *", Zone: "Europe/Berlin",
+	_, err = c.Schedule(ctx, tasks.Schedule{Name: "nightly", Spec: "30 2 * * *", Zone: "Asia/Tokyo",
 		Task: tasks.Task{Handler: "report", Input: []byte(`"yesterday"`), Retries: 3}})
 	if err != nil {
 		log.Fatal(err)
