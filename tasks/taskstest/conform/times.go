@@ -84,11 +84,16 @@ func testRunAt(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	tasks.Handle(mux, name, func(context.Context, string) (int64, error) { return time.Now().UnixNano(), nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
-	at := time.Now().Add(200 * time.Millisecond)
-	h := s.submit(t, name, "", tasks.Task{At: at})
-	if i, err := h.Get(t.Context()); err != nil || i.State != tasks.Queued || !i.NotBefore.Equal(at) {
+	later := time.Now().Add(time.Hour)
+	waits := s.submit(t, name, "", tasks.Task{At: later})
+	if i, err := waits.Get(t.Context()); err != nil || i.State != tasks.Queued || !i.NotBefore.Equal(later) {
 		t.Errorf("%+v, %v", i, err)
 	}
+	if _, err := waits.Cancel(t.Context()); err != nil {
+		t.Error(err)
+	}
+	at := time.Now().Add(200 * time.Millisecond)
+	h := s.submit(t, name, "", tasks.Task{At: at})
 	ran, err := tasks.Result[int64](t.Context(), s.Client, h.ID)
 	if err != nil || time.Unix(0, ran).Before(at) {
 		t.Errorf("it ran at %v and not at %v, %v", time.Unix(0, ran), at, err)
