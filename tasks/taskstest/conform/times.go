@@ -48,10 +48,13 @@ func testBackoff(t *testing.T, s *suite) {
 		t.Errorf("%+v, %v", i, err)
 	}
 	at := s.submit(t, name, "", tasks.Task{Retries: 1, Backoff: -1})
-	first, second = receive(t, "an attempt", tries), receive(t, "its retry", tries)
-	if d := second.Sub(first); d > wait*3 {
-		t.Errorf("a retry that does not wait came after %v", d)
-	}
+	first = receive(t, "an attempt", tries)
+	s.eventually(t, "its retry", func() bool {
+		if i, err := at.Get(t.Context()); err == nil && i.NotBefore.After(first) {
+			t.Fatalf("a retry without a backoff waits for %v", i.NotBefore.Sub(first))
+		}
+		return len(tries) > 0
+	})
 	_, _ = at.Wait(t.Context())
 }
 
