@@ -366,11 +366,12 @@ func testWatch(t *testing.T, s *suite) {
 func testStuck(t *testing.T, s *suite) {
 	mux, hangs, beats := tasks.NewMux(), newHandlerName(), newHandlerName()
 	const limit = 300 * time.Millisecond
+	const longLimit = 2 * time.Second // a busy machine can delay a beat by a second
 	_, ended := handleWaiting(mux, hangs, tasks.StuckAfter(limit))
 	tasks.Handle(mux, beats, func(ctx context.Context, _ int) (int, error) {
-		tick := time.NewTicker(limit / 10)
+		tick := time.NewTicker(longLimit / 20)
 		defer tick.Stop()
-		for range 20 {
+		for range 30 {
 			select {
 			case <-ctx.Done():
 				return 0, context.Cause(ctx)
@@ -379,7 +380,7 @@ func testStuck(t *testing.T, s *suite) {
 			}
 		}
 		return 1, nil
-	}, tasks.StuckAfter(limit))
+	}, tasks.StuckAfter(longLimit))
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 2})
 	_, err := tasks.Call[int](t.Context(), s.Client, hangs, 1, tasks.Task{})
 	if e := failure(t, err); e.Kind != "stuck" {

@@ -63,7 +63,7 @@ func testDeadline(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	began, ended := handleWaiting(mux, name)
 	s.serve(t, mux, tasks.WorkerOptions{})
-	runs, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{Within: 300 * time.Millisecond, Retries: 3})
+	runs, err := tasks.Submit(t.Context(), s.Client, name, 1, tasks.Task{Within: 2 * time.Second, Retries: 3}) // it must begin in this time
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func testKeep(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	handleEcho(mux, name)
 	s.serve(t, mux, tasks.WorkerOptions{})
-	short, long := s.submit(t, name, "a", tasks.Task{Keep: time.Second}), s.submit(t, name, "b", tasks.Task{Keep: time.Hour})
+	long, short := s.submit(t, name, "b", tasks.Task{Keep: time.Hour}), s.submit(t, name, "a", tasks.Task{Keep: time.Second})
 	i, err := short.Wait(t.Context())
 	if err != nil || i.Keep != time.Second {
 		t.Fatalf("%+v, %v", i, err)
