@@ -72,12 +72,16 @@ func (f *faultTest) cancel(id string) {
 	}
 }
 
-// killChildProcess kills the child process that runs a task. It is the only busy one.
+// killChildProcess kills the child process that runs a task. It is the only one that keeps using processor
+// time. A spare child is busy too while it starts.
 func (f *faultTest) killChildProcess(id string) {
 	node := f.cluster.PID(f.awaitRunning(id))
-	for f.ctx.Err() == nil {
+	for first := map[int]time.Duration{}; f.ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
 		for _, pid := range childProcesses(node) {
-			if busy(pid) {
+			used := processorTime(pid)
+			if before, seen := first[pid]; !seen {
+				first[pid] = used
+			} else if used-before > 500*time.Millisecond {
 				kill(f.t, pid)
 				return
 			}

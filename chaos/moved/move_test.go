@@ -233,6 +233,19 @@ func childProcesses(node int) (pids []int) {
 	return pids
 }
 
+// processorTime returns the processor time that a process has used, or 0 if it has ended.
+func processorTime(pid int) (sum time.Duration) {
+	const utime, stime, tick = 11, 12, 10 * time.Millisecond // positions after the name, and their unit
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	_, rest, _ := strings.Cut(string(b), ") ")
+	for i, field := range strings.Fields(rest) {
+		if n, err := strconv.Atoi(field); err == nil && (i == utime || i == stime) {
+			sum += time.Duration(n) * tick
+		}
+	}
+	return sum
+}
+
 // busy reports whether a thread of a process is running.
 func busy(pid int) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
