@@ -54,6 +54,18 @@ func TestJoinedNodeIsNotNeededYet(t *testing.T) {
 	}
 }
 
+// A node asks for the record of its start until it gets one, even if it has been removed meanwhile.
+func TestRecordOfAStartAddsNoMember(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, t.TempDir())
+	q := &api.JoinRequest{Id: "n9", Address: consensus.JoinAddress(freeAddr(t), freeAddr(t), "removed"), Cluster: n.store.Cluster(),
+		Level: scheduler.NewestLevel, Start: &api.NodeStart{Number: 2}}
+	r, err := n.members.Join(testContext(t), q)
+	if servers := n.store.Raft.Servers(); err != nil || r.GetError().GetCode() != api.Code_NOT_FOUND || len(servers) != 1 {
+		t.Errorf("%v, %v; the members are %v", r, err, servers)
+	}
+}
+
 func TestJoinedNodeVotesWhenCaughtUp(t *testing.T) {
 	c := startCluster(t)
 	cl := dial(t, c.nodes[0].API())

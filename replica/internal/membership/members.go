@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -117,7 +118,12 @@ func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 	case supportedLevel(q.Level) < level:
 		return refuseMember(api.Code_CONFLICT, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes", q.Id, supportedLevel(q.Level), level)
 	}
-	for _, s := range n.store.Raft.Servers() {
+	servers := n.store.Raft.Servers()
+	if q.Start != nil && !slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.ID == q.Id }) {
+		// The node has been removed, and does not know it yet. It would take a conflict for an outdated folder.
+		return refuseMember(api.Code_NOT_FOUND, "node %s is not a member of this farm", q.Id)
+	}
+	for _, s := range servers {
 		switch {
 		case s.ID != q.Id:
 		case s.Address == q.Address && q.Start != nil:
