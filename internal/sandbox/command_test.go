@@ -183,6 +183,30 @@ func TestNoProcessIsLeft(t *testing.T) {
 	}
 }
 
+// The ancestors of a process can end while the guard checks that the process belongs to the command.
+func TestSIGTERMReachesEachGeneration(t *testing.T) {
+	const generations = 60
+	m, out := newMachine(t), newOutput(t)
+	c := m.command(out, "")
+	c.Argv = []string{"/bin/sh", "-c", fmt.Sprintf(`exec 2>/dev/null
+	descend() {
+		trap 'echo terminated; exit' TERM
+		if [ $1 -gt 1 ]; then descend $(($1 - 1)) & else echo $$; fi
+		while :; do sleep 1 & wait $!; done
+	}
+	descend %d`, generations)}
+	tree := must(m.commands(t, true).Start(c))
+	defer tree.Wait()
+	defer tree.Kill()
+	out.pid(t)
+	tree.Stop()
+	for n := range generations {
+		if line, err := out.ReadString('\n'); line != "terminated\n" {
+			t.Fatalf("after %d generations: %q, %v", n, line, err)
+		}
+	}
+}
+
 func TestSIGTERMComesFirst(t *testing.T) {
 	m, out := newMachine(t), newOutput(t)
 	tree := must(m.commands(t, true).Start(m.command(out, "tree")))

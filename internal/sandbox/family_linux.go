@@ -28,16 +28,33 @@ func (f family) has(pid int) bool {
 	if pid <= 1 || unix.Kill(pid, 0) != nil {
 		return false
 	}
+	const searches = 8 // a stranger whose ancestor /proc hides looks the same each time
+	for range searches {
+		found, last := f.climb(pid)
+		if found || last == pid || last == 1 {
+			return found
+		}
+		// An ancestor has ended meanwhile, so its children have another parent now.
+	}
+	return false
+}
+
+// climb follows the parents of a process. It returns whether they lead to the head, and otherwise the last one.
+func (f family) climb(pid int) (found bool, last int) {
 	for range MaxProcesses {
 		// This test also works for a child that /proc hides.
 		if unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil) == nil {
-			return true
+			return true, pid
 		}
-		if pid, _ = statOf(pid); pid <= 1 || pid == f.head {
+		parent, _ := statOf(pid)
+		if parent == f.head || parent == 0 {
+			return parent == f.head, pid
+		}
+		if pid = parent; pid == 1 {
 			break
 		}
 	}
-	return pid == f.head
+	return false, pid
 }
 
 // reaches is like has, but a negative number stands for a process group. A group lies within one session, so one
