@@ -3,14 +3,15 @@ package vm
 import (
 	"context"
 	"errors"
-	"runtime/metrics"
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"golang.org/x/tools/go/ssa"
 
 	"farm/engine/vm/rtype"
+	"farm/internal/watchdog"
 )
 
 // A program is deadlocked if all its goroutines wait for each other. The Go runtime cannot detect
@@ -28,14 +29,13 @@ type deadlockDetector struct {
 	falseAlarms   atomic.Int32  // checks that found a running goroutine
 
 	lockWaiters sync.Map     // *thread → nil: threads that wait for a lock
-	timerUntil  atomic.Int64 // latest time at which a timer may wake a goroutine, in Unix nanoseconds
+	timers      atomic.Int64 // timers that may still wake a goroutine
 }
 
 const (
 	deadlockDelay     = 10 * time.Millisecond // time between the moment when all goroutines wait and the first check
 	maxDelayDoublings = 4                     // how many times deadlockDelay doubles after false alarms
 	deadlockRecheck   = 5 * time.Millisecond  // time until the next check while the process is not idle
-	timerSlack        = 20 * time.Millisecond // time that a timer may need to fire and to wake a goroutine
 )
 
 // deadlockText is the message of the Go runtime for a deadlock.
@@ -67,17 +67,22 @@ func (r *run) waitersChanged() {
 	}
 }
 
-// allWaiting reports whether all goroutines of the program count as waiting.
-func (r *run) allWaiting() bool { return r.waiting.Load() > r.others.Load() && !r.firstReturned.Load() }
+// allWaiting reports whether all goroutines of the program count as waiting, and no timer can wake one.
+func (r *run) allWaiting() bool {
+	return r.waiting.Load() > r.others.Load() && !r.firstReturned.Load() && r.timers.Load() == 0
+}
 
-// expectTimer records that a timer may wake a goroutine until the given time.
-func (r *run) expectTimer(until time.Time) {
-	for n := until.Add(timerSlack).UnixNano(); ; {
-		was := r.timerUntil.Load()
-		if was >= n || r.timerUntil.CompareAndSwap(was, n) {
-			return
+// expectDeadline counts the timer of a context until the context is done. The clock would not do,
+// because a timer can be late by any time.
+func (r *run) expectDeadline(ctx context.Context) {
+	r.timers.Add(1)
+	owner := weak.Make(r) // the deadline can lie long after the end of the run
+	context.AfterFunc(ctx, func() {
+		if r := owner.Value(); r != nil {
+			r.timers.Add(-1)
+			r.waitersChanged()
 		}
-	}
+	})
 }
 
 // checkDeadlock ends the run if all its goroutines wait and nothing has woken one of them.
@@ -90,27 +95,16 @@ func (r *run) checkDeadlock() {
 		}
 		return
 	}
-	if left := time.Until(time.Unix(0, r.timerUntil.Load())); left > 0 {
-		time.AfterFunc(min(left, time.Second), r.checkDeadlock) // check at least once per second, because the run may end earlier
-		return
-	}
 	moves, asleep := r.transitions.Load(), true
 	r.lockWaiters.Range(func(t, _ any) bool {
 		asleep = t.(*thread).lockTriedAt.Load() == moves
 		return asleep
 	})
-	if asleep && r.allWaiting() && processIsIdle() && r.transitions.Load() == moves {
+	if asleep && r.allWaiting() && watchdog.ProcessIsIdle() && r.transitions.Load() == moves {
 		r.fail(&PanicError{Value: deadlockText, Text: deadlockText})
 		return
 	}
 	time.AfterFunc(deadlockRecheck, r.checkDeadlock)
-}
-
-// processIsIdle reports whether no other goroutine of the process is running or ready to run.
-func processIsIdle() bool {
-	s := []metrics.Sample{{Name: "/sched/goroutines/running:goroutines"}, {Name: "/sched/goroutines/runnable:goroutines"}}
-	metrics.Read(s)
-	return s[0].Value.Uint64() <= 1 && s[1].Value.Uint64() == 0
 }
 
 // stopWhileWaiting ends a waiting thread after its run has been stopped. If the reason is a
@@ -130,9 +124,7 @@ func withDeadline(m *Machine, fn *ssa.Function) nativeFunc {
 	return func(t *thread, pregs, nregs rtype.Pointer) {
 		call(t, pregs, nregs)
 		if ctx, ok := interfaceAt(pregs, 0, true).(context.Context); ok {
-			if at, ok := ctx.Deadline(); ok {
-				t.run.expectTimer(at)
-			}
+			t.run.expectDeadline(ctx)
 		}
 	}
 }

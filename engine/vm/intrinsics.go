@@ -234,7 +234,7 @@ func waitGroupGo(t *thread, pregs, _ rtype.Pointer) {
 
 func afterFunc(t *thread, pregs, nregs rtype.Pointer) {
 	t.run.mapUses.Store(sharedMapUses())
-	t.run.expectTimer(time.Now().AddDate(100, 0, 0)) // the program can reset the timer at any time
+	t.run.timers.Add(1) // for ever, because the program can reset the timer at any time
 	x := time.AfterFunc(time.Duration(*rtype.At[int64](nregs, 0)), t.timerFunc(*rtype.At[rtype.Pointer](pregs, 0)))
 	*rtype.At[rtype.Pointer](pregs, 0) = rtype.PointerTo(x)
 }

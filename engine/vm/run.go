@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/tools/go/ssa"
+
+	"farm/internal/watchdog"
 )
 
 // run is one execution of the program: from a call into the machine until all goroutines of that
@@ -96,14 +98,14 @@ func (r *run) goroutines() int {
 	return r.goroutineCount
 }
 
-// waitForGoroutines waits until all goroutines have ended, stop is closed, or the time is over. It
-// returns the number of goroutines that are left.
-func (r *run) waitForGoroutines(stop <-chan struct{}, timeout time.Duration) int {
+// waitForGoroutines waits until all goroutines have ended, stop is closed, or watch reports that the
+// time is over. It returns the number of goroutines that are left.
+func (r *run) waitForGoroutines(stop <-chan struct{}, timeout time.Duration, watch func(time.Duration, func()) (stop func())) int {
 	if r.goroutines() == 0 {
 		return 0
 	}
-	t := time.NewTimer(timeout)
-	defer t.Stop()
+	over := make(chan struct{})
+	defer watch(timeout, func() { close(over) })()
 	for {
 		if r.goroutines() == 0 {
 			return 0
@@ -112,7 +114,7 @@ func (r *run) waitForGoroutines(stop <-chan struct{}, timeout time.Duration) int
 		case <-r.noGoroutines:
 		case <-stop:
 			return r.goroutines()
-		case <-t.C:
+		case <-over:
 			return r.goroutines()
 		}
 	}
@@ -212,7 +214,7 @@ func (r *run) panicToError(x any) error {
 // CallOptions configures Machine.Call, Text and Do.
 type CallOptions struct {
 	// Program marks a whole program: when its function returns, the other goroutines are stopped.
-	// Otherwise they may continue for the time Grace.
+	// Otherwise they may continue for the time Grace, or ten times as long while they run or are ready to run.
 	Program     bool
 	Grace       time.Duration // time that goroutines may continue after the function has returned
 	StopTimeout time.Duration // time that goroutines have to end after they are stopped
@@ -304,14 +306,14 @@ func (m *Machine) runAndWait(ctx context.Context, opt CallOptions, f func(r *run
 	}
 	unfinished := 0
 	if err == nil && !opt.Program && r.goroutines() > 0 {
-		unfinished = r.waitForGoroutines(r.stopped(), opt.Grace)
+		unfinished = r.waitForGoroutines(r.stopped(), opt.Grace, watchdog.Grace)
 	}
 	r.end(usualEnd)
 	if f := r.failed.Load(); f != usualEnd && !errors.Is(f.err, ErrCancelled) {
 		err, unfinished = f.err, 0
 	}
 	err = publicExitError(err)
-	if n := r.waitForGoroutines(nil, opt.StopTimeout); n > 0 {
+	if n := r.waitForGoroutines(nil, opt.StopTimeout, watchdog.Watch); n > 0 {
 		unfinished, stuck = max(unfinished, n), true
 	}
 	return CallResult{Err: err, Unfinished: unfinished, Stuck: stuck}

@@ -4,12 +4,16 @@
 package watchdog
 
 import (
+	"runtime/metrics"
 	"sync"
 	"time"
 )
 
 // checks is the number of checks within the limit.
 const checks = 20
+
+// busyFactor is how many times longer Grace waits if other goroutines run all the time.
+const busyFactor = 10
 
 // minDiskRate is the speed of the slowest disk that does not count as hanging, in bytes per second.
 const minDiskRate = 1 << 20
@@ -22,7 +26,23 @@ func WriteAllowance(bytes int) time.Duration {
 // Watch calls stalled once, in a new goroutine, if stop is not called within limit. stop
 // does not wait for a running call of stalled. It can be called several times.
 func Watch(limit time.Duration, stalled func()) (stop func()) {
-	w := &watcher{step: limit / checks, stalled: stalled}
+	return start(&watcher{step: limit / checks, stalled: stalled})
+}
+
+// Grace is like Watch, for goroutines that are about to end. On a busy machine they may only lack a
+// processor, so time counts less while another goroutine is running or ready to run.
+func Grace(limit time.Duration, over func()) (stop func()) {
+	return start(&watcher{step: limit / checks, stalled: over, lenient: true})
+}
+
+// ProcessIsIdle reports whether no other goroutine of the process is running or ready to run.
+func ProcessIsIdle() bool {
+	s := []metrics.Sample{{Name: "/sched/goroutines/running:goroutines"}, {Name: "/sched/goroutines/runnable:goroutines"}}
+	metrics.Read(s)
+	return s[0].Value.Uint64() <= 1 && s[1].Value.Uint64() == 0
+}
+
+func start(w *watcher) (stop func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timer = time.AfterFunc(w.step, w.check)
@@ -32,10 +52,11 @@ func Watch(limit time.Duration, stalled func()) (stop func()) {
 type watcher struct {
 	step    time.Duration
 	stalled func()
+	lenient bool
 
 	mu      sync.Mutex
 	timer   *time.Timer
-	checked int
+	counted int // a check counts busyFactor, or 1 if it is lenient and the process is busy
 	done    bool
 }
 
@@ -45,8 +66,12 @@ func (w *watcher) check() {
 		w.mu.Unlock()
 		return
 	}
-	w.checked++
-	w.done = w.checked == checks
+	if w.lenient && !ProcessIsIdle() {
+		w.counted++
+	} else {
+		w.counted += busyFactor
+	}
+	w.done = w.counted >= checks*busyFactor
 	if !w.done {
 		w.timer.Reset(w.step)
 	}

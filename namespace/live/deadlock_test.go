@@ -31,6 +31,8 @@ func TestDeadlocks(t *testing.T) {
 		"two locks":                "import \"sync\"\n{ var a, b sync.Mutex; x, y := make(chan int), make(chan int); go func() { a.Lock(); x <- 1; b.Lock(); y <- 1 }(); b.Lock(); <-x; a.Lock() }",
 		"in a callback":            "import \"slices\"\nslices.SortFunc([]int{2, 1}, func(a, b int) int { select {} })",
 		"a context without a time": "import \"context\"\n{ ctx, cancel := context.WithCancel(context.Background()); defer cancel(); <-ctx.Done() }",
+		"a cancelled context":      "import (\"context\"; \"time\")\n{ _, cancel := context.WithTimeout(context.Background(), time.Hour); cancel(); select {} }",
+		"after a deadline":         "import (\"context\"; \"time\")\n{ _, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond); defer cancel(); select {} }",
 		"a whole program":          "package main\nfunc main() { c := make(chan int); go func() { c <- 1 }(); <-c; <-c }",
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)

@@ -101,6 +101,18 @@ func programEndsItsGoroutines(t *testing.T, engine string) {
 	}
 }
 
+// TestLateGoroutine checks that a goroutine may end after goroutineGrace if it could run all the time.
+// On a busy machine, that happens to a goroutine which only has to return.
+func TestLateGoroutine(t *testing.T) { onEngines(t, lateGoroutine) }
+
+func lateGoroutine(t *testing.T, engine string) {
+	l := newOn(t, engine, LoadOptions{})
+	mustRun(t, l, "import \"time\"\nn := 0\ngo func() { for begun := time.Now(); time.Since(begun) < 200*time.Millisecond; { }; n = 1 }()")
+	if r := mustRun(t, l, "n"); string(r.JSON) != "1" {
+		t.Errorf("n is %s", r.JSON)
+	}
+}
+
 // TestSelectIsNoEnd checks that a goroutine that waits in a select counts as running, and
 // does not continue after the cell has returned.
 func TestSelectIsNoEnd(t *testing.T) { onEngines(t, selectIsNoEnd) }

@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"farm/engine/cell"
+	"farm/internal/watchdog"
 	ns "farm/namespace"
 )
 
 // goroutineGrace is the time that goroutines of a cell have to end after the cell has
-// returned.
+// returned. watchdog.Grace extends it for goroutines that run or are ready to run.
 const goroutineGrace = 100 * time.Millisecond
 
 // interpreterHost provides the compiled functions that interpreted code can call: package
@@ -375,24 +376,27 @@ func (h *interpreterHost) waitExit() error {
 // waitGoroutines waits until count returns 0, at most for goroutineGrace. A panic in a
 // goroutine ends the wait at once.
 func (h *interpreterHost) waitGoroutines(count func() int) error {
-	deadline := time.Now().Add(goroutineGrace)
-	for {
+	var over chan struct{}
+	for late := false; ; {
 		h.mu.Lock()
 		n := count()
 		h.mu.Unlock()
 		if err := h.goroutinePanic(); err != nil {
 			return err
 		}
-		wait := time.Until(deadline)
 		switch {
 		case n == 0:
 			return nil
-		case wait <= 0:
+		case late:
 			return &ns.GoroutineError{Count: n}
+		case over == nil:
+			over = make(chan struct{})
+			defer watchdog.Grace(goroutineGrace, func() { close(over) })()
 		}
 		select {
 		case <-h.idle:
-		case <-time.After(wait):
+		case <-over:
+			late = true
 		}
 	}
 }
