@@ -46,7 +46,7 @@ var places = []place{
 	{pkg: "engine/internal/gosrc"},
 	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo"}},
 	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport", "internal/celljson", "internal/unicode15", "internal/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/gcpace"}},
-	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport", "internal/celljson", "internal/unicode15", "internal/argv", "internal/plainjson", "internal/program/userpackage", "internal/checkpoint"}, tests: []string{"internal/testcells"}},
+	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport", "internal/celljson", "internal/unicode15", "internal/argv", "internal/plainjson", "internal/program/userpackage", "internal/checkpoint", "internal/watchdog"}, tests: []string{"internal/testcells"}},
 	{pkg: "worker/...", uses: []string{"worker/...", "namespace/...", "engine/cell", "api", "leaf"}},
 	{pkg: "tasks/taskstest", uses: []string{"tasks", "replica/apiconv", "replica/leases", "replica/taskindex", "scheduler", "api", "leaf"}, tests: []string{"tasks/..."}},
 	{pkg: "tasks/...", uses: []string{"tasks/...", "namespace/value", "api", "leaf"}},
