@@ -1,6 +1,7 @@
 package features
 
 import (
+	"fmt"
 	"os"
 	"sync"
 	"testing"
@@ -17,7 +18,8 @@ func TestClocksRecover(t *testing.T) {
 	delayed := f.submit(1, handlerTask("nothing", tasks.Task{Delay: 4 * time.Hour}))[0]
 	date := time.Now().Add(24 * time.Hour)
 	dated := f.submit(1, handlerTask("nothing", tasks.Task{At: date}))[0]
-	_, err := f.Schedule(f.ctx, tasks.Schedule{Name: "hourly", Spec: "@every 1h", CatchUp: tasks.CatchUpOne, Task: handlerTask("nothing", tasks.Task{})})
+	spec := fmt.Sprint((date.UTC().Minute()+30)%60, " * * * *") // none of its times comes while the test runs
+	_, err := f.Schedule(f.ctx, tasks.Schedule{Name: "hourly", Spec: spec, Zone: "UTC", CatchUp: tasks.CatchUpOne, Task: handlerTask("nothing", tasks.Task{})})
 	f.must(err)
 
 	f.setClocks(5 * time.Hour)
