@@ -19,8 +19,11 @@ func TestAllUsesFitIntoTheLimit(t *testing.T) {
 		if used+leastOwn > int(l) && int(l) >= Least+2*segments {
 			t.Fatalf("%+v uses %d of %d files", n, used, l)
 		}
-		if n.Connections < 64 || n.Slots < min(slots, leastSlots) || n.Slots > slots || n.Processes < n.Slots || l >= 1<<17 && n != want || l >= 1<<16 && !want.Sandboxed && n != want {
+		if n.Connections < 64 || n.Slots < min(slots, leastSlots) || n.Slots > slots || n.Processes < n.Slots || l >= 1<<18 && n != want || l >= 1<<16 && !want.Sandboxed && n != want {
 			t.Fatalf("the limit %d grants %+v", l, n)
+		}
+		if l >= 1<<17 && (n.Slots != slots || n.Connections != want.Connections) {
+			t.Fatalf("the limit %d grants %+v, although only further processes may be missing", l, n)
 		}
 	})
 }
