@@ -203,10 +203,10 @@ func heartBeat() feature {
 			mute = f.submit(1, handlerTask("mute", tasks.Task{}))[0]
 		},
 		after: func(f *farm) {
-			if i := f.fail(mute, "stuck"); i.Finished.Sub(i.Started) < silentTime {
+			if i := f.fail(mute, "stuck"); i.Finished.Sub(i.Started) < silentTime-lostLogTime {
 				f.t.Errorf("the silent handler failed as stuck after only %v", i.Finished.Sub(i.Started))
 			}
-			if i := f.succeed(beats)[0]; i.Finished.Sub(i.Started) < beatingTime {
+			if i := f.succeed(beats)[0]; i.Finished.Sub(i.Started) < beatingTime-lostLogTime {
 				f.t.Errorf("the handler with heartbeats ended after only %v", i.Finished.Sub(i.Started))
 			}
 		},

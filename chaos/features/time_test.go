@@ -39,6 +39,10 @@ func retries() feature {
 	}
 }
 
+// lostLogTime is how much shorter a duration can be in log time than on the clock of a worker. A new
+// leader continues from the newest log time that it has received, which took a while to arrive.
+const lostLogTime = 500 * time.Millisecond
+
 // timeout checks that each attempt ends when its timeout is over.
 func timeout() feature {
 	var cell, handler string
@@ -51,7 +55,7 @@ func timeout() feature {
 		after: func(f *farm) {
 			for _, id := range []string{cell, handler} {
 				i := f.fail(id, "timeout")
-				if len(failures(i)) != 2 || i.Finished.Sub(i.Started) < 1500*time.Millisecond {
+				if len(failures(i)) != 2 || i.Finished.Sub(i.Started) < 1500*time.Millisecond-lostLogTime {
 					f.t.Errorf("want two timeouts, got %q, the last after %v", i.Causes, i.Finished.Sub(i.Started))
 				}
 			}
