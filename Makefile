@@ -40,7 +40,7 @@ LINT   := $(GO) tool -modfile=tools/go.mod golangci-lint
 CHECKPTR := -gcflags=all=-d=checkptr
 # Packages whose results depend on the Go version.
 VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker/... ./tasks \
-  ./internal/confine ./internal/records ./internal/taskopts ./internal/unicode15
+  ./internal/sandbox/confine ./cmd/farm/internal/data/records ./internal/taskopts ./internal/text/unicode15
 
 .DEFAULT_GOAL := help
 
@@ -81,11 +81,11 @@ deps: # download the modules of go.mod
 
 .PHONY: test
 test: deps ## run all tests but the long ones, in about seven minutes
-	$(GO) run ./internal/suite short $(TEST)
+	$(GO) run ./internal/dev/suite short $(TEST)
 
 .PHONY: test-long
-test-long: deps ## run the long tests, mostly fault scenarios; internal/suite/long.txt lists them
-	$(GO) run ./internal/suite long $(TEST)
+test-long: deps ## run the long tests, mostly fault scenarios; internal/dev/suite/long.txt lists them
+	$(GO) run ./internal/dev/suite long $(TEST)
 
 # TestAllNodesMove runs only without the race detector. When the address of a member changes, hashicorp/raft
 # writes the member's unchanged ID again, which its function updateLastAppended reads without the lock.

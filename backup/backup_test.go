@@ -19,7 +19,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/credential"
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 	"farm/replica"
 	"farm/tasks"
 	"farm/worker"

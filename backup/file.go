@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/atomicfile"
-	"farm/internal/durable"
+	"farm/internal/sys/atomicfile"
+	"farm/internal/sys/durable"
 	"farm/tasks"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"farm/fsm"
 	"farm/internal/credential"
-	"farm/internal/durable"
-	"farm/internal/owner"
+	"farm/internal/sys/durable"
+	"farm/internal/sys/owner"
 	"farm/replica"
 	"farm/scheduler"
 	"farm/tasks"

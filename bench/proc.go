@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/platform"
+	"farm/internal/sys/platform"
 )
 
 // ticksPerSecond is the unit of times in /proc. It is the same on every Linux system that

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/pace"
+	"farm/internal/net/pace"
 	"farm/localfarm"
 	"farm/tasks"
 )

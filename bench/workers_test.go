@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/pace"
+	"farm/internal/net/pace"
 	"farm/localfarm"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 	"farm/localfarm"
 	"farm/tasks"
 )

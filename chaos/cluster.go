@@ -17,10 +17,10 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
-	"farm/internal/clock"
 	"farm/internal/credential"
-	"farm/internal/failpoint"
-	"farm/internal/platform"
+	"farm/internal/sys/clock"
+	"farm/internal/sys/failpoint"
+	"farm/internal/sys/platform"
 	"farm/tasks"
 )
 

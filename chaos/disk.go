@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/failpoint"
+	"farm/internal/sys/failpoint"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/failpoint"
+	"farm/internal/sys/failpoint"
 	"farm/tasks"
 )
 

@@ -15,8 +15,8 @@ import (
 	"syscall"
 
 	"farm/api"
-	"farm/internal/bundle"
 	"farm/internal/chunk"
+	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
 	"farm/tasks"
 )

@@ -7,7 +7,7 @@ import (
 	"embed"
 	"fmt"
 
-	"farm/internal/untar"
+	"farm/internal/dev/untar"
 )
 
 // fixtures contains the data folders of single nodes, written by the oldest supported

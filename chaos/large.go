@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/failpoint"
+	"farm/internal/sys/failpoint"
 	"farm/tasks"
 )
 

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/platform"
+	"farm/internal/sys/platform"
 )
 
 // process is one run of a node or a handler worker.

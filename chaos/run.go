@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 	"farm/tasks"
 )
 

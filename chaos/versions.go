@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"farm/api"
-	"farm/internal/released"
+	"farm/internal/dev/released"
 )
 
 // build is the version of farm that a node runs.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 )
 
 // harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/clock"
-	"farm/internal/untar"
+	"farm/internal/dev/untar"
+	"farm/internal/sys/clock"
 )
 
 // args are the arguments of a farm command.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 	"farm/tasks"
 )
 

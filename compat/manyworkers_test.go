@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 	"farm/tasks"
 )
 

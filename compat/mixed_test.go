@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/clock"
 	"farm/internal/credential"
-	"farm/internal/released"
+	"farm/internal/dev/released"
+	"farm/internal/sys/clock"
 	"farm/localfarm"
 	"farm/scheduler"
 	"farm/tasks"

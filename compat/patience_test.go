@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 	"farm/tasks"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 )
 
 // releaseBinary returns the path of the farm command of a release. If the Git history is

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 	"farm/tasks"
 )
 

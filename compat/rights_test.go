@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 	"farm/tasks"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/clock"
 	"farm/internal/credential"
+	"farm/internal/sys/clock"
 )
 
 // denied is the expected output of a command that the farm refuses with exit code 4.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/released"
+	"farm/internal/dev/released"
 	"farm/scheduler"
 	"farm/tasks"
 	"farm/tasks/taskstest/conform"

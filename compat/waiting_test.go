@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/internal/released"
+	"farm/internal/dev/released"
 	"farm/tasks"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"farm/internal/present"
 	"farm/internal/taskopts"
+	"farm/internal/text/present"
 	"farm/tasks"
 )
 

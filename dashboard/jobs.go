@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"farm/internal/present"
+	"farm/internal/text/present"
 	"farm/tasks"
 )
 

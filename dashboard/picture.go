@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"farm/internal/present"
+	"farm/internal/text/present"
 	"farm/tasks"
 )
 

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/argv"
-	"farm/internal/present"
+	"farm/internal/text/present"
+	"farm/internal/work/argv"
 	"farm/tasks"
 )
 

@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/present"
+	"farm/internal/text/present"
 	"farm/tasks"
 )
 

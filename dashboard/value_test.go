@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/present"
+	"farm/internal/text/present"
 	"farm/tasks"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/present"
+	"farm/internal/text/present"
 	"farm/tasks"
 )
 

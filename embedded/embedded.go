@@ -38,8 +38,8 @@ import (
 	"time"
 
 	"farm/internal/credential"
-	"farm/internal/offer"
-	"farm/internal/ports"
+	"farm/internal/net/ports"
+	"farm/internal/resources/offer"
 	"farm/replica"
 	"farm/tasks"
 	"farm/worker"

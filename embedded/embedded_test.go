@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"farm/embedded"
-	"farm/internal/ports"
+	"farm/internal/net/ports"
 	"farm/tasks"
 )
 

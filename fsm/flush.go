@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/internal/watchdog"
+	"farm/internal/sys/watchdog"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/boltfile"
+	"farm/internal/sys/boltfile"
 	"farm/scheduler"
 )
 

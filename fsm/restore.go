@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
-	"farm/internal/failpoint"
+	"farm/internal/sys/failpoint"
 	"farm/scheduler"
 )
 

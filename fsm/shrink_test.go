@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/chunk"
-	"farm/internal/diskreplay"
+	"farm/internal/dev/diskreplay"
 	"farm/scheduler"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/failpoint"
+	"farm/internal/sys/failpoint"
 )
 
 // Snapshot implements raft.FSM.

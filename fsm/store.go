@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
-	"farm/internal/failpoint"
+	"farm/internal/sys/failpoint"
 	"farm/internal/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"farm/internal/kinds"
 	"farm/internal/sandbox"
+	"farm/internal/work/kinds"
 )
 
 // allow returns the variables with which the nodes run programs and commands, as far as the farm is secured and

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/owner"
-	"farm/internal/ports"
+	"farm/internal/net/ports"
+	"farm/internal/sys/owner"
 )
 
 // Errors of Start and Attach.

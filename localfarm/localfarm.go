@@ -20,9 +20,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/credential"
-	"farm/internal/platform"
-	"farm/internal/ports"
-	"farm/internal/timerslack"
+	"farm/internal/net/ports"
+	"farm/internal/sys/platform"
+	"farm/internal/sys/timerslack"
 	"farm/tasks"
 )
 

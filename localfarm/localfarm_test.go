@@ -25,7 +25,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
-	"farm/internal/ports"
+	"farm/internal/net/ports"
 )
 
 // The test binary also acts as a node. If this variable is set and the first argument is

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"farm/engine/cell"
-	"farm/internal/unicode15"
+	"farm/internal/text/unicode15"
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
 )

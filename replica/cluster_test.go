@@ -15,7 +15,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
 )

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"farm/internal/credential"
-	"farm/internal/label"
-	"farm/internal/names"
-	"farm/internal/offer"
+	"farm/internal/resources/offer"
+	"farm/internal/work/label"
+	"farm/internal/work/names"
 	"farm/replica/internal/folder"
 	"farm/replica/monitor"
 	"farm/scheduler"

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"farm/api"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/replica/internal/store"
 )
 

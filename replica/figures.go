@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/trouble"
+	"farm/internal/work/trouble"
 	"farm/replica/consensus"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/service"

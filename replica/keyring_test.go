@@ -16,8 +16,8 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
-	"farm/internal/gate"
 	"farm/replica/consensus"
+	"farm/replica/internal/gate"
 	"farm/replica/internal/security"
 	"farm/tasks"
 )

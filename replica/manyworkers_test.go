@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"farm/api"
-	"farm/internal/pace"
+	"farm/internal/net/pace"
 )
 
 // attachMany opens the streams of workers that send nothing after their Hello.

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/traceparent"
+	"farm/internal/net/traceparent"
 	"farm/replica/monitor"
 	"farm/scheduler"
 	"farm/tasks"

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"farm/api"
-	"farm/internal/slowlink/slowlinktest"
+	"farm/internal/net/slowlink/slowlinktest"
 	"farm/scheduler"
 	"farm/tasks"
 	"farm/worker"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/trouble"
+	"farm/internal/work/trouble"
 	"farm/scheduler"
 	"farm/tasks"
 )

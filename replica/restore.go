@@ -7,7 +7,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/credential"
-	"farm/internal/names"
+	"farm/internal/work/names"
 	"farm/replica/internal/folder"
 	"farm/scheduler"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/slowlink/slowlinktest"
+	"farm/internal/net/slowlink/slowlinktest"
 	"farm/tasks"
 )
 

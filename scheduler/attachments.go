@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"farm/internal/chunk"
-	"farm/internal/kinds"
 	"farm/internal/wire"
+	"farm/internal/work/kinds"
 )
 
 // A task, a job or a schedule holds its attachments while it can still run: a task until it succeeds, a

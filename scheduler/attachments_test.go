@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
-	"farm/internal/kinds"
 	"farm/internal/wire"
+	"farm/internal/work/kinds"
 )
 
 func workOptions(kind kinds.Name, a *Attachments, needs ...string) *TaskOptions {

@@ -3,8 +3,8 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/kinds"
 	"farm/internal/wire"
+	"farm/internal/work/kinds"
 )
 
 // While too few nodes have free disk space, the farm takes no new work: it refuses commands

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 )
 
 // workKind returns the kind of work of a task that a worker runs. o can be nil.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"testing"
 
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 )
 
 // addKind adds a kind of work for the duration of a test.

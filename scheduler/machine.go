@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/scheduler/internal/placement"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"farm/internal/chunk"
-	"farm/internal/kinds"
 	"farm/internal/wire"
+	"farm/internal/work/kinds"
 )
 
 // TaskOptions are the optional settings of a task. The zero value takes no space in the log and the

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 )
 
 // retainedSize returns the bytes that the limits of retention count for a record.

@@ -3,8 +3,8 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/kinds"
 	"farm/internal/wire"
+	"farm/internal/work/kinds"
 )
 
 // Step checks the rights of a token when it applies the token's command. So no command takes

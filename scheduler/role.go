@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 )
 
 // Role is a set of rights.

@@ -5,8 +5,8 @@ import (
 	"sort"
 
 	"farm/internal/chunk"
-	"farm/internal/kinds"
 	"farm/internal/wire"
+	"farm/internal/work/kinds"
 )
 
 // A series consists of running transactions that use the same namespaces, have a place in each of them, and

@@ -3,8 +3,8 @@ package scheduler
 import (
 	"fmt"
 
-	"farm/internal/names"
-	"farm/internal/unicode15"
+	"farm/internal/text/unicode15"
+	"farm/internal/work/names"
 )
 
 // Code is the kind of answer to a command.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/kinds"
 	"farm/internal/wire"
+	"farm/internal/work/kinds"
 )
 
 // Limits of tokens.

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/bundle"
-	"farm/internal/kinds"
+	"farm/internal/chunk/bundle"
+	"farm/internal/work/kinds"
 )
 
 // MaxBundle is the greatest size in bytes of the shared files of a program or command together, of the

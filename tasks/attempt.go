@@ -13,11 +13,11 @@ import (
 
 	"farm/api"
 	"farm/internal/agent"
-	"farm/internal/attempts"
-	"farm/internal/kinds"
-	"farm/internal/names"
+	"farm/internal/agent/attempts"
 	"farm/internal/taskopts"
 	"farm/internal/text"
+	"farm/internal/work/kinds"
+	"farm/internal/work/names"
 )
 
 // Attempt describes the attempt for which a handler runs. The handler gets it from FromContext. It

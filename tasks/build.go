@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/gobuild"
-	"farm/internal/kinds"
+	"farm/internal/program/gobuild"
+	"farm/internal/work/kinds"
 )
 
 // BuildOptions configure Client.Build. The zero value has the defaults.

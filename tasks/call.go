@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"farm/internal/plainjson"
+	"farm/internal/text/plainjson"
 )
 
 // Submit submits a call of a handler with one input. t has the other options of the task; its

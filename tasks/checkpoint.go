@@ -7,7 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/agent"
-	"farm/internal/checkpoint"
+	"farm/internal/work/checkpoint"
 )
 
 // MaxCheckpoint is the greatest size of an encoded checkpoint, in bytes.

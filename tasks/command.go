@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"farm/api"
-	"farm/internal/argv"
-	"farm/internal/bundle"
-	"farm/internal/kinds"
+	"farm/internal/chunk/bundle"
+	"farm/internal/work/argv"
+	"farm/internal/work/kinds"
 )
 
 // CommandOutput returns the standard output of a command from its result. That result is a JSON string if

@@ -6,8 +6,8 @@ import (
 	"reflect"
 
 	"farm/api"
-	"farm/internal/kinds"
 	"farm/internal/taskopts"
+	"farm/internal/work/kinds"
 	"farm/namespace/value"
 )
 

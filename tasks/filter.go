@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/kinds"
-	"farm/internal/label"
 	"farm/internal/taskopts"
+	"farm/internal/work/kinds"
+	"farm/internal/work/label"
 )
 
 // Filter selects tasks. Each field that is not empty is a condition.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/names"
-	"farm/internal/plainjson"
+	"farm/internal/text/plainjson"
+	"farm/internal/work/names"
 )
 
 // HandlerFunc is a handler with JSON as input and result. If it returns an error, the attempt has

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/argv"
-	"farm/internal/kinds"
-	"farm/internal/label"
-	"farm/internal/plainjson"
 	"farm/internal/taskopts"
 	"farm/internal/text"
+	"farm/internal/text/plainjson"
+	"farm/internal/work/argv"
+	"farm/internal/work/kinds"
+	"farm/internal/work/label"
 )
 
 // State is the state of a task. Succeeded, Failed and Cancelled are final.

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/bundle"
 	"farm/internal/chunk"
+	"farm/internal/chunk/bundle"
 )
 
 // Hashing a large bundle takes seconds. So the user's cache folder keeps its manifest, under a hash of the

@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/argv"
-	"farm/internal/batches"
-	"farm/internal/kinds"
-	"farm/internal/plainjson"
+	"farm/internal/taskopts/batches"
 	"farm/internal/text"
+	"farm/internal/text/plainjson"
+	"farm/internal/work/argv"
+	"farm/internal/work/kinds"
 )
 
 // Limits of a map. A batch is the inputs of one task.

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"farm/api"
-	"farm/internal/argv"
-	"farm/internal/kinds"
-	"farm/internal/names"
 	"farm/internal/taskopts"
+	"farm/internal/work/argv"
+	"farm/internal/work/kinds"
+	"farm/internal/work/names"
 )
 
 // kind returns the kind of work of the map's tasks.

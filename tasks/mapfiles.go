@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 
 	"farm/api"
-	"farm/internal/bundle"
 	"farm/internal/chunk"
+	"farm/internal/chunk/bundle"
 	"farm/internal/text"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/internal/batches"
+	"farm/internal/taskopts/batches"
 )
 
 // batchSizes returns the batch sizes that a map on four slots chooses for its first tasks, if each input takes a given time.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/batches"
-	"farm/internal/pace"
+	"farm/internal/net/pace"
+	"farm/internal/taskopts/batches"
 )
 
 // A map must keep all slots of the farm busy, also if its first results take hours, and if workers join

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/plainjson"
+	"farm/internal/text/plainjson"
 )
 
 // Namespace refers to a durable namespace. Creating a Namespace value makes no request; the first

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/hosts"
+	"farm/internal/net/hosts"
 )
 
 // NodeView is the cluster as one node sees it. The node answers without a leader or a majority, so

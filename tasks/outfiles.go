@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"farm/api"
-	"farm/internal/bundle"
 	"farm/internal/chunk"
+	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
 )
 

@@ -2,7 +2,7 @@ package tasks
 
 import (
 	"farm/api"
-	"farm/internal/trouble"
+	"farm/internal/work/trouble"
 )
 
 // Problem is a reason why work fails, has stopped or is about to stop. A token with patterns sees only the

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"farm/api"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 )
 
 // Program is a compiled Go package, for Task.Program and Map.Program. Later changes of its folder do not

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"farm/api"
-	"farm/internal/kinds"
-	"farm/internal/plainjson"
+	"farm/internal/text/plainjson"
+	"farm/internal/work/kinds"
 )
 
 // JobResults yields the results of a map in the order of its inputs, and waits for results that are

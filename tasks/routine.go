@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 )
 
 // routineIdleTime is how long an idle goroutine is kept.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"farm/internal/agent"
-	"farm/internal/attempts"
-	"farm/internal/kinds"
-	"farm/internal/label"
-	"farm/internal/traceparent"
+	"farm/internal/agent/attempts"
+	"farm/internal/net/traceparent"
+	"farm/internal/work/kinds"
+	"farm/internal/work/label"
 )
 
 // Times and limits of a worker with handlers.

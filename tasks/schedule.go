@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/kinds"
-	"farm/internal/label"
 	"farm/internal/taskopts"
+	"farm/internal/work/kinds"
+	"farm/internal/work/label"
 )
 
 // CatchUp is the policy for missed times of a schedule: times at which farm could not submit the

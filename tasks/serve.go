@@ -16,12 +16,12 @@ import (
 
 	"farm/api"
 	"farm/internal/agent"
-	"farm/internal/label"
 	"farm/internal/leaderstream"
-	"farm/internal/names"
-	"farm/internal/offer"
-	"farm/internal/slowlink"
+	"farm/internal/net/slowlink"
+	"farm/internal/resources/offer"
 	"farm/internal/text"
+	"farm/internal/work/label"
+	"farm/internal/work/names"
 )
 
 // Defaults and limits of WorkerOptions.

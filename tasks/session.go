@@ -18,8 +18,8 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
-	"farm/internal/hosts"
-	"farm/internal/slowlink"
+	"farm/internal/net/hosts"
+	"farm/internal/net/slowlink"
 	"farm/internal/text"
 )
 

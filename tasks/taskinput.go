@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"farm/api"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/namespace/value"
 )
 

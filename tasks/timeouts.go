@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/internal/slowlink"
+	"farm/internal/net/slowlink"
 )
 
 // checkTimeouts ends calls that have timed out and streams that have gone silent.

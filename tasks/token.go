@@ -10,7 +10,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 )
 
 // Role is the set of rights of a token.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"farm/api"
-	"farm/internal/traceparent"
+	"farm/internal/net/traceparent"
 )
 
 // submitCall returns the call that submits a task. If ctx has an OpenTelemetry span, the task

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/bundle"
 	"farm/internal/chunk"
+	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
 	"farm/internal/resources"
 	"farm/internal/text"

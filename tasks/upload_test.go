@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/bundle"
 	"farm/internal/chunk"
+	"farm/internal/chunk/bundle"
 	"farm/internal/text"
 )
 

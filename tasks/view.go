@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"farm/internal/plainjson"
+	"farm/internal/text/plainjson"
 )
 
 // viewParallel is how many namespaces of a view are processed at the same time.

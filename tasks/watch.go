@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/names"
+	"farm/internal/work/names"
 )
 
 // Event is an event of a task. Exactly one field is set.

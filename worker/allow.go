@@ -10,12 +10,12 @@ import (
 	"slices"
 	"strconv"
 
-	"farm/internal/command"
 	"farm/internal/credential"
-	"farm/internal/kinds"
-	"farm/internal/program"
 	"farm/internal/sandbox"
-	"farm/internal/workdir"
+	"farm/internal/work/kinds"
+	"farm/worker/internal/command"
+	"farm/worker/internal/program"
+	"farm/worker/internal/workdir"
 )
 
 // Allowance states what a worker runs besides cells, and what that work can reach. The zero value allows only cells.

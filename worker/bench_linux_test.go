@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/confine"
+	"farm/internal/sandbox/confine"
 	"farm/namespace"
 	"farm/namespace/live"
 )

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 )
 
 var seed = flag.Uint64("seed", 0, "of TestChaos; 0: the time")

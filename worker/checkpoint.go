@@ -5,10 +5,10 @@ import (
 	"errors"
 	"sync"
 
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 	"farm/internal/nsimport"
-	"farm/internal/outcome"
 	"farm/internal/wire"
+	"farm/worker/internal/outcome"
 )
 
 // While it runs a request, a child can save or load one checkpoint at a time. subprocess.Relay describes the frames.

@@ -16,13 +16,13 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/confine"
-	"farm/internal/frame"
-	"farm/internal/gcpace"
-	"farm/internal/outcome"
-	"farm/internal/subprocess"
+	"farm/internal/sandbox/confine"
+	"farm/internal/sys/gcpace"
 	"farm/internal/wire"
-	"farm/internal/zones"
+	"farm/internal/wire/frame"
+	"farm/internal/work/zones"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // This file contains the child's side of the protocol.

@@ -10,8 +10,8 @@ import (
 	"farm/internal/agent"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/failpoint"
-	"farm/internal/subprocess"
+	"farm/internal/sys/failpoint"
+	"farm/worker/internal/subprocess"
 )
 
 // Parts transfers the chunks of large values between a worker and the cluster. A worker

@@ -13,7 +13,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/outcome"
+	"farm/worker/internal/outcome"
 )
 
 // memoryParts implements Parts in memory. Calls wait while their gate is shut.

@@ -7,8 +7,8 @@ import (
 	"runtime"
 	"time"
 
-	"farm/internal/offer"
-	"farm/internal/openfiles"
+	"farm/internal/resources/offer"
+	"farm/internal/sys/openfiles"
 	"farm/namespace"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/outcome"
+	"farm/worker/internal/outcome"
 )
 
 // TestCausesOfDeath checks that an attempt fails with the right cause when its child ends,

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"farm/internal/agent"
-	"farm/internal/attempts"
-	"farm/internal/batches"
-	"farm/internal/kinds"
-	"farm/internal/subprocess"
+	"farm/internal/agent/attempts"
+	"farm/internal/taskopts/batches"
+	"farm/internal/work/kinds"
+	"farm/worker/internal/subprocess"
 )
 
 // Prepare implements agent.Executor. It returns an idle child.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/attempts"
-	"farm/internal/subprocess"
+	"farm/internal/agent/attempts"
+	"farm/worker/internal/subprocess"
 )
 
 // TestChooseChild checks the order in which a worker prefers its idle children.

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/outcome"
 	"farm/internal/text"
 	"farm/namespace"
 	"farm/namespace/live"
+	"farm/worker/internal/outcome"
 )
 
 // liveEngine is the engine of real children. It runs cells with package live, and adds

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/outcome"
-	"farm/internal/subprocess"
 	"farm/namespace"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // withRealChildren makes a worker start real children, which run cells.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"farm/internal/agent"
-	"farm/internal/kinds"
-	"farm/internal/outcome"
-	"farm/internal/subprocess"
+	"farm/internal/work/kinds"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // cellExecutor is the agent's executor for cells. It runs them in a pool of child processes.

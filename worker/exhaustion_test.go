@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"farm/internal/outcome"
+	"farm/worker/internal/outcome"
 )
 
 // TestExhaustedMemory checks the cause with real processes. Chance decides which thread of the

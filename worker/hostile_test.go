@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/outcome"
 	"farm/namespace"
+	"farm/worker/internal/outcome"
 )
 
 // TestHostileSource checks that the front end refuses cells that try to reach the system,

@@ -3,7 +3,7 @@ package worker
 import (
 	"time"
 
-	"farm/internal/batches"
+	"farm/internal/taskopts/batches"
 )
 
 // A task of a job has many inputs, but each of them has its own timeout and its own outcome.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 )
 
 // The first part of a divided task counts its attempts like the other parts, which are new tasks.

@@ -7,10 +7,10 @@ import (
 	"runtime/debug"
 	"slices"
 
-	"farm/internal/confine"
-	"farm/internal/gcpace"
-	"farm/internal/outcome"
-	"farm/internal/subprocess"
+	"farm/internal/sandbox/confine"
+	"farm/internal/sys/gcpace"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // This file gives each attempt the memory and the processors that its task has asked for.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/internal/attempts"
-	"farm/internal/outcome"
+	"farm/internal/agent/attempts"
+	"farm/worker/internal/outcome"
 )
 
 // TestRunAhead checks that the next attempt in a namespace uses the result of the last one

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
-	"farm/internal/confine"
-	"farm/internal/subprocess"
+	"farm/internal/agent/attempts"
+	"farm/internal/sandbox/confine"
+	"farm/worker/internal/subprocess"
 )
 
 // child is a child process in the pool. The agent's lock guards all fields except executor,

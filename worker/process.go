@@ -9,14 +9,14 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/confine"
-	"farm/internal/frame"
-	"farm/internal/gcpace"
-	"farm/internal/outcome"
-	"farm/internal/subprocess"
-	"farm/internal/threadstack"
+	"farm/internal/sandbox/confine"
+	"farm/internal/sandbox/threadstack"
+	"farm/internal/sys/gcpace"
 	"farm/internal/wire"
-	"farm/internal/zones"
+	"farm/internal/wire/frame"
+	"farm/internal/work/zones"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // process is the worker's side of a child process. One goroutine calls exchange and close;

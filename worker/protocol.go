@@ -1,13 +1,13 @@
 package worker
 
 import (
-	"farm/internal/attempts"
-	"farm/internal/frame"
+	"farm/internal/agent/attempts"
 	"farm/internal/nsimport"
-	"farm/internal/outcome"
 	"farm/internal/resources"
 	"farm/internal/wire"
+	"farm/internal/wire/frame"
 	"farm/namespace"
+	"farm/worker/internal/outcome"
 )
 
 // The worker and a child exchange the frames of package frame. The worker sends a request and waits for its

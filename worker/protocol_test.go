@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"testing"
 
-	"farm/internal/frame"
-	"farm/internal/outcome"
+	"farm/internal/wire/frame"
+	"farm/worker/internal/outcome"
 )
 
 func TestFramesRoundTrip(t *testing.T) {

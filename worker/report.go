@@ -10,11 +10,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/attempts"
-	"farm/internal/outcome"
-	"farm/internal/subprocess"
+	"farm/internal/agent/attempts"
 	"farm/internal/taskopts"
 	"farm/namespace"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // Limits of the outcome that clients receive while they wait for the task, in bytes.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/gcpace"
-	"farm/internal/outcome"
 	"farm/internal/resources"
+	"farm/internal/sys/gcpace"
 	"farm/namespace"
+	"farm/worker/internal/outcome"
 )
 
 const mib = resources.MiB

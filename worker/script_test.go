@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/outcome"
+	"farm/worker/internal/outcome"
 )
 
 // fakeArg makes the test binary a child with the script engine below instead of package

@@ -12,13 +12,13 @@ import (
 
 	"farm/api"
 	"farm/internal/agent"
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/nsimport"
-	"farm/internal/outcome"
-	"farm/internal/subprocess"
 	"farm/namespace"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // A transaction gets the items of all its namespaces from the leader or its predecessor, and the worker keeps none of

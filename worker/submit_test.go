@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/internal/outcome"
 	"farm/namespace"
+	"farm/worker/internal/outcome"
 )
 
 // TestReportSubmits checks that a successful report contains the submitted tasks, and a

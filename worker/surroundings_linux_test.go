@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/outcome"
+	"farm/worker/internal/outcome"
 )
 
 // The test kills a child itself, and counts the kill as the kernel would.

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/kinds"
-	"farm/internal/subprocess"
+	"farm/internal/work/kinds"
+	"farm/worker/internal/subprocess"
 )
 
 // measure returns the usage of the attempt that has just ended in the child, and notes whether it has exceeded its limit.

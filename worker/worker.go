@@ -8,7 +8,7 @@ import (
 	"farm/internal/agent"
 	"farm/internal/leaderstream"
 	"farm/internal/sandbox"
-	"farm/internal/workdir"
+	"farm/worker/internal/workdir"
 )
 
 // Stream is a connection to the leader.

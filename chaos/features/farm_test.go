@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/clock"
+	"farm/internal/sys/clock"
 	"farm/localfarm"
 	"farm/tasks"
 )

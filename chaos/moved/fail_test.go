@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/testcells"
+	"farm/internal/dev/testcells"
 	"farm/localfarm"
 	ns "farm/namespace"
 	"farm/namespace/live"

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/testcells"
+	"farm/internal/dev/testcells"
 	"farm/localfarm"
 	ns "farm/namespace"
 	"farm/namespace/live"

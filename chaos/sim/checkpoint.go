@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 	"farm/replica/leases"
 	"farm/scheduler"
 )

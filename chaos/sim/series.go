@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
 

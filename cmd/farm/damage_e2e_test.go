@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 	"farm/tasks"
 )
 

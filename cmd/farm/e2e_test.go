@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/view"
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 	"farm/localfarm"
 )
 

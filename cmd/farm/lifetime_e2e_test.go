@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 	"farm/tasks"
 )
 

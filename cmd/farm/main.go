@@ -23,7 +23,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/node"
-	"farm/internal/gcpace"
+	"farm/internal/sys/gcpace"
 	"farm/worker"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 )
 
 func TestNodeCheck(t *testing.T) {

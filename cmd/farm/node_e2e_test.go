@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/failpoint"
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
+	"farm/internal/sys/failpoint"
 )
 
 // runningNode is a "farm node" process.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 )
 
 // fakeSystemd sets NOTIFY_SOCKET. The function that it returns waits for a message with a prefix.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 	"farm/localfarm"
 )
 

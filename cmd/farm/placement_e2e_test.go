@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 )
 
 // The test follows docs/resources.md.

@@ -14,7 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"pgregory.net/rapid"
 
-	"farm/internal/tablefile"
+	"farm/cmd/farm/internal/data/tablefile"
 )
 
 const sameValue = "func F(v any) any { return v }"

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/clock"
 	"farm/internal/credential"
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
+	"farm/internal/sys/clock"
 	"farm/tasks"
 )
 

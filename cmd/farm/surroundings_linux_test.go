@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"farm/internal/credential"
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 	"farm/tasks"
 )
 

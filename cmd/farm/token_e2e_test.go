@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"farm/internal/ports/portstest"
+	"farm/internal/net/ports/portstest"
 	"farm/tasks"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/tools/go/ssa"
 
-	"farm/internal/watchdog"
+	"farm/internal/sys/watchdog"
 )
 
 // run is one execution of the program: from a call into the machine until all goroutines of that

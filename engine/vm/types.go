@@ -15,7 +15,7 @@ import (
 	"golang.org/x/tools/go/types/typeutil"
 
 	"farm/engine/vm/rtype"
-	celljson "farm/internal/celljson"
+	celljson "farm/internal/text/celljson"
 )
 
 // vmType contains everything that the VM knows about a type: the type checker's type, the run-time

@@ -22,7 +22,7 @@ import (
 	"github.com/traefik/yaegi/stdlib"
 
 	"farm/engine/typeinfo/packages"
-	celljson "farm/internal/celljson"
+	celljson "farm/internal/text/celljson"
 )
 
 // InterpreterOptions configures an Engine.

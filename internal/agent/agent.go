@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
-	"farm/internal/kinds"
+	"farm/internal/agent/attempts"
 	"farm/internal/leaderstream"
-	"farm/internal/offer"
+	"farm/internal/resources/offer"
+	"farm/internal/work/kinds"
 )
 
 // Config configures an Agent. It has no defaults.

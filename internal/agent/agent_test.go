@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 )
 
 // echo is a complete executor: the result of an attempt is its input.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
-	"farm/internal/offer"
+	"farm/internal/agent/attempts"
 	"farm/internal/resources"
+	"farm/internal/resources/offer"
 )
 
 // ResourceWait is the time that an attempt waits for resources before the agent returns it. The leader assigns

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
-	"farm/internal/kinds"
-	"farm/internal/offer"
+	"farm/internal/agent/attempts"
 	"farm/internal/resources"
+	"farm/internal/resources/offer"
+	"farm/internal/work/kinds"
 )
 
 func withOffer(c *Config) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 )
 
 // CheckpointError is the reason why the farm does not save or load a checkpoint.

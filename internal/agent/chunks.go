@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
-	"farm/internal/kinds"
+	"farm/internal/agent/attempts"
+	"farm/internal/work/kinds"
 )
 
 // leaderTimeout limits the time that an agent with attempts waits for a leader and for uploads, after the time

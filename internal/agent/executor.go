@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"farm/internal/attempts"
-	"farm/internal/kinds"
+	"farm/internal/agent/attempts"
+	"farm/internal/work/kinds"
 )
 
 // Executor runs the attempts of one kind of work. It can also implement Service and Interrupter.

@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/attempts"
-	"farm/internal/kinds"
+	"farm/internal/agent/attempts"
 	"farm/internal/leaderstream"
+	"farm/internal/work/kinds"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

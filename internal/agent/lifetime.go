@@ -3,7 +3,7 @@ package agent
 import (
 	"time"
 
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 )
 
 // EndBy sets Config.Ends. A leader learns of it only from the next Hello. The caller must not hold the lock.

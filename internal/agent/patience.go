@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 )
 
 // hear records that a message of the leader has arrived, and how long the farm will wait for attempts.

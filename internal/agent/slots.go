@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
-	"farm/internal/kinds"
+	"farm/internal/agent/attempts"
 	"farm/internal/text"
+	"farm/internal/work/kinds"
 )
 
 // Dispatch does what has become possible since the last call. Above all, it starts attempts while

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/attempts"
+	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )

@@ -2,7 +2,7 @@ package agent
 
 import (
 	"farm/api"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 )
 
 // The leader learns of a change of use that exceeds a tenth of the last figure, and also these amounts.

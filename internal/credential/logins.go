@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"farm/internal/durable"
+	"farm/internal/sys/durable"
 )
 
 // A user's tokens are in files that are named after the address of a node:

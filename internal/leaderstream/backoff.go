@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"farm/internal/pace"
+	"farm/internal/net/pace"
 )
 
 // Delays between attempts to reach the leader.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/names"
+	"farm/internal/work/names"
 )
 
 // Units of memory.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/names"
+	"farm/internal/work/names"
 )
 
 type unit struct {

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"farm/internal/confine"
+	"farm/internal/sandbox/confine"
 )
 
 // CheckCommands is like CheckPrograms, for commands.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/confine"
-	"farm/internal/kinds"
+	"farm/internal/sandbox/confine"
+	"farm/internal/work/kinds"
 )
 
 // MaxGrants is the greatest number of grants of a worker.

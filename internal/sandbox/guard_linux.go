@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/confine"
+	"farm/internal/sandbox/confine"
 )
 
 // protection lists the real paths that the commands of a supervisor must not change.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"farm/internal/confine"
+	"farm/internal/sandbox/confine"
 )
 
 // launchOrder tells a launcher what to become. Without Args, it only tries the confinement.

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"farm/internal/confine"
+	"farm/internal/sandbox/confine"
 )
 
 // realPath returns the absolute path without links. The end of the path need not exist.

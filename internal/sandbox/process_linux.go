@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/confine"
-	"farm/internal/kinds"
+	"farm/internal/sandbox/confine"
+	"farm/internal/work/kinds"
 )
 
 // watchInterval is the time between two measurements of a program or command.

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/confine"
+	"farm/internal/sandbox/confine"
 )
 
 // order is a message to a supervisor. It ignores Stop and Kill if no command runs.

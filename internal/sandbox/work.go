@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 )
 
 // CheckedVariable lists the kinds, as in "programs,commands", that the parent of this process has just checked.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/label"
 	"farm/internal/resources"
+	"farm/internal/work/label"
 )
 
 // Line is an option as people read it.

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/label"
+	"farm/internal/work/label"
 )
 
 // Defaults for the wait before a retry.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"farm/engine/cell"
-	"farm/internal/argv"
+	"farm/internal/work/argv"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"farm/internal/checkpoint"
+	"farm/internal/work/checkpoint"
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
 )

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/testcells"
+	"farm/internal/dev/testcells"
 	ns "farm/namespace"
 	"farm/namespace/internal/cases"
 	"farm/namespace/internal/item"

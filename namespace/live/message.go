@@ -8,7 +8,7 @@ import (
 	"reflect"
 
 	"farm/engine/cell"
-	"farm/internal/plainjson"
+	"farm/internal/text/plainjson"
 	ns "farm/namespace"
 	"farm/namespace/internal/farm"
 	"farm/namespace/value"

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"farm/internal/testcells"
+	"farm/internal/dev/testcells"
 	ns "farm/namespace"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"farm/engine/cell"
-	"farm/internal/plainjson"
 	"farm/internal/taskopts"
+	"farm/internal/text/plainjson"
 	ns "farm/namespace"
 	"farm/namespace/internal/farm"
 )

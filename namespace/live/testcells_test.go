@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"farm/internal/testcells"
+	"farm/internal/dev/testcells"
 )
 
 // TestZoo runs cells that use many kinds of variables. It runs them in one live namespace,

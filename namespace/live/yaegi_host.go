@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"farm/engine/cell"
-	"farm/internal/watchdog"
+	"farm/internal/sys/watchdog"
 	ns "farm/namespace"
 )
 

@@ -7,8 +7,8 @@ import (
 	"runtime"
 	"strings"
 
-	celljson "farm/internal/celljson"
 	"farm/internal/program/userpackage"
+	celljson "farm/internal/text/celljson"
 )
 
 // Encoded values describe the types of the standard library as Go 1.26 declares them, whichever Go

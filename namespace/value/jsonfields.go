@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"farm/internal/unicode15"
+	"farm/internal/text/unicode15"
 )
 
 // jsonField is a struct field that encoding/json writes and reads. T identifies a type.

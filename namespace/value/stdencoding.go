@@ -30,7 +30,7 @@ import (
 	"time"
 	"unsafe"
 
-	celljson "farm/internal/celljson"
+	celljson "farm/internal/text/celljson"
 )
 
 // opaque is the encoding of a standard library type that is not encoded field by field. The

@@ -6,7 +6,7 @@ import (
 	"go/types"
 	"reflect"
 
-	celljson "farm/internal/celljson"
+	celljson "farm/internal/text/celljson"
 )
 
 // dynamicTypes reads the types that occur only in interfaces. It finds their Go types or makes

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/platform"
+	"farm/internal/sys/platform"
 	"farm/localfarm"
 	"farm/tasks"
 )

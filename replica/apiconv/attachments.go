@@ -7,7 +7,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
 

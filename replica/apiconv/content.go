@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/kinds"
 	"farm/internal/taskopts"
+	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
 

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/batches"
+	"farm/internal/taskopts/batches"
 	"farm/scheduler"
 )
 

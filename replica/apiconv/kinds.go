@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/argv"
-	"farm/internal/kinds"
-	"farm/internal/names"
+	"farm/internal/work/argv"
+	"farm/internal/work/kinds"
+	"farm/internal/work/names"
 	"farm/scheduler"
 )
 

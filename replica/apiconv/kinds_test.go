@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/internal/bundle"
+	"farm/internal/chunk/bundle"
 	"farm/scheduler"
 )
 

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/cron"
-	"farm/internal/names"
+	"farm/internal/work/cron"
+	"farm/internal/work/names"
 	"farm/scheduler"
 )
 

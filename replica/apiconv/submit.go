@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/names"
 	"farm/internal/taskopts"
+	"farm/internal/work/names"
 	"farm/scheduler"
 )
 

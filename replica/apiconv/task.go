@@ -8,8 +8,8 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
-	"farm/internal/kinds"
 	"farm/internal/resources"
+	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
 

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
 

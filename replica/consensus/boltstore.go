@@ -12,8 +12,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"farm/internal/boltfile"
-	"farm/internal/durable"
+	"farm/internal/sys/boltfile"
+	"farm/internal/sys/durable"
 )
 
 // boltStore keeps the log and the stable values in one bbolt file. Each write is synced.

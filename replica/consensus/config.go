@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/clock"
+	"farm/internal/sys/clock"
 )
 
 // Result is the state machine's answer to one command.

@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 	"golang.org/x/sync/errgroup"
 
-	"farm/internal/diskreplay"
+	"farm/internal/dev/diskreplay"
 )
 
 // crashSegment is the size of a WAL segment in these tests. It is small, so that a short history

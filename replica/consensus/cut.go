@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"farm/internal/watchdog"
+	"farm/internal/sys/watchdog"
 )
 
 // raft cuts the log by the number of entries. The node also cuts it by bytes, because one entry can

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"farm/internal/durable"
+	"farm/internal/sys/durable"
 )
 
 const (

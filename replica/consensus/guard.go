@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/failpoint"
-	"farm/internal/watchdog"
+	"farm/internal/sys/failpoint"
+	"farm/internal/sys/watchdog"
 )
 
 const (

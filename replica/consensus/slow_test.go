@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"farm/internal/slowlink"
+	"farm/internal/net/slowlink"
 )
 
 // slowNetwork connects a transport with itself in memory, at the lowest supported speed.

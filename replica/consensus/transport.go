@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"farm/internal/hosts"
-	"farm/internal/openfiles"
+	"farm/internal/net/hosts"
+	"farm/internal/sys/openfiles"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	raftwal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/metadb"
 
-	"farm/internal/durable"
+	"farm/internal/sys/durable"
 )
 
 // walStore keeps the log in raft-wal's segments and the stable values in raft-wal's bbolt file. It

@@ -23,10 +23,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/argv"
 	"farm/internal/chunk/transfer"
-	"farm/internal/kinds"
-	"farm/internal/plainjson"
+	"farm/internal/text/plainjson"
+	"farm/internal/work/argv"
+	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/pace"
+	"farm/internal/net/pace"
 	"farm/scheduler"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"farm/fsm"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
 

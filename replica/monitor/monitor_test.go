@@ -14,7 +14,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"farm/fsm"
-	"farm/internal/traceparent"
+	"farm/internal/net/traceparent"
 	"farm/scheduler"
 )
 

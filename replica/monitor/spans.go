@@ -13,7 +13,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
-	"farm/internal/traceparent"
+	"farm/internal/net/traceparent"
 	"farm/scheduler"
 )
 

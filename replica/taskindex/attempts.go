@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/validate"
+	"farm/internal/work/validate"
 	"farm/replica/apiconv"
 	"farm/replica/leases"
 	"farm/replica/taskindex"

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/validate"
+	"farm/internal/work/validate"
 	"farm/replica/apiconv"
 	"farm/replica/leases"
 	"farm/scheduler"

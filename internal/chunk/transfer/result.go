@@ -4,8 +4,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/argv"
 	"farm/internal/chunk"
+	"farm/internal/work/argv"
 )
 
 // CutOutcome returns the manifest and the chunks of an outcome, or of some fields of one.

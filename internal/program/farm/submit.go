@@ -3,8 +3,8 @@ package farm
 import (
 	"time"
 
-	"farm/internal/plainjson"
 	"farm/internal/program/host"
+	"farm/internal/text/plainjson"
 )
 
 // Task describes a task to submit. With Call alone, it calls a function of this program, with the same shared files

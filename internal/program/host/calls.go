@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/gcpace"
 	"farm/internal/program/protocol"
 	"farm/internal/program/userpackage"
+	"farm/internal/sys/gcpace"
 )
 
 const (

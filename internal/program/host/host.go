@@ -18,9 +18,9 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/frame"
 	"farm/internal/program/protocol"
 	"farm/internal/wire"
+	"farm/internal/wire/frame"
 )
 
 // exitProtocol is the exit code of a process that has lost its worker.

@@ -8,10 +8,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"farm/internal/argv"
-	"farm/internal/checkpoint"
 	"farm/internal/program/protocol"
 	"farm/internal/wire"
+	"farm/internal/work/argv"
+	"farm/internal/work/checkpoint"
 )
 
 // progressInterval is the minimum time between two reports of progress.

@@ -9,9 +9,9 @@ import (
 	"reflect"
 	"strings"
 
-	"farm/internal/plainjson"
 	"farm/internal/program/protocol"
 	"farm/internal/program/userpackage"
+	"farm/internal/text/plainjson"
 	"farm/namespace/value"
 )
 

@@ -11,8 +11,8 @@ package protocol
 import (
 	"fmt"
 
-	"farm/internal/frame"
 	"farm/internal/wire"
+	"farm/internal/wire/frame"
 )
 
 // Version is the version of the protocol. It is the body of Ready.

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"testing"
 
-	"farm/internal/outcome"
 	"farm/namespace"
 )
 
@@ -33,7 +32,7 @@ func TestBytesOfVersion1(t *testing.T) {
 }
 
 func TestLimitsOfCells(t *testing.T) {
-	if MaxResult != namespace.DefaultMaxResult || MaxResults != outcome.MaxLargeResults {
+	if MaxResult != namespace.DefaultMaxResult {
 		t.Error("the limits of programs differ from those of cells")
 	}
 }

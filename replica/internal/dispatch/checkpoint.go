@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/failpoint"
+	"farm/internal/sys/failpoint"
 	"farm/replica/leases"
 	"farm/scheduler"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/pace"
+	"farm/internal/net/pace"
 	"farm/replica/leases"
 	"farm/scheduler"
 )

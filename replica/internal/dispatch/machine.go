@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/replica/consensus"
 	"farm/scheduler"
 )

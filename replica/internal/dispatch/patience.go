@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/hosts"
-	"farm/internal/slowlink"
+	"farm/internal/net/hosts"
+	"farm/internal/net/slowlink"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/store"

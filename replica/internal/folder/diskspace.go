@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/fsm"
-	"farm/internal/failpoint"
+	"farm/internal/sys/failpoint"
 	"farm/replica/internal/background"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/durable"
+	"farm/internal/sys/durable"
 	"farm/replica/consensus"
 	"farm/replica/internal/security"
 	"farm/scheduler"

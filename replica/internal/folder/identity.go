@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 
 	"farm/fsm"
-	"farm/internal/durable"
+	"farm/internal/sys/durable"
 	"farm/scheduler"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/owner"
+	"farm/internal/sys/owner"
 )
 
 const (

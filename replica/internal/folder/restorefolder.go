@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"farm/fsm"
-	"farm/internal/durable"
+	"farm/internal/sys/durable"
 	"farm/replica/internal/security"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/clock"
+	"farm/internal/sys/clock"
 	"farm/replica/consensus"
 	"farm/scheduler"
 )

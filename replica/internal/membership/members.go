@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/names"
+	"farm/internal/work/names"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"farm/fsm"
-	"farm/internal/hosts"
+	"farm/internal/net/hosts"
 	"farm/replica/consensus"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"

@@ -12,7 +12,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
-	"farm/internal/hosts"
+	"farm/internal/net/hosts"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 )

@@ -13,10 +13,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/clock"
-	"farm/internal/gate"
+	"farm/internal/sys/clock"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/gate"
 )
 
 // ProtectAPI returns a gate for the API port.

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/credential"
-	"farm/internal/gate"
+	"farm/replica/internal/gate"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 	"farm/scheduler"

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/credential"
-	"farm/internal/gate"
+	"farm/replica/internal/gate"
 	"farm/scheduler"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
-	"farm/internal/hosts"
+	"farm/internal/net/hosts"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 	"farm/scheduler"

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"farm/internal/credential"
-	"farm/internal/durable"
+	"farm/internal/sys/durable"
 	"farm/scheduler"
 )
 

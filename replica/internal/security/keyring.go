@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"farm/fsm"
-	"farm/internal/clock"
 	"farm/internal/credential"
-	"farm/internal/gate"
+	"farm/internal/sys/clock"
 	"farm/replica/internal/background"
+	"farm/replica/internal/gate"
 	"farm/scheduler"
 )
 

@@ -7,7 +7,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/failpoint"
+	"farm/internal/sys/failpoint"
 	"farm/namespace"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/trouble"
+	"farm/internal/work/trouble"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
 	"farm/scheduler"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/pace"
+	"farm/internal/net/pace"
 	"farm/replica/apiconv"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/route"

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"farm/internal/clock"
+	"farm/internal/sys/clock"
 	"farm/replica/logtime"
 	"farm/scheduler"
 )

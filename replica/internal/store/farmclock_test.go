@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/clock"
+	"farm/internal/sys/clock"
 	"farm/scheduler"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/slowlink"
-	"farm/internal/validate"
+	"farm/internal/net/slowlink"
+	"farm/internal/work/validate"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"

@@ -7,7 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
-	"farm/internal/names"
+	"farm/internal/work/names"
 	"farm/namespace"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"

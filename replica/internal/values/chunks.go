@@ -8,7 +8,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/failpoint"
+	"farm/internal/sys/failpoint"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
 )

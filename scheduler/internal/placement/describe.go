@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/kinds"
 	"farm/internal/resources"
+	"farm/internal/work/kinds"
 )
 
 // Obstacle is the reason why a task that has joined cannot start.

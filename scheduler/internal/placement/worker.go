@@ -3,8 +3,8 @@ package placement
 import (
 	"slices"
 
-	"farm/internal/kinds"
 	"farm/internal/resources"
+	"farm/internal/work/kinds"
 )
 
 // Worker is the part of a worker that a Placement keeps. The owner embeds it.

@@ -16,7 +16,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 

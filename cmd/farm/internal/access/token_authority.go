@@ -9,7 +9,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/credential"
-	"farm/internal/hosts"
+	"farm/internal/net/hosts"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"farm/engine/cell"
-	"farm/internal/present"
+	"farm/internal/text/present"
 )
 
 const (

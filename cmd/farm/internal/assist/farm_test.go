@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"farm/embedded"
-	"farm/internal/present"
+	"farm/internal/text/present"
 	"farm/tasks"
 )
 

@@ -7,7 +7,7 @@ import (
 	"go/types"
 	"slices"
 
-	"farm/internal/present"
+	"farm/internal/text/present"
 )
 
 // Rasterize returns a cell whose value [present.Render] shows as a picture, if the last expression of

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"strings"
 
+	"farm/cmd/farm/internal/lineedit"
 	"farm/engine/cell"
-	"farm/internal/lineedit"
 )
 
 // Status is the state of the text that a user has typed.

@@ -15,7 +15,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
-	"farm/internal/label"
+	"farm/internal/work/label"
 	"farm/tasks"
 )
 

@@ -14,8 +14,8 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
-	"farm/internal/kinds"
 	"farm/internal/resources"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 

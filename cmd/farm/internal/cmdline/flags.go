@@ -14,9 +14,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/label"
 	"farm/internal/resources"
 	"farm/internal/taskopts"
+	"farm/internal/work/label"
 )
 
 // Dashed returns the name of a flag with its dashes.

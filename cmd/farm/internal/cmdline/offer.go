@@ -6,8 +6,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/offer"
 	"farm/internal/resources"
+	"farm/internal/resources/offer"
 )
 
 // OfferFlags returns --cpus, --memory and --resource for a command that runs a worker. They set the fields of o.

@@ -16,11 +16,11 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/manual"
 	"farm/cmd/farm/internal/view"
-	"farm/internal/kinds"
-	"farm/internal/label"
-	"farm/internal/records"
+	"farm/internal/work/kinds"
+	"farm/internal/work/label"
 	"farm/tasks"
 )
 

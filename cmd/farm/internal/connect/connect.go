@@ -15,8 +15,8 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
 	"farm/internal/credential"
-	"farm/internal/hosts"
-	"farm/internal/offer"
+	"farm/internal/net/hosts"
+	"farm/internal/resources/offer"
 	"farm/localfarm"
 	"farm/tasks"
 )

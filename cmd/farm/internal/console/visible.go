@@ -3,7 +3,7 @@ package console
 import (
 	"fmt"
 
-	"farm/internal/present"
+	"farm/internal/text/present"
 )
 
 // Visible returns text of a user for lists and messages; see [present.Visible].

@@ -16,10 +16,10 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/argv"
-	"farm/internal/cron"
-	"farm/internal/label"
 	"farm/internal/taskopts"
+	"farm/internal/work/argv"
+	"farm/internal/work/cron"
+	"farm/internal/work/label"
 	"farm/namespace"
 	"farm/tasks"
 )

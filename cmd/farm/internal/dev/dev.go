@@ -15,7 +15,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/internal/offer"
+	"farm/internal/resources/offer"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -9,7 +9,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
-	"farm/internal/gobuild"
+	"farm/internal/program/gobuild"
 )
 
 // Commands returns the commands of this package.

@@ -17,8 +17,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"farm/internal/names"
-	"farm/internal/plainjson"
+	"farm/internal/text/plainjson"
+	"farm/internal/work/names"
 	"farm/tasks"
 )
 

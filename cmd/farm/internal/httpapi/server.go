@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/names"
+	"farm/internal/work/names"
 )
 
 // Prefix begins the path of each route.

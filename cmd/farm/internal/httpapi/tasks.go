@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/view"
-	"farm/internal/names"
 	"farm/internal/taskopts"
+	"farm/internal/work/names"
 	"farm/tasks"
 )
 

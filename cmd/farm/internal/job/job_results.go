@@ -11,10 +11,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/kinds"
-	"farm/internal/records"
 	"farm/internal/text"
+	"farm/internal/work/kinds"
 	"farm/namespace"
 	"farm/tasks"
 )

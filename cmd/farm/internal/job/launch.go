@@ -13,9 +13,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/datafile"
+	"farm/cmd/farm/internal/data/datafile"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/datafile"
+	"farm/cmd/farm/internal/data/datafile"
+	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/kinds"
-	"farm/internal/records"
+	"farm/internal/work/kinds"
 	"farm/namespace"
 )
 

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/plainjson"
-	"farm/internal/records"
+	"farm/internal/text/plainjson"
 	"farm/tasks"
 )
 

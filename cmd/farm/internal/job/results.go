@@ -12,10 +12,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/data/records"
+	"farm/cmd/farm/internal/data/tablefile"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/atomicfile"
-	"farm/internal/records"
-	"farm/internal/tablefile"
+	"farm/internal/sys/atomicfile"
 	"farm/tasks"
 )
 

@@ -16,10 +16,10 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/argv"
-	"farm/internal/records"
 	"farm/internal/text"
+	"farm/internal/work/argv"
 	"farm/namespace"
 	"farm/tasks"
 )

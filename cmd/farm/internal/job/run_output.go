@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strings"
 
-	"farm/internal/argv"
 	"farm/internal/text"
+	"farm/internal/work/argv"
 	"farm/tasks"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/datafile"
-	"farm/cmd/farm/internal/grid"
-	"farm/internal/records"
+	"farm/cmd/farm/internal/data/datafile"
+	"farm/cmd/farm/internal/data/grid"
+	"farm/cmd/farm/internal/data/records"
 )
 
 // fileColumn is the name of the path in an input that has a file and other values.

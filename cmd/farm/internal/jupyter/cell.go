@@ -7,7 +7,7 @@ import (
 
 	"farm/cmd/farm/internal/assist"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/present"
+	"farm/internal/text/present"
 	"farm/tasks"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/present"
+	"farm/internal/text/present"
 )
 
 // column is an argument of %plot: a variable, or one of its fields.

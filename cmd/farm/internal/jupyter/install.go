@@ -13,8 +13,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/atomicfile"
-	"farm/internal/names"
+	"farm/internal/sys/atomicfile"
+	"farm/internal/work/names"
 )
 
 func (a *actions) installCommand() *cli.Command {

@@ -8,7 +8,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/internal/names"
+	"farm/internal/work/names"
 )
 
 type actions struct {

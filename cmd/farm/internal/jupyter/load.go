@@ -3,8 +3,8 @@ package jupyter
 import (
 	"errors"
 
-	"farm/cmd/farm/internal/datafile"
-	"farm/internal/records"
+	"farm/cmd/farm/internal/data/datafile"
+	"farm/cmd/farm/internal/data/records"
 	"farm/namespace"
 )
 

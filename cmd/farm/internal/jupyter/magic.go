@@ -11,8 +11,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/datafile"
-	"farm/internal/lineedit"
+	"farm/cmd/farm/internal/data/datafile"
+	"farm/cmd/farm/internal/lineedit"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/jupyter/protocol"
-	"farm/internal/names"
+	"farm/internal/work/names"
 	"farm/tasks"
 )
 

@@ -16,7 +16,7 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/jupyter/protocol"
 	"farm/cmd/farm/internal/view"
-	"farm/internal/names"
+	"farm/internal/work/names"
 	"farm/tasks"
 )
 

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"farm/cmd/farm/internal/console"
-	"farm/internal/present"
+	"farm/internal/text/present"
 	"farm/tasks"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/console"
-	"farm/internal/present"
+	"farm/internal/text/present"
 )
 
 // maxPlotted is the greatest size of a variable that %plot reads, in bytes of JSON.

@@ -13,7 +13,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/datafile"
+	"farm/cmd/farm/internal/data/datafile"
 	"farm/namespace"
 	"farm/tasks"
 )

@@ -13,7 +13,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
 	"farm/internal/agent"
-	"farm/internal/uplink"
+	"farm/internal/leaderstream/uplink"
 	"farm/tasks"
 	"farm/worker"
 )

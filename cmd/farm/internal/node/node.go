@@ -17,8 +17,8 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/internal/gcpace"
-	"farm/internal/offer"
+	"farm/internal/resources/offer"
+	"farm/internal/sys/gcpace"
 	"farm/replica"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/offer"
+	"farm/internal/resources/offer"
 	"farm/replica"
 )
 

@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"farm/internal/credential"
-	"farm/internal/platform"
-	"farm/internal/timerslack"
+	"farm/internal/sys/platform"
+	"farm/internal/sys/timerslack"
 )
 
 // OwnProcess is the key of a context value that main sets. It permits a command to change its process.

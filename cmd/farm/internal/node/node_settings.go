@@ -14,8 +14,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/pipefile"
-	"farm/internal/records"
+	"farm/cmd/farm/internal/data/records"
+	"farm/internal/sys/pipefile"
 )
 
 // settingPrefix returns the beginning of the environment variables of "farm node" or "farm worker". FARM_

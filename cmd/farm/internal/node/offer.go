@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"farm/internal/offer"
+	"farm/internal/resources/offer"
 )
 
 // describeOffer returns a text such as "slots=8 cpus=8 memory=30GiB".

@@ -11,9 +11,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/view"
-	"farm/internal/atomicfile"
-	"farm/internal/records"
+	"farm/internal/sys/atomicfile"
 	"farm/namespace"
 	"farm/tasks"
 )

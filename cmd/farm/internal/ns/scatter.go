@@ -8,9 +8,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/datafile"
+	"farm/cmd/farm/internal/data/datafile"
+	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/view"
-	"farm/internal/records"
 )
 
 // maxScatter is the largest number of bytes that "farm scatter" reads.

@@ -13,8 +13,8 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/datafile"
-	"farm/internal/records"
+	"farm/cmd/farm/internal/data/datafile"
+	"farm/cmd/farm/internal/data/records"
 )
 
 func (a *actions) setCommand() *cli.Command {

@@ -18,8 +18,8 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/lineedit"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/lineedit"
 	"farm/tasks"
 )
 

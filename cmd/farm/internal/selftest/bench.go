@@ -16,7 +16,7 @@ import (
 	"farm/bench"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
-	"farm/internal/gcpace"
+	"farm/internal/sys/gcpace"
 )
 
 type actions struct {

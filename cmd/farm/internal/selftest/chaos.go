@@ -14,7 +14,7 @@ import (
 	"farm/chaos"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/released"
+	"farm/internal/dev/released"
 )
 
 type chaosOptions struct {

@@ -13,7 +13,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 

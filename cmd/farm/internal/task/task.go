@@ -15,8 +15,8 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/kinds"
 	"farm/internal/taskopts"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 

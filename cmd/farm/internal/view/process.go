@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"strings"
 
-	"farm/internal/argv"
-	"farm/internal/label"
 	"farm/internal/resources"
+	"farm/internal/work/argv"
+	"farm/internal/work/label"
 	"farm/tasks"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/console"
-	"farm/internal/label"
+	"farm/internal/work/label"
 	"farm/tasks"
 )
 

@@ -15,8 +15,8 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/internal/kinds"
 	"farm/internal/resources"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 

@@ -15,8 +15,8 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/internal/gobuild"
-	"farm/internal/kinds"
+	"farm/internal/program/gobuild"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 

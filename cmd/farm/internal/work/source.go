@@ -17,9 +17,9 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/internal/gobuild"
+	"farm/cmd/farm/internal/data/records"
 	"farm/internal/nsimport"
-	"farm/internal/records"
+	"farm/internal/program/gobuild"
 	"farm/namespace"
 	"farm/tasks"
 )

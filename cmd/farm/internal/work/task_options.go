@@ -13,9 +13,9 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/datafile"
-	"farm/internal/kinds"
-	"farm/internal/records"
+	"farm/cmd/farm/internal/data/datafile"
+	"farm/cmd/farm/internal/data/records"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/internal/kinds"
-	"farm/internal/label"
+	"farm/internal/work/kinds"
+	"farm/internal/work/label"
 	"farm/tasks"
 )
 

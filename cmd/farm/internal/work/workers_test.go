@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/kinds"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 

@@ -28,7 +28,7 @@ const (
 )
 
 // replaced has the files whose originals need another module, by their paths in the archive.
-var replaced = map[string]string{below + "/unicode15/assigned.go": `package unicode15
+var replaced = map[string]string{below + "/text/unicode15/assigned.go": `package unicode15
 
 // Has reports true, because the names in a program follow the Unicode of its own compiler.
 func Has(rune) bool { return true }

@@ -1,0 +1,140 @@
+package datafile
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/data/glob"
+	"farm/cmd/farm/internal/data/records"
+)
+
+// expand replaces each pattern by the files that it selects. A file with the exact name of a pattern
+// stands for itself.
+func expand(streams *console.Streams, patterns []string) (out []string, err error) {
+	for _, pattern := range patterns {
+		if !isPattern(pattern) {
+			out = append(out, pattern)
+			continue
+		}
+		found, err := glob.Expand(pattern, func(err error) { streams.Message("%s: skipped: %v", pattern, err) })
+		if err != nil {
+			return nil, cmdline.UsageErrorf("%s is not a usable pattern: %v", console.QuoteStart(pattern), err)
+		}
+		before, folder := len(out), ""
+		for _, name := range found {
+			if st, err := os.Stat(name); err == nil && st.IsDir() {
+				folder = cmp.Or(folder, name)
+			} else if name == records.Stdin {
+				out = append(out, "./"+name)
+			} else {
+				out = append(out, name)
+			}
+		}
+		if len(out) == before {
+			return nil, cmdline.UsageErrorf("no file matches %q", pattern)
+		}
+		if folder != "" && !strings.Contains(pattern, "**") {
+			streams.Message("%s: farm skips folders such as %s; ** in a pattern selects the files in them", pattern, folder)
+		}
+	}
+	return out, nil
+}
+
+// isPattern reports whether a text is a pattern, and not the name of an existing file.
+func isPattern(text string) bool {
+	_, err := os.Lstat(text)
+	return err != nil && glob.IsPattern(text)
+}
+
+// Select returns the files that patterns select, each once, as relative paths from the folder base. That
+// is "" for the current folder. If a pattern is absolute or begins with .., base is the deepest folder that
+// contains the beginnings of all patterns up to their first wildcard.
+func Select(streams *console.Streams, patterns []string) (base string, names []string, err error) {
+	absolute := func(path string) string { return path }
+	if slices.ContainsFunc(patterns, func(p string) bool { return !filepath.IsLocal(p) }) {
+		here, err := os.Getwd()
+		if err == nil {
+			here, err = filepath.EvalSymlinks(here) // .. is the real parent
+		}
+		if err != nil {
+			return "", nil, err
+		}
+		absolute = func(path string) string {
+			if filepath.IsAbs(path) {
+				return filepath.Clean(path)
+			}
+			return filepath.Join(here, path)
+		}
+		for _, p := range patterns {
+			base = commonFolder(base, absolute(fixedFolder(p)))
+		}
+	}
+	paths, err := expand(streams, patterns)
+	if err != nil {
+		return "", nil, err
+	}
+	seen := map[string]bool{}
+	for _, path := range paths {
+		if err := checkSelected(path); err != nil {
+			return "", nil, err
+		}
+		name, err := filepath.Rel(base, absolute(path))
+		if err != nil || !filepath.IsLocal(name) {
+			return "", nil, cmdline.UsageErrorf("%s is outside the folder at which its pattern begins; give it a pattern of its own", path)
+		}
+		if !seen[name] {
+			seen[name], names = true, append(names, name)
+		}
+	}
+	return base, names, nil
+}
+
+// fixedFolder returns the folders of a pattern before its first wildcard.
+func fixedFolder(pattern string) string {
+	folder := filepath.Dir(pattern)
+	for isPattern(pattern) && glob.IsPattern(folder) {
+		folder = filepath.Dir(folder)
+	}
+	return folder
+}
+
+// commonFolder returns the deepest folder that contains two absolute ones. a can be "".
+func commonFolder(a, b string) string {
+	if a == "" {
+		return b
+	}
+	for {
+		if rel, err := filepath.Rel(a, b); err == nil && filepath.IsLocal(rel) {
+			return a
+		}
+		a = filepath.Dir(a)
+	}
+}
+
+// innerDots matches a path with .. after a name. After a link, such a path is not what its text suggests.
+var innerDots = regexp.MustCompile(`(^|/)([^/.][^/]*|\.[^/.][^/]*|\.\.[^/]+)/(.*/)?\.\./`)
+
+// checkSelected returns an error if a path cannot be an input.
+func checkSelected(path string) error {
+	st, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return cmdline.MissingFile(err)
+	case st.IsDir():
+		return cmdline.UsageErrorf("%s is a folder; '%s' selects the files in it", path, filepath.Join(glob.Escape(path), "**"))
+	case !st.Mode().IsRegular():
+		return cmdline.UsageErrorf("%s is not a regular file, so it cannot travel to a worker", path)
+	case !utf8.ValidString(path):
+		return cmdline.UsageErrorf("the name %q is not valid UTF-8, which an input needs; rename the file", path)
+	case innerDots.MatchString(path):
+		return cmdline.UsageErrorf("%s has .. after a name; a pattern can have .. only at its beginning", path)
+	}
+	return nil
+}

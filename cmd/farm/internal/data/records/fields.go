@@ -1,0 +1,259 @@
+package records
+
+import (
+	"cmp"
+	"fmt"
+	"go/types"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"farm/internal/text/unicode15"
+)
+
+// Field is a field of a struct, or a parameter.
+type Field struct {
+	Name string // name in JSON
+	Type *Type
+	// Tag is the text of a json tag that encoding/json does not accept as a name, such as
+	// "Pay (£)". A column or key with this name belongs to the field, and the record has Name.
+	Tag string
+}
+
+// candidate is a field that other fields with the same name may hide.
+type candidate struct {
+	Field
+	level  int // number of embedded structs around it
+	tagged bool
+}
+
+// fields adds the fields that encoding/json sets in a struct, including embedded ones.
+func (t *Type) fields(s *types.Struct, depth int) {
+	all := t.candidates(s, depth, []*types.Struct{s})
+	for i, c := range all {
+		hidden := false
+		for j, other := range all {
+			hidden = hidden || i != j && other.Name == c.Name && (other.level < c.level || other.level == c.level && (other.tagged || !c.tagged))
+		}
+		if hidden {
+			t.Hidden = append(t.Hidden, cmp.Or(c.Tag, c.Name))
+			continue
+		}
+		t.Fields = append(t.Fields, c.Field)
+		t.renames = t.renames || c.Tag != "" || c.Type.renames
+	}
+}
+
+// candidates returns the exported fields of s, which is the last of the nested structs in path.
+func (t *Type) candidates(s *types.Struct, depth int, path []*types.Struct) (all []candidate) {
+	for i := range s.NumFields() {
+		f := s.Field(i)
+		tag := reflect.StructTag(s.Tag(i)).Get("json")
+		if tag == "-" {
+			continue
+		}
+		name, rest, _ := strings.Cut(tag, ",")
+		options := strings.Split(rest, ",")
+		c := candidate{level: len(path), tagged: validTag(name)}
+		if whole := withoutOptions(tag); whole != name || !c.tagged {
+			c.Tag = whole
+		}
+		inner := structOf(f.Type())
+		switch {
+		case f.Embedded() && inner != nil && !c.tagged:
+			if !slices.Contains(path, inner) {
+				all = append(all, t.candidates(inner, depth, append(slices.Clip(path), inner))...)
+			}
+			continue
+		case !f.Exported() && (!f.Embedded() || inner == nil):
+			t.Private = append(t.Private, f.Name())
+			continue
+		}
+		c.Name, c.Type = f.Name(), describe(f.Type(), depth+1)
+		if c.tagged {
+			c.Name = name
+		}
+		c.Type.Quoted = slices.Contains(options, "string") && isBasic(f.Type())
+		c.Type.Optional = slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero")
+		all = append(all, c)
+	}
+	return all
+}
+
+// withoutOptions returns a json tag without the options at its end. Other commas are probably
+// part of the name of a column.
+func withoutOptions(tag string) string {
+	for {
+		i := strings.LastIndexByte(tag, ',')
+		if i < 0 || !slices.Contains([]string{"omitempty", "omitzero", "string"}, tag[i+1:]) {
+			return tag
+		}
+		tag = tag[:i]
+	}
+}
+
+// validTag reports whether encoding/json accepts a name in a tag.
+func validTag(name string) bool {
+	return name != "" && !strings.ContainsFunc(name, func(c rune) bool {
+		return !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", c) && !isAlphanumeric(c)
+	})
+}
+
+func isAlphanumeric(c rune) bool {
+	return (unicode.IsLetter(c) || unicode.IsDigit(c)) && unicode15.Has(c)
+}
+
+// structOf returns the struct that t is or points to, or nil.
+func structOf(t types.Type) *types.Struct {
+	if p, ok := types.Unalias(t).(*types.Pointer); ok {
+		t = p.Elem()
+	}
+	s, _ := t.Underlying().(*types.Struct)
+	return s
+}
+
+// isBasic reports whether t is a basic type or a pointer to one.
+func isBasic(t types.Type) bool {
+	if p, ok := t.(*types.Pointer); ok {
+		t = p.Elem()
+	}
+	_, ok := t.Underlying().(*types.Basic)
+	return ok
+}
+
+// matchers are the ways in which the name of a column can fit a field, the best first.
+var matchers = []func(f *Field, column string) bool{
+	func(f *Field, column string) bool { return cmp.Or(f.Tag, f.Name) == column },
+	func(f *Field, column string) bool { return f.Name == column },
+	func(f *Field, column string) bool { return strings.EqualFold(cmp.Or(f.Tag, f.Name), column) },
+	func(f *Field, column string) bool { return strings.EqualFold(f.Name, column) },
+}
+
+// field returns the field for a column or key, or nil.
+func (t *Type) field(column string) *Field {
+	for _, matches := range matchers {
+		for i := range t.Fields {
+			if matches(&t.Fields[i], column) {
+				return &t.Fields[i]
+			}
+		}
+	}
+	return nil
+}
+
+// unsettable returns the reason why JSON cannot set the field that a name means. It returns ""
+// if the struct has no such field.
+func (t *Type) unsettable(name string) string {
+	same := func(field string) bool { return strings.EqualFold(field, name) }
+	switch {
+	case t.field(name) != nil:
+	case slices.ContainsFunc(t.Private, same):
+		return "its field is not exported: begin the name of the field with a capital letter"
+	case slices.ContainsFunc(t.Hidden, same):
+		return "its field has the same name in JSON as another one: give each a tag or name of its own"
+	}
+	return ""
+}
+
+// suggestTag returns advice for the first field whose name differs from the name of a column only
+// in spaces, punctuation and case. It returns "" if there is no such field.
+func suggestTag(fields, columns []string) string {
+	for _, column := range columns {
+		letters := strings.Join(strings.FieldsFunc(column, func(r rune) bool { return !isAlphanumeric(r) }), "")
+		for _, field := range fields {
+			if !strings.EqualFold(field, letters) || strings.EqualFold(field, column) {
+				continue
+			}
+			tag := "json:" + strconv.Quote(column)
+			if strings.Contains(tag, "`") {
+				return fmt.Sprintf("; give %s the tag %q", field, tag)
+			}
+			return fmt.Sprintf("; give %s the tag `%s`", field, tag)
+		}
+	}
+	return ""
+}
+
+// matchFields assigns columns to the fields of a struct, or to parameters. sample has the first
+// rows of the table.
+func (b *tableReader) matchFields(sample []row) error {
+	if len(b.columns) == 0 {
+		return nil
+	}
+	filled := map[*Field]bool{}
+	assign := func(col *column, f *Field) {
+		filled[f] = true
+		col.typ, col.key = f.Type, append(appendText(nil, f.Name), ':')
+	}
+	names := make([]string, len(b.columns))
+	for i := range b.columns {
+		b.columns[i].typ, names[i] = nil, b.columns[i].name
+	}
+	for _, matches := range matchers {
+		for j := range b.typ.Fields {
+			f := &b.typ.Fields[j]
+			for i := 0; i < len(b.columns) && !filled[f]; i++ {
+				if col := &b.columns[i]; col.typ == nil && matches(f, col.name) {
+					assign(col, f)
+				}
+			}
+		}
+	}
+	if len(filled) == 0 && b.numbered && len(b.columns) == len(b.typ.Fields) {
+		for i := range b.columns {
+			assign(&b.columns[i], &b.typ.Fields[i])
+		}
+	}
+	for _, c := range b.columns {
+		if why := b.typ.unsettable(c.name); why != "" {
+			return at(max(b.header, 1), "has the column %s, but %s", quote(c.name), why)
+		}
+	}
+	var missing []string
+	for i := range b.typ.Fields {
+		if f := &b.typ.Fields[i]; !filled[f] {
+			missing = append(missing, cmp.Or(f.Tag, f.Name))
+		}
+	}
+	what := fmt.Sprintf("no column is called %s; the columns are %s", strings.Join(missing, ", "), quote(strings.Join(names, ", ")))
+	if !b.typ.Tuple {
+		what += suggestTag(missing, names)
+	}
+	switch {
+	case len(b.typ.Fields) == 0:
+		b.r.note("%s has no exported field, so the function gets none of the columns", b.typ.Name)
+	case len(missing) == 0:
+	case b.header == 0 && len(filled) == 0 && b.numbered:
+		return at(1, "begins a table of %d columns without names, and %s needs %d: a field can choose its column with a tag such as `json:\"column1\"`", len(b.columns), b.typ.Name, len(b.typ.Fields))
+	case b.typ.Tuple || len(filled) == 0:
+		b.noFields = at(max(b.header, 1), "is the header of a table: %s%s", what, b.suggestHeader(sample))
+		if !b.onlyNulls(sample) {
+			return b.noFields
+		}
+	default:
+		b.r.note("%s%s", what, b.suggestHeader(sample))
+	}
+	return nil
+}
+
+// onlyNulls reports whether a table begins like one into which farm wrote only null.
+func (b *tableReader) onlyNulls(sample []row) bool {
+	rows := b.data(sample)
+	return len(b.columns) == 1 && b.columns[0].name == valueColumn && len(rows) > 0 && !slices.ContainsFunc(rows, func(r row) bool { return !r.empty() })
+}
+
+// suggestHeader returns advice about --header for a table whose header lacks fields, or "".
+func (b *tableReader) suggestHeader(sample []row) string {
+	for i := range sample {
+		r := &sample[i]
+		if r.line == b.header && b.guessed && r.hasNumber() && !b.namesField(r) && len(r.cells) == len(b.typ.Fields) {
+			return "; if the table has no names, --header none fills the fields in their order"
+		}
+		if r.line > b.header && !b.schema && b.namesField(r) {
+			return fmt.Sprintf("; --header %d takes the names from line %d", r.line, r.line)
+		}
+	}
+	return ""
+}

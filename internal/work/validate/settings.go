@@ -1,0 +1,118 @@
+package validate
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/work/kinds"
+	"farm/internal/work/names"
+	"farm/scheduler"
+)
+
+func queue(c *scheduler.SetQueue) *Refusal {
+	return cmp.Or(
+		name(names.Name, "queue name", c.Name),
+		concurrency("concurrency", c.Concurrency),
+		concurrency("concurrency of a key", c.KeyConcurrency),
+		rate(c.Rate),
+		rate(c.KeyRate))
+}
+
+func concurrency(noun string, n *uint32) *Refusal {
+	if n == nil {
+		return nil
+	}
+	return count(noun, *n, 0, scheduler.MaxLive)
+}
+
+func rate(r *scheduler.Rate) *Refusal {
+	if r == nil || *r == (scheduler.Rate{}) {
+		return nil
+	}
+	if refusal := cmp.Or(
+		count("number of attempts in the rate", r.Count, 1, scheduler.MaxRateCount),
+		duration("rate's period", r.Period, int64(time.Millisecond), scheduler.MaxRatePeriod),
+	); refusal != nil {
+		return refusal
+	}
+	interval := (r.Period + int64(r.Count) - 1) / int64(r.Count)
+	if interval < int64(time.Microsecond) {
+		return invalid("the rate %d/%v is too high; the limit is 1000000/s", r.Count, time.Duration(r.Period))
+	}
+	return count("burst", r.Burst, 0, uint32(min(scheduler.MaxRateCount, scheduler.MaxRatePeriod/interval)))
+}
+
+func schedule(c *scheduler.PutSchedule, farm Farm) *Refusal {
+	t := c.Task
+	switch {
+	case len(c.Spec) > scheduler.MaxSpec:
+		return invalid("the times %s have %d bytes; the limit is %d", names.Quote(c.Spec), len(c.Spec), scheduler.MaxSpec)
+	case len(c.Zone) > scheduler.MaxSpec:
+		return invalid("the time zone %s has %d bytes; the limit is %d", names.Quote(c.Zone), len(c.Zone), scheduler.MaxSpec)
+	case t.ID != "" || t.Job != "":
+		return invalid("the task of a schedule cannot have an ID or a job, but it has %s", names.Quote(cmp.Or(t.ID, t.Job)))
+	case t.Options != nil && (t.Options.At != 0 || t.Options.Deadline != 0 || len(t.Options.After) > 0):
+		return invalid("the task of schedule %s cannot have a start time, a date as its deadline, or dependencies", names.Quote(c.Name))
+	}
+	return cmp.Or(name(names.Name.UpTo(scheduler.MaxScheduleName), "schedule name", c.Name), task(t, farm))
+}
+
+func worker(c *scheduler.WorkerUp) *Refusal {
+	return cmp.Or(
+		name(names.Name, "worker name", c.Worker),
+		count("number of slots", c.Slots, 1, scheduler.MaxSlots),
+		amounts("the worker offers", c.Offer.Amounts),
+		capabilities("the worker has", c.Has, scheduler.MaxHas))
+}
+
+var roles = []scheduler.Role{scheduler.RoleRead, scheduler.RoleRun, scheduler.RoleWork, scheduler.RoleWorker, scheduler.RoleAdmin, scheduler.RoleNode}
+
+func token(c *scheduler.CreateToken, farm Farm) *Refusal {
+	patterns := slices.Concat(c.Namespaces, c.Queues, c.Handlers)
+	switch most := max(len(c.Namespaces), len(c.Queues), len(c.Handlers)); {
+	case !slices.Contains(roles, c.Role):
+		return invalid("there is no role %s: use read, run, work, worker, admin or node", names.Quote(string(c.Role)))
+	case c.Once && c.Role != scheduler.RoleNode:
+		return invalid("the token has the role %s, but only a token for nodes can be limited to one use", c.Role)
+	case c.Role == scheduler.RoleNode && len(patterns) > 0:
+		return invalid("a token for nodes cannot have patterns such as %s, because each node has all data", names.Quote(patterns[0]))
+	case c.Role == scheduler.RoleWork && (len(c.Namespaces) > 0 || !slices.Contains(c.Queues, "*")):
+		return invalid("a token with the role work can only have patterns of handlers, because a worker serves its handlers in all queues")
+	case c.Role == scheduler.RoleWorker && len(c.Namespaces) == 0:
+		return invalid("a token with the role worker needs a pattern of namespaces, such as '*', because its workers run cells")
+	case most > scheduler.MaxPatterns:
+		return overLimit("the token has %d patterns of one kind; the limit is %d", most, scheduler.MaxPatterns)
+	}
+	for _, p := range patterns {
+		if !names.Name.Valid(strings.ReplaceAll(p, "*", "x")) {
+			return invalid("%s is not a valid pattern: use 1 to %d ASCII letters, digits, '_', '.' and '-', with '*' for any text, and do not begin with '.' or '-'",
+				names.Quote(p), names.MaxBytes)
+		}
+	}
+	return cmp.Or(
+		allowances(&c.Grant, farm),
+		name(names.Name.UpTo(scheduler.MaxTokenName), "token name", c.Name),
+		duration("lifetime", c.Lifetime, 0, scheduler.MaxTokenLifetime))
+}
+
+func allowances(g *scheduler.Grant, farm Farm) *Refusal {
+	if len(g.Allow) == 0 {
+		return nil
+	}
+	if level, _ := farm(); level < scheduler.StatedKinds { // older nodes could not read the command
+		return invalid("a token can allow programs and commands from feature level %d on, but the farm has level %d: upgrade all nodes", scheduler.StatedKinds, level)
+	}
+	for i, kind := range g.Allow {
+		switch {
+		case kinds.Of(kind, "").Right != kinds.ByAllowance || i > 0 && g.Allow[i-1] >= kind:
+			return invalid("the token cannot allow %s: use command and program, sorted, each once", names.Quote(kind))
+		case g.Role == scheduler.RoleWorker:
+			return invalid(`a token for workers needs no allowance: start the workers with "--allow %s"`, kinds.Name(kind).Plural())
+		case g.Role == scheduler.RoleRead || g.Role == scheduler.RoleNode:
+			return invalid("a token with the role %s starts no work, so it cannot allow %s: use the role run", g.Role, kinds.Name(kind).Plural())
+		}
+	}
+	return nil
+}

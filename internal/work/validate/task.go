@@ -1,0 +1,223 @@
+package validate
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/chunk"
+	"farm/internal/resources"
+	"farm/internal/taskopts"
+	"farm/internal/work/kinds"
+	"farm/internal/work/names"
+	"farm/scheduler"
+)
+
+// child checks a task that the task parent submits.
+func child(parent string, c *scheduler.Submit, farm Farm) *Refusal {
+	if root, _, _ := strings.Cut(parent, "/"); strings.HasPrefix(c.ID, root+"/") { // farm has derived the ID
+		return task(c, farm)
+	}
+	return Command(c, farm)
+}
+
+// task checks a submission, except for its ID.
+func task(c *scheduler.Submit, farm Farm) *Refusal {
+	switch {
+	case c.Timeout < 0:
+		return invalid("the timeout %v is negative: use a positive time, or 0 for the default", time.Duration(c.Timeout))
+	case c.Namespace == "" && c.Kind != scheduler.Run && c.Kind != scheduler.Commit:
+		return name(names.Name, "namespace name", "")
+	}
+	return cmp.Or(
+		optionalName("namespace name", c.Namespace),
+		duration("delay", c.Delay, 0, scheduler.MaxAhead),
+		count("number of retries", c.Retries, 0, scheduler.MaxRetries),
+		body("task", c.Body),
+		reference("job", c.Job),
+		options(c, farm))
+}
+
+func body(noun string, b []byte) *Refusal {
+	if len(b) > scheduler.MaxBodyBytes {
+		return overLimit("the %s has %d bytes of code, inputs, arguments and files; the limit is %d", noun, len(b), scheduler.MaxBodyBytes)
+	}
+	return nil
+}
+
+func options(c *scheduler.Submit, farm Farm) *Refusal {
+	o := c.Options
+	switch {
+	case o == nil:
+		return nil
+	case len(o.Key) > scheduler.MaxKeyBytes:
+		return overLimit("the key %s has %d bytes; the limit is %d", names.Quote(o.Key), len(o.Key), scheduler.MaxKeyBytes)
+	case o.Unique != nil && c.Job != "":
+		return invalid("the task has the unique key %s, but a task of a job cannot have one: give the job an ID instead", names.Quote(o.Unique.Key))
+	}
+	return cmp.Or(
+		kind(o, farm),
+		attachments(o.Attached),
+		requirements(o.Requires, c.Timeout, farm),
+		optionalName("queue name", o.Queue),
+		uniqueKey(o.Unique),
+		times(&o.Timing, farm),
+		dependencies(c.ID, &o.Timing),
+		capabilities("the task requires", o.Needs, scheduler.MaxNeeds),
+		imports(c.Namespace, o.Sharing))
+}
+
+func kind(o *scheduler.TaskOptions, farm Farm) *Refusal {
+	if o.Work == "" {
+		return nil
+	}
+	level, _ := farm()
+	if err := kinds.OfNeeds(o.Work, o.Needs).CheckLevel(level); err != nil {
+		return invalid("%v", err)
+	}
+	return nil
+}
+
+func attachments(a *scheduler.Attachments) *Refusal {
+	if a == nil {
+		return nil
+	}
+	for i := range a.Program {
+		x := &a.Program[i]
+		if !slices.Contains(kinds.Architectures, x.Arch) || i > 0 && a.Program[i-1].Arch >= x.Arch {
+			return invalid("the program is for the architecture %s: use amd64 and arm64, sorted, each once", names.Quote(x.Arch))
+		}
+		if r := attachedValue("the program has", &x.Content); r != nil {
+			return r
+		}
+	}
+	return cmp.Or(attachedValue("the shared files have", a.Shared), attachedValue("the input files have", a.Input))
+}
+
+// attachedValue checks the size of a program or a bundle. subject begins the messages.
+func attachedValue(subject string, m *chunk.Manifest) *Refusal {
+	switch {
+	case m == nil:
+	case m.Size > scheduler.MaxAttachedBytes:
+		return overLimit("%s %d bytes; the limit is %d: put large data into a folder that the workers grant", subject, m.Size, scheduler.MaxAttachedBytes)
+	case len(m.Chunks) == 0 || uint64(len(m.Chunks)) > m.Size/chunk.MinBytes+1:
+		return invalid("%s %d bytes in %d chunks, but each chunk except the last needs %d bytes", subject, m.Size, len(m.Chunks), chunk.MinBytes)
+	}
+	return nil
+}
+
+func requirements(r *scheduler.Requirements, timeout int64, farm Farm) *Refusal {
+	if r == nil {
+		return nil
+	}
+	if level, _ := farm(); level < scheduler.Resources {
+		return invalid("%v", taskopts.ErrResourcesLevel)
+	}
+	if timeout > 0 && r.Duration > timeout {
+		return invalid("the duration %v is longer than the timeout of %v: raise the timeout", time.Duration(r.Duration), time.Duration(timeout))
+	}
+	return cmp.Or(amounts("the task asks for", r.Amounts), duration("duration", r.Duration, 0, scheduler.MaxAhead))
+}
+
+func amounts(what string, a resources.Amounts) *Refusal {
+	if err := a.Check(); err != nil {
+		return invalid("%s invalid amounts: %v", what, err)
+	}
+	return nil
+}
+
+func uniqueKey(u *scheduler.UniqueKey) *Refusal {
+	switch {
+	case u == nil:
+		return nil
+	case u.Key == "" || len(u.Key) > scheduler.MaxKeyBytes:
+		return invalid("the unique key %s has %d bytes: use 1 to %d", names.Quote(u.Key), len(u.Key), scheduler.MaxKeyBytes)
+	case u.While == scheduler.WhilePeriod:
+		return duration("period of the unique key", u.Period, 1, scheduler.MaxUniqueFor)
+	case u.While != scheduler.WhileQueued && u.While != scheduler.WhileRunning || u.Period > 0:
+		return invalid("the unique key %s needs exactly one scope: use queued, running or a period", names.Quote(u.Key))
+	}
+	return nil
+}
+
+func times(t *scheduler.Timing, farm Farm) *Refusal {
+	return cmp.Or(
+		duration("backoff", t.Backoff, 0, scheduler.MaxBackoff),
+		duration("longest backoff", t.BackoffMax, t.Backoff, scheduler.MaxBackoff),
+		duration("deadline", t.Within, 0, scheduler.MaxAhead),
+		duration("retention", cmp.Or(t.Keep, scheduler.MinKeep), scheduler.MinKeep, scheduler.MaxKeep),
+		date("deadline", t.Deadline, farm),
+		date("start time", t.At, farm))
+}
+
+// date checks a calendar time. 0 means none.
+func date(noun string, at int64, farm Farm) *Refusal {
+	if at == 0 {
+		return nil
+	}
+	if _, now := farm(); at < 0 || at > now+scheduler.MaxAhead {
+		return invalid("the %s %s is out of range: use a time after 1970 and at most %d days ahead",
+			noun, time.Unix(0, at).UTC().Format(time.RFC3339), scheduler.MaxAhead/int64(24*time.Hour))
+	}
+	return nil
+}
+
+func dependencies(id string, t *scheduler.Timing) *Refusal {
+	switch n := len(t.After); {
+	case n == 0 && t.AfterWhen != 0:
+		return invalid("the task has a condition for its dependencies, but depends on no task")
+	case n > scheduler.MaxAfter:
+		return overLimit("the task depends on %d tasks; the limit is %d", n, scheduler.MaxAfter)
+	}
+	for i, other := range t.After {
+		switch {
+		case other == id && id != "":
+			return invalid("task %s would wait for itself: a cycle", names.Quote(id))
+		case slices.Contains(t.After[:i], other):
+			return invalid("the task depends on %s twice: name each task once", names.Quote(other))
+		}
+		if r := reference("task", other); r != nil {
+			return r
+		}
+	}
+	return nil
+}
+
+// capabilities checks a list of labels and handlers. subject begins the messages.
+func capabilities(subject string, list []string, most int) *Refusal {
+	if len(list) > most {
+		noun := "labels"
+		if kinds.Hosted(list) {
+			noun = "labels and handlers"
+		}
+		return overLimit("%s %d %s; the limit is %d", subject, len(list), noun, most)
+	}
+	for i, x := range list {
+		switch {
+		case x == "" || len(x) > scheduler.MaxNeedsBytes:
+			return invalid("%s %s, which has %d bytes: use 1 to %d", subject, names.Quote(x), len(x), scheduler.MaxNeedsBytes)
+		case i > 0 && list[i-1] >= x:
+			return invalid("%s %s after %s: sort the labels, and name each once", subject, names.Quote(x), names.Quote(list[i-1]))
+		}
+	}
+	return nil
+}
+
+func imports(home string, s *scheduler.Sharing) *Refusal {
+	if s == nil {
+		return nil
+	}
+	if len(s.Imports) > scheduler.MaxImports {
+		return overLimit("the task uses %d namespaces; the limit is %d", len(s.Imports), scheduler.MaxImports)
+	}
+	for _, x := range s.Imports {
+		if r := name(names.Name, "name of the imported namespace", x.Name); r != nil {
+			return r
+		}
+		if x.Name == home {
+			return invalid("the task runs in namespace %s, so it cannot import it: use its variables without a prefix", home)
+		}
+	}
+	return nil
+}

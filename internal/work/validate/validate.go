@@ -1,0 +1,158 @@
+// Package validate refuses mistaken requests before they reach the log. Each refusal names the value
+// and the rule or limit.
+//
+// The scheduler has the same rules, because it cannot trust the log. Its texts are part of the replicated
+// state and can never change, so this package has the texts that users read. A generated test keeps
+// the two in agreement.
+package validate
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/names"
+	"farm/replica/leases"
+	"farm/scheduler"
+)
+
+// Refusal is the reason why a request cannot succeed.
+type Refusal struct {
+	Code    scheduler.Code // the code with which the scheduler would refuse the request
+	Message string
+}
+
+// Result returns the refusal as an answer of the scheduler.
+func (r *Refusal) Result() scheduler.Result { return scheduler.Result{Code: r.Code, Detail: r.Message} }
+
+// Farm returns the feature level, and the calendar time in Unix nanoseconds. Only few requests need a
+// call, so it may take a lock.
+type Farm func() (level uint64, now int64)
+
+// Command returns the first mistake in a command, or nil.
+func Command(c scheduler.Command, farm Farm) *Refusal {
+	switch c := c.(type) {
+	case *scheduler.As:
+		return Command(c.Command, farm)
+	case *scheduler.Submit:
+		return cmp.Or(newID("task ID", c.ID, farm), task(c, farm))
+	case *scheduler.OpenJob:
+		return cmp.Or(newID("job ID", c.ID, farm), optionalName("namespace name", c.Fold), body("job", c.Body), attachments(c.Attached))
+	case *scheduler.SetQueue:
+		return queue(c)
+	case *scheduler.PutSchedule:
+		return schedule(c, farm)
+	case *scheduler.CreateToken:
+		return token(c, farm)
+	case *scheduler.WorkerUp:
+		return worker(c)
+	case *scheduler.ChangeSchedule:
+		if c.Change == scheduler.RunNow && names.Name.Valid(c.Name) {
+			return newID("task ID", scheduler.RunID(c.Name, c.ID), farm)
+		}
+		return cmp.Or(reference("schedule", c.Name), reference("token", c.ID))
+	case *scheduler.Retry:
+		if len(c.Request) > scheduler.MaxIDBytes {
+			return invalid("the request ID %s has %d bytes; the limit is %d", names.Quote(c.Request), len(c.Request), scheduler.MaxIDBytes)
+		}
+		return reference("task", c.ID)
+	case *scheduler.Cancel:
+		return reference("task", c.ID)
+	case *scheduler.RemoveTask:
+		return reference("task", c.ID)
+	case *scheduler.SealJob:
+		return reference("job", c.ID)
+	case *scheduler.CancelJob:
+		return reference("job", c.ID)
+	case *scheduler.DrainWorker:
+		return reference("worker", c.Worker)
+	case *scheduler.RemoveToken:
+		return reference("token", c.ID)
+	}
+	return nil
+}
+
+// Reports returns the commands for a message of a worker. An attempt fails if it submits a task that
+// Command would refuse.
+func Reports(x *leases.Session, m *api.FromWorker, farm Farm) ([]scheduler.Command, error) {
+	cmds, err := x.Commands(m)
+	if err != nil {
+		return nil, err
+	}
+	refused := false
+	for i, report := range m.Completes { // their commands come first
+		c := cmds[i].(*scheduler.Complete)
+		for n, s := range c.Submits {
+			if r := child(c.Task, s, farm); r != nil && c.Status == scheduler.Success {
+				why := fmt.Errorf("submission %d, task %.200s: %s", n+1, s.ID, r.Message)
+				m.Completes[i], refused = leases.FailedReport(report, r.Code.String(), why), true
+				break
+			}
+		}
+	}
+	if refused {
+		return x.Commands(m)
+	}
+	return cmds, nil
+}
+
+func invalid(format string, args ...any) *Refusal {
+	return &Refusal{scheduler.Invalid, fmt.Sprintf(format, args...)}
+}
+
+func overLimit(format string, args ...any) *Refusal {
+	return &Refusal{scheduler.Limit, fmt.Sprintf(format, args...)}
+}
+
+func name(rule names.Rule, noun, s string) *Refusal {
+	if err := rule.Check(noun, s); err != nil {
+		return invalid("%v", err)
+	}
+	return nil
+}
+
+func optionalName(noun, s string) *Refusal {
+	if s == "" {
+		return nil
+	}
+	return name(names.Name, noun, s)
+}
+
+// newID checks the ID of a new task or job.
+func newID(noun, id string, farm Farm) *Refusal {
+	if names.Name.Valid(id) {
+		return nil
+	}
+	if level, _ := farm(); level < scheduler.WideIDs && names.ID.Valid(id) {
+		return invalid("the %s %s contains ':' or '@': these characters need feature level %d, which the farm reaches when all of its nodes are upgraded",
+			noun, names.Quote(id), scheduler.WideIDs)
+	}
+	return name(names.ID, noun, id)
+}
+
+// maxReference is more than the length of any name or derived ID.
+const maxReference = 1 << 10
+
+// reference checks the name of an object that must exist.
+func reference(noun, id string) *Refusal {
+	if len(id) > maxReference {
+		return &Refusal{scheduler.NotFound, fmt.Sprintf("there is no %s %s: this name has %d bytes, and the limit is %d", noun, names.Quote(id), len(id), names.MaxBytes)}
+	}
+	return nil
+}
+
+// duration checks a number of nanoseconds.
+func duration(noun string, d, least, most int64) *Refusal {
+	if d < least || d > most {
+		return invalid("the %s %v is out of range: use %v to %v", noun, time.Duration(d), time.Duration(least), time.Duration(most))
+	}
+	return nil
+}
+
+func count(noun string, n, least, most uint32) *Refusal {
+	if n < least || n > most {
+		return invalid("the %s is %d: use %d to %d", noun, n, least, most)
+	}
+	return nil
+}

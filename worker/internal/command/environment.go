@@ -1,0 +1,78 @@
+package command
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/worker/internal/workdir"
+)
+
+// gpuResource is the counted resource whose units GPU libraries learn from gpuVariables.
+const gpuResource = "gpu"
+
+var (
+	gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"}
+	// threadVariables keep libraries from starting a thread for each processor of the machine.
+	threadVariables = []string{"FARM_CPUS", "OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "GOMAXPROCS"}
+)
+
+// commonVariables returns the variables that all commands of a worker get. Only the search paths come from the
+// worker's own environment, which can contain its token.
+func commonVariables(cfg Config) []string {
+	env := []string{
+		"PATH=" + cmp.Or(os.Getenv("PATH"), "/usr/local/bin:/usr/bin:/bin"), "LANG=C.UTF-8", "TZ=UTC", "FARM_WORKER=" + cfg.Worker,
+		"PYTHONUNBUFFERED=1",        // so that "farm logs -f" shows each line
+		"PYTHONDONTWRITEBYTECODE=1", // a cache beside a shared module would be an output of every input
+	}
+	if path := os.Getenv("LD_LIBRARY_PATH"); path != "" {
+		env = append(env, "LD_LIBRARY_PATH="+path)
+	}
+	return env
+}
+
+// environment returns the variables of the attempt. Those of the task replace farm's own.
+func (x *execution) environment(folder *workdir.Folder) []string {
+	a := x.attempt
+	env := append(make([]string, 0, 32), x.common...)
+	env = append(env, "PWD="+folder.Path(), "HOME="+folder.Temp(), "TMPDIR="+folder.Temp(),
+		"FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
+	if a.Assign.Job != "" {
+		env = append(env, "FARM_JOB="+a.Assign.Job)
+	}
+	for _, name := range threadVariables {
+		env = append(env, name+"="+strconv.Itoa(max(int(x.grant.CPUs), 1)))
+	}
+	if x.grant.Memory > 0 {
+		env = append(env, "FARM_MEMORY="+strconv.FormatInt(x.grant.Memory, 10))
+	}
+	for _, name := range slices.Sorted(maps.Keys(x.grant.Units)) {
+		env = append(env, "FARM_RESOURCE_"+strings.Map(inVariable, strings.ToUpper(name))+"="+strings.Join(x.grant.Units[name], ","))
+	}
+	if x.cfg.HasGPUs { // an empty list hides the GPUs of other tasks
+		for _, name := range gpuVariables {
+			env = append(env, name+"="+strings.Join(x.grant.Units[gpuResource], ","))
+		}
+	}
+	own := len(env)
+	for _, v := range a.Work.Env {
+		prefix := v[:strings.IndexByte(v, '=')+1]
+		if i := slices.IndexFunc(env[:own], func(old string) bool { return strings.HasPrefix(old, prefix) }); i >= 0 {
+			env[i] = v
+		} else {
+			env = append(env, v)
+		}
+	}
+	return env
+}
+
+// inVariable returns the character that stands for r in the name of a variable.
+func inVariable(r rune) rune {
+	if 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
+		return r
+	}
+	return '_'
+}

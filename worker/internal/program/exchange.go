@@ -1,0 +1,260 @@
+package program
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+	"unicode/utf8"
+
+	"farm/api"
+	"farm/internal/program/protocol"
+	"farm/internal/resources"
+	"farm/internal/taskopts/batches"
+	"farm/internal/text"
+	"farm/internal/text/plainjson"
+	"farm/internal/wire"
+	"farm/internal/wire/frame"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
+)
+
+const (
+	// maxFrame is the greatest size of a frame from a process, in bytes. The last result can exceed MaxResults.
+	maxFrame = protocol.MaxResults + 2*protocol.MaxResult + 4<<20
+	// maxTypeBytes is the greatest size of the name of the results' type.
+	maxTypeBytes = 1 << 10
+)
+
+// errStale reports that a process from the pool had died, or has broken the protocol. An earlier task can be the cause,
+// so the attempt begins again in a new process.
+var errStale = errors.New("the process from the pool is unusable")
+
+// blamesProgram reports whether the error of a start would recur on each worker.
+func blamesProgram(errno syscall.Errno) bool {
+	return slices.Contains([]syscall.Errno{syscall.ENOEXEC, syscall.E2BIG, syscall.EINVAL, syscall.ENOENT}, errno)
+}
+
+// exchange is one request to a process, with all frames up to its response.
+type exchange struct {
+	*execution
+	*process
+	checkpoints subprocess.Relay
+}
+
+// refusal is an error for which the worker ends an exchange, although the process has kept to the protocol.
+type refusal struct {
+	failure *outcome.Failure // nil if a step of the worker has failed
+	err     error
+}
+
+func (r *refusal) Error() string { return "the worker has ended the exchange" }
+
+// exchange gives the remaining inputs to a process, and takes its results. It returns the reason why the task as a
+// whole has failed, or an error of the worker's own steps. spent reports whether the process must end.
+func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err error) {
+	c := &exchange{execution: x, process: p, checkpoints: subprocess.Relay{Agent: x.agent, Attempt: x.attempt}}
+	c.watch()
+	spent, err = c.converse()
+	f, err = c.ending(err)
+	if f != nil || err != nil {
+		p.kill() // a reply to a checkpoint may wait for it
+	}
+	spent = !c.checkpoints.Stop() || spent
+	p.link.End()
+	if e := c.exceeded.Load(); e != nil && x.ctx.Err() == nil {
+		return x.failureOf(*e), true, nil
+	}
+	return f, spent, err
+}
+
+// converse sends the request, and handles frames up to the response. The function main has no response, so it
+// always ends with an error.
+func (c *exchange) converse() (spent bool, err error) {
+	warm := c.ready
+	if !warm {
+		if err := c.awaitReady(); err != nil {
+			return true, err
+		}
+	}
+	c.requests++
+	c.request.Number = c.requests
+	b, err := frame.End(c.request.Append(frame.Start(c.buf[:0], protocol.FrameRequest)))
+	if err != nil {
+		return true, &refusal{err: err}
+	}
+	if c.buf = b; cap(b) > frame.MaxKeptBuffer {
+		c.buf = nil
+	}
+	limit, restarts := c.timeout, 0
+	if batches.IsTrial(c.attempt.Work, c.attempt.Number) {
+		limit = min(limit, batches.TrialTime)
+	} else if c.request.Job != "" { // each input of a job has its own timeout
+		restarts = len(c.request.Inputs) - 1
+	}
+	if c.link.Begin(limit, restarts) != subprocess.NotInterrupted {
+		return true, os.ErrDeadlineExceeded
+	}
+	if n, err := c.link.Write(b); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
+		return true, &refusal{err: errStale}
+	} else if err != nil {
+		return true, err
+	}
+	for cleanings := len(c.request.Inputs) - 1; ; {
+		budget := c.cfg.Budget
+		if c.reserved > 0 {
+			budget = nil // attempts that hold memory and wait for more could block each other
+		}
+		t, body, reserved, err := c.link.Read(maxFrame, budget)
+		if t == protocol.FrameResponse {
+			c.reserved += reserved
+			return c.takeResponse(body)
+		}
+		c.cfg.Budget.Release(reserved)
+		if t == protocol.FrameClean {
+			if cleanings--; cleanings < 0 {
+				return true, frame.ErrInvalid
+			}
+		}
+		if err == nil {
+			err = c.handle(t, body)
+		}
+		if err != nil {
+			return true, err
+		}
+	}
+}
+
+// awaitReady waits for the first frame of a new process.
+func (c *exchange) awaitReady() error {
+	const maxReady = 64
+	if c.link.Begin(max(c.timeout, c.cfg.Limits.StartTimeout), 0) != subprocess.NotInterrupted {
+		return os.ErrDeadlineExceeded
+	}
+	t, body, _, err := c.link.Read(maxReady, nil)
+	if err != nil {
+		return err
+	}
+	r := wire.NewReader(body)
+	switch version := r.Uint(); {
+	case t != protocol.FrameReady || r.Err() != nil:
+		return frame.ErrInvalid
+	case version != protocol.Version:
+		return &refusal{failure: &outcome.Failure{Kind: outcome.Invalid,
+			Message: fmt.Sprintf("a later release of farm has built the program (protocol %d; this worker has %d): upgrade the workers", version, protocol.Version)}}
+	}
+	c.ready = true
+	c.meter.Ready()
+	return nil
+}
+
+// handle handles a frame that precedes the response.
+func (c *exchange) handle(t byte, body []byte) error {
+	switch t {
+	case protocol.FrameProgress:
+		r := wire.NewReader(body)
+		progress := &api.Progress{Task: c.attempt.Task, Attempt: c.attempt.Number, Done: r.Int(), Total: r.Int()}
+		if err := r.Done(); err != nil {
+			return err
+		}
+		c.agent.Progress(progress)
+		return nil
+	case protocol.FrameNextInput:
+		c.link.NextInput()
+		return nil
+	case protocol.FrameCheckpoint:
+		return c.checkpoints.Add(c.link, protocol.FrameReply, body)
+	case protocol.FrameSubmit:
+		id, err := c.submit(body)
+		if err != nil {
+			return err
+		}
+		return c.link.Reply(protocol.FrameReply, []byte(id), nil)
+	case protocol.FrameClean:
+		c.findLostFile()
+		err := c.ownFolder().Prepare(c.ctx, c.contents())
+		c.watch()
+		if err != nil {
+			return &refusal{err: err}
+		}
+		c.link.NextInput()
+		return c.link.Reply(protocol.FrameReply, nil, nil)
+	}
+	return frame.ErrInvalid
+}
+
+// takeResponse checks a response, and adds its results to the attempt.
+func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
+	waiting := len(c.request.Inputs)
+	resp, err := protocol.ReadResponse(body, max(waiting, 1))
+	switch {
+	case err != nil:
+		return true, err
+	case resp.Refusal != "" && (c.request.Call == "" || resp.Number == c.requests):
+		return true, &refusal{failure: &outcome.Failure{Kind: outcome.Compile, Message: resp.Refusal, Permanent: true}}
+	case c.request.Call == "", resp.Number != c.requests, len(resp.Results) < waiting && (!resp.Spent || len(resp.Results) == 0), len(resp.Type) > maxTypeBytes, !utf8.ValidString(resp.Type):
+		return true, frame.ErrInvalid
+	}
+	c.meter.Allocated(min(max(resp.Allocated, 0), resources.MaxMemory))
+	for _, r := range resp.Results {
+		switch {
+		case r.Error != "":
+			c.results.AddError(text.Valid(r.Error))
+			continue
+		case len(r.JSON) > protocol.MaxResult, len(r.Encoded) > protocol.MaxResult, r.Encoded != nil && !c.request.ForFold,
+			r.Missing == "" && (!plainjson.Valid(r.JSON) || !utf8.Valid(r.JSON)):
+			return true, frame.ErrInvalid
+		}
+		c.results.Add(r.JSON, r.Encoded, text.Valid(r.Missing))
+		c.resultBytes += len(r.JSON) + len(r.Encoded)
+	}
+	if c.resultBytes > outcome.MaxLargeResults {
+		return true, &refusal{failure: outcome.TooManyResults(c.resultBytes, outcome.MaxLargeResults)}
+	}
+	c.results.Type, c.tidy = resp.Type, resp.Tidy && c.request.Folder != protocol.FolderForOneCall
+	c.request.Inputs, c.request.Skipped = c.request.Inputs[min(len(resp.Results), waiting):], len(c.results.JSON)
+	return resp.Spent, nil
+}
+
+// ending returns the failure or the worker's error for the result of converse.
+func (c *exchange) ending(err error) (*outcome.Failure, error) {
+	if err == nil {
+		return nil, nil
+	}
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return r.failure, r.err
+	}
+	isMain := c.request.Call == ""
+	broken := errors.Is(err, frame.ErrInvalid) || errors.Is(err, wire.ErrCorrupt)
+	if !broken && !errors.Is(err, os.ErrDeadlineExceeded) { // the process has closed a pipe, usually by its end
+		patience := subprocess.DeathTimeout
+		if isMain && c.ready {
+			patience = time.Until(c.link.Deadline())
+		}
+		select {
+		case <-c.child.Done():
+		case <-c.ctx.Done():
+		case <-time.After(patience):
+			if broken = !isMain; isMain {
+				err = os.ErrDeadlineExceeded
+			}
+		}
+	}
+	c.kill()
+	switch c.death.BrokeProtocol = broken; {
+	case c.ctx.Err() != nil:
+		return outcome.Stopped(), nil //nolint:nilerr // a stop is an outcome
+	case errors.Is(err, os.ErrDeadlineExceeded) && !c.ready:
+		return &outcome.Failure{Kind: outcome.Timeout, Message: fmt.Sprintf("the init functions of the program have not ended after %v", max(c.timeout, c.cfg.Limits.StartTimeout))}, nil
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return outcome.TimedOut(c.timeout), nil
+	case isMain && !broken && c.death.Status.Exited() && c.death.Status.ExitStatus() == 0:
+		c.request.Inputs = nil
+		return nil, nil
+	case c.requests > 1 && (broken || c.death.Status.ExitStatus() == subprocess.ExitProtocol):
+		return nil, errStale
+	}
+	return c.cause(c.process), nil
+}

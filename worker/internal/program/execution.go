@@ -1,0 +1,287 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"time"
+
+	"farm/api"
+	"farm/internal/agent/attempts"
+	"farm/internal/program/protocol"
+	"farm/internal/sandbox"
+	"farm/internal/taskopts"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
+	"farm/worker/internal/workdir"
+)
+
+// troubleDelay is the time for which a slot stays occupied after a fault of the worker, so that other workers get the task.
+const troubleDelay = time.Second
+
+// execution is one attempt. Its goroutine owns all fields that the agent's lock does not guard.
+type execution struct {
+	*Executor
+	attempt *attempts.Attempt
+	ctx     context.Context // ends with an interruption
+	cancel  context.CancelFunc
+
+	attached *api.Attachments // of the task and its job
+	identity identity
+	grants   sandbox.Grants
+	timeout  time.Duration
+	memory   int64
+	request  protocol.Request // with the inputs that have no result yet
+
+	results        outcome.Results
+	resultBytes    int
+	reserved       int64 // bytes of the budget that the results use
+	subtasks       subtasks
+	stdout, stderr subprocess.Capture
+	usage          api.Usage
+	lostFile       string // a file that a call has created, if the task keeps none
+
+	// The agent's lock guards these fields. The goroutine of the execution can read process without it.
+	process      *process // nil unless the attempt has one that has started
+	interruption subprocess.Interruption
+}
+
+// Start implements agent.Execution.
+func (x *execution) Start(a *attempts.Attempt) {
+	in, work, grant := a.Assign, a.Work, x.agent.Granted(a)
+	own, job := in.GetAttached(), a.JobSpec.GetAttached()
+	x.attempt = a
+	x.ctx, x.cancel = context.WithCancel(context.Background())
+	x.attached = &api.Attachments{Program: own.GetProgram(), Shared: cmp.Or(own.GetShared(), job.GetShared()), Input: own.GetInput()}
+	if len(x.attached.Program) == 0 {
+		x.attached.Program = job.GetProgram()
+	}
+	x.identity = identity{token: in.By, executable: string(x.executable().GetHashes()), shared: string(x.attached.Shared.GetHashes()),
+		grants: strings.Join(in.Grants, "\n"), cpus: int(grant.CPUs), memory: grant.Memory}
+	x.timeout, x.memory = cmp.Or(time.Duration(max(in.Timeout, 0)), x.cfg.Limits.Timeout), cmp.Or(grant.Memory, x.cfg.Limits.MemoryBytes)
+	x.request = protocol.Request{Task: a.Task, Job: in.Job, Args: work.Args, CPUs: int(grant.CPUs), Memory: grant.Memory, Units: grant.Units,
+		Attempt: a.Number - min(work.DividedAfter, a.Number-1), // attempts with other inputs do not count for the code
+		Call:    cmp.Or(work.Call, a.JobSpec.GetCall()), Inputs: work.Inputs, ForFold: a.JobSpec.GetFoldCall() != "", Strict: a.JobSpec.GetStrict()}
+	if at := taskopts.ScheduledFor(a.Task); !at.IsZero() {
+		x.request.ScheduledFor = at.UnixNano()
+	}
+	if x.request.Call != "" {
+		x.process = x.takeIdle(x.identity)
+	}
+	if x.running[x] = struct{}{}; grant.Memory > 0 {
+		x.withMemory++
+	}
+	x.freeBookedMemory()
+	x.busy.Go(x.run)
+}
+
+// executable returns the program for this machine, or nil.
+func (x *execution) executable() *api.Manifest {
+	for _, e := range x.attached.Program {
+		if e.Arch == runtime.GOARCH {
+			return e.Content
+		}
+	}
+	return nil
+}
+
+// Cancel implements agent.Execution. Compiled code cannot be stopped, so its process ends.
+func (x *execution) Cancel() { x.interrupt(subprocess.Stopped) }
+
+// Discard implements agent.Execution.
+func (x *execution) Discard() { x.interrupt(subprocess.Discarded) }
+
+func (x *execution) interrupt(reason subprocess.Interruption) {
+	x.interruption = max(x.interruption, reason)
+	x.cancel()
+	if x.process != nil {
+		x.process.link.Interrupt(reason)
+	}
+}
+
+// run runs the attempt and reports its end.
+func (x *execution) run() {
+	defer x.cancel()
+	var report attempts.Report
+	f, err := x.callAll()
+	if err == nil {
+		report, err = x.report(f)
+	}
+	if err != nil {
+		x.dropProcess()
+		if f = x.failureOf(err); f != nil {
+			report, _ = x.report(f) // only a success can cause an error
+		} else {
+			x.cfg.Log.Error("cannot run a program, so the task goes back to the farm", "task", x.attempt.Task, "error", err)
+			x.cfg.Budget.Release(x.reserved)
+			select {
+			case <-time.After(troubleDelay):
+			case <-x.ctx.Done():
+			}
+		}
+	}
+	if p := x.process; p != nil && !p.rest() {
+		x.dropProcess()
+	}
+	x.agent.Lock()
+	defer x.agent.Unlock()
+	if delete(x.running, x); x.identity.memory > 0 {
+		x.withMemory--
+	}
+	if report.Complete != nil {
+		x.agent.Finish(x.attempt, report)
+	} else {
+		x.agent.Return(x.attempt)
+	}
+	if p := x.process; p != nil {
+		x.process = nil
+		x.countCPU(p, p.cpu)
+		p.link.Reset()
+		x.putIdle(p)
+	}
+	x.agent.Dispatch()
+}
+
+// failureOf returns the failure for an error of the worker's own steps, or nil if the task is not to blame.
+func (x *execution) failureOf(err error) *outcome.Failure {
+	if x.ctx.Err() != nil {
+		return outcome.Stopped()
+	}
+	if e, ok := errors.AsType[*workdir.TaskError](err); ok {
+		return &outcome.Failure{Kind: outcome.Limit, Message: e.Error(), Permanent: e.Permanent}
+	}
+	if e, ok := errors.AsType[*sandbox.StartError](err); ok && blamesProgram(e.Err) {
+		return &outcome.Failure{Kind: outcome.Crash, Message: fmt.Sprintf("the program cannot start on linux/%s: %v", runtime.GOARCH, e.Err), Permanent: true}
+	}
+	return nil
+}
+
+// callAll runs the task in as many processes as its inputs need. It returns the reason why the task as a whole has
+// failed, or an error of the worker's own steps. The last process stays in x.process, also if it is dead.
+func (x *execution) callAll() (f *outcome.Failure, err error) {
+	if x.executable() == nil {
+		return &outcome.Failure{Kind: outcome.Invalid, Message: "the program is not built for linux/" + runtime.GOARCH + ": build it for the architectures of the workers", Permanent: true}, nil
+	}
+	if x.grants, err = x.cfg.Grants.Select(x.attempt.Assign.Grants); err != nil {
+		return nil, err
+	}
+	if x.request.After, err = x.dependencies(); err != nil {
+		return nil, err
+	}
+	for {
+		if err := x.prepare(); err != nil {
+			return nil, err
+		}
+		if f, err = x.useProcess(); f == nil && err == nil && !x.process.tidy {
+			x.findLostFile()
+		}
+		switch {
+		case errors.Is(err, errStale): // only the first process comes from the pool
+			x.results, x.resultBytes, x.subtasks = outcome.Results{}, 0, subtasks{}
+		case f != nil || err != nil || len(x.request.Inputs) == 0:
+			return f, err
+		}
+		x.dropProcess()
+	}
+}
+
+// findLostFile sets lostFile if the last call has created a file. It ends the watch of the folder.
+func (x *execution) findLostFile() {
+	if !x.attempt.Work.KeepFiles && x.lostFile == "" {
+		x.lostFile = x.process.ownFolder().Created(x.ctx)
+	}
+}
+
+// contents returns the files and links of the private folder.
+func (x *execution) contents() workdir.Contents {
+	return workdir.Contents{Shared: x.attached.Shared, Input: x.attached.Input, Links: x.grants.Links()}
+}
+
+// prepare gives the attempt a process with a prepared folder.
+func (x *execution) prepare() (err error) {
+	forOneCall := x.attached.Input != nil || x.attempt.Work.KeepFiles
+	if x.request.Folder = protocol.FolderPrepared; forOneCall {
+		x.request.Folder = protocol.FolderForOneCall
+	}
+	switch p := x.process; {
+	case p == nil:
+	case !p.alive():
+		x.dropProcess()
+	case p.tidy && !forOneCall:
+		x.request.Folder = protocol.FolderUnchanged
+		return nil
+	default:
+		return p.ownFolder().Prepare(x.ctx, x.contents())
+	}
+	p := &process{identity: x.identity}
+	defer func() {
+		if err != nil {
+			p.close()
+		}
+	}()
+	if p.executable, err = x.cfg.Dir.Executable(x.ctx, x.executable()); err != nil {
+		return err
+	}
+	if p.folder, err = x.cfg.Dir.Take(x.attached.Shared); err != nil {
+		return err
+	}
+	if err = p.folder.Prepare(x.ctx, x.contents()); err != nil {
+		p.folder.Remove()
+		p.folder = nil
+		return err
+	}
+	if err = x.start(p); err != nil {
+		return err
+	}
+	x.agent.Lock()
+	defer x.agent.Unlock()
+	x.process = p
+	p.link.Interrupt(x.interruption)
+	return nil
+}
+
+// dropProcess ends the process of the attempt, if it has one.
+func (x *execution) dropProcess() {
+	p := x.process
+	if p == nil {
+		return
+	}
+	x.agent.Lock()
+	x.process = nil
+	x.countCPU(p, p.cpu)
+	x.agent.Unlock()
+	p.close()
+}
+
+// useProcess makes one exchange with the process, and adds its output and its usage to the attempt. It kills a
+// process that must not be used again.
+func (x *execution) useProcess() (*outcome.Failure, error) {
+	p := x.process
+	p.output.Resume(subprocess.OutputOf(x.agent, x.attempt), x.stdout, x.stderr)
+	p.meter.Begin()
+	f, spent, err := x.exchange(p)
+	if f != nil || err != nil {
+		p.kill()
+	}
+	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit())
+	p.cpu += time.Duration(used.Cpu)
+	x.usage.Cpu, x.usage.PeakMemory = x.usage.Cpu+used.Cpu, max(x.usage.PeakMemory, used.PeakMemory)
+	// The sandbox misses a short peak. A peak that the heap cannot explain consists of mapped files.
+	if f == nil && err == nil && p.meter.Exceeded() && p.meter.AllocatedBytes() > x.memory {
+		f = outcome.OutOfMemory(x.memory)
+	}
+	if spent || f != nil || p.meter.Resident()-p.meter.Fresh.Resident > x.cfg.Limits.RecycleBytes || p.death == nil && !p.meter.Suits(x.identity.memory) {
+		p.kill()
+	}
+	x.stdout, x.stderr = p.output.End(false)
+	// The reason for log.Fatal in a function is in standard error, which a job does not show. Its end is unknown after a cut.
+	if f != nil && f.Kind == outcome.Exit && x.request.Call != "" && x.stderr.Total == int64(len(x.stderr.Kept)) {
+		var last subprocess.Tail
+		last.Add(x.stderr.Kept)
+		f.Message += last.Text()
+	}
+	return f, err
+}

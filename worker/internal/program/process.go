@@ -1,0 +1,191 @@
+package program
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"farm/internal/program/protocol"
+	"farm/internal/sandbox"
+	"farm/internal/sandbox/confine"
+	"farm/internal/sys/gcpace"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
+	"farm/worker/internal/workdir"
+)
+
+// subject names the user's code in errors, and is its os.Args[0].
+const subject = "program"
+
+// process is a running program with its folder. One goroutine at a time uses it; the others only interrupt its link
+// and measure its child.
+type process struct {
+	identity   identity
+	executable *workdir.Cached
+	folder     *workdir.Folder
+
+	child  *sandbox.Process
+	link   *subprocess.Link
+	output *subprocess.Output
+	meter  *subprocess.Meter
+
+	ready       bool              // it has sent its first frame
+	death       *subprocess.Death // nil while it lives
+	killsBefore uint64            // result of confine.MemoryKills at its start
+	cpu         time.Duration     // its processor time up to which attempts have reported it
+	tidy        bool              // it claims that its folder needs no preparation for a task without input files
+	requests    uint64            // number of the last one
+	buf         []byte            // for requests
+
+	// The worker watches the folder whenever it does not use it itself, also between tasks.
+	fileBytes int64                 // as in Config
+	stopWatch func()                // nil while it does not
+	hiddenAt  time.Time             // when watch has last measured the deleted files
+	exceeded  atomic.Pointer[error] // the program has written too much, and was killed
+
+	// The agent's lock guards these fields.
+	idleSince  time.Time
+	countedCPU time.Duration // its processor time up to which the use of the worker has it
+}
+
+// start starts the child of a process that has its executable and its folder.
+func (x *execution) start(p *process) error {
+	pipes, err := subprocess.NewPipes(x.cfg.Stored.KeptOutput())
+	if err != nil {
+		return err
+	}
+	processors := cmp.Or(min(p.identity.cpus, runtime.NumCPU()), runtime.GOMAXPROCS(0))
+	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.cfg.Limits.StackBytes}
+	p.killsBefore = confine.MemoryKills()
+	p.child, err = sandbox.StartProgram(sandbox.Program{
+		Path: p.executable.Path,
+		Args: append([]string{subject}, x.attempt.Work.Argv...),
+		Env: []string{protocol.Variable + "=" + setting.String(), "TZ=UTC", "TMPDIR=" + p.folder.Temp(), "HOME=" + p.folder.Temp(),
+			fmt.Sprint("GOMAXPROCS=", processors), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory))},
+		Folders: []string{p.folder.Path(), p.folder.Temp()},
+		Grants:  x.grants,
+		Stdout:  pipes.Stdout, Stderr: pipes.Stderr,
+		Files:     []*os.File{pipes.Requests, pipes.Responses},
+		FileBytes: x.cfg.FileBytes,
+		Limits:    sandbox.Limits{Memory: x.sizeLimit().Resident, Mapped: int64(confine.DataLimit(x.sizeLimit().Mapped, processors))},
+	})
+	if err := pipes.Started(err); err != nil {
+		return err
+	}
+	p.link, p.output, p.meter = pipes.Link, pipes.Output, subprocess.NewMeter(p.child.Pid())
+	p.fileBytes, p.hiddenAt = x.cfg.FileBytes, time.Now()
+	return nil
+}
+
+// runtimeBytes is about the memory that the Go runtime maps before a program allocates anything.
+const runtimeBytes = 64 << 20
+
+// sizeLimit returns the size of the process beyond which the attempt fails.
+func (x *execution) sizeLimit() subprocess.Size {
+	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory), Mapped: runtimeBytes + subprocess.Mappable(x.memory)}
+}
+
+// watch begins to limit the size of the program's folder. Further calls have no effect until ownFolder.
+func (p *process) watch() {
+	if p.stopWatch != nil {
+		return
+	}
+	exceeded := func(err error) {
+		p.exceeded.Store(&err)
+		p.child.Kill()
+	}
+	p.stopWatch = p.folder.Watch(p.child.HiddenBytes, exceeded)
+	if time.Since(p.hiddenAt) > time.Second { // short watches end before their first measurement, and cleaning frees no open file
+		if p.hiddenAt = time.Now(); p.fileBytes > 0 && p.child.HiddenBytes() > p.fileBytes {
+			exceeded(&workdir.TaskError{Err: fmt.Errorf("the program keeps more than %d MiB of deleted files open (--folder-size)", p.fileBytes>>20)})
+		}
+	}
+}
+
+// ownFolder ends the watch, and returns the folder for the worker's use.
+func (p *process) ownFolder() *workdir.Folder {
+	if p.stopWatch != nil {
+		p.stopWatch()
+		p.stopWatch = nil
+	}
+	return p.folder
+}
+
+// rest prepares a process for the pool. It reports whether the process can be used again.
+func (p *process) rest() bool {
+	if p.death != nil || !p.tidy && p.ownFolder().Clean() != nil {
+		return false
+	}
+	p.watch()
+	return true
+}
+
+// alive reports whether the child has not ended yet.
+func (p *process) alive() bool {
+	select {
+	case <-p.child.Done():
+		return false
+	default:
+		return true
+	}
+}
+
+// kill ends the child, and records its death.
+func (p *process) kill() {
+	if p.death != nil {
+		return
+	}
+	p.child.Usage() // records its peak
+	p.child.Kill()
+	exit := p.child.Wait()
+	status := syscall.WaitStatus(exit.Code << 8)
+	if exit.Signal != 0 {
+		status = syscall.WaitStatus(exit.Signal)
+	}
+	p.death = &subprocess.Death{Status: status, CPU: exit.CPU, Peak: exit.Peak, CrashMessage: p.output.CrashMessage(),
+		MemoryKill: confine.MemoryKills() > p.killsBefore}
+}
+
+// close ends the child, and releases all that the process has.
+func (p *process) close() {
+	if p.child != nil {
+		p.child.Kill()
+		p.child.Wait()
+		p.link.Close()
+		p.output.Close()
+		p.meter.Close()
+	}
+	if p.folder != nil {
+		p.ownFolder().Release()
+	}
+	if p.executable != nil {
+		p.executable.Release()
+	}
+}
+
+// cause returns the failure for a process that has died, or that has broken the protocol.
+func (x *execution) cause(p *process) *outcome.Failure {
+	switch exceeded := p.child.Wait().Exceeded; {
+	case errors.Is(exceeded, sandbox.ErrMemory):
+		return outcome.OutOfMemory(x.memory)
+	case exceeded != nil:
+		return &outcome.Failure{Kind: outcome.Limit, Message: exceeded.Error()}
+	}
+	d := p.death
+	f := d.Describe("the "+subject, x.memory, x.cfg.Limits.StackBytes)
+	if f.Kind == outcome.Crash {
+		f.Stack = d.Stack()
+	}
+	switch isMain := x.request.Call == ""; {
+	case isMain && !d.BrokeProtocol && d.Status.Exited() && (f.Kind == outcome.Exit || d.Status.ExitStatus() == subprocess.ExitProtocol):
+		f.Kind, f.Message = outcome.Exit, fmt.Sprintf("the program ended with exit status %d", d.Status.ExitStatus())
+	case !p.ready && f.Kind != outcome.Memory:
+		f.Message = "the program failed while it started: " + f.Message
+	}
+	return f
+}

@@ -1,0 +1,218 @@
+package workdir
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/chunk/bundle"
+	"farm/internal/sys/openfiles"
+)
+
+// memoryBytes is the greatest size of a bundle that waits in memory for its upload.
+const memoryBytes = 32 << 10
+
+// spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits for room.
+var spoolBytes = [attempts.Lanes]int64{attempts.Small: 512 << 20, attempts.Large: 2 * bundle.MaxSize}
+
+// output is a file or an empty folder that a call has created.
+type output struct {
+	bundle.Entry
+	stamp stamp
+}
+
+// Collect adds the files that the call has created or changed to its report. It copies them, so the folder
+// is free afterwards. The report must then reach agent.Agent.Finish, or the caller must call its Release.
+func (f *Folder) Collect(ctx context.Context, r *attempts.Report) error {
+	c := collector{Folder: f, ctx: ctx}
+	if err := c.list(); err != nil || len(c.found) == 0 {
+		return err
+	}
+	if c.index.Size() > memoryBytes {
+		return c.spool(r)
+	}
+	b := bytes.NewBuffer(make([]byte, 0, c.index.Size()))
+	if err := c.write(b); err != nil {
+		return err
+	}
+	r.Files = io.NewSectionReader(bytes.NewReader(b.Bytes()), 0, c.index.Size())
+	return nil
+}
+
+// Created returns the name of one regular file that the call has created or changed, or "" if it finds none.
+func (f *Folder) Created(ctx context.Context) string {
+	c := collector{Folder: f, ctx: ctx, oneFile: true}
+	if !errors.Is(c.list(), errFoundFile) {
+		return ""
+	}
+	return c.found[len(c.found)-1].Name
+}
+
+var errFoundFile = errors.New("the call has created a file")
+
+type collector struct {
+	*Folder
+	ctx     context.Context
+	oneFile bool // list ends with errFoundFile at the first file, and skips entries that Collect refuses
+	found   []output
+	index   bundle.Index
+}
+
+// list fills found and index.
+func (c *collector) list() error {
+	top, err := enterOwn(c.path, c.work, toRead)
+	if err != nil {
+		return err
+	}
+	defer top.close()
+	if _, err := c.find(top, ""); err != nil {
+		return err
+	}
+	slices.SortFunc(c.found, func(a, b output) int { return bundle.Compare(a.Name, b.Name) })
+	for _, o := range c.found {
+		if err := c.index.Add(o.Entry); err != nil {
+			return taskErrorf("cannot keep the created files: %w", err)
+		}
+	}
+	return nil
+}
+
+// find lists the outputs in a folder, whose name with a slash is prefix.
+func (c *collector) find(folder openFolder, prefix string) (empty bool, err error) {
+	empty = true
+	err = folder.each(func(base string) error {
+		empty = false
+		if len(c.found) > bundle.MaxFiles {
+			return taskErrorf("cannot keep the created files: there are more than %d; keep such data in a granted folder", bundle.MaxFiles)
+		}
+		if err := c.ctx.Err(); err != nil {
+			return err
+		}
+		err := c.examine(folder, base, prefix+base)
+		if _, refused := errors.AsType[*TaskError](err); refused && c.oneFile {
+			return nil
+		}
+		return err
+	})
+	return empty, err
+}
+
+func (c *collector) examine(folder openFolder, base, name string) error {
+	if err := bundle.CheckName(name); err != nil {
+		return taskErrorf("cannot keep the created files: %w", err)
+	}
+	s, err := stampAt(folder.fd, base)
+	if err == nil && s.isFile() && s.mode&0o400 == 0 {
+		if err = chmodAt(folder.fd, base, s.mode&0o777|0o400); err == nil {
+			s, err = stampAt(folder.fd, base)
+		}
+	}
+	switch p := c.placedAt(name); {
+	case err != nil:
+		return err
+	case s.isFolder():
+		child, err := enter(folder.fd, base, toRead)
+		if err != nil {
+			return changedWhileRead(name, err)
+		}
+		defer child.close()
+		empty, err := c.find(child, name+"/")
+		if err == nil && empty && (p == nil || p.Kind != bundle.Folder) {
+			c.found = append(c.found, output{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}})
+		}
+		return err
+	case s.isFile():
+		e := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(s.mode)), Size: s.size}
+		if p == nil || e != p.Entry || s.id != p.stamp.id || s.modified != p.stamp.modified || !c.hasContent(folder.fd, base, s, p) {
+			if c.found = append(c.found, output{e, s}); c.oneFile {
+				return errFoundFile
+			}
+		}
+		return nil
+	case c.links[name] != "":
+		return nil
+	}
+	return taskErrorf("cannot keep %q, because it is %s; create only regular files and folders, and put other things into $TMPDIR",
+		name, bundle.Describe(s.fileType()))
+}
+
+// changedWhileRead returns the error of the task for a file that is not as it was listed. It keeps an err that no
+// change of the folder explains, such as one of the disk.
+func changedWhileRead(name string, err error) error {
+	if errno, ok := errors.AsType[unix.Errno](err); ok && !slices.Contains([]unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.EACCES, unix.ENXIO}, errno) {
+		return err
+	}
+	return taskErrorf("%q changed after the end of the call; finish all writing before the call returns", name)
+}
+
+// spool writes the bundle into a file without a name, which the report keeps open.
+func (c *collector) spool(r *attempts.Report) error {
+	size := c.index.Size()
+	lane := attempts.LaneOf(size)
+	room := c.dir.spoolRoom[lane]
+	// Each bundle counts with a minimum, which limits the open files.
+	weight := max(size, spoolBytes[lane]/int64(openfiles.Bundles*c.dir.cfg.Slots))
+	if err := room.Acquire(c.ctx, weight); err != nil {
+		return err
+	}
+	file, err := os.OpenFile(c.dir.newPath(), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		room.Release(weight)
+		return err
+	}
+	free := func() {
+		_ = file.Close() // nobody needs its content
+		room.Release(weight)
+	}
+	if err := cmp.Or(os.Remove(file.Name()), c.write(file)); err != nil {
+		free()
+		return err
+	}
+	previous := r.Release
+	r.Files = io.NewSectionReader(file, 0, size)
+	r.Release = func() {
+		if previous != nil {
+			previous()
+		}
+		go free() // the agent holds its lock, and freeing a large file takes a while
+	}
+	return nil
+}
+
+// write writes the bundle. Each file must still be as find has seen it.
+func (c *collector) write(w io.Writer) error {
+	root, err := c.openRoot()
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	_, err = c.index.Write(w, func(i int, w io.Writer) error { return c.copy(root, c.found[i], w) })
+	return err
+}
+
+func (c *collector) copy(root *os.Root, o output, w io.Writer) error {
+	file, err := root.OpenFile(o.Name, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
+	if err != nil {
+		return changedWhileRead(o.Name, err)
+	}
+	defer file.Close()
+	if s, err := stampOfOpen(int(file.Fd())); err != nil || s != o.stamp {
+		return changedWhileRead(o.Name, err)
+	}
+	n, err := io.Copy(w, io.LimitReader(cancellable{c.ctx, file}, o.Size))
+	if err != nil {
+		return err
+	}
+	if s, err := stampOfOpen(int(file.Fd())); err != nil || s != o.stamp || n != o.Size {
+		return changedWhileRead(o.Name, err)
+	}
+	return nil
+}

@@ -1,0 +1,219 @@
+package workdir
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/api"
+	"farm/internal/chunk/bundle"
+)
+
+// tempSuffix follows a folder's path in the path of its temporary folder.
+const tempSuffix = ".tmp"
+
+// bloatedBytes is the size of a directory from which it is not used again. It would stay slow, because some file
+// systems never shrink one.
+const bloatedBytes = 64 << 10
+
+// Folder is the private folder of one call at a time. It is not safe for concurrent use.
+type Folder struct {
+	dir        *Dir
+	path       string
+	work, temp stamp // of the two directories when they were new
+	swept      bool  // no process has had the folder since the last sweep
+	bloated    bool  // see bloatedBytes
+	idleSince  time.Time
+	idleStamps [2]stamp
+
+	sharedKey     string
+	sharedEntries []bundle.Entry
+	shared, input map[string]*placed // by name, also for the folders of files
+	links         map[string]string
+	sweeps        int // number of the last sweep
+
+	newest int64 // the greatest change time of the placed files
+	clock  int64 // a time of the file system before the call began
+}
+
+// Take returns a folder for the caller alone, if possible one that already has these shared files. shared can
+// be nil. The caller must call Prepare before each call, and Release or Remove at the end.
+func (d *Dir) Take(shared *api.Manifest) (*Folder, error) {
+	if f := d.takeIdle(keyOf(shared)); f != nil {
+		if f.stamps() == f.idleStamps {
+			return f, nil
+		}
+		f.Remove() // somebody has touched it meanwhile
+	}
+	f := &Folder{dir: d, path: d.newPath(), swept: true}
+	err := f.create()
+	if errors.Is(err, fs.ErrNotExist) { // somebody has cleaned up the disk
+		err = cmp.Or(makePrivate(d.folders), f.create())
+	}
+	if err != nil {
+		f.Remove()
+		return nil, err
+	}
+	return f, nil
+}
+
+func (d *Dir) takeIdle(key string) *Folder {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i, f := range slices.Backward(d.idle) {
+		if f.sharedKey == key {
+			d.idle = slices.Delete(d.idle, i, i+1)
+			return f
+		}
+	}
+	return nil
+}
+
+// stamps returns the stamps of the two directories. That of a missing one is zero.
+func (f *Folder) stamps() [2]stamp {
+	work, _ := stampAt(unix.AT_FDCWD, f.Path())
+	temp, _ := stampAt(unix.AT_FDCWD, f.Temp())
+	return [2]stamp{work, temp}
+}
+
+func (d *Dir) newPath() string {
+	return filepath.Join(d.folders, strconv.FormatInt(d.names.Add(1), 36))
+}
+
+func (f *Folder) create() (err error) {
+	if f.work, err = makeFolder(f.Path()); err == nil {
+		f.temp, err = makeFolder(f.Temp())
+	}
+	return err
+}
+
+func makeFolder(path string) (stamp, error) {
+	if err := os.Mkdir(path, 0o777); err != nil {
+		return stamp{}, err
+	}
+	return stampAt(unix.AT_FDCWD, path)
+}
+
+// Path returns the absolute path of the working directory. It stays the same directory until Release or Remove.
+func (f *Folder) Path() string { return f.path }
+
+// Temp is like Path, for TMPDIR. It is outside Path.
+func (f *Folder) Temp() string { return f.path + tempSuffix }
+
+var errReplaced = &TaskError{Err: errors.New("the task has removed or replaced its folder")}
+
+// enterOwn opens one of the two directories of a folder.
+func enterOwn(path string, created stamp, needed uint32) (openFolder, error) {
+	top, err := enter(unix.AT_FDCWD, path, needed)
+	switch {
+	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP):
+		return top, errReplaced
+	case err == nil && top.id != created.id:
+		top.close()
+		return top, errReplaced
+	}
+	return top, err
+}
+
+// openRoot returns the working directory as a root.
+func (f *Folder) openRoot() (*os.Root, error) {
+	root, err := os.OpenRoot(f.path)
+	if err != nil {
+		return nil, err
+	}
+	if s, err := stampIn(root, "."); err != nil || s.id != f.work.id {
+		return nil, cmp.Or[error](err, errReplaced, root.Close())
+	}
+	return root, nil
+}
+
+// Clean removes the input and the created files of the last call. Prepare does so too, so Clean only frees the
+// disk earlier. After an error the caller must call Remove.
+func (f *Folder) Clean() error {
+	defer f.dir.forgetUse(f)
+	f.input, f.links = nil, nil
+	f.sweeps++
+	return cmp.Or(f.sweepOwn(f.Path(), f.work, f.shared), f.sweepOwn(f.Temp(), f.temp, nil))
+}
+
+func (f *Folder) sweepOwn(path string, created stamp, keep map[string]*placed) error {
+	top, err := enterOwn(path, created, toChange)
+	if err != nil {
+		return err
+	}
+	defer top.close()
+	f.bloated = f.bloated || keep == nil && top.size > bloatedBytes
+	return f.sweep(top, "", keep)
+}
+
+// sweep removes everything from a folder but the unchanged files of keep, and marks those as present. prefix is
+// the folder's name with a slash.
+func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed) error {
+	if err := folder.reset(f.work); err != nil {
+		return err
+	}
+	return folder.each(func(name string) error {
+		p := keep[prefix+name]
+		if p == nil {
+			return removeAll(folder.fd, name)
+		}
+		s, err := stampAt(folder.fd, name)
+		switch {
+		case err != nil:
+			return err
+		case p.Kind == bundle.Folder && s.isFolder() && s.id.device == f.work.id.device:
+			child, err := enter(folder.fd, name, toChange)
+			if err != nil {
+				return err
+			}
+			defer child.close()
+			p.present = f.sweeps
+			return f.sweep(child, prefix+name+"/", keep)
+		case p.Kind != bundle.Folder && s == p.stamp && f.hasContent(folder.fd, name, s, p):
+			p.present = f.sweeps
+			return nil
+		}
+		return removeAll(folder.fd, name)
+	})
+}
+
+// Release gives the folder back. No process may use it any more. Its paths and the files of its call no longer
+// exist afterwards. The directories wait for another call under a new name, which is much faster than removing and
+// creating them.
+func (f *Folder) Release() {
+	if f.Clean() != nil || f.bloated {
+		f.Remove()
+		return
+	}
+	d, old := f.dir, *f
+	f.path = d.newPath()
+	if cmp.Or(unix.Rename(old.Path(), f.Path()), unix.Rename(old.Temp(), f.Temp())) != nil {
+		old.Remove()
+		f.Remove()
+		return
+	}
+	now := time.Now()
+	f.swept, f.idleSince, f.idleStamps = true, now, f.stamps()
+	d.mu.Lock()
+	d.idle = append(d.idle, f)
+	crowded := f.sharedKey != "" && len(d.idle) > d.cfg.Slots
+	d.mu.Unlock()
+	if crowded {
+		d.expire(now)
+	}
+}
+
+// Remove removes the folder.
+func (f *Folder) Remove() {
+	if err := errors.Join(removeAll(unix.AT_FDCWD, f.Path()), removeAll(unix.AT_FDCWD, f.Temp())); err != nil {
+		f.dir.cfg.Log.Warn("cannot remove the folder of a task", "path", f.path, "error", err)
+	}
+	f.dir.forgetUse(f)
+}

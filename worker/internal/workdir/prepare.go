@@ -1,0 +1,240 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/api"
+	"farm/internal/chunk/bundle"
+)
+
+// Contents lists the files and links that a call finds in its folder.
+type Contents struct {
+	Shared, Input *api.Manifest     // bundles; can be nil
+	Links         map[string]string // paths of granted folders, by their names in the folder
+}
+
+// placed is a file or a folder that the worker has put into a Folder.
+type placed struct {
+	bundle.Entry
+	offset  int64  // of the content in its bundle
+	sum     uint64 // of the content
+	stamp   stamp
+	present int // the last sweep after which it was in its place
+}
+
+// seed is secret, so no call can make two contents with the same sum.
+var seed = maphash.MakeSeed()
+
+func newSum() *maphash.Hash {
+	h := &maphash.Hash{}
+	h.SetSeed(seed)
+	return h
+}
+
+// Prepare gives the folder exactly these contents, and empties the temporary folder. After an error the
+// caller must call Remove.
+func (f *Folder) Prepare(ctx context.Context, c Contents) error {
+	key := keyOf(c.Shared)
+	if key != f.sharedKey {
+		f.sharedKey, f.sharedEntries, f.shared, f.swept = "", nil, nil, f.swept && f.shared == nil
+	}
+	if !f.swept {
+		if err := f.Clean(); err != nil {
+			return err
+		}
+	}
+	f.swept = false
+	if err := f.placeBundles(ctx, c); err != nil {
+		f.sharedKey, f.sharedEntries, f.shared = "", nil, nil // they may be incomplete
+		if errors.Is(err, bundle.ErrInvalid) {
+			return &TaskError{err, true}
+		}
+		return err
+	}
+	f.sharedKey = key
+	return cmp.Or(f.placeLinks(c.Links), f.readClock())
+}
+
+func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
+	var missing []*placed
+	for _, p := range f.shared {
+		if p.present != f.sweeps {
+			missing = append(missing, p)
+		}
+	}
+	needsShared := c.Shared != nil && f.shared == nil || len(missing) > 0
+	if !needsShared && c.Input == nil {
+		return nil
+	}
+	root, err := f.openRoot()
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if needsShared {
+		if err := f.placeShared(ctx, root, c.Shared, missing); err != nil {
+			return fmt.Errorf("shared files: %w", err)
+		}
+	}
+	if c.Input == nil {
+		return nil
+	}
+	value := f.dir.cfg.Download(ctx, c.Input)
+	defer value.Close()
+	r, err := bundle.NewReader(value)
+	if err == nil {
+		if err := bundle.CheckApart(r.Entries, f.sharedEntries); err != nil {
+			return &TaskError{err, true}
+		}
+		f.input, err = f.unpack(root, r)
+	}
+	if err != nil {
+		return fmt.Errorf("input files: %w", err)
+	}
+	return nil
+}
+
+// placeShared copies the missing shared files from the cache, or all if the folder has none.
+func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest, missing []*placed) error {
+	cached, err := f.dir.cache.get(ctx, m)
+	if err != nil {
+		return err
+	}
+	defer cached.Release()
+	file, err := os.Open(cached.Path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if f.shared == nil {
+		var r *bundle.Reader
+		if r, err = bundle.NewReader(cancellable{ctx, file}); err == nil {
+			f.sharedEntries = r.Entries
+			f.shared, err = f.unpack(root, r)
+		}
+	}
+	for _, p := range missing {
+		if err = f.place(root, p, cancellable{ctx, io.NewSectionReader(file, p.offset, p.Size)}); err != nil {
+			break
+		}
+	}
+	if s, statErr := stampOfOpen(int(file.Fd())); statErr != nil || s != cached.stamp {
+		return fmt.Errorf("the file %s of the cache changed while the worker read it", cached.Path)
+	}
+	return err
+}
+
+// unpack places all files of a bundle.
+func (f *Folder) unpack(root *os.Root, r *bundle.Reader) (map[string]*placed, error) {
+	all := make(map[string]*placed, len(r.Entries))
+	return all, r.Each(func(e bundle.Entry, content io.Reader) error {
+		for parent := range bundle.Parents(e.Name) {
+			if all[parent] == nil {
+				all[parent] = &placed{Entry: bundle.Entry{Name: parent, Kind: bundle.Folder}, present: f.sweeps}
+			}
+		}
+		all[e.Name] = &placed{Entry: e, offset: r.Offset}
+		return f.place(root, all[e.Name], content)
+	})
+}
+
+// place creates a file or a folder, and records its state, so that a change is noticed.
+func (f *Folder) place(root *os.Root, p *placed, content io.Reader) (err error) {
+	sum := newSum()
+	p.present = f.sweeps
+	if err := bundle.Create(root, p.Entry, io.TeeReader(content, sum)); err != nil || p.Kind == bundle.Folder {
+		return err
+	}
+	if err := root.Chtimes(p.Name, time.Time{}, earlier()); err != nil {
+		return err
+	}
+	p.sum = sum.Sum64()
+	p.stamp, err = stampIn(root, p.Name)
+	f.newest = max(f.newest, p.stamp.changed)
+	return err
+}
+
+func stampIn(root *os.Root, name string) (stamp, error) {
+	file, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return stamp{}, err
+	}
+	defer file.Close()
+	return stampOfOpen(int(file.Fd()))
+}
+
+func (f *Folder) placeLinks(links map[string]string) error {
+	f.links = links
+	for _, name := range slices.Sorted(maps.Keys(links)) {
+		if f.placedAt(name) != nil {
+			return &TaskError{fmt.Errorf("the granted folder %q has the same name as a file or folder of the task; rename one", name), true}
+		}
+		if err := os.Symlink(links[name], f.path+"/"+name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// placedAt returns the file or folder that the worker has created under a name, or nil.
+func (f *Folder) placedAt(name string) *placed { return cmp.Or(f.input[name], f.shared[name]) }
+
+// readClock reads the time of the file system, unless the last reading is later than all placed files.
+func (f *Folder) readClock() error {
+	if f.newest == 0 || f.clock > f.newest {
+		return nil
+	}
+	if err := os.Chtimes(f.Temp(), time.Time{}, time.Now()); err != nil {
+		return err
+	}
+	s, err := stampAt(unix.AT_FDCWD, f.Temp())
+	f.clock = s.changed
+	return err
+}
+
+// hasContent reports whether a file with the stamp s has the content that the worker has put there. The change
+// time proves that, except for a file that was written in the tick of the clock in which the call began.
+// Then the content decides.
+func (f *Folder) hasContent(dir int, name string, s stamp, p *placed) bool {
+	if s == p.stamp && s.changed < f.clock && !f.dir.volatile {
+		return true
+	}
+	fd, err := openAt(dir, name, 0)
+	if err != nil {
+		return false
+	}
+	file := os.NewFile(uintptr(fd), name)
+	defer file.Close()
+	if now, err := stampOfOpen(fd); err != nil || now != s {
+		return false
+	}
+	sum := newSum()
+	n, err := io.CopyBuffer(sum, io.LimitReader(file, p.Size+1), make([]byte, min(p.Size+1, bufferBytes)))
+	return err == nil && n == p.Size && sum.Sum64() == p.sum
+}
+
+// Names returns the sorted names that Prepare has put at the top of the folder.
+func (f *Folder) Names() []string {
+	names := slices.Collect(maps.Keys(f.links))
+	for _, all := range []map[string]*placed{f.shared, f.input} {
+		for name := range all {
+			if !strings.Contains(name, "/") {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -1,0 +1,194 @@
+package workdir
+
+import (
+	"errors"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/chunk/bundle"
+)
+
+// Limits of what a call writes, in addition to Config.FolderBytes.
+const (
+	// MaxDepth is the greatest number of folders inside each other.
+	MaxDepth = 512
+	// ReserveBytes is the space that calls must leave free on the disk, so that a node there keeps working. On a small
+	// disk it is a third of the size.
+	ReserveBytes = 1 << 30
+	// blameBytes is the least use for which a call can be blamed for a full disk.
+	blameBytes = 16 << 20
+	// entryBytes is the least size with which a file counts, because it needs an inode.
+	entryBytes = 4096
+)
+
+// Times of Watch.
+const (
+	watchInterval = 100 * time.Millisecond
+	// restFactor times the duration of a measurement passes before the next one, unless the free space
+	// suggests a problem.
+	restFactor = 200
+)
+
+// space describes a file system, in bytes.
+type space struct{ free, size int64 }
+
+func spaceOf(path string) (space, error) {
+	var s unix.Statfs_t
+	err := repeat(func() error { return unix.Statfs(path, &s) })
+	return space{int64(s.Bavail * blockBytes(&s)), int64(s.Blocks * blockBytes(&s))}, os.NewSyscallError("statfs", err)
+}
+
+func (s space) low() bool { return s.free < min(ReserveBytes, s.size/3) }
+
+// Watch measures the folder regularly until stop is called. If the call uses more than Config.FolderBytes or
+// fills the disk, Watch calls exceeded once with a *TaskError, in another goroutine. hidden can be nil. It returns
+// the size of the deleted files that the call keeps open. stop waits for a call of these functions that is in
+// progress. Until then the caller must not use the Folder.
+func (f *Folder) Watch(hidden func() int64, exceeded func(error)) (stop func()) {
+	w := &watch{Folder: f, hidden: hidden, exceeded: exceeded}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer = time.AfterFunc(watchInterval, w.tick)
+	return func() {
+		w.stopped.Store(true)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.timer.Stop()
+	}
+}
+
+type watch struct {
+	*Folder
+	hidden   func() int64
+	exceeded func(error)
+	stopped  atomic.Bool
+
+	mu    sync.Mutex // held during a tick
+	timer *time.Timer
+	used  int64     // at the last measurement
+	free  int64     // of the disk at that time
+	next  time.Time // of the next regular measurement
+}
+
+func (w *watch) tick() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.stopped.Load() {
+		return
+	}
+	begun := time.Now()
+	if err := w.check(begun); err != nil {
+		w.exceeded(err)
+		return
+	}
+	w.timer.Reset(max(watchInterval, time.Since(begun)))
+}
+
+func (w *watch) check(now time.Time) error {
+	d := w.dir
+	disk, err := d.space(d.folders)
+	if err != nil {
+		disk = space{} // never low
+	}
+	if now.Before(w.next) && !disk.low() && w.used+w.free-disk.free <= d.cfg.FolderBytes {
+		return nil
+	}
+	before := w.used
+	if w.used, err = w.measure(); err != nil {
+		return err
+	}
+	w.free, w.next = disk.free, now.Add(restFactor*time.Since(now))
+	switch largest := d.recordUse(w.Folder, w.used); {
+	case w.used > d.cfg.FolderBytes:
+		return taskErrorf("the task has written more than %d MiB into its folder, which is the limit of this worker (--folder-size)", d.cfg.FolderBytes>>20)
+	case disk.low() && largest && w.used >= blameBytes && w.used > before:
+		return taskErrorf("the task has written %d MiB into its folder, and the worker's disk has only %d MiB left; write less, or give the worker a larger --work-dir",
+			w.used>>20, disk.free>>20)
+	}
+	return nil
+}
+
+// recordUse reports whether no other call has written more.
+func (d *Dir) recordUse(f *Folder, bytes int64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.users[f] = bytes
+	for _, other := range d.users {
+		if other > bytes {
+			return false
+		}
+	}
+	return true
+}
+
+func (d *Dir) forgetUse(f *Folder) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.users, f)
+}
+
+var (
+	errTooDeep  = taskErrorf("the task has created more than %d folders inside each other, which is the limit", MaxDepth)
+	errMeasured = errors.New("the rest does not matter")
+)
+
+// measure returns the bytes that the call has written, or some number above the limit. Its only error is
+// errTooDeep, because the call changes the folder meanwhile.
+func (w *watch) measure() (int64, error) {
+	m := meter{watch: w, linked: map[fileID]bool{}}
+	if w.hidden != nil {
+		m.bytes = w.hidden()
+	}
+	for prefix, path := range map[string]string{"": w.Path(), "/": w.Temp()} { // no placed name starts with a slash
+		if err := m.folder(unix.AT_FDCWD, path, prefix, 0); errors.Is(err, errTooDeep) {
+			return 0, err
+		}
+	}
+	return m.bytes, nil
+}
+
+type meter struct {
+	*watch
+	bytes  int64
+	linked map[fileID]bool // files with several names that have counted
+}
+
+func (m *meter) folder(dir int, base, prefix string, depth int) error {
+	if depth > MaxDepth {
+		return errTooDeep
+	}
+	folder, err := enter(dir, base, toRead)
+	if err != nil {
+		return err
+	}
+	defer folder.close()
+	return folder.each(func(base string) error {
+		if m.stopped.Load() || m.bytes > m.dir.cfg.FolderBytes {
+			return errMeasured
+		}
+		var st unix.Stat_t
+		if err := statAt(folder.fd, base, &st); err != nil {
+			return err
+		}
+		s, size := stampOf(&st), max(st.Blocks*512, entryBytes)
+		switch p := m.placedAt(prefix + base); {
+		case p != nil && (s == p.stamp || s.isFolder() && p.Kind == bundle.Folder):
+			size = 0
+		case s.isFile() && st.Nlink > 1 && m.linked[s.id]:
+			size = entryBytes
+		case s.isFile() && st.Nlink > 1:
+			m.linked[s.id] = true
+		}
+		if m.bytes += size; !s.isFolder() || s.id.device != folder.id.device {
+			return nil
+		}
+		if err := m.folder(folder.fd, base, prefix+base+"/", depth+1); errors.Is(err, errTooDeep) || errors.Is(err, errMeasured) {
+			return err
+		}
+		return nil
+	})
+}
