@@ -121,7 +121,8 @@ func TestSecuredFarm(t *testing.T) {
 		for refused := false; !refused; {
 			try, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 			_, err := admin.Status(try)
-			if cancel(); err == nil {
+			cancel()
+			if err == nil {
 				t.Fatal("the client of the old worker has reached the new farm")
 			}
 			refused = strings.Contains(err.Error(), "belongs to cluster")
@@ -250,7 +251,8 @@ func testNamespace(t *testing.T, c *tasks.Client) {
 		t.Errorf("a small value: %+v, %v", i, err)
 	}
 	var got []byte
-	if must(t, ns.Get(ctx, "x", &got)); !bytes.Equal(got, large) {
+	must(t, ns.Get(ctx, "x", &got))
+	if !bytes.Equal(got, large) {
 		t.Error("the value has changed")
 	}
 	_, err = ReadNamespace(ctx, bytes.NewReader(file), "larg")

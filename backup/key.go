@@ -38,7 +38,8 @@ func ReadKeys(r io.Reader) (keys []AgeKey, err error) {
 		return nil, fmt.Errorf("a file with keys can have at most %d bytes", MaxKeyBytes)
 	}
 	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		key, ok := parseKey(line)

@@ -71,7 +71,8 @@ func unpack(ctx context.Context, r io.Reader, keys []AgeKey, use func(h *fsm.Bac
 		}
 		in = bufio.NewReader(plain)
 	}
-	if content.r = in; begins(in, zstdMagic) {
+	content.r = in
+	if begins(in, zstdMagic) {
 		z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 		if err != nil {
 			return d, err

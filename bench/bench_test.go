@@ -84,7 +84,8 @@ func keepsCallsInFlight(t *testing.T) {
 	load := func(_ context.Context, done func(error)) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if waiting = append(waiting, done); len(waiting) < inFlight {
+		waiting = append(waiting, done)
+		if len(waiting) < inFlight {
 			return nil // answers only when all calls have arrived
 		}
 		rounds++

@@ -70,7 +70,8 @@ func (x *run) check(ctx context.Context) error {
 		return err
 	}
 	x.checkUsage(ctx)
-	if x.report.Refused = x.mostRefused; x.scenario.needsRefusals && x.mostRefused == 0 {
+	x.report.Refused = x.mostRefused
+	if x.scenario.needsRefusals && x.mostRefused == 0 {
 		x.violate(promiseOnce, "farm refused no late report; either the lost workers reported nothing, or farm accepted their reports")
 	}
 	if x.scenario.needsDamage && x.damagesFound.Load() == 0 {
@@ -233,15 +234,18 @@ func (x *run) checkValues(ctx context.Context, cl *tasks.Client, ops []*Op, ends
 		done := i != nil && i.State == tasks.Succeeded
 		switch o.Kind {
 		case opAdd, opLong, opDelayed, opTwice, opText, opFail, opTimeout, opKill, opNext:
-			if adds[o.Namespace] += 0; done {
+			adds[o.Namespace] += 0
+			if done {
 				adds[o.Namespace]++
 			}
 		case opMove:
-			if moved[o.Namespace] += 0; done {
+			moved[o.Namespace] += 0
+			if done {
 				moved[o.Namespace] += o.Arg
 			}
 		case opAppend:
-			if lists[o.Namespace] = lists[o.Namespace][:len(lists[o.Namespace]):len(lists[o.Namespace])]; done {
+			lists[o.Namespace] = lists[o.Namespace][:len(lists[o.Namespace]):len(lists[o.Namespace])]
+			if done {
 				lists[o.Namespace] = append(lists[o.Namespace], o.Arg)
 			}
 		}

@@ -155,8 +155,11 @@ func (x *run) damage(ctx context.Context, n *node, file string, how func(path st
 		err := x.stop(ctx, n)
 		if err == nil {
 			found = x.verify(ctx, n)
-		} else if found = x.damageMessage(n, from); found == "" { // the node may have found the damage while it stopped
-			return "", err
+		} else {
+			found = x.damageMessage(n, from)
+			if found == "" { // the node may have found the damage while it stopped
+				return "", err
+			}
 		}
 		if found == "" {
 			return what + ": no data was affected", x.cluster.spawn(n)
@@ -177,7 +180,8 @@ func (x *run) awaitReadyOrRefusal(ctx context.Context, n *node, from int64) (str
 		if !n.proc.hasExited() {
 			return x.cluster.problem(ctx) == nil, nil
 		}
-		if said = x.damageMessage(n, from); said == "" {
+		said = x.damageMessage(n, from)
+		if said == "" {
 			said = "the process ended without a message about damage"
 			x.violate(promiseIntact, "%s ended because of damaged data but did not log the damage: %s", n.id, x.cluster.exitDescription(n))
 		}

@@ -145,7 +145,8 @@ func (x *run) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) 
 func (x *run) awaitAcknowledgement(ctx context.Context, acked <-chan time.Duration) error {
 	select {
 	case d := <-acked:
-		if x.recordOutage(d); d > servedLimit {
+		x.recordOutage(d)
+		if d > servedLimit {
 			x.violate(promiseLive, "no new call was acknowledged for %v, the limit is %v", d.Round(time.Millisecond), servedLimit)
 		}
 		return nil

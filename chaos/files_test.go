@@ -21,7 +21,8 @@ func TestFileChecksFindFaults(t *testing.T) {
 	} {
 		dir, files := t.TempDir(), map[string][]byte{"0.out": []byte("begun\n0 a\n"), "1.out": []byte("begun\n1 b\n")}
 		for name, content := range change {
-			if files[name] = []byte(content); content == "" {
+			files[name] = []byte(content)
+			if content == "" {
 				delete(files, name)
 			}
 		}

@@ -69,7 +69,8 @@ func (x *run) checkLedgers(ctx context.Context, cl *tasks.Client, ops []*Op, end
 	}
 	for name := range names { // a last read shows the effects of the last transfers
 		o := &Op{Kind: opPull, Namespace: name, Accounts: allAccounts()}
-		if x.load.pullLedger(ctx, cl, o); o.Outcome != answered {
+		x.load.pullLedger(ctx, cl, o)
+		if o.Outcome != answered {
 			return fmt.Errorf("read %s: %s", name, o.Error)
 		}
 		effective = append(effective, o)

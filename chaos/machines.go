@@ -283,7 +283,8 @@ func interruptMachine(ctx context.Context, x *run, r *rand.Rand, m *marathon, me
 	if err == nil {
 		err = meanwhile()
 	}
-	if x.cluster.net.heal(); err != nil {
+	x.cluster.net.heal()
+	if err != nil {
 		return "", err
 	}
 	if err := passes(len(m.saved) + 2); err != nil {

@@ -68,7 +68,8 @@ func (m *marathon) observe(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	if m.info = i; i.Progress != nil && i.Progress.Done > int64(len(m.saved)) {
+	m.info = i
+	if i.Progress != nil && i.Progress.Done > int64(len(m.saved)) {
 		m.saved = append(m.saved, make([]int, int(i.Progress.Done)-len(m.saved))...)
 		m.saved[len(m.saved)-1] = int(i.Progress.Total)
 	}

@@ -106,7 +106,8 @@ func (n *network) serve(to string, host, port int) error {
 func (n *network) set(r rule, links ...link) {
 	n.mu.Lock()
 	for _, l := range links {
-		if n.rules[l] = r; r == (rule{}) {
+		n.rules[l] = r
+		if r == (rule{}) {
 			delete(n.rules, l)
 		}
 	}

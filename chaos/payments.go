@@ -104,7 +104,8 @@ func (x *run) checkPayments(ctx context.Context, cl *tasks.Client, ops []*Op, en
 		if err := cl.Namespace(ns).Get(limited, "m", &m); err != nil {
 			return fmt.Errorf("%s.m: %w", ns, err)
 		}
-		if sum += m; m != purseTotal+change {
+		sum += m
+		if m != purseTotal+change {
 			x.violate(promiseOnce, "%s.m is %d, want %d after the successful payments", ns, m, purseTotal+change)
 		}
 	}

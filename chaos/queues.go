@@ -473,7 +473,8 @@ func (x *run) checkTimes(list []*tasks.Info, ends map[string]*tasks.Info) {
 	delayed, after := 0, 0
 	for _, i := range list {
 		if d := x.load.requests.tasks[i.ID].Delay; d > 0 {
-			if delayed++; i.Started.Sub(i.Submitted) < d {
+			delayed++
+			if i.Started.Sub(i.Submitted) < d {
 				x.violate(promiseTimes, "task %s started %v after its submission, although its delay is %v", i.ID, i.Started.Sub(i.Submitted), d)
 			}
 		}
@@ -494,7 +495,8 @@ func (x *run) checkTimes(list []*tasks.Info, ends map[string]*tasks.Info) {
 				last = p.Finished
 			}
 			if p.State == tasks.Succeeded {
-				if good++; first.IsZero() || p.Finished.Before(first) {
+				good++
+				if first.IsZero() || p.Finished.Before(first) {
 					first = p.Finished
 				}
 			}

@@ -381,7 +381,8 @@ func (l *load) read(ctx context.Context, c *tasks.Client, o *Op) {
 		}
 	}
 	l.history.answer(o, func(o *Op) {
-		if o.Outcome, o.Value = answered, value; err != nil {
+		o.Outcome, o.Value = answered, value
+		if err != nil {
 			o.Outcome, o.Error = unknown, err.Error()
 		}
 	})
@@ -429,7 +430,8 @@ func (l *load) deepQueue(ctx context.Context, id int, c *tasks.Client) {
 		o := l.history.call(&Op{Client: id, Kind: opAppend, Namespace: name, Task: tasks.NewID(), Arg: i + 1})
 		_, err := c.Submit(ctx, l.withEngine(tasks.Task{ID: o.Task, Namespace: name, Source: fmt.Sprintf("list = append(list, %d)", i+1)}))
 		l.history.answer(o, func(o *Op) {
-			if o.Outcome = answered; err != nil {
+			o.Outcome = answered
+			if err != nil {
 				o.Outcome, o.Error = unknown, err.Error()
 			}
 		})

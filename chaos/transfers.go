@@ -115,7 +115,8 @@ func (l *load) ledgerCall(patient, ctx context.Context, c *tasks.Client, o *Op, 
 		}
 		return
 	}
-	if o.Accounts = r.Perm(ledgerAccounts); o.Kind != opAudit && o.Kind != opPull {
+	o.Accounts = r.Perm(ledgerAccounts)
+	if o.Kind != opAudit && o.Kind != opPull {
 		o.Accounts = o.Accounts[:3]
 	}
 	switch o.Kind {

@@ -44,7 +44,8 @@ func (m *mixed) checkCommands(earlierToken string) {
 		c, err := tasks.Options{Token: text}.Dial(m.ctx, m.nodes.Addrs()...)
 		m.must(err)
 		_, err = c.Submit(m.ctx, commandWithFile)
-		if m.must(c.Close()); !errors.Is(err, want) {
+		m.must(c.Close())
+		if !errors.Is(err, want) {
 			m.t.Errorf("a command of a token: %v, want %v", err, want)
 		}
 	}

@@ -16,7 +16,8 @@ func (m *mixed) checkBackup(number int) {
 		}
 	}
 	var got int
-	if m.must(m.Namespace(restored).Get(m.ctx, "number", &got)); got != number {
+	m.must(m.Namespace(restored).Get(m.ctx, "number", &got))
+	if got != number {
 		m.t.Errorf("the backup has the number %d, want %d", got, number)
 	}
 }

@@ -43,7 +43,8 @@ func (m *mixed) checkNoCheckpoints() {
 	go func() { served <- m.Serve(ctx, mux, tasks.WorkerOptions{}) }()
 	refused, err := tasks.Call[bool](m.ctx, m.Client, name, 1, tasks.Task{})
 	stop()
-	if m.must(errors.Join(err, <-served)); !refused {
+	m.must(errors.Join(err, <-served))
+	if !refused {
 		m.t.Fatal("a handler has a checkpoint")
 	}
 }
@@ -51,7 +52,8 @@ func (m *mixed) checkNoCheckpoints() {
 func (m *mixed) checkCheckpoints() {
 	m.t.Helper()
 	i, err := m.Run(m.ctx, tasks.Task{Namespace: "resuming", Source: resumingCell, Retries: 1, Backoff: -1})
-	if m.must(err); string(i.Value) != "42" {
+	m.must(err)
+	if string(i.Value) != "42" {
 		m.t.Fatalf("the cell continues with %s", i.Value)
 	}
 }

@@ -236,7 +236,8 @@ func (m *mixed) on(i int, fn func()) {
 func (m *mixed) expect(namespace, source, want string) {
 	m.t.Helper()
 	i, err := m.Run(m.ctx, tasks.Task{Namespace: namespace, Source: source})
-	if m.must(err); string(i.Value) != want {
+	m.must(err)
+	if string(i.Value) != want {
 		m.t.Errorf("%s is %s on %s, want %s", source, i.Value, i.Worker, want)
 	}
 }

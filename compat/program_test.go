@@ -47,7 +47,8 @@ func TestReleasedProgram(t *testing.T) {
 		run := exec.CommandContext(t.Context(), shop, command)
 		run.Env = environment
 		out, err := run.CombinedOutput()
-		if got = append(got, out...); err != nil {
+		got = append(got, out...)
+		if err != nil {
 			t.Errorf("shop %s: %v", command, err)
 		}
 	}

@@ -23,7 +23,8 @@ func TestOldLeaderTakesBackARunningCell(t *testing.T) {
 	})
 	m.must(m.nodes.Terminate(newNode))
 	i, err := m.Wait(m.ctx, "long")
-	if m.must(err); string(i.Value) != "42" || i.Attempt != 2 || len(i.Causes) > 0 {
+	m.must(err)
+	if string(i.Value) != "42" || i.Attempt != 2 || len(i.Causes) > 0 {
 		t.Errorf("the task has the value %s, %d attempts and the causes %q", i.Value, i.Attempt, i.Causes)
 	}
 	m.must(m.nodes.Restart(m.ctx, newNode))

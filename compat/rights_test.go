@@ -27,7 +27,8 @@ func TestRightsAndIDsWaitForTheUpgrade(t *testing.T) {
 		m.must(err)
 	}
 	s, err := user.Schedule(m.ctx, tasks.Schedule{Name: "nightly", Spec: "@yearly", Task: tasks.Task{Source: "1"}})
-	if m.must(err); s.TokenExpires.Sub(token.Expires).Abs() > time.Second {
+	m.must(err)
+	if s.TokenExpires.Sub(token.Expires).Abs() > time.Second {
 		t.Errorf("the schedule stops at %v, but its token expires at %v", s.TokenExpires, token.Expires)
 	}
 	try := func(id string) (expired, wide, child, handOver error) {

@@ -42,7 +42,8 @@ func (m *mixed) checkTransactions() {
 func (m *mixed) checkBalances(want ...int) {
 	m.t.Helper()
 	got, err := tasks.Pull[int](m.ctx, m.View("payer", "payee"), "n")
-	if m.must(err); !slices.Equal(got, want) {
+	m.must(err)
+	if !slices.Equal(got, want) {
 		m.t.Fatalf("the balances are %v, want %v", got, want)
 	}
 }

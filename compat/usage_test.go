@@ -7,7 +7,8 @@ func (m *mixed) checkUsage(recorded bool) {
 	m.t.Helper()
 	m.on(newNode, func() {
 		i, err := m.Run(m.ctx, tasks.Task{Source: "n := 0\nfor i := range 3_000_000 {\n\tn += i\n}\nn"})
-		if m.must(err); (i.Usage != tasks.Usage{}) != recorded {
+		m.must(err)
+		if (i.Usage != tasks.Usage{}) != recorded {
 			m.t.Fatalf("the usage is %+v; it should be recorded: %v", i.Usage, recorded)
 		}
 	})

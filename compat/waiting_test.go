@@ -32,7 +32,8 @@ func (m *mixed) updateDespiteConflicts() (tries int) {
 		if err := tx.Namespace("box").Get("n", &n); err != nil {
 			return err
 		}
-		if tries++; tries <= 4 {
+		tries++
+		if tries <= 4 {
 			_, err = m.Submit(m.ctx, tasks.Task{Namespace: "box", Source: "n++"})
 		}
 		return errors.Join(err, tx.Namespace("box").Set("n", n+1))
@@ -72,7 +73,8 @@ func TestWaitingRulesNeedAllNodes(t *testing.T) {
 		}
 		m.expect("", `import "farm"; farm.Send("box", "Put", 1); farm.Send("box", "Put", 2); farm.Send("box", "End"); 0`, "0")
 		m.expect("box", "In.Put(0)", "")
-		if m.expect("pair", "n := 0", ""); m.followsInSeries() {
+		m.expect("pair", "n := 0", "")
+		if m.followsInSeries() {
 			t.Error("at level 2 a transaction is assigned in advance")
 		}
 	})
@@ -96,7 +98,8 @@ func TestWaitingRulesNeedAllNodes(t *testing.T) {
 			m.expect("box", fmt.Sprintf("In.Put(%d)", n), "")
 		}
 		i, err := r.Wait(m.ctx)
-		if m.must(err); string(i.Value) != fmt.Sprint(n) {
+		m.must(err)
+		if string(i.Value) != fmt.Sprint(n) {
 			t.Errorf("receiver %d has got %s", n, i.Value)
 		}
 	}

@@ -73,7 +73,8 @@ func (b *Barrier) Arrive() (round int) {
 		panic("coord: Parties must be at least 1")
 	}
 	round = b.Rounds + 1
-	if b.Arrived++; b.Arrived >= b.Parties {
+	b.Arrived++
+	if b.Arrived >= b.Parties {
 		b.Arrived, b.Rounds = 0, round
 	}
 	return round

@@ -80,7 +80,8 @@ func (b *tab) checkNames(page string) {
 		if n.Ignored || n.Role == nil || !slices.Contains(needName, strings.Trim(string(n.Role.Value), `"`)) {
 			continue
 		}
-		if named++; n.Name == nil || strings.Trim(string(n.Name.Value), `" `) == "" {
+		named++
+		if n.Name == nil || strings.Trim(string(n.Name.Value), `" `) == "" {
 			b.t.Errorf("%s: a %s has no name", page, n.Role.Value)
 		}
 	}

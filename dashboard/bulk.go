@@ -127,7 +127,8 @@ func (d *confirmData) recount(ctx context.Context, c *tasks.Client, f tasks.Filt
 	if err != nil {
 		return err
 	}
-	if d.Rough = page.Next != ""; !d.Rough || len(page.Tasks) > d.Count.Tasks {
+	d.Rough = page.Next != ""
+	if !d.Rough || len(page.Tasks) > d.Count.Tasks {
 		d.Count.Tasks = len(page.Tasks)
 	}
 	return nil
@@ -185,7 +186,8 @@ func (b *bulkChange) record(id string, err error, stopped bool) {
 	case err == nil:
 		p.Changed++
 	case id != "":
-		if p.Refused++; p.Refused <= maxRefusals {
+		p.Refused++
+		if p.Refused <= maxRefusals {
 			p.Refusals = append(p.Refusals, clip(err.Error(), maxMessage))
 		}
 	case stopped:

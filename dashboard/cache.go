@@ -58,7 +58,8 @@ func cached[T any](ctx context.Context, a *account, key string, lifetime time.Du
 func (c *answerCache) reserve(key string) (answer *cachedAnswer, isNew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if answer = c.byKey[key]; answer != nil {
+	answer = c.byKey[key]
+	if answer != nil {
 		return answer, false
 	}
 	if c.byKey == nil || len(c.byKey) >= maxAnswers {

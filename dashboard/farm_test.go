@@ -29,7 +29,8 @@ const patience = 2 * time.Minute
 var atExit []func()
 
 func TestMain(m *testing.M) {
-	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() == "" {
 		haste = 5
 	}
 	m.Run()

@@ -56,7 +56,8 @@ func (f filterForm) At(page string) string {
 // Fields returns the inputs that are common or in use, or else the others.
 func (f filterForm) Fields(visible bool) (fields []filterField) {
 	for i, field := range filterFields {
-		if field.Value = f[field.Name]; visible == (i < commonFields || field.Value != "") {
+		field.Value = f[field.Name]
+		if visible == (i < commonFields || field.Value != "") {
 			fields = append(fields, field)
 		}
 	}
@@ -104,7 +105,8 @@ func parseLabels(text string) (map[string]string, error) {
 
 // parseMoment parses a time or an age. An empty text is the zero time.
 func parseMoment(text string, now time.Time) (time.Time, error) {
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return time.Time{}, nil
 	}
 	if age, err := time.ParseDuration(text); err == nil && age >= 0 {

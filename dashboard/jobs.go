@@ -134,7 +134,8 @@ func loadFailures(ctx context.Context, c *tasks.Client, job string) (*jobFailure
 		if errors.Is(err, tasks.ErrIncomplete) { // the page says so at its top
 			break
 		}
-		if list.More = errors.Is(err, tasks.ErrNotFound) || len(list.Rows) == PageRows; list.More {
+		list.More = errors.Is(err, tasks.ErrNotFound) || len(list.Rows) == PageRows
+		if list.More {
 			break
 		} else if err != nil {
 			return nil, err

@@ -63,7 +63,8 @@ func (t *loginTable) invite(tokenID string, a *account) (code string, err error)
 	count := 0
 	for _, l := range t.bySecret {
 		if l.account == a {
-			if count++; oldest == nil || l.created.Before(oldest.created) {
+			count++
+			if oldest == nil || l.created.Before(oldest.created) {
 				oldest = l
 			}
 		}

@@ -60,7 +60,8 @@ func TestPagesShareAnswers(t *testing.T) {
 		}
 		for i, outdate := range []func(){func() {}, a.answers.clear, func() { time.Sleep(2 * briefly) }} {
 			outdate()
-			if check(t, together(ask, ask, ask)); int(calls.Load()) != i+1 {
+			check(t, together(ask, ask, ask))
+			if int(calls.Load()) != i+1 {
 				t.Errorf("round %d: %d calls", i, calls.Load())
 			}
 		}

@@ -44,7 +44,8 @@ func (q queueRow) Failures() sparkline {
 func newSparkline(counts []int) (s sparkline) {
 	var path strings.Builder
 	for i, n := range counts {
-		if s.Total += n; n > 0 {
+		s.Total += n
+		if n > 0 {
 			fmt.Fprintf(&path, "M%d 20v-%d", 1+120*i/len(counts), max(20*n/slices.Max(counts), 2))
 		}
 	}

@@ -77,7 +77,8 @@ func (p pageRoute) open(ctx context.Context, v *visit) (s *screen, status int) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	s, err := p.load(ctx, v)
-	if status = statusOf(err); err == nil {
+	status = statusOf(err)
+	if err == nil {
 		s.template = p.template
 	} else {
 		s = &screen{template: "error", Title: http.StatusText(status), Data: clip(err.Error(), maxMessage)}

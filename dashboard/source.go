@@ -49,7 +49,8 @@ func markSource(source string, failure *tasks.TaskError) (lines []sourceLine) {
 
 // mark adds an error at a byte of the line.
 func (l *sourceLine) mark(at int, message string) {
-	if l.Errors = append(l.Errors, message); len(l.Errors) > 1 {
+	l.Errors = append(l.Errors, message)
+	if len(l.Errors) > 1 {
 		return
 	}
 	at = min(at, len(l.Before))

@@ -77,7 +77,8 @@ func (t *outputTail) add(o *tasks.Output) {
 	if o.Attempt != t.attempt {
 		t.attempt, t.text, t.cut = o.Attempt, nil, false
 	}
-	if t.text = append(t.text, o.Data...); len(t.text) > maxText {
+	t.text = append(t.text, o.Data...)
+	if len(t.text) > maxText {
 		t.text, t.cut = t.text[len(t.text)-maxText:], true
 	}
 }

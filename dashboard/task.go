@@ -133,7 +133,8 @@ func taskPage(ctx context.Context, v *visit) (*screen, error) {
 	}
 	d := &taskData{Info: t, Outcome: v.outcomeOf(t, maxText)}
 	err = together(func() (err error) {
-		if d.Input, err = v.inputOf(ctx, t); d.Input != nil {
+		d.Input, err = v.inputOf(ctx, t)
+		if d.Input != nil {
 			d.Source = markSource(d.Input.Source, t.Error)
 		}
 		return err

@@ -35,7 +35,8 @@ func timelineOf(t *tasks.Info, attempts *tasks.Timeline) []milestone {
 		if !a.Started.IsZero() {
 			m.Text += ", " + duration(cmp.Or(a.Ended, attempts.Time).Sub(a.Started))
 		}
-		if blocked = a.Outcome == "blocked"; blocked {
+		blocked = a.Outcome == "blocked"
+		if blocked {
 			m.Detail = "the condition of farm.Wait was false, so the attempt had no effect"
 		}
 		line, idle = append(line, m), a.Ended

@@ -104,7 +104,8 @@ func chartsOf(first int, list []json.RawMessage, height int) (charts []chart) {
 		finite := 0
 		s.X = make([]float64, len(s.Y))
 		for i, y := range s.Y {
-			if s.X[i] = float64(first + i); !math.IsNaN(y) && !math.IsInf(y, 0) {
+			s.X[i] = float64(first + i)
+			if !math.IsNaN(y) && !math.IsInf(y, 0) {
 				finite++
 			}
 		}

@@ -36,7 +36,8 @@ func previewVariables(ctx context.Context, ns *tasks.Namespace, list []tasks.Var
 	var loads []func() error
 	var total int64
 	for _, row := range bySize {
-		if total += row.Bytes; total <= maxPreviewBytes {
+		total += row.Bytes
+		if total <= maxPreviewBytes {
 			loads = append(loads, func() error { return row.load(ctx, ns) })
 		}
 	}

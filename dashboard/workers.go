@@ -24,7 +24,8 @@ func totalsOf(workers []tasks.WorkerStatus) workerTotals {
 	t := workerTotals{ByState: map[string]int{}}
 	for i := range workers {
 		w := &workers[i]
-		if t.ByState[w.State]++; w.State == "away" {
+		t.ByState[w.State]++
+		if w.State == "away" {
 			continue
 		}
 		t.Slots, t.Busy = t.Slots+w.Slots, t.Busy+w.Busy

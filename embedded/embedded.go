@@ -169,7 +169,8 @@ func replicaConfig(dir string, places []nodeAddrs, i int, o Options) replica.Con
 	c := replica.Config{ID: fmt.Sprintf("n%d", i+1), Data: filepath.Join(dir, fmt.Sprintf("n%d", i+1)),
 		Listen: places[i].API, Raft: places[i].Raft, Slots: (slots + len(places) - 1) / len(places),
 		BootstrapExpect: len(places), Heartbeat: singleHeartbeat, Logger: o.Logger, Version: "embedded"}
-	if c.NoResources = i > 0; i == 0 { // the replicas share one machine
+	c.NoResources = i > 0
+	if i == 0 { // the replicas share one machine
 		c.CPUs, c.Memory, c.Resources = o.CPUs, o.Memory, o.Resources
 	}
 	c.Allow = o.Allow

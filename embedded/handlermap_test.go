@@ -109,7 +109,8 @@ func TestMapOfHandlers(t *testing.T) {
 		var good, late []int
 		for i, n := range inputs {
 			all = append(all, fmt.Sprint(n*n))
-			if bad[n] = rnd.IntN(6) == 0; bad[n] {
+			bad[n] = rnd.IntN(6) == 0
+			if bad[n] {
 				want, late = append(want, fmt.Sprintf("%d %d: %d is bad", i, n, n)), append(late, n*n)
 				wantFailures = append(wantFailures, want[i])
 			} else {
@@ -145,7 +146,8 @@ func TestMapOfHandlers(t *testing.T) {
 		}
 		got := folded(t, run)
 		slices.Sort(got[min(len(good), len(got)):])
-		if slices.Sort(late); !slices.Equal(got, slices.Concat(good, late)) {
+		slices.Sort(late)
+		if !slices.Equal(got, slices.Concat(good, late)) {
 			t.Errorf("seed %d: folded %v after the retry, want %v and %v", seed, got, good, late)
 		}
 		check("JobResults after the retry", describe(t, c.JobResults(ctx, id)), all)
@@ -163,7 +165,8 @@ func paged(ctx context.Context, c *tasks.Client, id string) func(func(json.RawMe
 				return
 			}
 			for _, x := range page.Results {
-				if err = nil; x.Error != nil {
+				err = nil
+				if x.Error != nil {
 					err = &tasks.InputError{Position: x.Position, Input: x.Input, Err: x.Error}
 				}
 				yield(x.Value, err)
@@ -181,7 +184,8 @@ func TestMapOfHandlersContinues(t *testing.T) {
 	worker.set(nil, map[int]chan struct{}{3: make(chan struct{})})
 	n := 0
 	for range c.Map(spec, tasks.Values(inputs)).Results(ctx) {
-		if n++; n == 2 {
+		n++
+		if n == 2 {
 			break // cancels the job
 		}
 	}

@@ -94,7 +94,8 @@ func TestWaitForRoom(t *testing.T) {
 		if err != nil {
 			t.Fatal(id, err)
 		}
-		if cancelled[id] = true; len(cancelled) == 1 && id != "second" {
+		cancelled[id] = true
+		if len(cancelled) == 1 && id != "second" {
 			t.Errorf("%s is cancelled first, not the newest task", id)
 		}
 	}

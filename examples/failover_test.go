@@ -62,7 +62,8 @@ func (f *fragileFarm) run(t *testing.T, p workCounter, command ...string) string
 			out, err = cmd.CombinedOutput()
 		}()
 		inTime := f.killLeaderDuring(ctx, t, p, view, ended)
-		if <-ended; err != nil {
+		<-ended
+		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		if inTime {

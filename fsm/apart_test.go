@@ -43,7 +43,8 @@ func TestChunksAreStoredApart(t *testing.T) {
 	large, tiny, removed := map[string][]byte{}, map[string][]byte{}, map[string][]byte{}
 	for i := range n {
 		key := fmt.Sprintf("p/%02d", i)
-		if large[key], tiny[key+"a"] = make([]byte, chunk.MaxBytes), []byte{1}; i%2 == 0 {
+		large[key], tiny[key+"a"] = make([]byte, chunk.MaxBytes), []byte{1}
+		if i%2 == 0 {
 			removed[key] = nil
 		}
 	}
@@ -67,7 +68,8 @@ func TestChunksApartAreRecords(t *testing.T) {
 		}
 		commitAt(t, st, apartLevel-1+uint64(min(round/10, 1)), changes)
 		for key, value := range changes {
-			if want[key] = value; value == nil {
+			want[key] = value
+			if value == nil {
 				delete(want, key)
 			}
 		}
@@ -76,17 +78,20 @@ func TestChunksApartAreRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 		snapshot, err := io.ReadAll(from)
-		if from.Close(); err != nil {
+		from.Close()
+		if err != nil {
 			t.Fatal(err)
 		}
 		if round%5 == 0 {
-			if st = emptyStore(t); st.fill(newSnapshotReader(bytes.NewReader(snapshot)), nil) != nil {
+			st = emptyStore(t)
+			if st.fill(newSnapshotReader(bytes.NewReader(snapshot)), nil) != nil {
 				t.Fatalf("round %d: the snapshot is invalid", round)
 			}
 		}
 		found := 0
 		st.scan("", "", func(key string, value func() []byte) bool {
-			if found++; !bytes.Equal(value(), want[key]) || !bytes.Equal(st.get(key), want[key]) {
+			found++
+			if !bytes.Equal(value(), want[key]) || !bytes.Equal(st.get(key), want[key]) {
 				t.Fatalf("round %d: record %s is wrong", round, key)
 			}
 			return true

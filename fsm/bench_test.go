@@ -56,7 +56,8 @@ func submitAndComplete(index uint64, tasks, size, inFlight int) (logs []*raft.Lo
 	body, outcome := make([]byte, 100), make([]byte, 50)
 	var cmds []scheduler.Command
 	add := func(c scheduler.Command) {
-		if cmds = append(cmds, c); len(cmds) == size {
+		cmds = append(cmds, c)
+		if len(cmds) == size {
 			logs = append(logs, command(index, cmds...)...)
 			index++
 			cmds = cmds[:0]

@@ -190,7 +190,8 @@ func (g *traffic) command() scheduler.Command {
 	case k < 6:
 		x := g.submit(scheduler.Patch)
 		c := g.change()
-		if x.Body = c.Encode(); c.HasChunks() {
+		x.Body = c.Encode()
+		if c.HasChunks() {
 			x.Kind = scheduler.PatchChunks
 		}
 		return x

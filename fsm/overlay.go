@@ -136,7 +136,8 @@ func (g *generation) keys(keys []string, prefix, from string) []string {
 // changed returns the value that the generations have for the key, and whether one of them
 // contains the key.
 func (o *overlay) changed(key string) (value []byte, known bool) {
-	if value, known = o.current.get(key); !known {
+	value, known = o.current.get(key)
+	if !known {
 		value, known = o.frozen.get(key)
 	}
 	return value, known

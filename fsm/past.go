@@ -72,12 +72,14 @@ func (p *past) dropOldest() {
 		list := p.values[key]
 		p.bytes -= pastEntryBytes + len(key) + len(list[0].value)
 		list[0] = pastValue{}
-		if p.values[key] = list[1:]; len(list) > 1 {
+		p.values[key] = list[1:]
+		if len(list) > 1 {
 			continue
 		}
 		delete(p.values, key)
 		group := groupOf(key)
-		if delete(p.groups[group], key); len(p.groups[group]) == 0 {
+		delete(p.groups[group], key)
+		if len(p.groups[group]) == 0 {
 			delete(p.groups, group)
 		}
 	}

@@ -74,7 +74,8 @@ func TestPinsKeepTheirVersion(t *testing.T) {
 		})
 	})
 	m.sweepPins(m.overlay)
-	if m.sweepPins(m.overlay); m.overlay.past != nil {
+	m.sweepPins(m.overlay)
+	if m.overlay.past != nil {
 		t.Errorf("%d unused pins are left", len(m.overlay.past.pins))
 	}
 }

@@ -96,7 +96,8 @@ func (c checkedCursor) checked(key, stored []byte) (k, value []byte) {
 // seek moves a cursor to the first record whose key is not less than key, and returns it, or nil.
 // A damaged key can mislead the search, so a record counts as absent only between two intact ones.
 func (s *store) seek(c checkedCursor, key []byte) (k, value []byte) {
-	if k, value = c.checked(c.Seek(key)); !bytes.Equal(k, key) {
+	k, value = c.checked(c.Seek(key))
+	if !bytes.Equal(k, key) {
 		s.keyBefore(c, key, k)
 		c.Seek(key)
 	}

@@ -176,7 +176,8 @@ func TestKillRestartPause(t *testing.T) {
 		t.Errorf("restart: %v", err)
 	}
 	var r clusterFile
-	if readJSON(c.path("cluster.json"), &r); r.PIDs[1] != c.PID(1) {
+	readJSON(c.path("cluster.json"), &r)
+	if r.PIDs[1] != c.PID(1) {
 		t.Error("cluster.json has the old process")
 	}
 	if err := c.Restart(t.Context(), 1); err == nil {

@@ -82,7 +82,8 @@ func TestAttachmentsAndOutputFiles(t *testing.T) {
 	parts, asWorker := api.NewPartsClient(c.channel(0, machine)), metadata.AppendToOutgoingContext(ctx, api.WorkerKey, "m")
 	for _, value := range []string{"exe", "shared", "input", "foreign"} {
 		found, err := parts.Get(asWorker, &api.GetParts{Hashes: manifestOfText(value).Hashes})
-		if c.must(err); (string(found.Parts[0]) == value) == (value == "foreign") {
+		c.must(err)
+		if (string(found.Parts[0]) == value) == (value == "foreign") {
 			t.Errorf("for %s the worker gets %q", value, found.Parts[0])
 		}
 	}

@@ -143,7 +143,8 @@ func TestForeignDataMakesNoDifference(t *testing.T) {
 			operations := (&api.Call{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 			for i := range operations.Len() {
 				call := &api.Call{}
-				if call.ProtoReflect().Mutable(operations.Get(i)); isPermitted(t, "read", string(operations.Get(i).Name())) {
+				call.ProtoReflect().Mutable(operations.Get(i))
+				if isPermitted(t, "read", string(operations.Get(i).Name())) {
 					calls = append(calls, call)
 				}
 			}

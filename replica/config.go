@@ -174,7 +174,8 @@ func (c *Config) completeOffer() error {
 		return errors.New("a node with --no-work or --no-resources offers nothing: remove --cpus, --memory and --resource")
 	}
 	o, slots := offer.Detect().Complete(stated, c.Slots, offer.NodeReserve)
-	if c.Slots = slots; !none {
+	c.Slots = slots
+	if !none {
 		c.CPUs, c.Memory = o.CPUs, o.Memory
 	}
 	return nil

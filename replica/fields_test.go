@@ -140,7 +140,8 @@ func TestEveryFieldOfCalls(t *testing.T) {
 				}
 			}
 			call := &api.Call{Seq: seq}
-			if call.ProtoReflect().Set(op, protoreflect.ValueOfMessage(m)); call.GetSubmit().GetWait() {
+			call.ProtoReflect().Set(op, protoreflect.ValueOfMessage(m))
+			if call.GetSubmit().GetWait() {
 				continue // no worker has the handler
 			}
 			var answer *api.Replies

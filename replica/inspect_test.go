@@ -55,7 +55,8 @@ func testResultPages(t *testing.T, c *securedCluster) {
 			page, err := c.admin.JobResultPage(ctx, "m", cursor, 2)
 			c.must(err)
 			for _, r := range page.Results {
-				if fmt.Fprintf(&got, " %s=%s", r.Input, string(r.Value)); r.State != tasks.Succeeded {
+				fmt.Fprintf(&got, " %s=%s", r.Input, string(r.Value))
+				if r.State != tasks.Succeeded {
 					fmt.Fprint(&got, r.State, ",", r.Error != nil)
 				}
 			}

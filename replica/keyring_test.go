@@ -71,7 +71,8 @@ func TestReturningNodeLearnsNewKeys(t *testing.T) {
 	c.must(err)
 	c.cfg = append(c.cfg, Config{ID: "n4", Data: t.TempDir(), Join: c.cfg[0].Join, Slots: 1, Logger: testLogger(t), Token: c.token(tasks.TokenOptions{Role: tasks.RoleNode})})
 	c.nodes = append(c.nodes, nil)
-	if c.start(3); t.Failed() {
+	c.start(3)
+	if t.Failed() {
 		return
 	}
 	eventually(t, "the new node votes", func() bool {

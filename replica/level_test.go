@@ -21,7 +21,8 @@ func TestLevelWaitsForEveryMember(t *testing.T) {
 	ctx := testContext(t)
 	check := func(when string) {
 		t.Helper()
-		if leader.members.RaiseLevel(ctx); leader.store.Level() != scheduler.FirstLevel {
+		leader.members.RaiseLevel(ctx)
+		if leader.store.Level() != scheduler.FirstLevel {
 			t.Fatalf("the level is %d %s", leader.store.Level(), when)
 		}
 	}

@@ -26,7 +26,8 @@ func startWithoutWork(t *testing.T) *securedCluster {
 	c := &securedCluster{testCluster: newTestCluster(t), secret: credential.NewFounder()}
 	cfg := &c.cfg[0]
 	cfg.Token, cfg.NoWork, cfg.Join, cfg.BootstrapExpect = &c.secret, true, cfg.Join[:1], 1
-	if c.start(0); t.Failed() {
+	c.start(0)
+	if t.Failed() {
 		t.FailNow()
 	}
 	t.Cleanup(func() { c.stop(0) })
@@ -62,7 +63,8 @@ func testLargeInputs(x teller) {
 	_, err := x.Run(x.ctx, tasks.Task{ID: "long", Source: `import "strings"; strings.Repeat("x", 2e6)`})
 	x.must(err)
 	info, err := x.Run(x.ctx, tasks.Task{After: []string{"long"}, Source: `import "farm"; var s string; farm.Result("long", &s); len(s)`})
-	if x.must(err); string(info.Value) != "2000000" {
+	x.must(err)
+	if string(info.Value) != "2000000" {
 		x.t.Errorf("the dependency has %s bytes", info.Value)
 	}
 	_, err = x.Map(tasks.Map{ID: "lengths", Call: "F", FoldNamespace: "lengths", FoldCall: "Add", Source: `import "strings"; var n int

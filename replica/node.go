@@ -298,7 +298,8 @@ func (n *Node) close() error {
 	}
 	var err error
 	if n.store != nil {
-		if n.peers.Close(); n.store.Raft != nil {
+		n.peers.Close()
+		if n.store.Raft != nil {
 			err = n.store.Raft.Shutdown()
 		}
 	}

@@ -118,7 +118,8 @@ func TestLongCellOutlastsNetworkAndNodes(t *testing.T) {
 	f.cable.Cut()
 	f.until("cancelled", "is awaited", awaited)
 	s, err := f.Status(f.ctx)
-	if f.must(err); len(s.Problems) == 0 || s.Problems[0].Message != "worker far is silent, and 2 tasks wait for it" {
+	f.must(err)
+	if len(s.Problems) == 0 || s.Problems[0].Message != "worker far is silent, and 2 tasks wait for it" {
 		t.Errorf("the problems are %+v", s.Problems)
 	}
 	_, err = f.Cancel(f.ctx, "cancelled")

@@ -89,7 +89,8 @@ func testOneMoment(x teller, rnd *rand.Rand) {
 			for _, v := range list {
 				var b struct{ N int }
 				x.must(json.Unmarshal(v.JSON, &b))
-				if total += b.N; v.Index == 0 || v.Index != list[0].Index {
+				total += b.N
+				if v.Index == 0 || v.Index != list[0].Index {
 					x.t.Fatalf("%s: the values have the indexes %d and %d", kind.name, list[0].Index, v.Index)
 				}
 			}
@@ -108,7 +109,8 @@ func testReadFinishes(x teller, _ *rand.Rand) {
 	x.must(err)
 	tries := 0
 	x.must(x.Read(x.ctx, func(tx *tasks.Tx) error {
-		if tries++; tries > 2 {
+		tries++
+		if tries > 2 {
 			return errors.New("the second try was not the last")
 		}
 		var a, b int
@@ -140,7 +142,8 @@ func testUpdateFinishes(x teller, rnd *rand.Rand) {
 		err := x.Update(ctx, func(tx *tasks.Tx) error {
 			err := move(tx, names[from], names[to])
 			last, want[to] = x.submit(names[to], "n += 100"), want[to]+100
-			switch tries++; {
+			tries++
+			switch {
 			case tries > 4:
 				return errors.New("the update has met a conflict although it held the namespaces")
 			case tries == 4 && round == 0:
@@ -149,7 +152,8 @@ func testUpdateFinishes(x teller, rnd *rand.Rand) {
 			}
 			return err
 		})
-		if cancel(); round > 0 {
+		cancel()
+		if round > 0 {
 			x.must(err)
 			want[from], want[to] = want[from]-1, want[to]+1
 		}
@@ -262,7 +266,8 @@ func testOwnMessage(x teller, _ *rand.Rand) {
 		id := fmt.Sprint("asks", i)
 		x.block(id, "client", source)
 		info, err := x.Get(x.ctx, id)
-		if x.must(err); strings.Contains(info.Waiting, "second task") != (i > 0) {
+		x.must(err)
+		if strings.Contains(info.Waiting, "second task") != (i > 0) {
 			x.t.Errorf("%s waits for %s", source, info.Waiting)
 		}
 	}
@@ -290,7 +295,8 @@ func testLastFailureHook(x teller, rnd *rand.Rand) {
 		}
 		return err
 	}, tasks.OnLastFailure(func(ctx context.Context, input json.RawMessage, _ error) {
-		if hooks.Add(1); strings.Contains(string(input), `"InHook":true`) {
+		hooks.Add(1)
+		if strings.Contains(string(input), `"InHook":true`) {
 			_ = conflict(ctx, "f2")
 		}
 		if strings.Contains(string(input), `"Cancels":true`) {

@@ -43,7 +43,8 @@ func (x teller) fails(err, kind error, text string) {
 func (x teller) exec(namespace, source, want string) *tasks.Info {
 	x.t.Helper()
 	info, err := x.Run(x.ctx, tasks.Task{Namespace: namespace, Source: source})
-	if x.must(err); string(info.Value) != want {
+	x.must(err)
+	if string(info.Value) != want {
 		x.t.Errorf("%s: got %s, want %s", source, info.Value, want)
 	}
 	return info
@@ -63,7 +64,8 @@ func (x teller) block(id, namespace, source string) {
 func (x teller) expect(key string, want []int, names ...string) {
 	x.t.Helper()
 	got, err := tasks.Pull[int](x.ctx, x.View(names...), key)
-	if x.must(err); !slices.Equal(got, want) {
+	x.must(err)
+	if !slices.Equal(got, want) {
 		x.t.Errorf("%s of %v is %v, want %v", key, names, got, want)
 	}
 }
@@ -107,18 +109,21 @@ func testWaiting(x teller) {
 	x.block("second", "w1", `import ("farm"; "ns/w0"); n++; farm.Wait(w0.n > 0)`)
 	x.exec("w2", "n++", "")
 	list, err := x.List(x.ctx, tasks.Filter{Namespace: "w0", State: tasks.Queued})
-	if x.must(err); list[0].Attempt != 1 || list[0].Waiting != "a change of namespace w1 or w0; tasks first and second wait for each other" {
+	x.must(err)
+	if list[0].Attempt != 1 || list[0].Waiting != "a change of namespace w1 or w0; tasks first and second wait for each other" {
 		x.t.Errorf("%+v", list[0])
 	}
 	o, err := x.Overview(x.ctx)
-	if x.must(err); !slices.ContainsFunc(o.Waiting, func(g tasks.WaitingGroup) bool {
+	x.must(err)
+	if !slices.ContainsFunc(o.Waiting, func(g tasks.WaitingGroup) bool {
 		return g.Stuck && g.Count == 2 && g.Reason == "each other (farm.Wait)"
 	}) {
 		x.t.Errorf("the overview does not show the cycle: %+v", o.Waiting)
 	}
 	x.must(x.Namespace("w1").Set(x.ctx, "n", 10))
 	info, err := x.Wait(x.ctx, "first")
-	if x.must(err); info.RerunBy != "w1" || len(info.Causes) > 0 {
+	x.must(err)
+	if info.RerunBy != "w1" || len(info.Causes) > 0 {
 		x.t.Errorf("%+v", info)
 	}
 	_, err = x.Wait(x.ctx, "second")
@@ -142,7 +147,8 @@ func testMessages(x teller) {
 	x.block("reader", "inbox", `farm.Wait(len(got) == 60); slices.IsSorted(got)`)
 	x.exec("", `import "farm"; for i := range 60 { if i%3 == 0 { farm.Send("inbox", "Count", i, 2) } else { farm.Send("inbox", "Note", i) } }`, "")
 	info, err := x.Wait(x.ctx, "reader")
-	if x.must(err); string(info.Value) != "true" {
+	x.must(err)
+	if string(info.Value) != "true" {
 		x.t.Error("the messages are not in order")
 	}
 	x.expect("n", []int{40}, "tally")
@@ -197,7 +203,8 @@ func testUpdate(x teller) {
 	x.must(x.Update(x.ctx, func(tx *tasks.Tx) error {
 		var n int
 		x.must(tx.Namespace("guard").Get("n", &n))
-		if seen = append(seen, n); n == 0 { // the new namespace has the same version
+		seen = append(seen, n)
+		if n == 0 { // the new namespace has the same version
 			x.must(errors.Join(x.Namespace("guard").Drop(x.ctx), x.Namespace("guard").Set(x.ctx, "n", 7)))
 		}
 		var f float64
@@ -207,7 +214,8 @@ func testUpdate(x teller) {
 		}
 		return tx.Namespace("fresh").Set("n", n)
 	}))
-	if x.expect("n", []int{7}, "fresh"); !slices.Equal(seen, []int{0, 7}) {
+	x.expect("n", []int{7}, "fresh")
+	if !slices.Equal(seen, []int{0, 7}) {
 		x.t.Errorf("the function saw %v", seen)
 	}
 }
@@ -272,14 +280,16 @@ func testSnapshots(x teller) {
 	_, err = view.Exec(x.ctx, `import "strings"; n, text := 0, strings.Repeat("x", 200_000)`)
 	x.must(err)
 	list, err := view.Pull(x.ctx, "text") // needs two answers
-	if x.must(err); list[0].Index == 0 || list[29].Index != list[0].Index || len(list[29].JSON) != 200_002 {
+	x.must(err)
+	if list[0].Index == 0 || list[29].Index != list[0].Index || len(list[29].JSON) != 200_002 {
 		x.t.Errorf("indexes %d and %d", list[0].Index, list[29].Index)
 	}
 	runs := 0
 	x.must(x.Read(x.ctx, func(tx *tasks.Tx) error {
 		var a, b int
 		x.must(tx.Namespace("p0").Get("n", &a))
-		if runs++; runs == 1 {
+		runs++
+		if runs == 1 {
 			x.exec("", `import ("ns/p0"; "ns/p1"); p0.n--; p1.n++`, "")
 		}
 		err := tx.Namespace("p1").Get("n", &b)
@@ -308,13 +318,15 @@ func testImportRights(x teller) {
 	}
 	x.fails(user.Update(x.ctx, func(tx *tasks.Tx) error { return tx.Namespace("secret").Set("n", 0) }), tasks.ErrDenied, "namespace secret")
 	list, err := user.View("mine1", "secret").Pull(x.ctx, "n")
-	if x.fails(err, tasks.ErrDenied, "namespace secret"); list[0] == nil || list[1] != nil {
+	x.fails(err, tasks.ErrDenied, "namespace secret")
+	if list[0] == nil || list[1] != nil {
 		x.t.Errorf("pulled %v", list)
 	}
 	_, err = user.Get(x.ctx, foreign.ID)
 	x.fails(err, tasks.ErrDenied, "")
 	listed, err := user.List(x.ctx, tasks.Filter{Namespace: "mine1"})
-	if x.must(err); slices.ContainsFunc(listed, func(i *tasks.Info) bool { return i.ID == foreign.ID }) {
+	x.must(err)
+	if slices.ContainsFunc(listed, func(i *tasks.Info) bool { return i.ID == foreign.ID }) {
 		x.t.Error("the list has a result from another namespace")
 	}
 	x.expect("n", []int{5}, "secret")

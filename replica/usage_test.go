@@ -66,11 +66,13 @@ func TestUsageReachesClients(t *testing.T) {
 	_, err = task.Wait(ctx)
 	must(err)
 	i, err := task.Get(ctx)
-	if must(err); len(i.Earlier) != 2 || i.Earlier[0].Usage != want[0] || i.Earlier[1].Usage != want[1] || i.Usage != want[2] {
+	must(err)
+	if len(i.Earlier) != 2 || i.Earlier[0].Usage != want[0] || i.Earlier[1].Usage != want[1] || i.Usage != want[2] {
 		t.Errorf("the task has the usage %v, and before %+v", i.Usage, i.Earlier)
 	}
 	line, err := c.Attempts(ctx, tasks.AttemptFilter{Task: task.ID})
-	if must(err); len(line.Attempts) != len(want) {
+	must(err)
+	if len(line.Attempts) != len(want) {
 		t.Fatalf("the attempts are %+v", line.Attempts)
 	}
 	for k, a := range line.Attempts {
@@ -79,7 +81,8 @@ func TestUsageReachesClients(t *testing.T) {
 		}
 	}
 	j, err := c.Job(ctx, job)
-	if must(err); j.CPUSeconds != 2.000001 || j.PeakMemory != 3<<30 {
+	must(err)
+	if j.CPUSeconds != 2.000001 || j.PeakMemory != 3<<30 {
 		t.Errorf("the job is %+v", j)
 	}
 

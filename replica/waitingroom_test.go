@@ -85,7 +85,8 @@ func TestCancelWhileWaitingForRoom(t *testing.T) {
 			waiting(t, 1)
 			expect(t, send(cancel(fmt.Sprint("t", i)))[0], "cancelled")
 			expect(t, send(cancel(id))[0], "cancelled")
-			if <-submitted; live(id) {
+			<-submitted
+			if live(id) {
 				t.Fatalf("task %s is queued", id)
 			}
 			expect(t, send(submit(fmt.Sprint("e", i)))[0], "queued")

@@ -68,7 +68,8 @@ func TestHTTPOfSecuredFarm(t *testing.T) {
 	for url, want := range map[string]int{"http://farm/livez": 200, "http://farm/metrics": 403, "http://farm/page": 403, "https://farm/metrics": 200, "https://farm/page": 404} {
 		w, q := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, url, nil) // its sender is not loopback
 		q.Header.Set("Authorization", "bearer "+reader)
-		if n.web.ServeHTTP(w, q); w.Code != want {
+		n.web.ServeHTTP(w, q)
+		if w.Code != want {
 			t.Errorf("%s from another machine: %d, want %d", url, w.Code, want)
 		}
 	}

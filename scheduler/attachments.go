@@ -42,7 +42,8 @@ func (a *Attachments) append(b []byte) []byte {
 		b = x.Content.AppendTo(wire.AppendString(b, x.Arch))
 	}
 	for _, m := range [...]*chunk.Manifest{a.Shared, a.Input} {
-		if b = wire.AppendBool(b, m != nil); m != nil {
+		b = wire.AppendBool(b, m != nil)
+		if m != nil {
 			b = m.AppendTo(b)
 		}
 	}

@@ -103,7 +103,8 @@ func (g *fileTraffic) retryJob(j *Job) Command {
 		return c
 	}
 	for _, u := range g.s.Unfinished(j.ID, 0, 1) {
-		if c.Task = u.Task; u.Order <= j.Mark {
+		c.Task = u.Task
+		if u.Order <= j.Mark {
 			c.Round = j.Round
 		}
 		if g.rnd.IntN(2) == 0 {
@@ -154,7 +155,8 @@ func checkFiles(s *State) error {
 	}
 	held := s.liveHolds()
 	for _, t := range s.Finished("", "", MaxFinished) {
-		if held.addTask(t); t.State == Succeeded && t.holds() {
+		held.addTask(t)
+		if t.State == Succeeded && t.holds() {
 			return fmt.Errorf("task %s has succeeded, and holds its attachments", t.ID)
 		}
 	}
@@ -169,7 +171,8 @@ func checkFiles(s *State) error {
 		}
 	}
 	for _, x := range s.files.spares {
-		if held.add(&x.manifest); held[holdKey(x.id)].references > 1 {
+		held.add(&x.manifest)
+		if held[holdKey(x.id)].references > 1 {
 			return fmt.Errorf("a spare is in use")
 		}
 	}
@@ -236,7 +239,8 @@ func TestFilesAreReleased(t *testing.T) {
 			if err := checkFiles(s); err != nil {
 				t.Fatalf("seed %d, step %d: after %T %+v: %v", seed, step, c, c, err)
 			}
-			if accepted[fmt.Sprintf("%T %v", c, r.Code)]++; step%7 == 0 {
+			accepted[fmt.Sprintf("%T %v", c, r.Code)]++
+			if step%7 == 0 {
 				twin = mustLoad(twin.settled())
 			}
 			s.Effects()
@@ -277,7 +281,8 @@ func TestCheckRecordsFindsWrongFiles(t *testing.T) {
 		"task":  func(r plainRecords) { delete(r, "q/a") },
 	} {
 		records := s.settled()
-		if damage(records); mustLoad(records).CheckRecords(func() error { return nil }) == nil {
+		damage(records)
+		if mustLoad(records).CheckRecords(func() error { return nil }) == nil {
 			t.Errorf("a wrong %s is not found", name)
 		}
 	}
@@ -354,7 +359,8 @@ func TestLimitsOfSpares(t *testing.T) {
 		t.Error("the size of the spares is not limited, or the wrong one was removed")
 	}
 	s.Step(&SetFull{"no space"})
-	if s.Advance(s.Clock); kept(large[2]) {
+	s.Advance(s.Clock)
+	if kept(large[2]) {
 		t.Error("a spare remains on full disks")
 	}
 }
@@ -402,7 +408,8 @@ func TestUploadsDoNotWaitForEachOther(t *testing.T) {
 			if s.Step(&Upload{Owner: x.Worker, Hash: h, Bytes: content}).Code == OK {
 				m, progress = chunk.Manifest{Size: m.Size + chunk.MaxBytes, Chunks: append(m.Chunks, h)}, true
 			}
-			if sent[x.ID] = m; len(m.Chunks) == chunks {
+			sent[x.ID] = m
+			if len(m.Chunks) == chunks {
 				s.Step(&Complete{Task: x.ID, Attempt: 1, Worker: x.Worker, Incarnation: 1, Status: Success, Files: &m})
 			}
 		}

@@ -25,11 +25,13 @@ func (s *State) complete(c *Complete) Result {
 	var rerun bool
 	var rerunBy string
 	if r.Code == OK {
-		if rerun, rerunBy, r = s.checkSharing(t, c); r.Code == OK && c.Status == Success && !rerun {
+		rerun, rerunBy, r = s.checkSharing(t, c)
+		if r.Code == OK && c.Status == Success && !rerun {
 			rerun, rerunBy, r = s.keepChannelOrder(t, c.Condition)
 		}
 		if r.Code == OK && c.Status == Success && !rerun {
-			if r = s.outputFilesAllowed(t, c.Files); r.Code == OK {
+			r = s.outputFilesAllowed(t, c.Files)
+			if r.Code == OK {
 				children, r = s.submitsAllowed(t, c.Submits)
 			}
 		}

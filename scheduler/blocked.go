@@ -108,11 +108,13 @@ func (s *State) findCycle(t *TaskRecord, maxSteps int) []string {
 	search = func(from *TaskRecord) []string {
 		seen[from] = true
 		for _, im := range from.Options.imports() {
-			if steps++; steps > maxSteps || s.Head(im.Name) != nil {
+			steps++
+			if steps > maxSteps || s.Head(im.Name) != nil {
 				return nil
 			}
 			for _, next := range s.blocked.byNamespace[im.Name] {
-				switch steps++; {
+				steps++
+				switch {
 				case steps > maxSteps:
 					return nil
 				case !next.supplies(im):

@@ -140,7 +140,8 @@ func TestShiftIsWrittenDown(t *testing.T) {
 	}
 	s.do(c)
 	s.refused(c, Duplicate, "")
-	if s.reload(); s.Shift != c.Shift || s.Today() != s.now-3*hour {
+	s.reload()
+	if s.Shift != c.Shift || s.Today() != s.now-3*hour {
 		t.Errorf("the state has shift %d", s.Shift)
 	}
 }

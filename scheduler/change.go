@@ -137,7 +137,8 @@ func readChange(r *wire.Reader) (c Delta) {
 	for range r.Count() {
 		it := Item{Key: r.String()}
 		if r.Bool() {
-			if it.Value = r.Bytes(); it.Value == nil {
+			it.Value = r.Bytes()
+			if it.Value == nil {
 				it.Value = []byte{}
 			}
 		}

@@ -42,7 +42,8 @@ func derivedFrom(parent *TaskRecord, id string) bool {
 	}
 	last := ""
 	for name := range strings.SplitSeq(rest, "/") {
-		if last = name; !ValidName(name) {
+		last = name
+		if !ValidName(name) {
 			return false
 		}
 	}
@@ -63,7 +64,8 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 	b := newBatch(s)
 	size := 0
 	for i, c := range submits {
-		if size += len(c.ID) + len(c.Namespace) + len(c.Job) + len(c.Body); size > MaxSubmitBytes {
+		size += len(c.ID) + len(c.Namespace) + len(c.Job) + len(c.Body)
+		if size > MaxSubmitBytes {
 			return nil, refuse(Limit, "the tasks that the task submits have %d bytes, the limit is %d", size, MaxSubmitBytes)
 		}
 		c = s.withProgram(b.resolveAfter(c), t)
@@ -195,7 +197,8 @@ func (b *batch) resolveAfter(c *Submit) *Submit {
 	x.Options = c.Options.clone()
 	x.Options.After = nil
 	for _, id := range c.Options.After {
-		if id = cmp.Or(b.duplicates[id], id); !slices.Contains(x.Options.After, id) {
+		id = cmp.Or(b.duplicates[id], id)
+		if !slices.Contains(x.Options.After, id) {
 			x.Options.After = append(x.Options.After, id)
 		}
 	}
@@ -204,7 +207,8 @@ func (b *batch) resolveAfter(c *Submit) *Submit {
 
 // add adds an accepted submission.
 func (b *batch) add(c *Submit) Result {
-	if b.live++; b.live > b.s.maxLive() {
+	b.live++
+	if b.live > b.s.maxLive() {
 		return refuse(Limit, "%d tasks are waiting or running, which is the limit", b.s.maxLive())
 	}
 	if r := b.addOptions(c); r.Code != OK {
@@ -237,7 +241,8 @@ func (b *batch) addOptions(c *Submit) Result {
 	}
 	p, name := b.s.placement, o.queue()
 	if !p.HasNeeds(o.Needs) {
-		if b.needs[strings.Join(o.Needs, "\x00")] = true; p.NeedsSets()+len(b.needs) > MaxNeedsSets {
+		b.needs[strings.Join(o.Needs, "\x00")] = true
+		if p.NeedsSets()+len(b.needs) > MaxNeedsSets {
 			return refuse(Limit, "waiting and running tasks have %d different sets of needs, which is the limit", MaxNeedsSets)
 		}
 	}
@@ -246,17 +251,20 @@ func (b *batch) addOptions(c *Submit) Result {
 	}
 	q := p.Queue(name)
 	if q == nil {
-		if b.queues[name] = true; len(p.Queues())+len(b.queues) > MaxQueues {
+		b.queues[name] = true
+		if len(p.Queues())+len(b.queues) > MaxQueues {
 			return refuse(Limit, "there would be more than %d queues, which is the limit", MaxQueues)
 		}
 	}
 	if o.Key != "" && !q.HasKey(o.Key) {
-		if b.keys[keyKey(name, o.Key)] = true; p.Keys()+len(b.keys) > maxKeys(b.s.Level) {
+		b.keys[keyKey(name, o.Key)] = true
+		if p.Keys()+len(b.keys) > maxKeys(b.s.Level) {
 			return refuse(Limit, "more than %d keys would be in use, which is the limit", maxKeys(b.s.Level))
 		}
 	}
 	if o.Unique != nil {
-		if b.holders[o.Unique.Key] = c.ID; b.s.uniqueKeys.held+len(b.holders) > maxUniques(b.s.Level) {
+		b.holders[o.Unique.Key] = c.ID
+		if b.s.uniqueKeys.held+len(b.holders) > maxUniques(b.s.Level) {
 			return refuse(Limit, "more than %d unique keys would be held, which is the limit", maxUniques(b.s.Level))
 		}
 	}

@@ -140,13 +140,15 @@ func TestReportsToTheLimit(t *testing.T) {
 	for i := 1; s.Task(report.Task).Depth < MaxDepth; i++ {
 		id := fmt.Sprint("a/", i)
 		report.Submits = []*Submit{{ID: id, Kind: Run}}
-		if s.Step(report); s.Task(id) == nil {
+		s.Step(report)
+		if s.Task(id) == nil {
 			t.Fatalf("%s was not submitted: %q", id, s.Task(report.Task).Causes)
 		}
 		report = &Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: Success}
 	}
 	report.Submits = []*Submit{{ID: "a/one-too-many", Kind: Run}}
-	if s.Step(report); s.Task("a/one-too-many") != nil || s.Task(report.Task).State != Failed {
+	s.Step(report)
+	if s.Task("a/one-too-many") != nil || s.Task(report.Task).State != Failed {
 		t.Error("a task was submitted below the lowest")
 	}
 }

@@ -98,7 +98,8 @@ func (c *chunkStore) removeLease(l *lease) {
 	delete(c.leases, l.hash)
 	c.leasesByEnd.Remove(l)
 	c.leasedBytes -= l.size
-	if c.uploaders[l.owner] -= l.size; c.uploaders[l.owner] == 0 {
+	c.uploaders[l.owner] -= l.size
+	if c.uploaders[l.owner] == 0 {
 		delete(c.uploaders, l.owner)
 	}
 	c.rec.Delete(leaseKey(l.hash))

@@ -162,7 +162,8 @@ func TestMalformedManifests(t *testing.T) {
 	if r, _ := b.patch("a", Delta{Require: []Item{{Key: "k", Value: []byte("other")}}, Put: x.Put}); r.Code != OK {
 		t.Error(r)
 	}
-	if b.complete("b", x); b.hasPrefix(&Item{Manifest: b.manifest(2)}, make([]byte, 10)) != true || b.hasPrefix(&Item{Manifest: b.manifest(2)}, []byte{1}) {
+	b.complete("b", x)
+	if b.hasPrefix(&Item{Manifest: b.manifest(2)}, make([]byte, 10)) != true || b.hasPrefix(&Item{Manifest: b.manifest(2)}, []byte{1}) {
 		t.Error("how a value in parts begins")
 	}
 }
@@ -385,10 +386,12 @@ func TestUploadWithoutBytesExtendsTheLease(t *testing.T) {
 			t.Errorf("level %d, an unknown chunk: %v", level, r)
 		}
 		s = mustLoad(s.settled())
-		if s.Advance(2*UploadLease - 2); (s.Part(u.Hash) != nil) != renews {
+		s.Advance(2*UploadLease - 2)
+		if (s.Part(u.Hash) != nil) != renews {
 			t.Errorf("level %d: the chunk is %q", level, s.Part(u.Hash))
 		}
-		if s.Advance(2 * UploadLease); s.Part(u.Hash) != nil {
+		s.Advance(2 * UploadLease)
+		if s.Part(u.Hash) != nil {
 			t.Errorf("level %d: the chunk has outlived its lease", level)
 		}
 	}

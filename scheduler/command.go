@@ -442,7 +442,8 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 	}
 	var usage AttemptUsage
 	if t == cmdUsed {
-		if usage, t = readUsage(r), r.Byte(); !usage.known() {
+		usage, t = readUsage(r), r.Byte()
+		if !usage.known() {
 			return nil, wire.ErrCorrupt
 		}
 	}
@@ -529,7 +530,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 	case cmdRaiseLevel:
 		return readRaiseLevel(r)
 	default:
-		if c = readPlain(t, r); c == nil && r.Err() == nil {
+		c = readPlain(t, r)
+		if c == nil && r.Err() == nil {
 			return nil, &VersionError{What: "command type", Got: t, Want: cmdNewest}
 		}
 	}

@@ -134,7 +134,8 @@ func TestAttemptsAreProportional(t *testing.T) {
 			k := rapid.IntRange(1, min(len(values), 8)).Draw(t, "burst")
 			m.send(values[0], values[:k])
 			values = values[k:]
-			if m.run(); rapid.IntRange(0, 3).Draw(t, "cancel") == 0 {
+			m.run()
+			if rapid.IntRange(0, 3).Draw(t, "cancel") == 0 {
 				if x := m.s.Head("pipe"); x != nil && string(x.Body) == "receive" {
 					m.s.Step(&Cancel{ID: x.ID})
 					m.s.Step(m.s.reportOf(x.ID, Stopped, nil))
@@ -165,7 +166,8 @@ func TestGrantedCommitSucceeds(t *testing.T) {
 		x := s.Task("update")
 		for !x.Granted() { // the tasks before it end
 			first := x.behindIn().tasks[0]
-			if s.Step(&Cancel{ID: first.ID}); first.State == Running {
+			s.Step(&Cancel{ID: first.ID})
+			if first.State == Running {
 				s.Step(s.reportOf(first.ID, Stopped, nil))
 			}
 		}
@@ -178,7 +180,8 @@ func TestGrantedCommitSucceeds(t *testing.T) {
 				s.Step(c)
 			}
 		}
-		if s.Step(a.CommitTask(x.ID)); len(a.Writes) > 0 && x.State != Succeeded {
+		s.Step(a.CommitTask(x.ID))
+		if len(a.Writes) > 0 && x.State != Succeeded {
 			t.Fatalf("the commit is %s: %q", x.State, x.Causes)
 		}
 	})

@@ -178,7 +178,8 @@ func newDependencies() dependencies {
 // Those tasks are kept meanwhile, because t may read their results.
 func (d *dependencies) add(t *TaskRecord, by int) {
 	for _, id := range t.timing().After {
-		if d.count[id] += by; d.count[id] == 0 {
+		d.count[id] += by
+		if d.count[id] == 0 {
 			delete(d.count, id)
 		}
 	}
@@ -201,7 +202,8 @@ func (d *dependencies) stop(t *TaskRecord) {
 		if i := slices.Index(list, t); i >= 0 {
 			list = slices.Delete(list, i, i+1)
 		}
-		if d.waiting[id] = list; len(list) == 0 {
+		d.waiting[id] = list
+		if len(list) == 0 {
 			delete(d.waiting, id)
 		}
 	}

@@ -102,7 +102,8 @@ func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
 	if t.Priority < math.MaxInt32 {
 		t.Priority++ // the inputs have had their turn, and must not wait behind the rest of the job
 	}
-	if t.Body = bytes.Clone(parts[0].Body); ordered {
+	t.Body = bytes.Clone(parts[0].Body)
+	if ordered {
 		t.Options.Span = parts[0].Span
 	}
 	s.setInputs(t, parts[0].Span.Count)

@@ -24,7 +24,8 @@ func (s *State) keepOutcome(t *TaskRecord, outcome []byte) {
 	}
 	size := len(outcome)
 	for i := len(t.Earlier) - 1; i >= 0; i-- {
-		if size += len(t.Earlier[i].Outcome); size > MaxEarlierBytes {
+		size += len(t.Earlier[i].Outcome)
+		if size > MaxEarlierBytes {
 			t.Earlier = t.Earlier[i+1:]
 			break
 		}

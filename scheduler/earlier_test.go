@@ -20,7 +20,8 @@ func TestEarlierOutcomes(t *testing.T) {
 		}
 		var kept []uint32
 		for _, e := range s.Task("a").Earlier {
-			if kept = append(kept, e.Attempt); len(e.Outcome) != sizes[e.Attempt-1] {
+			kept = append(kept, e.Attempt)
+			if len(e.Outcome) != sizes[e.Attempt-1] {
 				t.Errorf("attempt %d has an outcome of %d bytes", e.Attempt, len(e.Outcome))
 			}
 		}

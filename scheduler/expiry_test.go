@@ -15,7 +15,8 @@ func TestExpiryFailsNoAcceptedWork(t *testing.T) {
 	}
 	s.want(OK, "", &RaiseLevel{lastingRights})
 	s.Advance(2 * ExpiredTokenRetention)
-	if s.create(Grant{Name: "new", Role: RoleRead}, 0); s.Token(idle) != nil {
+	s.create(Grant{Name: "new", Role: RoleRead}, 0)
+	if s.Token(idle) != nil {
 		t.Error("a token without work has stayed")
 	}
 	s.want(Denied, bob, &Submit{ID: "late", Kind: Run})

@@ -106,7 +106,8 @@ func (f *fileStore) hold(m *chunk.Manifest) {
 	}
 	id := valueID(m)
 	n := f.references(id)
-	if f.putNumber(holdKey(id), n+1); n > 0 {
+	f.putNumber(holdKey(id), n+1)
+	if n > 0 {
 		return
 	}
 	f.bytes += m.Size
@@ -129,7 +130,8 @@ func (f *fileStore) release(m *chunk.Manifest, until int64) {
 	if n == 0 {
 		panic("scheduler: files have no reference to remove")
 	}
-	if f.putNumber(holdKey(id), n-1); n > 1 {
+	f.putNumber(holdKey(id), n-1)
+	if n > 1 {
 		return
 	}
 	f.bytes -= m.Size

@@ -141,7 +141,8 @@ func (s *State) foldNext(j *Job) {
 // has not finished. If no more inputs can come, it returns the first remaining record.
 func (s *State) nextFinished(j *Job) (key string, b []byte) {
 	key = orderKey(j.ID, j.FoldAt)
-	if b = s.rec.Get(key); b != nil {
+	b = s.rec.Get(key)
+	if b != nil {
 		return key, b
 	}
 	if !j.Sealed || j.FoldAt < j.Inputs && j.Succeeded+j.Failed < j.Total {

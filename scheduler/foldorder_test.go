@@ -44,7 +44,8 @@ func TestFoldsFollowTheInputs(t *testing.T) {
 		var want, got []string
 		failed := map[string]bool{}
 		for _, id := range ids {
-			if failed[id] = rnd.IntN(10) == 0; !failed[id] {
+			failed[id] = rnd.IntN(10) == 0
+			if !failed[id] {
 				want = append(want, id)
 			}
 		}

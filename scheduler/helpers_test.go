@@ -417,7 +417,8 @@ func (g *traffic) addDependencies(c *Submit, parent *TaskRecord, before []*Submi
 		c.Options = &TaskOptions{}
 	}
 	o := &c.Options.Timing
-	if *o = g.timing(); g.one(2) {
+	*o = g.timing()
+	if g.one(2) {
 		o.After, o.AfterWhen = nil, 0
 	}
 	add := func(id string) {

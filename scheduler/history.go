@@ -69,7 +69,8 @@ func (u *undo) addPrevious(old Item) {
 		u.size += chunk.HashBytes * len(old.Manifest.Chunks)
 		u.previousInChunks += old.Manifest.Size
 	}
-	if u.complete = u.complete && u.size <= MaxUndoBytes && u.previousInChunks <= MaxPastBytes; !u.complete {
+	u.complete = u.complete && u.size <= MaxUndoBytes && u.previousInChunks <= MaxPastBytes
+	if !u.complete {
 		u.previous, u.previousInChunks = nil, 0
 		return
 	}
@@ -119,7 +120,8 @@ func decodeUndo(b []byte) (*undo, error) {
 		switch r.Byte() {
 		case wasAbsent:
 		case wasWhole:
-			if it.Value = r.Bytes(); it.Value == nil {
+			it.Value = r.Bytes()
+			if it.Value == nil {
 				it.Value = []byte{}
 			}
 		case wasParts:
@@ -193,7 +195,8 @@ func (s *State) trimHistory(n *NamespaceRecord, size uint64) {
 			continue
 		}
 		u := mustUndo(rec)
-		if size += u.previousInChunks; size <= MaxPastBytes {
+		size += u.previousInChunks
+		if size <= MaxPastBytes {
 			continue
 		}
 		s.unpinPrevious(u)

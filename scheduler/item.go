@@ -51,13 +51,15 @@ func readItem(rec []byte) (it Item, version uint64) {
 	switch v := r.Byte(); v {
 	case recordVersion:
 		version = r.Uint()
-		if it.Value = r.Rest(); it.Value == nil {
+		it.Value = r.Rest()
+		if it.Value == nil {
 			it.Value = []byte{}
 		}
 	case partsVersion:
 		version = r.Uint()
 		m := chunk.ReadManifest(r)
-		if it.Manifest = &m; r.Done() != nil {
+		it.Manifest = &m
+		if r.Done() != nil {
 			panic("scheduler: item record: " + r.Err().Error())
 		}
 	default:

@@ -243,7 +243,8 @@ func (s *State) cancelJob(c *CancelJob) Result {
 		return refuse(NotFound, "there is no job %s", c.ID)
 	}
 	if s.Level >= WholeJobs && !j.Cancelled {
-		if j.AtCancel = EndMissing; j.Sealed {
+		j.AtCancel = EndMissing
+		if j.Sealed {
 			j.AtCancel = EndReceived
 		}
 	}

@@ -21,7 +21,8 @@ func TestRaiseLevel(t *testing.T) {
 			t.Errorf("raised to %d: %v, the level is %d", c.level, r, s.Level)
 		}
 	}
-	if s = mustLoad(s.settled()); s.Level != NewestLevel {
+	s = mustLoad(s.settled())
+	if s.Level != NewestLevel {
 		t.Errorf("a state of level %d has level %d when it is loaded", NewestLevel, s.Level)
 	}
 }

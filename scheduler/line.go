@@ -90,7 +90,8 @@ func (s *State) takePlaces(t *TaskRecord) {
 		t.Options.Sharing.Imports[i].absent = s.namespaces[im.Name] == nil
 	}
 	s.touch(t)
-	if t.stranded = s.strands(t); t.stranded {
+	t.stranded = s.strands(t)
+	if t.stranded {
 		s.dropCondition(t)
 		return
 	}

@@ -28,7 +28,8 @@ func (l *liveList) add(t *TaskRecord) {
 
 func (l *liveList) remove(t *TaskRecord) {
 	l.entries[t.liveIndex].task = nil
-	if l.gaps++; l.gaps < max(leastGaps, len(l.entries)/2) {
+	l.gaps++
+	if l.gaps < max(leastGaps, len(l.entries)/2) {
 		return
 	}
 	kept := l.entries[:0]

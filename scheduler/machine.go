@@ -55,7 +55,8 @@ func (s *State) coversMachine(t *Token, c *WorkerUp) Result {
 
 // bindToToken records the token of a worker machine that has just registered, and applies the limits of tokens.
 func (s *State) bindToToken(w *Worker) {
-	if w.By = ""; s.Level >= WorkerMachines && !kinds.Hosted(w.Has) {
+	w.By = ""
+	if s.Level >= WorkerMachines && !kinds.Hosted(w.Has) {
 		w.By = s.actor
 	}
 	s.giveBars(w)
@@ -63,7 +64,8 @@ func (s *State) bindToToken(w *Worker) {
 
 // giveBars lets a worker satisfy the bars of all tokens but its own. placement.AddWorkers applies that.
 func (s *State) giveBars(w *Worker) {
-	if w.place.Has = w.Has; len(s.tokens.limited) == 0 {
+	w.place.Has = w.Has
+	if len(s.tokens.limited) == 0 {
 		return
 	}
 	has := slices.Clone(w.Has)

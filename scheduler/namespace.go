@@ -87,10 +87,12 @@ func (s *State) changeFits(n *NamespaceRecord, c *Delta) Result {
 		return Result{Code: OK}
 	}
 	less, lessWhole := s.replaced(n, c)
-	if after -= less; after > MaxNamespaceBytes {
+	after -= less
+	if after > MaxNamespaceBytes {
 		return refuse(Limit, "namespace %s holds %d bytes and would hold %d, the limit is %d", n.Name, n.Bytes, after, MaxNamespaceBytes)
 	}
-	if whole -= lessWhole; whole > MaxWholeBytes && whole > n.Bytes-n.ChunkedBytes {
+	whole -= lessWhole
+	if whole > MaxWholeBytes && whole > n.Bytes-n.ChunkedBytes {
 		return refuse(Limit, "namespace %s would hold %d bytes of values that are not in parts, the limit is %d", n.Name, whole, MaxWholeBytes)
 	}
 	return Result{Code: OK}

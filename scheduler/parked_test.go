@@ -72,7 +72,8 @@ func TestLiveFrom(t *testing.T) {
 				}
 				return x.ID != "t70"
 			})
-			if behind = last; !more {
+			behind = last
+			if !more {
 				break
 			}
 		}

@@ -190,7 +190,8 @@ func (t *TaskRecord) Began() int64 { return t.Started + t.timing().resent }
 func (t *TaskRecord) setStarted(now int64) {
 	t.Started = now
 	if t.timing().resent != 0 {
-		if t.Options.resent = 0; t.Options.None() {
+		t.Options.resent = 0
+		if t.Options.None() {
 			t.Options = nil // as after decoding
 		}
 	}

@@ -61,7 +61,8 @@ func TestSilentWorkerKeepsAwaitedAttempts(t *testing.T) {
 		if got := s.WaitsFor(s.Task(id)); got != "" {
 			t.Errorf("task %s waits for %q", id, got)
 		}
-		if s.end(id, Success); s.wantState(id, Succeeded).Attempt != 1 || len(s.Task(id).Causes) > 0 {
+		s.end(id, Success)
+		if s.wantState(id, Succeeded).Attempt != 1 || len(s.Task(id).Causes) > 0 {
 			t.Errorf("%+v", s.Task(id))
 		}
 	}
@@ -137,10 +138,12 @@ func TestPatienceRefusals(t *testing.T) {
 	s.refused(&WorkerHeard{Worker: "w", Incarnation: 2}, Stale, "not the current one")
 	s.refused(&WorkerHeard{Worker: "w", Incarnation: 1, Patience: MaxPatience + 1}, Invalid, "24 hours")
 	s.do(&WorkerHeard{Worker: "w", Incarnation: 1, Patience: MaxPatience})
-	if s.reload(); s.Worker("w").Patience != MaxPatience {
+	s.reload()
+	if s.Worker("w").Patience != MaxPatience {
 		t.Errorf("the worker is %+v", s.Worker("w"))
 	}
-	if s.do(silent("unknown")); s.Worker("w") != nil {
+	s.do(silent("unknown"))
+	if s.Worker("w") != nil {
 		t.Error("a silent worker without attempts remains")
 	}
 }

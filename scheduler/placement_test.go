@@ -74,7 +74,8 @@ func checkNeeds(s *State) error {
 			return fmt.Errorf("task %s counts as served: %v", t.ID, t.placing.Served())
 		}
 		if t.Kind == Run && t.Options != nil {
-			if sets[fmt.Sprint(t.Options.Needs)] = true; !s.placement.HasNeeds(t.Options.Needs) {
+			sets[fmt.Sprint(t.Options.Needs)] = true
+			if !s.placement.HasNeeds(t.Options.Needs) {
 				return fmt.Errorf("the needs %q are not known", t.Options.Needs)
 			}
 		}

@@ -206,7 +206,8 @@ func checkLive(s *State) error {
 		}
 		last = e.order
 		if t := e.task; t != nil {
-			if n++; s.tasks[t.ID] != t || int(t.liveIndex) != i || t.Order != e.order {
+			n++
+			if s.tasks[t.ID] != t || int(t.liveIndex) != i || t.Order != e.order {
 				return fmt.Errorf("task %s is in the list of live tasks at %d", t.ID, i)
 			}
 		}
@@ -312,7 +313,8 @@ func TestInvariants(t *testing.T) {
 		g := newTraffic(rapid.Uint64().Draw(t, "seed"), s)
 		g.nodes = rapid.Bool().Draw(t, "nodes")
 		if rapid.Bool().Draw(t, "sharing") {
-			if g.share(); rapid.Bool().Draw(t, "series") {
+			g.share()
+			if rapid.Bool().Draw(t, "series") {
 				g.shareInSeries()
 			}
 		}

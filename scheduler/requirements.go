@@ -61,7 +61,8 @@ func (t *TaskRecord) requires() *Requirements {
 // setInputs adapts the requirements of a task that is not running to a new number of inputs.
 func (s *State) setInputs(t *TaskRecord, n uint64) {
 	if r := t.requires().ForInputs(n); r != t.requires() {
-		if t.Options.Requires = r; t.placing.Joined() {
+		t.Options.Requires = r
+		if t.placing.Joined() {
 			s.placement.SetRequest(&t.placing, r.request())
 		}
 	}

@@ -46,7 +46,8 @@ func (g *traffic) askingCommand() Command {
 	c := g.command()
 	switch c := c.(type) {
 	case *WorkerUp:
-		if c.Offer.Amounts = amounts(4); g.one(2) {
+		c.Offer.Amounts = amounts(4)
+		if g.one(2) {
 			c.Offer.Ends = g.s.Clock + 1 + g.rnd.Int64N(200*second)
 		}
 	case *Submit:
@@ -136,7 +137,8 @@ func (f *busyFarm) endOldest(took int64) *TaskRecord {
 }
 
 func asking(o TaskOptions, cpus, gpus uint32) *TaskOptions {
-	if o.Requires = (&Requirements{Amounts: resources.Amounts{CPUs: cpus}}); gpus > 0 {
+	o.Requires = (&Requirements{Amounts: resources.Amounts{CPUs: cpus}})
+	if gpus > 0 {
 		o.Requires.Counted = map[string]uint32{"gpu": gpus}
 	}
 	return &o

@@ -29,13 +29,15 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 		if names := a.newNames(t); len(names) > 0 {
 			by = names[0]
 		}
-		if by = cmp.Or(by, s.Outdated(a.Reads)); by == "" {
+		by = cmp.Or(by, s.Outdated(a.Reads))
+		if by == "" {
 			return false, "", refuse(Invalid, "the attempt could not start: %s", c.Cause)
 		}
 	case c.Status != Success || len(a.Writes)+len(c.Submits) == 0:
 		// An attempt without effects has its place in the serial order where it has read.
 	default:
-		if by = s.conflict(t, a); by == "" {
+		by = s.conflict(t, a)
+		if by == "" {
 			return false, "", s.writesFit(a)
 		}
 	}

@@ -230,7 +230,8 @@ func (s *State) FinishedFrom(from string, look int, fn func(*TaskRecord) bool) (
 		i, _ := slices.BinarySearchFunc(own, p, func(k *kept, p listPosition) int {
 			return cmp.Or(cmp.Compare(p.ended, k.ended), strings.Compare(k.id, p.id))
 		})
-		if own = own[i:]; len(own) > 0 && own[0].id == p.id && own[0].ended == p.ended {
+		own = own[i:]
+		if len(own) > 0 && own[0].id == p.id && own[0].ended == p.ended {
 			own = own[1:]
 		}
 	}

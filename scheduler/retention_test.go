@@ -188,7 +188,8 @@ func TestFinishedFrom(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if from = next; from == "" {
+			from = next
+			if from == "" {
 				break
 			}
 		}
@@ -290,11 +291,13 @@ func TestOpenJobKeepsItsFiles(t *testing.T) {
 		} else {
 			s.wait(Retention)
 		}
-		if s.wait(1); s.finished.first == 0 || s.Part(uploadOf("files").Hash) == nil {
+		s.wait(1)
+		if s.finished.first == 0 || s.Part(uploadOf("files").Hash) == nil {
 			t.Fatalf("full: %v; the list begins at %d, and the task is %+v", full, s.finished.first, s.Task("a"))
 		}
 		s.do(&CancelJob{ID: "j"})
-		if s.wait(RetentionAfterJob); s.Part(uploadOf("files").Hash) != nil {
+		s.wait(RetentionAfterJob)
+		if s.Part(uploadOf("files").Hash) != nil {
 			t.Errorf("full: %v; the files remain", full)
 		}
 	}

@@ -165,8 +165,11 @@ func TestWorkOfAnInvalidToken(t *testing.T) {
 		}
 		if end == "was revoked" {
 			s.want(OK, s.admin, &RemoveToken{bob})
-		} else if s.Advance(10 * second); s.NextDeadline() != 0 {
-			t.Error("the leader would advance the clock again and again")
+		} else {
+			s.Advance(10 * second)
+			if s.NextDeadline() != 0 {
+				t.Error("the leader would advance the clock again and again")
+			}
 		}
 		s.want(Denied, bob, &Submit{ID: "late", Kind: Run})
 		s.want(OK, "", &WorkerUp{Worker: "n1", Incarnation: 1, Slots: 4})

@@ -89,7 +89,8 @@ func matches(pattern, name string) bool {
 		return ok && name == ""
 	}
 	for ok {
-		if text, pattern, more = strings.Cut(pattern, "*"); !more {
+		text, pattern, more = strings.Cut(pattern, "*")
+		if !more {
 			return strings.HasSuffix(name, text)
 		}
 		_, name, ok = strings.Cut(name, text)

@@ -266,7 +266,8 @@ func (s *State) putSchedule(c *PutSchedule) Result {
 	if t.Options != nil {
 		t.Options = t.Options.clone()
 	}
-	if s.hold(t.Options.attached()); old != nil {
+	s.hold(t.Options.attached())
+	if old != nil {
 		s.release(old.Task.Options.attached())
 	}
 	x.Task, x.By = &t, s.actor
@@ -312,7 +313,8 @@ func (s *State) changeSchedule(c *ChangeSchedule) Result {
 		if x.Paused == (c.Change == Pause) {
 			return Result{Code: Duplicate}
 		}
-		if x.Paused = c.Change == Pause; !x.Paused {
+		x.Paused = c.Change == Pause
+		if !x.Paused {
 			x.Next = max(c.Next, x.Last+1)
 		}
 		s.schedules.put(x)

@@ -144,7 +144,8 @@ func (s *State) revokeFollowers(t *TaskRecord) {
 
 // revokeTransaction takes a transaction back from its worker, and returns it to its lines.
 func (s *State) revokeTransaction(t *TaskRecord) {
-	if s.revoke(t); t.Cancelling {
+	s.revoke(t)
+	if t.Cancelling {
 		s.finish(t, Cancelled, nil)
 		return
 	}

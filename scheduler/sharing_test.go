@@ -196,8 +196,11 @@ func (h *history) followTransaction(t *TaskRecord, c Command) {
 	var a *Access
 	if t.Kind == Commit {
 		a = readAccess(wire.NewReader(t.Body))
-	} else if a = c.(*Complete).Access; a == nil {
-		return
+	} else {
+		a = c.(*Complete).Access
+		if a == nil {
+			return
+		}
 	}
 	for i := range a.Writes {
 		h.namespace(a.Writes[i].Namespace).change(&a.Writes[i].Delta)
@@ -221,7 +224,8 @@ func checkLines(s *State) error {
 			return fmt.Errorf("task %s has a condition at level %d", id, s.Level)
 		}
 		for _, n := range t.places {
-			if is = append(is, n.Name); s.namespaces[n.Name] != n || !slices.Contains(n.tasks, t) {
+			is = append(is, n.Name)
+			if s.namespaces[n.Name] != n || !slices.Contains(n.tasks, t) {
 				return fmt.Errorf("task %s is missing in the line of %s", id, n.Name)
 			}
 		}
@@ -331,7 +335,8 @@ func (p *player) take() []string {
 		if e.Kind != Assigned {
 			continue
 		}
-		if delete(p.reads, e.Task.ID); e.Task.IsTransaction() {
+		delete(p.reads, e.Task.ID)
+		if e.Task.IsTransaction() {
 			p.reads[e.Task.ID] = p.s.stamps(e.Task.Namespaces())
 		}
 	}
@@ -374,7 +379,8 @@ func (p *player) lines() (out []string) {
 	for _, name := range p.f.words[1:] {
 		text := name + ":"
 		for _, t := range p.s.namespaceOrEmpty(name).tasks {
-			if text += " " + t.ID; t.State == Running {
+			text += " " + t.ID
+			if t.State == Running {
 				text += " (runs)"
 			}
 		}

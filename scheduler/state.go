@@ -272,7 +272,8 @@ func (s *State) loadTask(t *TaskRecord) error {
 
 // loadPlaces adds a transaction to its lines while the state is loaded.
 func (s *State) loadPlaces(t *TaskRecord) error {
-	if t.stranded = s.strands(t); t.stranded {
+	t.stranded = s.strands(t)
+	if t.stranded {
 		return nil
 	}
 	for _, name := range t.placeNames() {
@@ -346,19 +347,22 @@ func (s *State) decodeCounters(b []byte) error {
 // depend on how often Settle is called.
 func (s *State) Settle() {
 	for _, t := range s.dirtyTasks {
-		if t.dirty = false; !t.State.Final() {
+		t.dirty = false
+		if !t.State.Final() {
 			s.rec.Put("q/"+t.ID, s.record(t))
 			t.stored = true
 		}
 	}
 	for _, n := range s.dirtyNamespaces {
-		if n.dirty = false; !n.gone {
+		n.dirty = false
+		if !n.gone {
 			s.rec.Put("n/"+n.Name, n.append(nil))
 		}
 	}
 	s.workers.settle()
 	for _, j := range s.dirtyJobs {
-		if j.dirty = false; j.Finished == 0 {
+		j.dirty = false
+		if j.Finished == 0 {
 			s.rec.Put("j/"+j.ID, j.append(nil))
 			j.stored = true
 		}

@@ -16,7 +16,8 @@ func crashes(t *testing.T, s *State, deadly map[string]bool) (ended int) {
 		for s = reloaded(t, s); len(s.Assigned(name)) > 0; {
 			var next *TaskRecord
 			for _, x := range s.Assigned(name) {
-				if next = x; deadly[x.ID] {
+				next = x
+				if deadly[x.ID] {
 					break
 				}
 			}

@@ -167,7 +167,8 @@ func (s *State) setTimes(t *TaskRecord) {
 	}
 	if at := o.At; at > 0 {
 		o.At = 0
-		if at = s.logTime(at); at > s.Clock && at > t.NotBefore {
+		at = s.logTime(at)
+		if at > s.Clock && at > t.NotBefore {
 			t.NotBefore = at
 			if s.Level >= Calendar {
 				o.At = at

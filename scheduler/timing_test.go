@@ -97,7 +97,8 @@ func checkDue(s *State) error {
 		if d == 0 {
 			continue
 		}
-		if with++; d <= s.Clock {
+		with++
+		if d <= s.Clock {
 			return fmt.Errorf("task %s is live at %d after its deadline %d", id, s.Clock, d)
 		}
 	}

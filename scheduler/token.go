@@ -187,7 +187,8 @@ func (l *tokenList) put(t *Token) {
 	b := t.Grant.append(wire.AppendString([]byte{recordVersion}, t.ID))
 	b = wire.AppendInt(wire.AppendInt(b, t.Created), t.Expires)
 	b = wire.AppendUint(wire.AppendString(b, t.By), t.Generation)
-	if b = wire.AppendBool(b, t.Used); len(t.Allow) > 0 {
+	b = wire.AppendBool(b, t.Used)
+	if len(t.Allow) > 0 {
 		b = appendStrings(b, t.Allow)
 		b[0] = allowedVersion
 	}
@@ -343,7 +344,8 @@ func appendOwner(b []byte, by string) []byte {
 
 // readOwner reads the result of appendOwner, and the format of the record that follows.
 func readOwner(r *wire.Reader) (by string, format byte) {
-	if format = r.Byte(); format != ownedVersion {
+	format = r.Byte()
+	if format != ownedVersion {
 		return "", format
 	}
 	return r.String(), r.Byte()

@@ -67,7 +67,8 @@ func TestImportLimits(t *testing.T) {
 	report := s.reportOf("sender", Success, &Access{Writes: []Write{writeOf("a", 1)}})
 	report.Submits = []*Submit{{ID: "message", Namespace: "full", Kind: Run}}
 	s.Step(report)
-	if wantRefusal(t, s.Task("sender"), Limit, "undelivered messages"); s.Namespace("a") != nil {
+	wantRefusal(t, s.Task("sender"), Limit, "undelivered messages")
+	if s.Namespace("a") != nil {
 		t.Error("the sender has failed, but its write took effect")
 	}
 }
@@ -97,7 +98,8 @@ func TestWriteLimits(t *testing.T) {
 		}
 		submitted(t, s, Submit{ID: "t"}, OK, "")
 		s.Step(s.reportOf("t", Success, &Access{Writes: []Write{writeOf("a", MaxChangeBytes/2), c.write}}))
-		if wantRefusal(t, s.Task("t"), c.code, c.text); s.Namespace("a") != nil {
+		wantRefusal(t, s.Task("t"), c.code, c.text)
+		if s.Namespace("a") != nil {
 			t.Errorf("%s: the first write took effect", c.text)
 		}
 	}
@@ -147,7 +149,8 @@ func TestPatternsLimitImports(t *testing.T) {
 		id := fmt.Sprint("discovers", status)
 		s.want(OK, bob, reader(id, "b"))
 		s.want(OK, "", s.reportOf(id, status, a))
-		if wantRefusal(t, s.Task(id), Denied, "namespace"); s.Task(id).uses("a") {
+		wantRefusal(t, s.Task(id), Denied, "namespace")
+		if s.Task(id).uses("a") {
 			t.Errorf("a retry of %s would get namespace a", id)
 		}
 	}
@@ -159,7 +162,8 @@ func TestPatternsLimitImports(t *testing.T) {
 	if x := s.Task("parent"); x.State != Running || !x.uses("b2") {
 		t.Errorf("after discovering a namespace of its token the task is %s %q", x.State, x.Causes)
 	}
-	if wantRefusal(t, s.succeed("parent", reader("child", "a")), Denied, "namespace"); s.Namespace("a") != nil {
+	wantRefusal(t, s.succeed("parent", reader("child", "a")), Denied, "namespace")
+	if s.Namespace("a") != nil {
 		t.Error("namespace a was written")
 	}
 }

@@ -145,8 +145,11 @@ func TestNobodyWaitsForABacklog(t *testing.T) {
 			for id := range waits {
 				if s.Task(id).Attempt > 0 {
 					delete(waits, id)
-				} else if waits[id]++; waits[id] > keys {
-					t.Fatalf("seed %d, %d slots: %s waits for %d attempts", seed, slots, id, waits[id])
+				} else {
+					waits[id]++
+					if waits[id] > keys {
+						t.Fatalf("seed %d, %d slots: %s waits for %d attempts", seed, slots, id, waits[id])
+					}
 				}
 			}
 		}

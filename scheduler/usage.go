@@ -46,7 +46,8 @@ func readUsage(r *wire.Reader) AttemptUsage { return AttemptUsage{r.Uint(), r.Ui
 // readRecordHead reads the owner and the usage before a task or job record, and the format of the
 // record. used reports whether the record has a usage, which can be zero.
 func readRecordHead(r *wire.Reader) (by string, u AttemptUsage, used bool, format byte) {
-	if by, format = readOwner(r); format != usedVersion {
+	by, format = readOwner(r)
+	if format != usedVersion {
 		return by, u, false, format
 	}
 	u = readUsage(r)
@@ -66,7 +67,8 @@ func (t *TaskRecord) hasUsage() bool {
 // recordUsage stores the usage in the accepted report of a task, and adds it to the task's job. The peak
 // of a job leaves out its folds, because they do not get the memory for which the job asks.
 func (s *State) recordUsage(t *TaskRecord, u AttemptUsage) {
-	if u = u.plausible(); s.Level < RecordedUsage || !u.known() {
+	u = u.plausible()
+	if s.Level < RecordedUsage || !u.known() {
 		return
 	}
 	t.Usage = u

@@ -40,7 +40,8 @@ func TestEachAttemptKeepsItsUsage(t *testing.T) {
 				for _, e := range x.Earlier {
 					got = append(got, e.Usage)
 				}
-				if got = append(got, x.Usage); !reflect.DeepEqual(got, want) {
+				got = append(got, x.Usage)
+				if !reflect.DeepEqual(got, want) {
 					t.Errorf("level %d, %s: the usage is %v, want %v", level, when, got, want)
 				}
 			}

@@ -148,7 +148,8 @@ func (w *Worker) append(b []byte) []byte {
 	if len(w.Has) > 0 {
 		b = appendStrings(b, w.Has)
 	}
-	if b = w.appendPatience(b); !w.Offer.none() {
+	b = w.appendPatience(b)
+	if !w.Offer.none() {
 		b = w.Offer.append(b)
 	}
 	return b
@@ -167,7 +168,8 @@ func (l *workerList) load(b []byte) error {
 	}
 	w.By = by
 	w.equip(has)
-	if w.readPatience(r); len(r.Rest()) > 0 {
+	w.readPatience(r)
+	if len(r.Rest()) > 0 {
 		w.Offer = readOffer(r)
 	}
 	l.list = append(l.list, w)

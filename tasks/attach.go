@@ -159,7 +159,8 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (attachme
 }
 
 func (a attachments) addTo(msg *api.Submit) {
-	if msg.Attached = a.message; msg.Kind == string(kinds.Command) {
+	msg.Attached = a.message
+	if msg.Kind == string(kinds.Command) {
 		msg.Work.Argv = commandLine(msg.Work.Argv, msg.Work.Argv[0])
 	}
 }

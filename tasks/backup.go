@@ -103,7 +103,8 @@ func (c *conn) openBackup(ctx context.Context, addr string) (*backupReader, erro
 		})
 		r.stream, err = api.NewFarmClient(channel).Backup(r.ctx, &api.BackupRequest{})
 	}
-	if r.err = r.explain(err); r.err == nil {
+	r.err = r.explain(err)
+	if r.err == nil {
 		r.receive()
 	}
 	if r.err != nil {

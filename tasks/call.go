@@ -69,7 +69,8 @@ func (t *Task) setCall(handler string, in any) error {
 	if err != nil {
 		return fmt.Errorf("%w: the input cannot be encoded as JSON: %w", ErrInvalid, err)
 	}
-	if t.Handler, t.Input = handler, b; handler == "" {
+	t.Handler, t.Input = handler, b
+	if handler == "" {
 		return fmt.Errorf("%w: the name of the handler is empty", ErrInvalid)
 	}
 	return nil

@@ -116,7 +116,8 @@ func TestRepliesOutOfOrder(t *testing.T) {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if waiting = append(waiting, c); len(waiting) == calls {
+		waiting = append(waiting, c)
+		if len(waiting) == calls {
 			for _, c := range slices.Backward(waiting) {
 				r := done(c.GetSubmit().Id)
 				r.Seq = c.Seq
@@ -763,8 +764,10 @@ func TestMapCancelsJob(t *testing.T) {
 	count := 0
 	var last error
 	for _, err := range c.Map(Map{Call: "f"}, Values(numbers(100_000))).Results(ctx) {
-		if last = err; err == nil {
-			if count++; count == 10 {
+		last = err
+		if err == nil {
+			count++
+			if count == 10 {
 				cancel()
 			}
 		}
@@ -799,7 +802,8 @@ func TestMapReadsFewInputsAhead(t *testing.T) {
 	}
 	next := 0
 	for range c.Map(Map{Call: "f", Chunk: 1}, inputs).Results(testContext(t)) {
-		if next++; next == 200 {
+		next++
+		if next == 200 {
 			break
 		}
 	}

@@ -193,7 +193,8 @@ func (c *conn) doAll(ctx context.Context, calls []*api.Call, each func(i int, r 
 			defer left.Done()
 			mu.Lock()
 			defer mu.Unlock()
-			if failed[i] = err; err == nil {
+			failed[i] = err
+			if err == nil {
 				each(i, r)
 			}
 		})

@@ -101,7 +101,8 @@ func (c *conn) setDenied(err error) {
 	err = denial(err)
 	var refused []*pendingCall
 	c.mu.Lock()
-	if c.denied = err; err != nil {
+	c.denied = err
+	if err != nil {
 		refused = c.removeAllPending(func(*pendingCall) bool { return true })
 		c.queue = nil
 		c.setSession(nil) // wakes up the callers of current

@@ -34,7 +34,8 @@ func awaitDialTurn(ctx context.Context, addr string) (done func()) {
 	leave := func() {
 		dialLines.Lock()
 		defer dialLines.Unlock()
-		if line.users--; line.users == 0 {
+		line.users--
+		if line.users == 0 {
 			delete(dialLines.byAddress, addr)
 		}
 	}

@@ -12,7 +12,8 @@ func TestDialsTakeTurnsByAddress(t *testing.T) {
 		turns := make(chan func(), 2*maxDials)
 		want := func(n int) {
 			t.Helper()
-			if synctest.Wait(); len(turns) != n {
+			synctest.Wait()
+			if len(turns) != n {
 				t.Fatalf("%d dials run, want %d", len(turns), n)
 			}
 		}

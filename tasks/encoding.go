@@ -31,7 +31,8 @@ func mayExceedJSON(t reflect.Type) bool {
 			refs = 2
 			return
 		case reflect.Pointer, reflect.Map:
-			if refs++; many {
+			refs++
+			if many {
 				refs = 2
 			}
 		}

@@ -394,7 +394,8 @@ func newInfo(t *api.Task) *Info {
 	i.Grants, i.created, i.CreatedBytes = grantsIn(t.GetNeeds()), t.GetFiles(), int64(t.GetFiles().GetSize())
 	i.Discarded = t.GetDiscarded()
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
-	if i.Handler = kinds.HandlerIn(t.GetNeeds()); i.Queue != "" {
+	i.Handler = kinds.HandlerIn(t.GetNeeds())
+	if i.Queue != "" {
 		i.Kind = string(kinds.Of(t.GetKind(), i.Handler).Name)
 	}
 	if len(i.Value) == 0 {

@@ -135,7 +135,8 @@ func (c *Client) waitUntilSealed(ctx context.Context, id string) error {
 		if err != nil {
 			return last.explain(err)
 		}
-		if last = newJob(r.GetJob()); last.State != "open" {
+		last = newJob(r.GetJob())
+		if last.State != "open" {
 			return nil
 		}
 		select {
@@ -217,7 +218,8 @@ func (c *Client) Failures(ctx context.Context, id string) iter.Seq2[*InputError,
 				}
 			}
 			lost += r.GetFailures().GetLost()
-			if from = r.GetFailures().GetNext(); from == 0 {
+			from = r.GetFailures().GetNext()
+			if from == 0 {
 				break
 			}
 		}
@@ -340,7 +342,8 @@ func (c *Client) WatchJob(ctx context.Context, id string) iter.Seq2[*Job, error]
 			if *j != last && !yield(j, nil) {
 				return
 			}
-			if last = *j; !j.Finished.IsZero() {
+			last = *j
+			if !j.Finished.IsZero() {
 				return
 			}
 			select {

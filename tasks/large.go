@@ -93,7 +93,8 @@ func (c *conn) getChunks(ctx context.Context, hashes []chunk.Hash, have func(chu
 // setCall completes the request that sets a variable. q has its options. setCall uploads a large
 // value first.
 func (n *Namespace) setCall(ctx context.Context, key string, value []byte, q *api.SetKey) (*api.Call, error) {
-	if q.Namespace, q.Key = n.name, key; q.Id == "" {
+	q.Namespace, q.Key = n.name, key
+	if q.Id == "" {
 		q.Id = NewID()
 	}
 	switch {
@@ -115,7 +116,8 @@ func (n *Namespace) setCall(ctx context.Context, key string, value []byte, q *ap
 func (n *Namespace) importItems(ctx context.Context, keys []string, items map[string][]byte) ([]*api.Item, error) {
 	sizes := make([]int, len(keys))
 	for i, k := range keys {
-		if sizes[i] = len(items[k]); sizes[i] > MaxItemBytes {
+		sizes[i] = len(items[k])
+		if sizes[i] > MaxItemBytes {
 			return nil, fmt.Errorf("%w: %s has %d bytes, the limit is %d", ErrLimit, k, sizes[i], MaxItemBytes)
 		}
 	}
@@ -177,7 +179,8 @@ func (n *Namespace) readContents(ctx context.Context) (*Contents, error) {
 		}
 		c := &Contents{Version: ns.GetVersion(), Items: map[string][]byte{}}
 		for _, it := range ns.GetStored() {
-			if c.Items[it.Key] = it.Value; it.Parts == nil {
+			c.Items[it.Key] = it.Value
+			if it.Parts == nil {
 				continue
 			}
 			if c.Items[it.Key], err = n.c.conn.downloadValue(ctx, it.Parts); err != nil {

@@ -80,7 +80,8 @@ func (c *Client) listIndexed(ctx context.Context, f Filter, brief bool, fn func(
 				return nil
 			}
 		}
-		if cursor = page.GetNext(); cursor == "" {
+		cursor = page.GetNext()
+		if cursor == "" {
 			return nil
 		}
 	}
@@ -95,7 +96,8 @@ func (c *Client) listRecords(ctx context.Context, f Filter, brief bool, fn func(
 				return nil
 			}
 		}
-		if from = next; from == "" {
+		from = next
+		if from == "" {
 			return err
 		}
 	}

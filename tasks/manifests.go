@@ -47,7 +47,8 @@ func (p *parcel) describeBundle(ctx context.Context) error {
 	if p.cached == "" {
 		return p.describe(ctx)
 	}
-	if p.manifest = readManifest(p.cached); int64(p.manifest.GetSize()) == p.size {
+	p.manifest = readManifest(p.cached)
+	if int64(p.manifest.GetSize()) == p.size {
 		return nil
 	}
 	if err := p.describe(ctx); err != nil {

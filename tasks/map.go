@@ -292,7 +292,8 @@ type mapper struct {
 
 func newMapper(r *MapRun) *mapper {
 	m := &mapper{MapRun: r, source: r.spec.Source, sent: make(chan *mapTask, maxAhead), allTaken: make(chan struct{})}
-	if m.chunk = r.spec.Chunk; r.spec.singleInputs() {
+	m.chunk = r.spec.Chunk
+	if r.spec.singleInputs() {
 		m.chunk = 1
 	}
 	if m.chunk == 1 && r.spec.kind().Has(kinds.Bundles) {
@@ -797,7 +798,8 @@ func (m *mapper) continueJob(ctx context.Context, inputs <-chan mapInput, submit
 		if err != nil {
 			return err
 		}
-		if m.found = t != nil; !m.found { // all tasks were found, or the farm never received this one
+		m.found = t != nil
+		if !m.found { // all tasks were found, or the farm never received this one
 			err = m.takeMissingInputs(ctx, inputs)
 		} else {
 			err = m.takeInputsOf(ctx, inputs, t)
@@ -1034,7 +1036,8 @@ func (m *mapper) adaptBatchSize(inputs int, took time.Duration) {
 		m.rightRounds = 0
 		return
 	}
-	if m.rightRounds++; m.rightRounds >= steadyRounds {
+	m.rightRounds++
+	if m.rightRounds >= steadyRounds {
 		m.flow.setLimit(m.maxTasksAhead())
 	}
 }

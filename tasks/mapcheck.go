@@ -142,7 +142,8 @@ func (m *mapper) jobSpec() *api.JobSpec {
 		Files: s.cellFiles(), Engine: s.Engine}.message()
 	spec.Kind, spec.Handler, spec.Attached, spec.KeepFiles = s.kind().Stated(), s.Handler, m.attachments.message, s.KeepFiles
 	spec.Parameters = s.Program.parameters(s.Call)
-	if spec.Argv = s.Command; s.Shell {
+	spec.Argv = s.Command
+	if s.Shell {
 		spec.Argv = []string{argv.Shell, "-c", strings.Join(s.Command, " ")}
 	}
 	return spec

@@ -50,7 +50,8 @@ func (m *mapper) listFiles(ctx context.Context) (*inputFiles, error) {
 		if in.err != nil {
 			return nil, in.err
 		}
-		if size += len(in.json); len(f.inputs) == MaxFileInputs || size > maxFileInputBytes {
+		size += len(in.json)
+		if len(f.inputs) == MaxFileInputs || size > maxFileInputBytes {
 			return nil, fmt.Errorf("%w: a map with input files can have %d inputs with %d MiB of JSON: divide it, or %s",
 				ErrLimit, MaxFileInputs, maxFileInputBytes>>20, useGrantedFolder)
 		}

@@ -84,7 +84,8 @@ func (p *Program) parameters(function string) (names []string) {
 	if p == nil || p.source == nil {
 		return nil
 	}
-	if names = p.source.parameters(function); len(names) < 2 {
+	names = p.source.parameters(function)
+	if len(names) < 2 {
 		return nil
 	}
 	return names

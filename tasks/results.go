@@ -125,7 +125,8 @@ func (j *Job) hasMore(inputs, tasks uint64) bool {
 // results of retries of its inputs instead. It returns the number of inputs, and whether the
 // consumer wants more. known has the inputs of the task, or is nil if only failures need theirs.
 func (c *Client) taskResults(ctx context.Context, i *Info, known []json.RawMessage, yield func(inputEnd) bool) (n int, more bool, err error) {
-	if i.valueAsResult(); i.State == Succeeded {
+	i.valueAsResult()
+	if i.State == Succeeded {
 		first := firstInput(i.ID)
 		for k, j := range i.Results {
 			x := inputEnd{InputResult{Position: first + uint64(k), Task: i.ID, State: Succeeded, Value: j, Error: i.whyNotJSON(k), Discarded: i.Discarded}, i.created}
@@ -180,7 +181,8 @@ func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, r
 	}
 	for round := rounds; round > 0; round-- {
 		again, err := c.Wait(ctx, retriedID(i.ID, k, len(t.GetInputs()), round))
-		switch again.valueAsResult(); {
+		again.valueAsResult()
+		switch {
 		case again == nil && errors.Is(err, ErrNotFound):
 			continue
 		case again == nil:

@@ -99,7 +99,8 @@ func (r *runner) Prepare(a *attempts.Attempt) agent.Execution {
 func (a *assignment) Start(*attempts.Attempt) {
 	r := a.runner
 	a.visible = newAttempt(a, r.client, r.agent)
-	if a.handler = r.handlers[a.visible.Handler]; a.handler == nil {
+	a.handler = r.handlers[a.visible.Handler]
+	if a.handler == nil {
 		a.handler = unknownHandler
 	}
 	a.input = a.Work.GetInput()

@@ -74,7 +74,8 @@ func patterns(selection string) ([]string, error) {
 				return nil, fmt.Errorf("%w: %q is not a pattern", ErrInvalid, part)
 			}
 		}
-		if out = append(out, names...); len(out) > MaxView {
+		out = append(out, names...)
+		if len(out) > MaxView {
 			return nil, fmt.Errorf("%w: %q selects more than %d namespaces", ErrLimit, selection, MaxView)
 		}
 	}

@@ -208,7 +208,8 @@ type leaderDialer struct {
 
 func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
 	addr := d.next
-	if d.next = ""; addr == "" {
+	d.next = ""
+	if addr == "" {
 		var err error
 		if addr, err = d.conn.workerAddress(ctx); err != nil {
 			return nil, err

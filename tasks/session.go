@@ -69,7 +69,8 @@ func (c *conn) run() {
 		slower := c.slowness() // the idle clients of many workers have failed together
 		c.mu.Unlock()
 		// Try each address once before the first pause.
-		if failures++; failures >= round && !errors.Is(err, errMove) {
+		failures++
+		if failures >= round && !errors.Is(err, errMove) {
 			c.pause(c.ctx, time.Duration(slower)*backoffFor(failures-round))
 		}
 	}
@@ -79,7 +80,8 @@ func (c *conn) run() {
 func (c *conn) nextAddress() (addr string, round int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if addr = c.preferredAddr; addr != "" {
+	addr = c.preferredAddr
+	if addr != "" {
 		c.preferredAddr = ""
 		return addr, len(c.addrs)
 	}
@@ -141,7 +143,8 @@ func (c *conn) openAny() (s *session, round int, err error) {
 	for pending := 1; pending > 0; {
 		select {
 		case a := <-answers:
-			if pending--; a.err == nil {
+			pending--
+			if a.err == nil {
 				for _, x := range tried {
 					if x != a.s {
 						x.fail(errMove)

@@ -49,7 +49,8 @@ func TestResumeJob(t *testing.T) {
 	for wait := 10 * time.Millisecond; !errors.Is(err, tasks.ErrIncomplete); wait *= 2 { // the first answer must arrive in time
 		short, cancel := context.WithTimeout(ctx, wait)
 		_, err = c.WaitJob(short, "j")
-		if cancel(); !errors.Is(err, tasks.ErrTimeout) || wait > 5*time.Second {
+		cancel()
+		if !errors.Is(err, tasks.ErrTimeout) || wait > 5*time.Second {
 			t.Fatalf("WaitJob: %v", err)
 		}
 	}

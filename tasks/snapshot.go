@@ -159,7 +159,8 @@ func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Name
 			outdated = func() bool { return changed }
 		case !outdated():
 			err = v.each(func(i int, n *Namespace) error {
-				if n.snapshot = s; err != nil {
+				n.snapshot = s
+				if err != nil {
 					return fmt.Errorf("get %s in %s: %w", key, n.name, err)
 				}
 				return fn(i, n)

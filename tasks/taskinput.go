@@ -46,7 +46,8 @@ func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
 	program := storedProgram(attached.GetProgram())
 	in.Env, in.KeepFiles, in.Archs = variables(w.GetEnv()), w.GetKeepFiles(), program.Archs()
 	in.ProgramBytes, in.SharedBytes, in.InputBytes = program.Size(), int64(attached.GetShared().GetSize()), int64(attached.GetInput().GetSize())
-	if in.Argv = w.GetArgv(); in.Kind == string(kinds.Command) {
+	in.Argv = w.GetArgv()
+	if in.Kind == string(kinds.Command) {
 		in.Argv, in.Command = nil, in.Argv
 	}
 	if w.GetIsMessage() {

@@ -39,7 +39,8 @@ func (c *conn) checkTimeouts() {
 // nextCheck returns the time until checkTimeouts has work. Without pending calls, that is the next
 // question for the members. The caller must hold mu.
 func (c *conn) nextCheck(now time.Time) time.Duration {
-	switch c.resting = c.idle(); {
+	c.resting = c.idle()
+	switch {
 	case len(c.pending) > 0:
 		return checkInterval * time.Duration(c.slowness())
 	case c.session == nil || c.membersCall == nil:
@@ -79,7 +80,8 @@ func (c *conn) checkSession(now time.Time) {
 	if s == nil {
 		return
 	}
-	if c.observeTransfer(s, now); now.Sub(c.lastTransfer) <= memberTimeout {
+	c.observeTransfer(s, now)
+	if now.Sub(c.lastTransfer) <= memberTimeout {
 		return
 	}
 	owed := func(cl *pendingCall, limit time.Duration) bool { return !cl.sent.IsZero() && now.Sub(cl.sent) > limit }

@@ -82,7 +82,8 @@ func (o TokenOptions) request(key credential.Fingerprint) *api.CreateToken {
 		o.Queues = all
 	}
 	if len(o.Namespaces)+len(o.Handlers) == 0 {
-		if o.Handlers = all; role != RoleWork {
+		o.Handlers = all
+		if role != RoleWork {
 			o.Namespaces = all
 		}
 	}
@@ -107,7 +108,8 @@ func (c *Client) CreateToken(ctx context.Context, o TokenOptions) (token string,
 	if err != nil {
 		return "", nil, fmt.Errorf("create a token: %w", err)
 	}
-	if info = newTokenInfo(r.GetSecurity().GetToken()); info == nil {
+	info = newTokenInfo(r.GetSecurity().GetToken())
+	if info == nil {
 		return "", nil, fmt.Errorf("create a token: %w: the token has already expired or was revoked", ErrConflict)
 	}
 	return tokenText(info.Role, secret, r.GetSecurity()), info, nil

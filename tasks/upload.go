@@ -156,7 +156,8 @@ func (c *Client) withParcels(ctx context.Context, parcels []*parcel, request fun
 		}
 		progress := c.transfers.expect(sizeOf(parcels))
 		err = c.upload(ctx, parcels, progress)
-		if progress.close(); err != nil {
+		progress.close()
+		if err != nil {
 			return err
 		}
 	}

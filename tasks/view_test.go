@@ -48,7 +48,8 @@ func TestNumericalOrder(t *testing.T) {
 	want := []string{"", "01", "1", "2", "10", "a", "a1b2", "a1b10", "a2", "a10", "a10x", "b", "c9", "c10"}
 	got := slices.Clone(want)
 	slices.Reverse(got)
-	if slices.SortFunc(got, compareNumerically); !slices.Equal(got, want) {
+	slices.SortFunc(got, compareNumerically)
+	if !slices.Equal(got, want) {
 		t.Errorf("%q", got)
 	}
 }
@@ -258,7 +259,8 @@ func TestViewLimitsParallelCalls(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		waiting = append(waiting, c)
-		if most = max(most, len(waiting)); len(waiting) == viewParallel && answered == 0 {
+		most = max(most, len(waiting))
+		if len(waiting) == viewParallel && answered == 0 {
 			close(full)
 		}
 		if answered > 0 { // the first calls have arrived: answer the later ones at once

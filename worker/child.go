@@ -326,7 +326,8 @@ func (c *connection) sendLocked(t byte, body func([]byte) []byte) error {
 	if err != nil {
 		return err
 	}
-	if c.buf = b; cap(b) > frame.MaxKeptBuffer {
+	c.buf = b
+	if cap(b) > frame.MaxKeptBuffer {
 		c.buf = nil
 	}
 	_, err = c.out.Write(b)

@@ -223,7 +223,8 @@ func errnoName(e syscall.Errno) string {
 func TestKernelRefuses(t *testing.T) {
 	l := start(t, nil)
 	l.onReport = settleReport
-	if l.send(l.inPrivate("a", "probe all")); string(l.report("a", 1).Outcome.Value) != `""` {
+	l.send(l.inPrivate("a", "probe all"))
+	if string(l.report("a", 1).Outcome.Value) != `""` {
 		t.Errorf("not refused: %s", l.report("a", 1).Outcome.Value)
 	}
 	// Without the filter, the kernel permits some of the calls, so the probes prove

@@ -11,7 +11,8 @@ import (
 func TestAttemptsOfADividedTask(t *testing.T) {
 	for _, c := range []struct{ number, dividedAfter, want uint32 }{{2, 0, 2}, {2, 1, 1}, {5, 3, 2}} {
 		a := &attempts.Attempt{Assign: &api.Assign{}, Work: &api.Work{DividedAfter: c.dividedAfter}}
-		if a.Number = c.number; newRequest(a).attempt != c.want {
+		a.Number = c.number
+		if newRequest(a).attempt != c.want {
 			t.Errorf("%+v: the code sees attempt %d", c, newRequest(a).attempt)
 		}
 	}

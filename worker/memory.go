@@ -116,7 +116,8 @@ func (e *cellExecutor) freeBookedMemory() {
 				continue
 			}
 			n := max(c.process.meter.Resident()-c.process.meter.Fresh.Resident-idleBytes, 0)
-			if held += n; n > most {
+			held += n
+			if n > most {
 				largest, most = c, n
 			}
 		}

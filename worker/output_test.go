@@ -83,7 +83,8 @@ func TestCrashMessage(t *testing.T) {
 	if s := string(c.Outcome.Stderr); !strings.HasPrefix(s, "hello") || strings.Contains(s, "goroutine ") {
 		t.Errorf("%q", s)
 	}
-	if l.await("the streamed output", func() bool { return l.streamed("c", true) == string(c.Outcome.Stderr) }); !strings.Contains(c.Outcome.Error.Message, "of mine") {
+	l.await("the streamed output", func() bool { return l.streamed("c", true) == string(c.Outcome.Stderr) })
+	if !strings.Contains(c.Outcome.Error.Message, "of mine") {
 		t.Errorf("%v", c.Outcome.Error)
 	}
 }

@@ -105,7 +105,8 @@ func (p *process) readReady(timeout time.Duration) error {
 		return err
 	}
 	r := wire.NewReader(body)
-	if p.denied = frame.ReadStrings(r); t != frameReady || r.Done() != nil {
+	p.denied = frame.ReadStrings(r)
+	if t != frameReady || r.Done() != nil {
 		return frame.ErrInvalid
 	}
 	return nil
@@ -131,7 +132,8 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(do
 	if err != nil {
 		return result{response: &response{failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
 	}
-	if p.buf = b; cap(b) > frame.MaxKeptBuffer {
+	p.buf = b
+	if cap(b) > frame.MaxKeptBuffer {
 		p.buf = nil
 	}
 	if r := p.link.Begin(req.timeLimit(timeout)); r != subprocess.NotInterrupted {
@@ -179,7 +181,8 @@ func (p *process) awaitResponse(progress func(done, total int64)) (*response, er
 		}
 		if t == frameResponse {
 			resp, err := readResponse(body)
-			if resp.reservedBytes = reserved; err != nil {
+			resp.reservedBytes = reserved
+			if err != nil {
 				p.responseMemory.Release(reserved)
 			}
 			return resp, err

@@ -117,7 +117,8 @@ func TestResidentMemoryIsLimited(t *testing.T) {
 	l := startOffering(t, nil)
 	for _, rest := range []string{"value 1", "sleep 1h"} {
 		c := l.ask(memoryOf(32*mib), fmt.Sprint("use ", 80*mib, "\n", rest))
-		if wantLimit(t, c, "32 MiB"); c.Usage.PeakMemory < 64*mib {
+		wantLimit(t, c, "32 MiB")
+		if c.Usage.PeakMemory < 64*mib {
 			t.Errorf("the attempt has used %v", c.Usage)
 		}
 	}
@@ -127,13 +128,16 @@ func TestResidentMemoryIsLimited(t *testing.T) {
 func TestIdleChildGivesUpBookedMemory(t *testing.T) {
 	l := startOffering(t, func(c *Setup) { c.Memory = 1024 * mib })
 	l.ask(nil, fmt.Sprint("use ", 150*mib))
-	if l.ask(memoryOf(512*mib), "value 1"); l.w.Stats().Died != 0 {
+	l.ask(memoryOf(512*mib), "value 1")
+	if l.w.Stats().Died != 0 {
 		t.Error("a child has ended, although its memory was not booked")
 	}
-	if l.ask(memoryOf(1000*mib), "value 1"); l.w.Stats().Died != 1 {
+	l.ask(memoryOf(1000*mib), "value 1")
+	if l.w.Stats().Died != 1 {
 		t.Error("an idle child holds booked memory")
 	}
-	if l.ask(memoryOf(1000*mib), fmt.Sprint("use ", 150*mib)); l.w.Stats().Died != 2 {
+	l.ask(memoryOf(1000*mib), fmt.Sprint("use ", 150*mib))
+	if l.w.Stats().Died != 2 {
 		t.Error("a child keeps the memory that its attempt has asked for")
 	}
 }
@@ -169,7 +173,8 @@ func TestUsageOfAttempts(t *testing.T) {
 	use := fmt.Sprint("use ", large)
 	timeout := func(a *api.Assign) { a.Timeout = int64(time.Millisecond) }
 	inOneChild := func(a *api.Assign) {
-		if a.Namespace, a.Epoch = "s", 1; len(l.soFar().completes) == 0 {
+		a.Namespace, a.Epoch = "s", 1
+		if len(l.soFar().completes) == 0 {
 			a.Load = loadOf(0, 0)
 		}
 	}

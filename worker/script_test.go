@@ -70,7 +70,8 @@ func (s *script) restore(items map[string][]byte) error {
 	if _, bad := items["v/broken"]; bad {
 		return fmt.Errorf("broken items")
 	}
-	if s.items = maps.Clone(items); s.items == nil {
+	s.items = maps.Clone(items)
+	if s.items == nil {
 		s.items = map[string][]byte{}
 	}
 	return nil

@@ -86,8 +86,11 @@ func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName
 			whole := !namespace.IsVariable(it.Key) || slices.Contains(needed, name)
 			if whole {
 				size += it.Parts.Size
-			} else if req.omitted = append(req.omitted, name); items[it.Key] != nil {
-				continue
+			} else {
+				req.omitted = append(req.omitted, name)
+				if items[it.Key] != nil {
+					continue
+				}
 			}
 			if limit := uint64(e.cfg.Limits.DeltaBytes); size > limit {
 				return &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the transaction uses more than %d bytes of large values", limit), Permanent: true}

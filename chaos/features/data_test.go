@@ -175,7 +175,8 @@ func maps() feature {
 		after: func(f *farm) {
 			f.must(<-over)
 			j, err := m.Handle().Wait(f.ctx)
-			if f.must(err); j.State != "failed" || j.Done != inputs-inputs/failEvery {
+			f.must(err)
+			if j.State != "failed" || j.Done != inputs-inputs/failEvery {
 				f.t.Errorf("%+v", j)
 			}
 			_, err = m.Handle().Retry(f.ctx)

@@ -128,7 +128,8 @@ func (f *farm) serve(name string, labels map[string]string) {
 	ended := make(chan error, 1)
 	go func() { ended <- f.Serve(ctx, f.mux, tasks.WorkerOptions{Name: name, Slots: 32, Labels: labels}) }()
 	f.mainTest.Cleanup(func() {
-		if cancel(); <-ended != nil {
+		cancel()
+		if <-ended != nil {
 			f.mainTest.Errorf("worker %s ended with an error", name)
 		}
 	})

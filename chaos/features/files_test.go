@@ -147,7 +147,8 @@ func (f programFarm) testMapWithFiles(t *testing.T) {
 	inputs := tasks.Values([]string{"a", "in/b c", "large"})
 	const want = `"a"="1" "in/b c"="2" "large"="3"`
 	for x, err := range f.Map(spec, inputs).ResultsWith(f.ctx, tasks.ResultOptions{OutDir: out}) {
-		if expectFile(t, out, "a.copy", "1"); err != nil || x.Stderr != "a\n" {
+		expectFile(t, out, "a.copy", "1")
+		if err != nil || x.Stderr != "a\n" {
 			t.Errorf("first result: %+v, %v", x, err)
 		}
 		break
@@ -201,7 +202,8 @@ func (f programFarm) testFailures(t *testing.T) {
 
 	spec = tasks.Map{Command: []string{"printf {} >same"}, Shell: true, KeepFiles: true}
 	got, err := summary(f.Map(spec, tasks.Values([]int{1, 2})).ResultsWith(f.ctx, tasks.ResultOptions{OutDir: out}))
-	if expectConflict(t, err, "same"); got != `1=""` {
+	expectConflict(t, err, "same")
+	if got != `1=""` {
 		t.Errorf("before the clash: %s", got)
 	}
 	expectFile(t, out, "same", "1")

@@ -173,7 +173,8 @@ func scheduleAt() feature {
 		},
 		after: func(f *farm) {
 			s, err := f.GetSchedule(f.ctx, "zoned")
-			if f.must(err); !s.Next.Equal(want) || s.Zone != "Asia/Kolkata" || s.Submitted != 0 {
+			f.must(err)
+			if !s.Next.Equal(want) || s.Zone != "Asia/Kolkata" || s.Submitted != 0 {
 				f.t.Errorf("got %+v, want next time %v", s, want)
 			}
 		},
@@ -194,7 +195,8 @@ func pausedSchedule() feature {
 		},
 		after: func(f *farm) {
 			s, err := f.GetSchedule(f.ctx, "still")
-			if f.must(err); !s.Paused || s.Submitted != paused.Submitted || !s.Last.Equal(paused.Last) {
+			f.must(err)
+			if !s.Paused || s.Submitted != paused.Submitted || !s.Last.Equal(paused.Last) {
 				f.t.Errorf("the paused schedule changed from %+v to %+v", paused, s)
 			}
 			from := f.logTime()
@@ -337,7 +339,8 @@ func dependencies() feature {
 			var got []string
 			f.must(f.Namespace("after").Get(f.ctx, "hits", &got))
 			slices.Sort(got)
-			if slices.Sort(hits); !slices.Equal(got, hits) {
+			slices.Sort(hits)
+			if !slices.Equal(got, hits) {
 				f.t.Errorf("the tasks with dependencies that ran are %q, want %q", got, hits)
 			}
 		},
@@ -363,7 +366,8 @@ func parked() feature {
 		},
 		during: func(f *farm) {
 			for id, err := range f.RetryAll(f.ctx, tasks.Filter{Namespace: "parked"}) {
-				if f.must(err); !slices.Contains(failed, id) {
+				f.must(err)
+				if !slices.Contains(failed, id) {
 					f.t.Errorf("task %s was retried, but does not match the filter", id)
 				}
 			}

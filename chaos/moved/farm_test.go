@@ -70,7 +70,8 @@ func awaitSameReplicas(ctx context.Context, c *tasks.Client, nodes int) error {
 	for {
 		s, err := c.Status(ctx)
 		if err == nil {
-			if last = s; replicasAgree(s, nodes) {
+			last = s
+			if replicasAgree(s, nodes) {
 				return nil
 			}
 		}

@@ -171,7 +171,8 @@ func (m *mover) move(i int, worker string) {
 		return
 	}
 	end := m.cluster.Kill
-	if m.killedNodes++; m.killedNodes%2 == 0 {
+	m.killedNodes++
+	if m.killedNodes%2 == 0 {
 		end = m.cluster.Terminate
 	}
 	if err := end(at); err != nil {
@@ -187,7 +188,8 @@ func killChildProcesses(t *testing.T, node int) int {
 	t.Helper()
 	deadline := time.Now().Add(2 * time.Second)
 	for idle := 0; idle < 2 && time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
-		if idle++; slices.ContainsFunc(childProcesses(node), busy) {
+		idle++
+		if slices.ContainsFunc(childProcesses(node), busy) {
 			idle = 0
 		}
 	}

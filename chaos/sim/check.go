@@ -726,7 +726,8 @@ func (c *checker) applySuccess(k *expectedTask) {
 		return
 	}
 	d := c.namespace(k.namespace)
-	if c.noteStranded(); k.position < d.lastPosition && !k.waited && !k.backedOff && !k.stranded {
+	c.noteStranded()
+	if k.position < d.lastPosition && !k.waited && !k.backedOff && !k.stranded {
 		c.w.fail("order", "task %s took effect in namespace %s after a task that was submitted later", k.id, k.namespace)
 	}
 	d.lastPosition = max(d.lastPosition, k.position)

@@ -179,11 +179,12 @@ func (w *world) try(c *request) {
 			n = x
 		}
 	}
-	if w.after(retryAfter, func() {
+	w.after(retryAfter, func() {
 		if !c.answered {
 			w.try(c)
 		}
-	}); n == nil || w.messageLost() {
+	})
+	if n == nil || w.messageLost() {
 		return
 	}
 	send := func() {

@@ -90,7 +90,8 @@ func (c *checker) checkChunks() {
 			c.w.fail("chunks", "task %s is %s, but already has a result", id, t.State)
 		}
 		for _, h := range t.LargeResult.Chunks {
-			if refs[h] = true; c.state.Part(h) == nil {
+			refs[h] = true
+			if c.state.Part(h) == nil {
 				c.w.fail("chunks", "a chunk of the result of task %s is missing", id)
 			}
 		}

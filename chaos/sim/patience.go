@@ -32,7 +32,8 @@ func (d *planner) addLongTasks() {
 	between := func(lo, hi time.Duration) time.Duration { return lo + time.Duration(rnd.Int64N(int64(hi-lo))) }
 	for i := range 1 + rnd.IntN(4) {
 		e := Event{At: between(0, span), Do: doSubmit, ID: fmt.Sprint("long", i), NS: []string{"", "", "a", "b"}[rnd.IntN(4)], Op: opLong, N: 8 + rnd.Int64N(15)}
-		if d.add(e); rnd.IntN(5) == 0 {
+		d.add(e)
+		if rnd.IntN(5) == 0 {
 			d.add(Event{At: between(span, 2*span), Do: doCancel, ID: e.ID})
 		}
 	}
@@ -99,7 +100,8 @@ func (n *node) countLeadership() {
 	if n.w.leader != n {
 		return
 	}
-	if e.led += tickTime; n.ticks == 1 || n.w.connected() == nil || n.w.now < n.lagUntil {
+	e.led += tickTime
+	if n.ticks == 1 || n.w.connected() == nil || n.w.now < n.lagUntil {
 		e.steady = 0
 		return
 	}
@@ -113,7 +115,8 @@ func (n *node) hear(l *link) {
 	if !n.leading {
 		return
 	}
-	if n.heard[l.worker.id] = n.w.now; n.w.leader == n && l.session != nil && e.steady > steadyAfter {
+	n.heard[l.worker.id] = n.w.now
+	if n.w.leader == n && l.session != nil && e.steady > steadyAfter {
 		e.signs[life] = signOfLife{n.logTime(), e.led}
 	}
 }
@@ -226,7 +229,8 @@ func (c *checker) checkPatience() {
 			if _, known := e.since[id]; !known || e.follower[id] && c.state.Level >= scheduler.Patience {
 				e.since[id] = c.clock
 			}
-			if e.follower[id] = c.follows(t); silence == nil {
+			e.follower[id] = c.follows(t)
+			if silence == nil {
 				continue
 			}
 			left, awaited := silence.left[t.ID]

@@ -45,7 +45,8 @@ func (d *planner) addQueues() {
 	}
 	for range 1 + rnd.IntN(8) {
 		e := Event{At: time.Duration(rnd.Int64N(int64(span))), Do: doQueue, ID: []string{"q1", "q1", "q2", scheduler.DefaultQueue}[rnd.IntN(4)]}
-		switch e.Op = []string{opPause, opResume, opLimit, opLimit, opKeys, opKeys}[rnd.IntN(6)]; e.Op {
+		e.Op = []string{opPause, opResume, opLimit, opLimit, opKeys, opKeys}[rnd.IntN(6)]
+		switch e.Op {
 		case opLimit, opKeys:
 			e.N = int64(rnd.IntN(4))
 			if rnd.IntN(2) == 0 {

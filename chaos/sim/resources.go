@@ -24,7 +24,8 @@ var asks = []string{"1/0/0/0", "2/1/0/0", "4/0/0/0", "4/8/0/0", "0/6/0/0", "0/0/
 // addResources adds offers and requests to every third plan. It has its own random generator, so that the
 // rest of the plan stays the same.
 func (d *planner) addResources() {
-	if d.plan.Offers = rand.New(rand.NewPCG(d.plan.Seed, 26)).IntN(3) == 0; !d.plan.Offers {
+	d.plan.Offers = rand.New(rand.NewPCG(d.plan.Seed, 26)).IntN(3) == 0
+	if !d.plan.Offers {
 		return
 	}
 	for i := range d.plan.Events {
@@ -44,7 +45,8 @@ func (e *Event) requirements() *scheduler.Requirements {
 	if _, err := fmt.Sscanf(e.Asks, "%d/%d/%d/%d", &r.CPUs, &r.Memory, &gpus, &r.Duration); err != nil {
 		return nil
 	}
-	if r.Memory, r.Duration = r.Memory*resources.GiB, r.Duration*int64(time.Second); gpus > 0 {
+	r.Memory, r.Duration = r.Memory*resources.GiB, r.Duration*int64(time.Second)
+	if gpus > 0 {
 		r.Counted = map[string]uint32{"gpu": gpus}
 	}
 	return &r
@@ -55,7 +57,8 @@ const lifetime = 7 * time.Second
 
 // planEnd lets a worker that has just started for the first time die at the end of its lifetime.
 func (k *worker) planEnd() {
-	if k.ends = 0; k.w.plan.Offers && k.incarnation == 1 && hashOf(fmt.Sprint(k.w.plan.Seed, k.id))%2 == 0 {
+	k.ends = 0
+	if k.w.plan.Offers && k.incarnation == 1 && hashOf(fmt.Sprint(k.w.plan.Seed, k.id))%2 == 0 {
 		k.ends = k.w.now + lifetime
 		k.after(lifetime, func() { k.die(500 * time.Millisecond) })
 	}
@@ -162,7 +165,8 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 				empty = max(empty, t.Began()+cmp.Or(c.tasks[t.ID].requires.Duration, t.Timeout, int64(10*time.Minute)))
 			}
 		}
-		if first = min(first, empty); !refilled[w.ID] {
+		first = min(first, empty)
+		if !refilled[w.ID] {
 			firstSpared = min(firstSpared, empty)
 		}
 	}
@@ -181,7 +185,8 @@ func (c *checker) oldestRequest() *scheduler.TaskRecord {
 	waited := false
 	for _, k := range c.asking {
 		before, t := k.waitingAfter, c.state.Task(k.id)
-		if k.waitingAfter = 0; k.final != 0 || t.State != scheduler.Queued {
+		k.waitingAfter = 0
+		if k.final != 0 || t.State != scheduler.Queued {
 			continue
 		}
 		q := c.queues.of(k.queue)

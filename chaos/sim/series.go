@@ -99,7 +99,8 @@ func (k *expectedTask) slot() string {
 
 // joinSeries checks the start of a transaction that farm has assigned in advance, and does nothing for other attempts.
 func (c *checker) joinSeries(k *expectedTask, e *scheduler.Effect) {
-	if k.series, k.inAdvance = "", e.Task.InAdvance() && e.Task.Attempt == e.Attempt; !k.inAdvance {
+	k.series, k.inAdvance = "", e.Task.InAdvance() && e.Task.Attempt == e.Attempt
+	if !k.inAdvance {
 		return
 	}
 	has := c.expectedWorkers[e.Worker].has
@@ -134,7 +135,8 @@ func (c *checker) checkAdvanceReport(k *expectedTask, x *scheduler.Complete) {
 	for _, name := range k.declared() {
 		now[name] = c.namespace(name).items
 	}
-	if c.w.stats.Followed++; x.Cause != now.fingerprint() {
+	c.w.stats.Followed++
+	if x.Cause != now.fingerprint() {
 		c.w.fail("serial", "farm accepted the report of transaction %s, which has not read the current state of %q", k.id, k.declared())
 	}
 }

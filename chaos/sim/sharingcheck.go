@@ -99,7 +99,8 @@ func (c *checker) needsPlace(k *expectedTask, name string) bool {
 // checkTurn checks that a task that starts is not blocked, and that it overtakes no task in a line
 // if one of the two is a transaction.
 func (c *checker) checkTurn(k *expectedTask) {
-	if k.couldSee = nil; k.blocked {
+	k.couldSee = nil
+	if k.blocked {
 		c.w.fail("wake", "task %s runs again, although none of its namespaces has changed", k.id)
 	}
 	if len(c.bank.sharers) == 0 {
@@ -190,12 +191,14 @@ func (c *checker) applyTransfer(k *expectedTask) {
 	now := c.contentsFor(k)
 	writes := now.transfer(k.id, k.namespace+k.work.writes)
 	if len(writes) == 0 && k.work.op != opSend {
-		if c.w.stats.Observed++; !k.inAdvance && !slices.Contains(k.couldSee, k.saw) {
+		c.w.stats.Observed++
+		if !k.inAdvance && !slices.Contains(k.couldSee, k.saw) {
 			c.w.fail("serial", "task %s has observed a state of %q that did not exist during its attempt", k.id, k.uses())
 		}
 		return
 	}
-	if c.w.stats.Transfers++; k.saw != now.fingerprint() {
+	c.w.stats.Transfers++
+	if k.saw != now.fingerprint() {
 		c.w.fail("serial", "task %s has committed, although it has not read the current state of %q", k.id, k.uses())
 	}
 	for i := range writes {

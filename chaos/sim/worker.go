@@ -361,7 +361,8 @@ func (k *worker) report(x *execution) attempts.Report {
 	}
 	report := attempts.Report{Complete: r}
 	again := int(x.Number) <= x.work.n
-	if r.Cause = "not yet"; x.work.shares() { // the cause tells the checker what the attempt has read
+	r.Cause = "not yet"
+	if x.work.shares() { // the cause tells the checker what the attempt has read
 		r.Cause = x.view.fingerprint()
 	}
 	switch {

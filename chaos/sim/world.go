@@ -282,7 +282,8 @@ func (w *world) run() (err error) {
 		if w.now > max(end, w.checker.lastEnd)+patience {
 			w.fail("live", "no task ends any more, although all faults are over: %s", w.checker.unfinished())
 		}
-		if w.stats.Events++; w.stats.Events > maxSteps {
+		w.stats.Events++
+		if w.stats.Events > maxSteps {
 			w.fail("live", "the history did not end within %d steps", maxSteps)
 		}
 		e := heap.Pop(&w.events).(event)

@@ -169,7 +169,8 @@ func checkFates(t *testing.T, c *tasks.Client, spec tasks.Map, fates []string, d
 		gotFailed = append(gotFailed, fmt.Sprint(f.Position, " ", f.Err.Kind))
 	}
 	slices.Sort(wantFailed)
-	if slices.Sort(gotFailed); !slices.Equal(got, want) || !slices.Equal(gotFailed, wantFailed) || !slices.Equal(gotFold, wantFold) {
+	slices.Sort(gotFailed)
+	if !slices.Equal(got, want) || !slices.Equal(gotFailed, wantFailed) || !slices.Equal(gotFold, wantFold) {
 		t.Errorf("results %q\nwant    %q\nfailures %q\nfold %v", got, want, gotFailed, gotFold)
 	}
 	for n, fate := range fates {

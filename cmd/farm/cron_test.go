@@ -31,7 +31,8 @@ func TestCronAddTakesOptions(t *testing.T) {
 		}
 		once := run([]string{"submit", "--detach"}).GetSubmit()
 		often := run([]string{"cron", "add"}, "nightly", "@daily").GetPutSchedule().GetSchedule().GetTask()
-		if once.Id = ""; !proto.Equal(once, often) || once.Queue != "q" || once.Unique.GetPeriod() != 3600e9 || once.Keep != 6*3600e9 {
+		once.Id = ""
+		if !proto.Equal(once, often) || once.Queue != "q" || once.Unique.GetPeriod() != 3600e9 || once.Keep != 6*3600e9 {
 			t.Errorf("submitted once:\n%v\nand often:\n%v", once, often)
 		}
 	}

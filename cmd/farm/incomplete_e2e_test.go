@@ -123,7 +123,8 @@ func checkIncomplete(t *testing.T, dir string, c *tasks.Client, id string) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	for j, err := range c.WatchJob(ctx, id) {
-		if cancel(); err == nil && !strings.Contains(j.Incomplete, advice) || err != nil && !errors.Is(err, tasks.ErrIncomplete) {
+		cancel()
+		if err == nil && !strings.Contains(j.Incomplete, advice) || err != nil && !errors.Is(err, tasks.ErrIncomplete) {
 			t.Errorf("WatchJob %s: %+v, %v", id, j, err)
 		}
 	}

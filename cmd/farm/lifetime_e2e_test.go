@@ -34,7 +34,8 @@ func startBareFarm(t *testing.T) (f checkpointFarm, addr string) {
 func (f checkpointFarm) wantNoBlame(id string, leastAttempts int) {
 	f.Helper()
 	i, err := f.Wait(f.Context(), id)
-	if f.must(err); i.Attempt < leastAttempts || slices.ContainsFunc(i.Causes, func(c string) bool { return !strings.Contains(c, ": returned: ") }) {
+	f.must(err)
+	if i.Attempt < leastAttempts || slices.ContainsFunc(i.Causes, func(c string) bool { return !strings.Contains(c, ": returned: ") }) {
 		f.Errorf("task %s has %d attempts and the causes %q", id, i.Attempt, i.Causes)
 	}
 }
@@ -121,12 +122,14 @@ func TestStoppedWorkersCostNothing(t *testing.T) {
 	f.wantValue("behind", "1")
 	f.wantValue("transaction", "1")
 	timeline, err := f.Attempts(t.Context(), tasks.AttemptFilter{Task: "endless"})
-	if f.must(err); slices.ContainsFunc(timeline.Attempts, func(a tasks.AttemptSpan) bool { return a.Outcome != "returned" && a.Outcome != "running" }) {
+	f.must(err)
+	if slices.ContainsFunc(timeline.Attempts, func(a tasks.AttemptSpan) bool { return a.Outcome != "returned" && a.Outcome != "running" }) {
 		t.Errorf("%+v", timeline.Attempts)
 	}
 
 	children := w.children()
-	if f.must(w.Process.Kill()); len(children) == 0 {
+	f.must(w.Process.Kill())
+	if len(children) == 0 {
 		t.Error("the worker has no children")
 	}
 	await(t, "the children of the killed worker end", func() bool {
@@ -165,7 +168,8 @@ func TestTaskOutlivesLifetimes(t *testing.T) {
 	for round := 0; ; round++ { // the lifetimes grow, so that they also suffice on a slow machine
 		newUser(t).want(0, "the end of its lifetime", "worker", "--join", addr, "--drain-timeout", "1h", "--lifetime", fmt.Sprint(2000+100*round*round, "ms"))
 		i, err := f.Get(t.Context(), "long")
-		if f.must(err); i.State.Final() {
+		f.must(err)
+		if i.State.Final() {
 			break
 		}
 	}
@@ -190,7 +194,8 @@ func TestStoppedLeaderReturnsItsAttempts(t *testing.T) {
 			f.must(err)
 		}
 	}
-	if f.must(f.nodes.Terminate(leader)); len(own) == 0 {
+	f.must(f.nodes.Terminate(leader))
+	if len(own) == 0 {
 		t.Error("the leader has had no attempt")
 	}
 	for _, id := range own {

@@ -22,7 +22,8 @@ type brokenWriter struct {
 }
 
 func (w *brokenWriter) Write(b []byte) (int, error) {
-	if w.room -= len(b); w.room < 0 {
+	w.room -= len(b)
+	if w.room < 0 {
 		return 0, &fs.PathError{Op: "write", Path: "/dev/stdout", Err: w.err}
 	}
 	return len(b), nil

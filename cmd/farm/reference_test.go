@@ -66,7 +66,8 @@ func joinLines(s string) string {
 func writeVerb(b *strings.Builder, path string, c *cli.Command) {
 	fmt.Fprintf(b, "\n## farm %s\n\n%s.\n\n```\n%s\n```\n\n", path, strings.ToUpper(c.Usage[:1])+c.Usage[1:], c.UsageText)
 	text, _, _ := strings.Cut(c.Description, "Example")
-	if text = strings.TrimSpace(text); text != "" {
+	text = strings.TrimSpace(text)
+	if text != "" {
 		fmt.Fprintf(b, "%s\n\n", joinLines(text))
 	}
 	if len(c.Flags) > 0 {

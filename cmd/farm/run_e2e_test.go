@@ -174,7 +174,8 @@ func (f commandFarm) testAdvice(t *testing.T) {
 	}
 	f.run(t, "", "run --preview --files in/a.txt ./simulate").prints(t, "./simulate in/a.txt\n")
 	r := f.run(t, "in/a.txt\nin/d.e.txt\n", "run --max-failures -1 -- cat {}")
-	if r.has(t, exitFailed); strings.Count(r.err, "private folder") != 1 {
+	r.has(t, exitFailed)
+	if strings.Count(r.err, "private folder") != 1 {
 		t.Errorf("%+v", r)
 	}
 	f.run(t, "", "token create --allow commands").has(t, 0, "the role run and allows commands")

@@ -185,7 +185,8 @@ func TestOpenFarmAdmitsThatItIsOpen(t *testing.T) {
 	_, port, _ := net.SplitHostPort(ports[0])
 	newUser(t, "HTTPS_PROXY=http://"+ports[2], "NO_PROXY=", "no_proxy=").want(0, "", "ns", "list", "--addr", "0.0.0.0:"+port)
 
-	if node.stop(); !strings.Contains(node.errs.String(), "this farm is open") {
+	node.stop()
+	if !strings.Contains(node.errs.String(), "this farm is open") {
 		t.Errorf("the node has not warned:\n%s", &node.errs)
 	}
 }

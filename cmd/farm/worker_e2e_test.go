@@ -145,7 +145,8 @@ func TestWorkerMachinesSurviveFaults(t *testing.T) {
 		t.Helper()
 		count++
 		info, err := c.Run(ctx, tasks.Task{Namespace: "a", Source: "xs[len(xs)-1]++; xs[len(xs)-1]"})
-		if must(err); string(info.Value) != fmt.Sprint(count) {
+		must(err)
+		if string(info.Value) != fmt.Sprint(count) {
 			t.Fatalf("step %d has the result %s", count, info.Value)
 		}
 	}

@@ -64,7 +64,8 @@ func (compiled) run(p program, size int) (result string, busy time.Duration, err
 	before := cpuTime()
 	for n := 1; ; n++ {
 		r := p.compiled(size)
-		if busy = cpuTime() - before; busy >= minCPUTime || size == p.small {
+		busy = cpuTime() - before
+		if busy >= minCPUTime || size == p.small {
 			return strconv.Itoa(r), busy / time.Duration(n), nil
 		}
 	}
@@ -157,7 +158,8 @@ func startRunners(tb testing.TB) (names []string, all []runner) {
 	for name := range strings.SplitSeq(*runnersFlag, ",") {
 		var s runner
 		if name == "python" {
-			if s = newPython(tb); s == nil {
+			s = newPython(tb)
+			if s == nil {
 				continue
 			}
 		} else {

@@ -69,7 +69,8 @@ func newChangeFinder(pkg *types.Package, info *types.Info, file *ast.File, stmts
 		reached: map[types.Object]bool{}, refersTo: map[types.Object]nameSet{}, captured: map[types.Object]string{}, changed: nameSet{}}
 	for _, d := range file.Decls {
 		if d, ok := d.(*ast.FuncDecl); ok && d.Body != nil && info.Defs[d.Name] != nil {
-			if f.funcs[info.Defs[d.Name]] = d; d.Recv != nil {
+			f.funcs[info.Defs[d.Name]] = d
+			if d.Recv != nil {
 				f.methods[d.Name.Name] = append(f.methods[d.Name.Name], info.Defs[d.Name])
 			}
 		}
@@ -330,7 +331,8 @@ func (f *changeFinder) call(x *ast.CallExpr) bool {
 	callees, recv := []types.Object{fn}, fn.Signature().Recv()
 	var receiver nameSet
 	if sel, ok := ast.Unparen(x.Fun).(*ast.SelectorExpr); ok && recv != nil {
-		if receiver = f.targets(sel.X); types.IsInterface(recv.Type()) {
+		receiver = f.targets(sel.X)
+		if types.IsInterface(recv.Type()) {
 			callees = f.methods[fn.Name()]
 		} else if _, pointer := recv.Type().(*types.Pointer); pointer {
 			receiver = f.contents(sel.X)
@@ -354,7 +356,8 @@ func (f *changeFinder) pass(fn *types.Func, receiver nameSet, args []ast.Expr) {
 	}
 	for i, arg := range args[:min(len(args), sig.Params().Len())] {
 		p := sig.Params().At(i)
-		if f.refer(p, f.targets(arg)); p.Name() == "dst" && fn.Pkg() != f.pkg {
+		f.refer(p, f.targets(arg))
+		if p.Name() == "dst" && fn.Pkg() != f.pkg {
 			f.change(f.targets(arg))
 		}
 	}

@@ -130,7 +130,8 @@ func (c *Compiler) checkAllowedIn(info *types.Info, pkg *types.Package, file *as
 		name := gosrc.MemberName(o)
 		why := c.target.whyMemberForbidden(o.Pkg().Path() + "." + name)
 		if why == "" {
-			if why = c.missingReason(o); why == "" {
+			why = c.missingReason(o)
+			if why == "" {
 				continue
 			}
 		}

@@ -45,7 +45,8 @@ func (pc *parsedCell) parseProgram(src string) (*program, error) {
 	conf.DisableUnusedImportCheck = false
 	p := &program{skipped: map[token.Position]bool{}}
 	var list []types.Error
-	if p.pkg, p.info, list = pc.c.typecheckWith(conf, f); len(list) > 0 {
+	p.pkg, p.info, list = pc.c.typecheckWith(conf, f)
+	if len(list) > 0 {
 		return nil, pc.c.checkError(list, p.info, f)
 	}
 	if err := pc.c.checkAllowedIn(p.info, p.pkg, f); err != nil {

@@ -75,7 +75,8 @@ func splitCell(src string) ([]piece, error) {
 			}
 		case token.LPAREN, token.LBRACK, token.LBRACE:
 			p := f.Position(pos)
-			if open = append(open, bracket{t, p}); len(open) > MaxNesting {
+			open = append(open, bracket{t, p})
+			if len(open) > MaxNesting {
 				return nil, &SourceError{Msgs: []string{fmt.Sprintf("%d:%d: brackets are nested more than %d deep", p.Line, p.Column, MaxNesting)}}
 			}
 		case token.RPAREN, token.RBRACK, token.RBRACE:

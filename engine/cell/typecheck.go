@@ -73,7 +73,8 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 	cc.file = cc.c.buildFile(cc.after, withBody, node, append([]*ast.FuncDecl{cc.cellFunc}, cc.runOnce...)...)
 	pkg, info, list := cc.c.typecheck(cc.file)
 	cc.pkg, cc.info = pkg, info
-	if list = dropBindingErrors(list, cc.trailing); len(list) > 0 {
+	list = dropBindingErrors(list, cc.trailing)
+	if len(list) > 0 {
 		return nil, cc.c.checkError(list, info, cc.file)
 	}
 	return cc, nil

@@ -85,7 +85,8 @@ func (g *generator) mapKey(t *goType) string {
 const maxLeafDepth = 6
 
 func (g *generator) leaf(t *goType) string {
-	if g.leafDepth++; g.leafDepth > maxLeafDepth {
+	g.leafDepth++
+	if g.leafDepth > maxLeafDepth {
 		g.leafDepth--
 		return g.smallestValue(t)
 	}

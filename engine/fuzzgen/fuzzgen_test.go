@@ -78,7 +78,8 @@ func compareWithGo(t *testing.T, data []byte, n int) {
 		if w[h] == g[h] {
 			continue
 		}
-		if bad++; bad > 3 {
+		bad++
+		if bad > 3 {
 			t.Error("and more")
 			return
 		}

@@ -244,12 +244,14 @@ func (p *Incremental) buildStaticType(rt reflect.Type) types.Type {
 	var key, elem types.Type
 	switch rt.Kind() {
 	case reflect.Map:
-		if key = p.StaticType(rt.Key()); key == nil {
+		key = p.StaticType(rt.Key())
+		if key == nil {
 			return nil
 		}
 		fallthrough
 	case reflect.Pointer, reflect.Slice, reflect.Array:
-		if elem = p.StaticType(rt.Elem()); elem == nil {
+		elem = p.StaticType(rt.Elem())
+		if elem == nil {
 			return nil
 		}
 	}

@@ -163,7 +163,8 @@ func panicAssertion(pregs rtype.Pointer, at int32, from, to *vmType) {
 	}
 	iface, missing := from.runtimeType, ""
 	if to.reflectType.Kind() == reflect.Interface {
-		if iface = nil; ty != nil {
+		iface = nil
+		if ty != nil {
 			missing = missingMethod(ty, to)
 		}
 	}

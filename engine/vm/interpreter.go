@@ -439,7 +439,8 @@ next:
 			p := *rtype.At[rtype.Pointer](pregs, i.b)
 			if i.op >= opMulAdd21F {
 				row := rtype.As[sliceHeader](rtype.Add(p, int(x)*24))
-				if x = *rtype.At[uint64](nregs, i.e); x >= row.len {
+				x = *rtype.At[uint64](nregs, i.e)
+				if x >= row.len {
 					goto rowIndexOutOfRange
 				}
 				p = row.data
@@ -454,7 +455,8 @@ next:
 			p = *rtype.At[rtype.Pointer](pregs, j.b)
 			if j.op == opIndex2Load64 {
 				row := rtype.As[sliceHeader](rtype.Add(p, int(x)*24))
-				if x = *rtype.At[uint64](nregs, j.e); x >= row.len {
+				x = *rtype.At[uint64](nregs, j.e)
+				if x >= row.len {
 					goto rowIndexOutOfRange
 				}
 				p = row.data

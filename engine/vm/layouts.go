@@ -56,7 +56,8 @@ func adjustLayout(t types.Type, rt reflect.Type) {
 		if !ok || len(f.Index) > 1 || f.Name == "_" {
 			continue
 		}
-		if adjustLayout(s.Field(i).Type(), f.Type); sameLayout(s.Field(i).Type(), f.Type) {
+		adjustLayout(s.Field(i).Type(), f.Type)
+		if sameLayout(s.Field(i).Type(), f.Type) {
 			fields[f.Index[0]], tags[f.Index[0]] = s.Field(i), s.Tag(i)
 		}
 	}

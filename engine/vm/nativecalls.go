@@ -275,7 +275,8 @@ func inForeignGoroutine() bool {
 	frames := runtime.CallersFrames(pcs[:n])
 	for more := n > 0; more; {
 		var f runtime.Frame
-		if f, more = frames.Next(); strings.HasPrefix(f.Function, "farm/engine/vm.") {
+		f, more = frames.Next()
+		if strings.HasPrefix(f.Function, "farm/engine/vm.") {
 			outermost = f.Function
 		}
 	}

@@ -46,7 +46,8 @@ func (r *run) end(f *failure) {
 		return
 	}
 	r.mu.Lock()
-	if r.stop.Store(true); r.done != nil {
+	r.stop.Store(true)
+	if r.done != nil {
 		close(r.done)
 	}
 	r.mu.Unlock()
@@ -60,7 +61,8 @@ func (r *run) stopped() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.done == nil {
-		if r.done = make(chan struct{}); r.stop.Load() {
+		r.done = make(chan struct{})
+		if r.stop.Load() {
 			close(r.done)
 		}
 	}
@@ -84,7 +86,8 @@ func (r *run) goroutineEnded() {
 	defer r.mu.Unlock()
 	r.others.Add(-1)
 	r.waitersChanged()
-	if r.goroutineCount--; r.goroutineCount == 0 {
+	r.goroutineCount--
+	if r.goroutineCount == 0 {
 		select {
 		case r.noGoroutines <- struct{}{}:
 		default:

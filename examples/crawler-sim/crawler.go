@@ -83,7 +83,8 @@ func Add(p Page) Index {
 	if p.Address == "" {
 		return index
 	}
-	if visits[p.Address]++; visits[p.Address] > 1 {
+	visits[p.Address]++
+	if visits[p.Address] > 1 {
 		index.Twice++
 	}
 	index.Pages++

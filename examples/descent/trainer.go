@@ -25,7 +25,8 @@ func Descend() {
 	for i, sum := range gradients.Result(model.Round + 1) {
 		model.Weights[i] -= rate * sum / shards
 	}
-	if model.Round++; !model.Done() {
+	model.Round++
+	if !model.Done() {
 		farm.Send("trainer", "Descend")
 	}
 }

@@ -67,7 +67,8 @@ func Step() {
 			Rows[y-1][x] = (old[y-1][x] + old[y+1][x] + old[y][x-1] + old[y][x+1]) / 4
 		}
 	}
-	if Steps++; !Done() {
+	Steps++
+	if !Done() {
 		exchange()
 	}
 }

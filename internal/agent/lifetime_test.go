@@ -95,7 +95,8 @@ func TestHandOverNeedsALeader(t *testing.T) {
 	want("a leader", true)
 	s.broken <- io.EOF
 	s, hello := r.accept()
-	if want("a running attempt without a Welcome", false); !slices.Equal(tasksOf(hello.Holds), []string{"a"}) {
+	want("a running attempt without a Welcome", false)
+	if !slices.Equal(tasksOf(hello.Holds), []string{"a"}) {
 		t.Errorf("%v", hello)
 	}
 	r.finish("a")

@@ -54,7 +54,8 @@ func (g *Agent) upload(ctx context.Context, group []*attempts.Attempt) {
 		g.mu.Lock()
 		up := a.Upload()
 		g.mu.Unlock()
-		if errs[i] = u.AddChunks(up.Chunks...); errs[i] == nil && up.Files != nil {
+		errs[i] = u.AddChunks(up.Chunks...)
+		if errs[i] == nil && up.Files != nil {
 			files[i], errs[i] = u.Add(wholeFile{up.Files})
 		}
 	}

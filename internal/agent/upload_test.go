@@ -185,7 +185,8 @@ func TestDownloadWaitsForTheFarm(t *testing.T) {
 	q.have(chunks[0].Hash, chunks[0].Bytes)
 	q.answer <- errors.New("the connection broke")
 	soon(t, store).answer <- nil // a new leader lacks the chunk
-	if q = soon(t, store); !slices.Equal(q.hashes, m.Chunks[1:]) {
+	q = soon(t, store)
+	if !slices.Equal(q.hashes, m.Chunks[1:]) {
 		t.Fatalf("a request for %d chunks", len(q.hashes))
 	}
 	q.have(chunks[1].Hash, chunks[1].Bytes)

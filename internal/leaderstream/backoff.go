@@ -43,7 +43,8 @@ func (b *backoff) next(now time.Time) time.Duration {
 		b.since, b.failures = now, 0
 	}
 	b.served = time.Time{}
-	if b.failures++; b.failures == 1 { // a single broken stream must return within its grace
+	b.failures++
+	if b.failures == 1 { // a single broken stream must return within its grace
 		return jitter(dialDelayMin)
 	}
 	factor := Slowness(b.beat)

@@ -47,7 +47,8 @@ func TestPaceChangesHeartbeatsAndPatience(t *testing.T) {
 		go c.Run(t.Context())
 		after := func(d time.Duration, dials int64) {
 			t.Helper()
-			if time.Sleep(d); s.dials.Load() != dials {
+			time.Sleep(d)
+			if s.dials.Load() != dials {
 				t.Fatalf("%d streams, want %d", s.dials.Load(), dials)
 			}
 		}
@@ -78,7 +79,8 @@ func TestBackoff(t *testing.T) {
 		var last time.Duration
 		delays := map[time.Duration]bool{}
 		for end := now.Add(c.outage); now.Before(end); now = now.Add(last + c.takes) {
-			if last = b.next(now); last > c.limit || len(delays) == 0 && last > dialDelayMin {
+			last = b.next(now)
+			if last > c.limit || len(delays) == 0 && last > dialDelayMin {
 				t.Fatalf("%+v: delay %d is %v", c, len(delays), last)
 			}
 			delays[last] = true

@@ -129,7 +129,8 @@ func calleeBefore(list []lexeme, at int) (names []string, plain bool) {
 		return nil, k != token.RPAREN && k != token.RBRACK && k != token.RBRACE
 	}
 	for ; kindAt(list, at-1) == token.IDENT && len(names) < maxSelectors; at -= 2 {
-		if names = slices.Insert(names, 0, list[at-1].text); kindAt(list, at-2) != token.PERIOD {
+		names = slices.Insert(names, 0, list[at-1].text)
+		if kindAt(list, at-2) != token.PERIOD {
 			return names, true
 		}
 	}

@@ -165,7 +165,8 @@ func effectsOf(list []lexeme) effects {
 			origin, refers := originAt(list, closing, end+1, origins)
 			for _, a := range pending {
 				e.locals[a.root] = true
-				if delete(origins, a.root); refers {
+				delete(origins, a.root)
+				if refers {
 					origins[a.root] = origin
 				}
 			}

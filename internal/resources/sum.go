@@ -44,7 +44,8 @@ func (s *Sum) change(request Amounts, sign int64) {
 		if s.asked.Counted == nil {
 			s.asked.Counted = map[string]uint32{}
 		}
-		if s.asked.Counted[name] += uint32(sign) * n; s.asked.Counted[name] == 0 {
+		s.asked.Counted[name] += uint32(sign) * n
+		if s.asked.Counted[name] == 0 {
 			delete(s.asked.Counted, name)
 		}
 	}

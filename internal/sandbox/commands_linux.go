@@ -119,7 +119,8 @@ func startPair(protected protection) (*pair, error) {
 	}
 	p := &pair{guard: roleCommand(guardRole, attr, theirs), link: l}
 	err = p.guard.Start()
-	if _ = theirs.Close(); err != nil {
+	_ = theirs.Close()
+	if err != nil {
 		l.close()
 		return nil, err
 	}
@@ -199,7 +200,8 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 	}
 	p.folder = folder
 	err = p.link.send(order{Run: &run{cmd.Argv, cmd.Env, cmd.Folders, cmd.Memory, cmd.Grace}}, output...)
-	if runtime.KeepAlive(cmd); err != nil {
+	runtime.KeepAlive(cmd)
+	if err != nil {
 		p.close()
 		return nil, fmt.Errorf("%w: %w", ErrSupervisor, err)
 	}

@@ -50,7 +50,8 @@ func (f family) climb(pid int) (found bool, last int) {
 		if parent == f.head || parent == 0 {
 			return parent == f.head, pid
 		}
-		if pid = parent; pid == 1 {
+		pid = parent
+		if pid == 1 {
 			break
 		}
 	}

@@ -52,7 +52,8 @@ func guard(fd int) {
 		return
 	}
 	f, supervisor, err := startSupervisor(protected, l.file)
-	if _ = l.send(faultOf(err)); err != nil {
+	_ = l.send(faultOf(err))
+	if err != nil {
 		return
 	}
 	if _, err := unix.Dup(fd); err == nil { // unlike the link, the copy does not wake this process for each message

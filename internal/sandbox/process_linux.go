@@ -81,7 +81,8 @@ func StartProgram(spec Program) (*Process, error) {
 	started := make(chan error)
 	go p.live(started)
 	err = <-started
-	if _ = theirs.Close(); err != nil {
+	_ = theirs.Close()
+	if err != nil {
 		return nil, err
 	}
 	if err := p.launch(l, launchOrder{rules, spec.Args, spec.Env}); err != nil {
@@ -115,7 +116,8 @@ func (p *Process) live(started chan<- error) {
 	defer close(p.done)
 	_ = unix.Close(p.status)
 	p.status, p.exit = -1, Exit{Code: -1}
-	if _ = p.cmd.Wait(); p.cmd.ProcessState == nil {
+	_ = p.cmd.Wait()
+	if p.cmd.ProcessState == nil {
 		return
 	}
 	status, _ := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
@@ -167,7 +169,8 @@ func (p *Process) setLimit(resource int, value int64, final bool) error {
 	if err := unix.Prlimit(p.Pid(), resource, nil, &l); err != nil {
 		return err
 	}
-	if l.Cur = l.Max; value > 0 {
+	l.Cur = l.Max
+	if value > 0 {
 		l.Cur = min(uint64(value), l.Max)
 	}
 	if final {

@@ -129,7 +129,8 @@ func TestDeletedFilesOfAProgramCount(t *testing.T) {
 func TestProgramCannotHideBehindItsFirstThread(t *testing.T) {
 	out := newOutput(t)
 	p := start(t, newMachine(t).program(out, "leave-first-thread"))
-	if out.rest(t); p.Wait().Signal != syscall.SIGKILL {
+	out.rest(t)
+	if p.Wait().Signal != syscall.SIGKILL {
 		t.Error(p.Wait())
 	}
 }
@@ -153,7 +154,8 @@ func TestProgramLivesAsLongAsItsWorker(t *testing.T) {
 	p := <-started
 	eventually(t, "the thread ends", func() bool { return thread == os.Getpid() || unix.Tgkill(os.Getpid(), thread, 0) != nil })
 	out.pid(t)
-	if p.Signal(syscall.SIGTERM); p.Wait().Signal != syscall.SIGTERM {
+	p.Signal(syscall.SIGTERM)
+	if p.Wait().Signal != syscall.SIGTERM {
 		t.Error(p.Wait())
 	}
 }

@@ -138,7 +138,8 @@ func (s *supervisor) run(o order) (goOn bool) {
 	var last news
 	var grace <-chan time.Time
 	stop := func(limit time.Duration) {
-		if <-r.started; grace == nil {
+		<-r.started
+		if grace == nil {
 			s.terminate()
 		} else if limit >= r.Grace {
 			return
@@ -172,7 +173,8 @@ func (s *supervisor) run(o order) (goOn bool) {
 			}
 		case <-tick.C:
 			began := time.Now()
-			if s.measure(r, &last); last.Exceeded != 0 {
+			s.measure(r, &last)
+			if last.Exceeded != 0 {
 				s.killUntil(r.gone)
 			}
 			const share = 25 // measuring takes at most this part of the time
@@ -248,7 +250,8 @@ func (s *supervisor) newStarter(folders []string) error {
 	go func() {
 		runtime.LockOSThread() // for good, so the thread ends with this function
 		listener, err := s.rules.Enter(folders)
-		if entered <- err; err != nil {
+		entered <- err
+		if err != nil {
 			return
 		}
 		go confine.Broker{MayReach: s.reaches, MayChange: func(path string) bool {
@@ -280,7 +283,8 @@ func (r *running) live() {
 		first, err = r.start()
 	}
 	_, _ = unix.Close(r.output[0]), unix.Close(r.output[1])
-	if close(r.started); err != nil {
+	close(r.started)
+	if err != nil {
 		r.err = err
 		return
 	}

@@ -38,7 +38,8 @@ const DefaultWorkDir = "/var/tmp"
 // empty, that is in DefaultWorkDir, or else in the temporary folder.
 func WorkRoot(dir string) string {
 	if dir == "" {
-		if dir = DefaultWorkDir; !usable(dir) && usable(os.TempDir()) {
+		dir = DefaultWorkDir
+		if !usable(dir) && usable(os.TempDir()) {
 			dir = os.TempDir()
 		}
 	}

@@ -96,7 +96,8 @@ func (o *Values) JSON() (j JSON) {
 		}
 	}
 	j.Deadline = cmp.Or(j.Deadline, j.Within)
-	if j.Unique, j.UniqueWhile = o.Unique.Key, o.Unique.While; o.Unique.For > 0 {
+	j.Unique, j.UniqueWhile = o.Unique.Key, o.Unique.While
+	if o.Unique.For > 0 {
 		j.UniqueWhile = o.Unique.For.String()
 	}
 	return j

@@ -143,7 +143,8 @@ func TestUnshare(t *testing.T) {
 	after, labels := []string{"a"}, map[string]string{"a": "b"}
 	o := Values{After: after, Labels: labels}
 	o.Unshare()
-	if after[0], labels["a"] = "x", "x"; o.After[0] != "a" || o.Labels["a"] != "b" {
+	after[0], labels["a"] = "x", "x"
+	if o.After[0] != "a" || o.Labels["a"] != "b" {
 		t.Errorf("the options have changed: %+v", o)
 	}
 }
@@ -191,7 +192,8 @@ func TestCopierConverts(t *testing.T) {
 	}
 	var to kinds
 	from := kinds{1, 2.5, true}
-	if NewCopier[kinds, kinds]().Copy(&to, &from); to != from {
+	NewCopier[kinds, kinds]().Copy(&to, &from)
+	if to != from {
 		t.Errorf("got %v, want %v", to, from)
 	}
 }

@@ -163,8 +163,11 @@ func hasLongNumber(j []byte) bool {
 	for _, c := range j {
 		if c < '0' || c > '9' {
 			n = 0
-		} else if n++; n > exactDigits {
-			return true
+		} else {
+			n++
+			if n > exactDigits {
+				return true
+			}
 		}
 	}
 	return false

@@ -147,7 +147,8 @@ func (inst *instance) loadGuests(g *guestList) error {
 		}
 	}
 	for _, x := range g.used {
-		if x.tx.inst = inst.guests[x.alias]; !x.tx.inst.units[x.unit.Number] {
+		x.tx.inst = inst.guests[x.alias]
+		if !x.tx.inst.units[x.unit.Number] {
 			inst.guestLoads++
 		}
 		if err := x.tx.inst.load(x.unit.Unit); err != nil {

@@ -59,12 +59,14 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 			res.Value, res.JSON, res.Display = r.encoded, r.json, string(display)
 			return nil
 		}
-		if hides = hides || display != nil; display == nil {
+		hides = hides || display != nil
+		if display == nil {
 			display = r.json
 		}
 		list, shown = append(list, r.json), append(shown, display)
 	}
-	if res.JSON = jsonArray(list); hides {
+	res.JSON = jsonArray(list)
+	if hides {
 		res.Display = string(jsonArray(shown))
 	}
 	return nil

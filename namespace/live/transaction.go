@@ -83,7 +83,8 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 // addImported adds the changes of the guests to a result. They cannot be told apart by input, so one
 // failed call fails the whole run.
 func (t *tx) addImported(res *ns.RunResult) (err error) {
-	if res.Imported, err = t.live.guests.changes(); len(res.Imported) == 0 {
+	res.Imported, err = t.live.guests.changes()
+	if len(res.Imported) == 0 {
 		return err
 	}
 	for i, r := range res.Results {

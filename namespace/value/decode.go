@@ -201,7 +201,8 @@ func (d *decoder) unit(roots []Root) {
 			pls[i] = extendedPlanOf(roots[i].Type, roots[i].Value.Type())
 		}
 		pls = d.oldRootPlans(pls)
-		if static, header = tableOf(pls); !bytes.HasPrefix(d.data, header) {
+		static, header = tableOf(pls)
+		if !bytes.HasPrefix(d.data, header) {
 			d.wrongType(pls[0].id)
 		}
 	}

@@ -78,7 +78,8 @@ func (w *jsonWriter) withPrivateFields(t int, fields []jsonField[int]) []jsonFie
 			case f.name == "_" || public && known.name != "" || !public && token.IsExported(f.name):
 			default:
 				name := f.name
-				if taken[name]++; taken[name] > 1 {
+				taken[name]++
+				if taken[name] > 1 {
 					name += "#" + strconv.Itoa(taken[name])
 				}
 				fields = append(fields, jsonField[int]{name: name, path: at, typ: f.typ})
@@ -115,7 +116,8 @@ func (w *jsonWriter) displayValue(t int) bool {
 		w.value(d.fields[0].typ, false)
 	default:
 		m, ok := w.readMatrix(t, 0)
-		if w.off = begin; !ok {
+		w.off = begin
+		if !ok {
 			return false
 		}
 		w.matrix(&m)

@@ -192,7 +192,8 @@ func readRandom(t testing.TB, seed uint64) {
 
 func TestReadRandom(t *testing.T) {
 	for seed := range uint64(3_000) {
-		if readRandom(t, seed); t.Failed() {
+		readRandom(t, seed)
+		if t.Failed() {
 			return
 		}
 	}

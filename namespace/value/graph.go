@@ -429,8 +429,11 @@ func (g *graph) interfaceContent(pl *plan, p unsafe.Pointer) (content, error) {
 		if v.IsZero() {
 			return content{}, nil
 		}
-	} else if v = v.Elem(); !v.IsValid() {
-		return content{}, nil
+	} else {
+		v = v.Elem()
+		if !v.IsValid() {
+			return content{}, nil
+		}
 	}
 	var h content
 	if g.engine != nil {
@@ -483,7 +486,8 @@ func (g *graph) groupOf(i int) int {
 
 // joinGroups joins the groups of two roots.
 func (g *graph) joinGroups(a, b int) {
-	if a, b = g.groupOf(a), g.groupOf(b); a != b {
+	a, b = g.groupOf(a), g.groupOf(b)
+	if a != b {
 		g.groups[max(a, b)] = min(a, b)
 	}
 }

@@ -370,8 +370,11 @@ func (b *jsonBuilder) array(pl *plan, n int) {
 	for i := range pl.len {
 		if i < len(vals) {
 			b.value(pl.elem, vals[i])
-		} else if b.zero(pl.elem); pl.elem.minSize == 0 {
-			return
+		} else {
+			b.zero(pl.elem)
+			if pl.elem.minSize == 0 {
+				return
+			}
 		}
 	}
 }
@@ -393,7 +396,8 @@ func (b *jsonBuilder) mapObject(pl *plan, n int) {
 	case '[':
 		for _, e := range b.json.children(n) {
 			kv := b.json.children(e)
-			if b.current = e; b.json.firstByte(e) != '[' || len(kv) != 2 {
+			b.current = e
+			if b.json.firstByte(e) != '[' || len(kv) != 2 {
 				b.fail("a map must be an object or a list of [key, value]")
 			}
 			pairs = append(pairs, pair{b.key(pl.key, b.json, kv[0]), kv[1]})
@@ -490,7 +494,8 @@ func (b *jsonBuilder) structObject(pl *plan, n int) {
 			f = slices.IndexFunc(fields, func(f jsonField[*plan]) bool { return strings.EqualFold(f.name, name) })
 		}
 		if f < 0 {
-			if b.current = n; b.opt.Strict {
+			b.current = n
+			if b.opt.Strict {
 				b.fail("%s has no field %q", describeType(pl), shorten(name))
 			}
 			continue
@@ -600,7 +605,8 @@ func (b *jsonBuilder) zero(pl *plan) {
 		}
 		from := len(b.out)
 		for range pl.len {
-			if b.zero(pl.elem); len(b.out)-from > maxZeroBytes {
+			b.zero(pl.elem)
+			if len(b.out)-from > maxZeroBytes {
 				b.fail("arrays of more than %d bytes cannot be made from JSON", maxZeroBytes)
 			}
 		}

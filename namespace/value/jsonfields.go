@@ -64,7 +64,8 @@ func jsonFields[T comparable](t T, shape func(T) structShape[T]) []jsonField[T] 
 				}
 				f.path = append(slices.Clone(l.path), i)
 				if f.name == "" {
-					if nextCount[inner]++; nextCount[inner] == 1 {
+					nextCount[inner]++
+					if nextCount[inner] == 1 {
 						next = append(next, level{inner, f.path})
 					}
 					continue

@@ -321,7 +321,8 @@ func (w *jsonWriter) list(t, n int, addressable bool) {
 		if w.open != nil {
 			w.path[len(w.path)-1] = "[" + strconv.Itoa(i) + "]"
 		}
-		if w.value(t, addressable); len(w.out) > w.opt.MaxBytes {
+		w.value(t, addressable)
+		if len(w.out) > w.opt.MaxBytes {
 			panic(&LimitError{"MaxBytes", w.opt.MaxBytes, len(w.out)})
 		}
 	}
@@ -595,7 +596,8 @@ func (w *jsonWriter) mapObject(obj int) {
 			w.path[len(w.path)-1] = "[" + strconv.Quote(e.key) + "]"
 		}
 		w.off = e.val
-		if w.value(d.elem, false); len(w.out) > w.opt.MaxBytes {
+		w.value(d.elem, false)
+		if len(w.out) > w.opt.MaxBytes {
 			panic(&LimitError{"MaxBytes", w.opt.MaxBytes, len(w.out)})
 		}
 	}
@@ -682,7 +684,8 @@ func (w *jsonWriter) mapPairs(o *unitObject, d *typeDesc) {
 		w.put("[")
 		w.value(d.key, false)
 		w.put(",")
-		if w.value(d.elem, false); len(w.out) > w.opt.MaxBytes {
+		w.value(d.elem, false)
+		if len(w.out) > w.opt.MaxBytes {
 			panic(&LimitError{"MaxBytes", w.opt.MaxBytes, len(w.out)})
 		}
 		w.put("]")
@@ -764,7 +767,8 @@ func (w *jsonWriter) typeInfo(t int) *jsonTypeInfo {
 		x := jsonFieldInfo{jsonField: f, text: string(appendJSONText(nil, f.name)) + ":"}
 		at := t
 		for _, i := range f.path[:len(f.path)-1] {
-			if at = w.descs[at].fields[i].typ; w.descs[at].kind == kPointer {
+			at = w.descs[at].fields[i].typ
+			if w.descs[at].kind == kPointer {
 				x.pointed, at = true, w.descs[at].elem
 			}
 		}
@@ -931,7 +935,8 @@ func (w *jsonWriter) valueByMethod(t int, addressable bool, method string) bool 
 	}
 	if there && d.kind == kPointer {
 		r := w.readRef(d)
-		if there = r.tag != tagNil; there {
+		there = r.tag != tagNil
+		if there {
 			w.seekPointee(d, r)
 			d = &w.descs[d.elem]
 		}

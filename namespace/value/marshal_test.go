@@ -302,7 +302,8 @@ func checkAsCompiled(t testing.TB, seed uint64) {
 
 func TestMarshalRandom(t *testing.T) {
 	for seed := range uint64(3_000) {
-		if checkAsCompiled(t, seed); t.Failed() {
+		checkAsCompiled(t, seed)
+		if t.Failed() {
 			return
 		}
 	}

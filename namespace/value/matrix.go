@@ -74,7 +74,8 @@ func (w *jsonWriter) readBLAS(d *typeDesc, m *matrix) bool {
 			r := w.readRef(field)
 			m.elem = &w.descs[field.elem]
 			if behind := w.off; r.tag == tagWhole || r.tag == tagInterior {
-				if w.off = w.objs[r.object].offset; r.tag == tagInterior {
+				w.off = w.objs[r.object].offset
+				if r.tag == tagInterior {
 					w.seekRef(r)
 				}
 				m.offset, m.n, w.off = w.off, r.len, behind
@@ -144,7 +145,8 @@ func (w *jsonWriter) sequence(n int, write func(i int)) {
 		if i > 0 {
 			w.put(",")
 		}
-		if write(i); len(w.out) > w.opt.MaxBytes {
+		write(i)
+		if len(w.out) > w.opt.MaxBytes {
 			panic(&LimitError{"MaxBytes", w.opt.MaxBytes, len(w.out)})
 		}
 	}
@@ -157,7 +159,8 @@ func (w *jsonWriter) element(m *matrix, i, j int) {
 		w.put("0")
 		return
 	}
-	if w.off = m.offset + at*m.elem.minSize; at < 0 || at >= m.n || w.off > len(w.data) {
+	w.off = m.offset + at*m.elem.minSize
+	if at < 0 || at >= m.n || w.off > len(w.data) {
 		w.fail("element %d of a matrix with %d", at, m.n)
 	}
 	if m.elem.kind == kComplex128 {

@@ -241,7 +241,8 @@ func (r *reader) readType() typeDesc {
 			d.fields = append(d.fields, fieldDesc{r.string(), r.string(), r.bool(), r.int()})
 		}
 	case kInterface, kFunc, kChan, kRefused:
-		if d.text = r.string(); d.text == "" {
+		d.text = r.string()
+		if d.text == "" {
 			r.fail("a type without text")
 		}
 	case kOpaque:

@@ -68,7 +68,8 @@ func implementsUnmarshaler(t reflect.Type) bool {
 // set sets a Go value from the value of type t at the current offset, and moves to its end.
 func (g *goSetter) set(t int, to reflect.Value) error {
 	d := &g.w.descs[t]
-	if g.depth++; g.depth > maxMarshalDepth {
+	g.depth++
+	if g.depth > maxMarshalDepth {
 		return &CycleError{}
 	}
 	defer func() { g.depth-- }()
@@ -336,7 +337,8 @@ func (g *goSetter) list(t int, d *typeDesc, to reflect.Value) error {
 			setNull(to)
 			return nil
 		}
-		if n = r.len; r.tag == tagEmpty && g.w.descs[elem].minSize > 0 {
+		n = r.len
+		if r.tag == tagEmpty && g.w.descs[elem].minSize > 0 {
 			n = 0
 		}
 		if r.tag != tagEmpty {

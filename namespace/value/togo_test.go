@@ -53,7 +53,8 @@ func withoutNull(t *testing.T, j string) any {
 		switch v := v.(type) {
 		case map[string]any:
 			for k, x := range v {
-				if drop(x); x == nil {
+				drop(x)
+				if x == nil {
 					delete(v, k)
 				}
 			}
@@ -81,20 +82,24 @@ func toGo(t *testing.T, from, into any) {
 // TestToGoBeyondJSON checks values that JSON cannot represent.
 func TestToGoBeyondJSON(t *testing.T) {
 	var fs []float64
-	if toGo(t, []float64{1, math.NaN(), math.Inf(-1)}, &fs); len(fs) != 3 || fs[0] != 1 || !math.IsNaN(fs[1]) || !math.IsInf(fs[2], -1) {
+	toGo(t, []float64{1, math.NaN(), math.Inf(-1)}, &fs)
+	if len(fs) != 3 || fs[0] != 1 || !math.IsNaN(fs[1]) || !math.IsInf(fs[2], -1) {
 		t.Errorf("%v", fs)
 	}
 	var x any
-	if toGo(t, map[string]float64{"a": math.Inf(1)}, &x); !reflect.DeepEqual(x, map[string]any{"a": math.Inf(1)}) {
+	toGo(t, map[string]float64{"a": math.Inf(1)}, &x)
+	if !reflect.DeepEqual(x, map[string]any{"a": math.Inf(1)}) {
 		t.Errorf("%v", x)
 	}
 	shared := &point{X: 3}
 	var ps []*struct{ X int }
-	if toGo(t, []*point{shared, shared, nil, {X: 4}}, &ps); len(ps) != 4 || ps[0] != ps[1] || ps[0].X != 3 || ps[2] != nil || ps[3].X != 4 {
+	toGo(t, []*point{shared, shared, nil, {X: 4}}, &ps)
+	if len(ps) != 4 || ps[0] != ps[1] || ps[0].X != 3 || ps[2] != nil || ps[3].X != 4 {
 		t.Errorf("%v", ps)
 	}
 	var flat []struct{ X int }
-	if toGo(t, []*point{shared, shared}, &flat); len(flat) != 2 || flat[1].X != 3 {
+	toGo(t, []*point{shared, shared}, &flat)
+	if len(flat) != 2 || flat[1].X != 3 {
 		t.Errorf("%v", flat)
 	}
 	type ring struct {
@@ -104,19 +109,23 @@ func TestToGoBeyondJSON(t *testing.T) {
 	loop := &node{Val: 7}
 	loop.Left = loop
 	var r *ring
-	if toGo(t, loop, &r); r.Val != 7 || r.Left != r {
+	toGo(t, loop, &r)
+	if r.Val != 7 || r.Left != r {
 		t.Errorf("%v", r)
 	}
 	var keys map[struct{ X int }]string
-	if toGo(t, map[point]string{{X: 1}: "a"}, &keys); keys[struct{ X int }{1}] != "a" {
+	toGo(t, map[point]string{{X: 1}: "a"}, &keys)
+	if keys[struct{ X int }{1}] != "a" {
 		t.Errorf("%v", keys)
 	}
 	var c []complex128
-	if toGo(t, []complex128{1 + 2i}, &c); c[0] != 1+2i {
+	toGo(t, []complex128{1 + 2i}, &c)
+	if c[0] != 1+2i {
 		t.Errorf("%v", c)
 	}
 	var unrolled struct{ Left struct{ Val int } } // follows the cycle once
-	if toGo(t, loop, &unrolled); unrolled.Left.Val != 7 {
+	toGo(t, loop, &unrolled)
+	if unrolled.Left.Val != 7 {
 		t.Errorf("%v", unrolled)
 	}
 	var s string

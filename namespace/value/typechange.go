@@ -46,7 +46,8 @@ func (d *decoder) oldRootPlans(now []*plan) []*plan {
 		if n >= len(descs) {
 			r.fail("type number out of range")
 		}
-		if out[i] = e.plan(n, pl); out[i] == nil {
+		out[i] = e.plan(n, pl)
+		if out[i] == nil {
 			d.wrongType(pl.id)
 		}
 	}
@@ -59,7 +60,8 @@ func (e *oldTypePlanner) plan(i int, now *plan) *plan {
 	if i < len(e.known) {
 		return e.known[i]
 	}
-	if i -= len(e.known); i >= len(e.descs) {
+	i -= len(e.known)
+	if i >= len(e.descs) {
 		e.r.fail("type number out of range")
 	}
 	d := &e.descs[i]
@@ -89,12 +91,14 @@ func (e *oldTypePlanner) plan(i int, now *plan) *plan {
 		e.matchFields(p, d, now)
 	}
 	if now.elem != nil {
-		if p.elem = e.plan(d.elem, now.elem); p.elem == nil {
+		p.elem = e.plan(d.elem, now.elem)
+		if p.elem == nil {
 			return nil
 		}
 	}
 	if now.key != nil {
-		if p.key = e.plan(d.key, now.key); p.key == nil {
+		p.key = e.plan(d.key, now.key)
+		if p.key == nil {
 			return nil
 		}
 	}

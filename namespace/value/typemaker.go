@@ -30,7 +30,8 @@ func (d *decoder) dynamicTypes(static *typeTable) {
 	known := d.plans[:m.base]
 	e := oldTypePlanner{r: &d.reader, known: known, descs: m.descs, plans: map[oldTypeKey]*plan{}}
 	for i, pl := range d.plans[m.base:] {
-		if d.plans[m.base+i] = e.plan(m.base+i, pl); d.plans[m.base+i] == nil {
+		d.plans[m.base+i] = e.plan(m.base+i, pl)
+		if d.plans[m.base+i] == nil {
 			d.fail("a type in an interface has another declaration")
 		}
 	}
@@ -76,8 +77,11 @@ func (m *typeMaker) plan(i, depth int) *plan {
 	var pl *plan
 	if desc.name != "" {
 		pl = m.named(desc)
-	} else if pl = m.fromEngine(i); pl == nil {
-		pl = m.unnamed(desc, depth)
+	} else {
+		pl = m.fromEngine(i)
+		if pl == nil {
+			pl = m.unnamed(desc, depth)
+		}
 	}
 	m.made[i-m.base] = pl
 	return pl
@@ -200,7 +204,8 @@ func (m *typeMaker) makeStruct(fs []reflect.StructField) (t reflect.Type) {
 	}()
 	size := uintptr(0)
 	for _, f := range fs {
-		if size += f.Type.Size(); size > maxArrayBytes {
+		size += f.Type.Size()
+		if size > maxArrayBytes {
 			m.d.fail("a struct of %d bytes", size)
 		}
 	}

@@ -173,7 +173,8 @@ func (v *unitReader) readRef(d *typeDesc) (r reference) {
 	}
 	switch r.tag {
 	case tagWhole, tagInterior:
-		if r.object = v.int(); r.object >= len(v.objs) {
+		r.object = v.int()
+		if r.object >= len(v.objs) {
 			v.fail("object %d of %d", r.object, len(v.objs))
 		}
 		if r.tag == tagInterior {

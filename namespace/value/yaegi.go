@@ -59,7 +59,8 @@ func (b *Boxer) Unbox(_ types.Type, v reflect.Value) (t types.Type, inner reflec
 		v = val
 	}
 	b.Aliased = b.Aliased || v.CanAddr()
-	if t = b.parseType(text); t == nil {
+	t = b.parseType(text)
+	if t == nil {
 		return nil, v, errUnknownContent
 	}
 	if planOf(t, v.Type()).kind == kRefused {

@@ -133,7 +133,8 @@ func (c cluster) awaitEnd(job, state, reason string) {
 		return got != "RUNNING" && got != "COMPLETING"
 	})
 	log, err := os.ReadFile(c.dir + "/farm-worker-" + job + ".log")
-	if c.must(err); got != state || !strings.Contains(string(log), `msg="this worker has ended" reason="`+reason) {
+	c.must(err)
+	if got != state || !strings.Contains(string(log), `msg="this worker has ended" reason="`+reason) {
 		c.Errorf("allocation %s is %s, want %s because %s", job, got, state, reason)
 	}
 	if state != "TIMEOUT" && !strings.Contains(string(log), "this worker has a lifetime") {
@@ -223,12 +224,14 @@ func testAllocations(c cluster) {
 
 	got, sum := <-results, 0
 	for i := range inputs {
-		if sum += i * i; len(got) != inputs || got[i] != fmt.Sprint(i*i, " <nil>") {
+		sum += i * i
+		if len(got) != inputs || got[i] != fmt.Sprint(i*i, " <nil>") {
 			c.Fatalf("the results are %q", got)
 		}
 	}
 	folded, err := m.Fold(ctx)
-	if c.must(err); string(folded.Value) != fmt.Sprint(sum) {
+	c.must(err)
+	if string(folded.Value) != fmt.Sprint(sum) {
 		c.Errorf("the sum is %s, want %d", folded.Value, sum)
 	}
 	checkAttempts(c, farm, "localhost-"+cancelled)
@@ -243,12 +246,14 @@ func checkAttempts(c cluster, farm *tasks.Client, worker string) {
 		attempts, err := farm.Attempts(c.Context(), tasks.AttemptFilter{Task: i.ID})
 		c.must(err)
 		for _, a := range attempts.Attempts {
-			if outcomes[a.Worker+" "+a.Outcome]++; a.Cause != "" && a.Outcome != "returned" {
+			outcomes[a.Worker+" "+a.Outcome]++
+			if a.Cause != "" && a.Outcome != "returned" {
 				c.Errorf("task %s: %+v", i.ID, a)
 			}
 		}
 	}
-	if c.Log(outcomes); outcomes[worker+" returned"] == 0 {
+	c.Log(outcomes)
+	if outcomes[worker+" returned"] == 0 {
 		c.Errorf("worker %s has returned no attempt", worker)
 	}
 }

@@ -78,7 +78,8 @@ func partBounds(n int, failed []*api.InputError, most int) []int {
 		}
 	}
 	slices.Sort(bounds)
-	if bounds = slices.Compact(bounds); len(bounds) > 2 && len(bounds)-1 <= most {
+	bounds = slices.Compact(bounds)
+	if len(bounds) > 2 && len(bounds)-1 <= most {
 		return bounds
 	}
 	parts := min(n, most)

@@ -197,7 +197,8 @@ func ReplaceCommands(q *api.RetryJob, t *scheduler.TaskRecord) (out []*scheduler
 			cmd.Items, items = append(cmd.Items, items[0]), items[1:]
 		}
 		cmd.Last = len(items) == 0
-		if out = append(out, cmd); cmd.Last {
+		out = append(out, cmd)
+		if cmd.Last {
 			return out, nil
 		}
 	}

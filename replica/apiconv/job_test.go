@@ -168,7 +168,8 @@ func (w *jobWorld) call(t *scheduler.TaskRecord, c *scheduler.Complete) {
 			o, c.Status, c.InputsDone = &api.Outcome{}, scheduler.Failure, 0
 			break
 		}
-		if o.Results = append(o.Results, in); w.bad[n] {
+		o.Results = append(o.Results, in)
+		if w.bad[n] {
 			o.Results[i], o.Failed, c.Status = nil, append(o.Failed, &api.InputError{Index: uint32(i)}), scheduler.Failure
 			continue
 		}

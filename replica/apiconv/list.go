@@ -51,7 +51,8 @@ func (l *lister) run(s *scheduler.State) (err error) {
 	liveOnly := l.q.State == queued || l.q.State == running
 	from := l.q.From
 	if rest, live := strings.CutPrefix(from, livePrefix); live || from == "" {
-		if from = ""; liveOnly || l.q.State == "" {
+		from = ""
+		if liveOnly || l.q.State == "" {
 			if done, err := l.addLive(s, rest); err != nil || !done {
 				return err
 			}
@@ -91,7 +92,8 @@ func (l *lister) addLive(s *scheduler.State, position string) (all bool, err err
 		}
 		return !l.full()
 	})
-	if l.list.Next = ""; more {
+	l.list.Next = ""
+	if more {
 		l.list.Next = livePrefix + strconv.FormatUint(last, 10)
 	}
 	return !more, nil
@@ -130,7 +132,8 @@ func (l *lister) add(s *scheduler.State, t *scheduler.TaskRecord) {
 // ListedTask returns the description of a task for a list, and its size in bytes. A brief one has no
 // results and no output.
 func ListedTask(t *scheduler.TaskRecord, brief bool) (v *api.Task, size int) {
-	if v = Task(t); brief {
+	v = Task(t)
+	if brief {
 		v.Value, v.ValueShown, v.Results, v.Stdout, v.Stderr = nil, nil, nil, nil, nil
 	}
 	return v, proto.Size(v)

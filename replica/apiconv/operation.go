@@ -184,7 +184,8 @@ func openJob(q *api.OpenJob) *Operation {
 			return nil, err
 		}
 		spec := q.Spec
-		if c.Work = kinds.Of(spec.Kind, spec.Handler).Stated(); spec.Attached != nil { // the state has the manifests only once
+		c.Work = kinds.Of(spec.Kind, spec.Handler).Stated()
+		if spec.Attached != nil { // the state has the manifests only once
 			spec = proto.CloneOf(spec)
 			spec.Attached = nil
 		}

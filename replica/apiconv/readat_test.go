@@ -22,7 +22,8 @@ func TestReadAtCopiesNothing(t *testing.T) {
 		if n := testing.AllocsPerRun(10, func() { got = ReadAt(task) }); got != want || n > 0 {
 			t.Errorf("index %d with %v allocations, want %d with none", got, n, want)
 		}
-		if task.Body = append(body, 0x80); ReadAt(task) != 0 {
+		task.Body = append(body, 0x80)
+		if ReadAt(task) != 0 {
 			t.Errorf("a damaged body has the index %d", ReadAt(task))
 		}
 	}

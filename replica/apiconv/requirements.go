@@ -47,7 +47,8 @@ func Offer(h *api.Hello, level uint64, logTime int64) (o scheduler.Offer) {
 	if level < scheduler.Resources {
 		return o
 	}
-	if o.Amounts = resources.Of(h.Offers); h.Lifetime != 0 {
+	o.Amounts = resources.Of(h.Offers)
+	if h.Lifetime != 0 {
 		o.Ends = max(logTime+min(max(h.Lifetime, 0), maxLifetime), 1)
 	}
 	return o

@@ -97,7 +97,8 @@ func TestShiftedDeadlineInError(t *testing.T) {
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC).UnixNano()
 	task := &api.Task{Deadline: at, Error: &api.TaskError{Message: "its deadline came while it ran" + deadlineText(at)}}
 	r := &api.Reply{Result: &api.Reply_Task{Task: task}}
-	if ShiftTimes(r, 0); task.Deadline != at {
+	ShiftTimes(r, 0)
+	if task.Deadline != at {
 		t.Error("a shift of 0 changes a time")
 	}
 	ShiftTimes(r, int64(time.Hour))

@@ -105,7 +105,8 @@ func TestUsesOfTheDiskWaitForTheWrite(t *testing.T) {
 				}
 				used := make(chan error, 1)
 				go func() { used <- use(o) }()
-				if synctest.Wait(); len(used) > 0 {
+				synctest.Wait()
+				if len(used) > 0 {
 					t.Errorf("%s: it has not waited for the write", name)
 				}
 				release()
@@ -130,7 +131,8 @@ func TestOnlyCommandsOfALeaderAreWrittenInTheBackground(t *testing.T) {
 				_ = o.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2, Type: c.kind}})
 				returned.Store(true)
 			}()
-			if synctest.Wait(); returned.Load() {
+			synctest.Wait()
+			if returned.Load() {
 				t.Errorf("%+v: StoreLogs has returned before the end of the write", c)
 			}
 		})

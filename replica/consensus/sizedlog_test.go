@@ -65,7 +65,8 @@ func TestSizedLogKnowsItsBytes(t *testing.T) {
 					} else if err != nil {
 						continue
 					}
-					if bytes += sizeOf(&e); l.bytes(i-1, last) != bytes || l.before(bytes) != i-1 || l.before(bytes-1) != i {
+					bytes += sizeOf(&e)
+					if l.bytes(i-1, last) != bytes || l.before(bytes) != i-1 || l.before(bytes-1) != i {
 						t.Fatalf("from entry %d on: %d bytes, want %d; they follow entry %d", i, l.bytes(i-1, last), bytes, l.before(bytes))
 					}
 				}

@@ -488,7 +488,8 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.Last = t.Failures >= t.Retries
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	if t.Options != nil {
-		if a.Kind = t.Options.Work; a.Kind != "" {
+		a.Kind = t.Options.Work
+		if a.Kind != "" {
 			a.Attached, a.By, a.Grants = apiconv.Attachments(t.Options.Attached), t.By, kinds.GrantsIn(t.Options.Needs)
 		}
 		a.Resources, a.Duration = apiconv.Required(t.Options.Requires)

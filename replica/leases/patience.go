@@ -246,7 +246,8 @@ func (v *review) stillSilent(w *scheduler.Worker, x *Session) {
 	default:
 		c.Cause = "it was silent for too long"
 		for _, a := range before {
-			if a.Left = int64(v.withinTimeout(v.s.Task(a.Task), time.Duration(a.Left)-waited)); a.Left > 0 {
+			a.Left = int64(v.withinTimeout(v.s.Task(a.Task), time.Duration(a.Left)-waited))
+			if a.Left > 0 {
 				c.Awaited = append(c.Awaited, a)
 			}
 		}

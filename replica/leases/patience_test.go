@@ -43,7 +43,8 @@ func (w *waiting) commit(c scheduler.Command) {
 func (w *waiting) pass(d time.Duration, beats bool) {
 	w.t.Helper()
 	for end := w.now.Add(d); w.now.Before(end); {
-		if w.now = w.now.Add(reviewEvery); beats {
+		w.now = w.now.Add(reviewEvery)
+		if beats {
 			w.session.RecordMessage(&api.FromWorker{}, w.now)
 		}
 		for _, c := range w.r.Review(w.s, w.now, w.now.UnixNano()) {
@@ -76,10 +77,12 @@ func (w *waiting) wantWait(least, most time.Duration) {
 	if got := w.now.Sub(began); got < least || got > most+reviewEvery {
 		w.t.Errorf("the farm has waited %v, want %v to %v", got, least, most)
 	}
-	if w.pass(reviewEvery, false); w.s.Worker("w") != nil || len(w.r.Connections()) > 0 || w.s.Task("long").Losses != 1 {
+	w.pass(reviewEvery, false)
+	if w.s.Worker("w") != nil || len(w.r.Connections()) > 0 || w.s.Task("long").Losses != 1 {
 		w.t.Errorf("afterwards the worker is %+v, and the task %+v", w.s.Worker("w"), w.s.Task("long"))
 	}
-	if w.pass(2*times.Lease, false); len(w.r.patience.workers) > 0 {
+	w.pass(2*times.Lease, false)
+	if len(w.r.patience.workers) > 0 {
 		w.t.Errorf("the leader still remembers %v", w.r.patience.workers)
 	}
 }
@@ -121,7 +124,8 @@ func TestWaitOutlastsLeaders(t *testing.T) {
 	for range 100 {
 		w := startWaiting(t, 3, &api.Hello{}, 0)
 		age := time.Duration(60+rnd.IntN(600)) * time.Second
-		if w.pass(age, true); w.entries > 50 {
+		w.pass(age, true)
+		if w.entries > 50 {
 			t.Fatalf("%d entries in %v", w.entries, age)
 		}
 		want, elections := min(age, 5*time.Minute), 1+rnd.IntN(3)
@@ -129,7 +133,8 @@ func TestWaitOutlastsLeaders(t *testing.T) {
 		for range elections {
 			led := time.Duration(rnd.IntN(16)) * time.Second
 			w.pass(led, false)
-			if want -= led; led > times.Lease+reviewEvery {
+			want -= led
+			if led > times.Lease+reviewEvery {
 				most -= led
 			}
 			w.elect(time.Duration(rnd.IntN(3600)) * time.Second)

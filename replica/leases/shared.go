@@ -30,7 +30,8 @@ func (x *Session) sharedNamespaces(s *scheduler.State, t *scheduler.TaskRecord) 
 	}
 	names, size := t.Namespaces(), uint64(0)
 	if index := apiconv.ReadAt(t); index != 0 {
-		if s = nil; x.pinned != nil {
+		s = nil
+		if x.pinned != nil {
 			s = x.pinned(index, names)
 		}
 		if s == nil {

@@ -204,7 +204,8 @@ func (e environment) tls() *tls.Config {
 
 func oneOf(known ...string) parser {
 	return func(value string) (string, error) {
-		if value = strings.ToLower(value); !slices.Contains(known, value) {
+		value = strings.ToLower(value)
+		if !slices.Contains(known, value) {
 			return "", fmt.Errorf("it is none of %s", strings.Join(known, ", "))
 		}
 		return value, nil

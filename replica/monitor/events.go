@@ -63,7 +63,8 @@ type Observer struct {
 // Observe reports the events in an entry. Call it from fsm.MachineOptions.OnApply.
 func (o *Observer) Observe(a fsm.Applied, leads bool) {
 	lostAttempts, before := a.State.TakeLost(), o.order
-	if o.order = a.State.Order; !leads {
+	o.order = a.State.Order
+	if !leads {
 		return
 	}
 	events := o.events[:0]
@@ -103,12 +104,14 @@ func appendEvents(events []taskEvent, a fsm.Applied) []taskEvent {
 			e.kind, e.since = attemptAssigned, min(t.WaitingSince(), a.State.Clock)
 		case scheduler.ReportAccepted:
 			var c *scheduler.Complete
-			if c, next = findReport(a, next, effect); c == nil {
+			c, next = findReport(a, next, effect)
+			if c == nil {
 				continue
 			}
 			e.describeReport(c, a.State.Clock)
 		case scheduler.Revoked:
-			if e.cause, _ = t.Verdict(); e.cause == "" {
+			e.cause, _ = t.Verdict()
+			if e.cause == "" {
 				continue
 			}
 			e.kind, e.since, e.result = attemptEnded, t.Started, failed // its deadline has come

@@ -79,7 +79,8 @@ func longestWaits(view ViewFunc, queues []scheduler.QueueInfo, newest uint64, no
 			at, more = s.LiveFrom(at, tasksPerView, func(t *scheduler.TaskRecord) bool {
 				if name := queueOf(t); s.Waiting(t) && unseen[name] > 0 {
 					ages[name] = max(ages[name], now-t.WaitingSince())
-					if unseen[name]--; t.Attempt == 0 || unseen[name] == 0 {
+					unseen[name]--
+					if t.Attempt == 0 || unseen[name] == 0 {
 						delete(unseen, name)
 					}
 				}

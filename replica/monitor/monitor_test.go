@@ -163,13 +163,15 @@ func TestScrapeReadsTasksInPages(t *testing.T) {
 	for i := range 3 * tasksPerView {
 		o.apply(0, submit(fmt.Sprint(i), "long", atOnce))
 	}
-	if o.expect(); o.views != 1+1 {
+	o.expect()
+	if o.views != 1+1 {
 		t.Errorf("%d views for one queue", o.views)
 	}
 	o.apply(1, submit("last", "short", atOnce))
 	o.apply(1)
 	o.views = 0
-	if o.expect(`queue_oldest_waiting_seconds{queue="short"} 1`, `queue_oldest_waiting_seconds{queue="long"} 2`); o.views != 1+4 {
+	o.expect(`queue_oldest_waiting_seconds{queue="short"} 1`, `queue_oldest_waiting_seconds{queue="long"} 2`)
+	if o.views != 1+4 {
 		t.Errorf("%d views for four pages", o.views)
 	}
 }
@@ -224,7 +226,8 @@ func TestTasksDoNotWaitForCollector(t *testing.T) {
 	for i := range 2 * MaxQueuedSpans {
 		o.apply(0, submit(fmt.Sprint(i), "q", atOnce))
 	}
-	if tracer.Close(); !strings.Contains(out.String(), "cannot export traces") {
+	tracer.Close()
+	if !strings.Contains(out.String(), "cannot export traces") {
 		t.Errorf("log: %s", &out)
 	}
 }
@@ -237,7 +240,8 @@ func TestSpansOfOneEntryAreBounded(t *testing.T) {
 	}
 	spans := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("")
 	o.observer.Tracer = &Tracer{spans: spans, queue: MaxQueuedSpans, sampler: sdktrace.AlwaysSample(), logTime: func() int64 { return 0 }}
-	if o.apply(1, &scheduler.CancelJob{ID: "job"}); len(recorder.Ended()) != MaxQueuedSpans {
+	o.apply(1, &scheduler.CancelJob{ID: "job"})
+	if len(recorder.Ended()) != MaxQueuedSpans {
 		t.Errorf("%d spans", len(recorder.Ended()))
 	}
 }
@@ -248,7 +252,8 @@ func TestMalformedResourceAttributesOnlyWarn(t *testing.T) {
 	defer server.Close()
 	var out strings.Builder
 	tracer, err := NewTracer(TraceConfig{Endpoint: server.URL, Sample: 1}, "n1", "", nil, slog.New(slog.NewTextHandler(&out, nil)))
-	if tracer.Close(); err != nil || !strings.Contains(out.String(), "OTEL_RESOURCE_ATTRIBUTES") {
+	tracer.Close()
+	if err != nil || !strings.Contains(out.String(), "OTEL_RESOURCE_ATTRIBUTES") {
 		t.Errorf("%v, log: %s", err, &out)
 	}
 }

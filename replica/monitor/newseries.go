@@ -35,7 +35,8 @@ func (s *scrapers) startAtZero(q *http.Request, families []*dto.MetricFamily) {
 					continue
 				}
 				// In the first scrape, the events can be of any age.
-				if now[label.GetValue()] = true; before != nil && !before[label.GetValue()] {
+				now[label.GetValue()] = true
+				if before != nil && !before[label.GetValue()] {
 					m.Counter.Value = new(0.0)
 				}
 			}

@@ -86,7 +86,8 @@ func (r *reader) eachTally(first int64, fn func(position int, t *tally)) {
 					tallies = in.byScope
 				}
 				for _, t := range tallies {
-					if read++; r.sees(&t.scope) {
+					read++
+					if r.sees(&t.scope) {
 						fn(int(in.number-first), t)
 					}
 				}

@@ -129,7 +129,8 @@ func (d *contents) settleAttempts() {
 		if o := a.record.Options; a.outcome == rerun && o != nil && o.Sharing != nil {
 			a.rerunBy, a.scope = o.Sharing.RerunBy, scopeOf(a.record) // the attempt may have revealed an import
 		}
-		if a.findCause(a.record); a.cause != "" && a.outcome != returned && !a.record.State.Final() {
+		a.findCause(a.record)
+		if a.cause != "" && a.outcome != returned && !a.record.State.Final() {
 			d.activity.add(a.ended, &a.scope, seriesRetried)
 		}
 		d.attempts.add(&a.span)

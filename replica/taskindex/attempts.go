@@ -80,10 +80,12 @@ func (p *spanPicker) add(a *span) {
 	case !accepts(q.Job, a.job) || !accepts(q.Worker, a.worker) || !accepts(q.Queue, a.scope.Queue) || !p.sees(&a.scope):
 		return
 	}
-	if p.matched++; p.least != nil && p.compare(a, p.least) >= 0 {
+	p.matched++
+	if p.least != nil && p.compare(a, p.least) >= 0 {
 		return
 	}
-	if p.spans = append(p.spans, new(*a)); len(p.spans) == 2*p.limit {
+	p.spans = append(p.spans, new(*a))
+	if len(p.spans) == 2*p.limit {
 		p.trim()
 	}
 }
@@ -132,7 +134,8 @@ func (p *spanPicker) addTask(id string) {
 // storedSpans returns the attempts that a record mentions, by number.
 func storedSpans(t *scheduler.TaskRecord) map[uint32]span {
 	last := spanOf(t)
-	if last.ended, last.outcome = t.Finished, t.State.String(); t.Blocked() {
+	last.ended, last.outcome = t.Finished, t.State.String()
+	if t.Blocked() {
 		last.outcome = blocked
 	} else if t.State == scheduler.Queued {
 		last.outcome = returned

@@ -26,7 +26,8 @@ func BenchmarkTask(b *testing.B) {
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				f.pass(time.Microsecond)
-				if f.run(benchID(i), "", inMail); i%1000 == 0 {
+				f.run(benchID(i), "", inMail)
+				if i%1000 == 0 {
 					f.state.Settle()
 				}
 			}
@@ -39,7 +40,8 @@ func largeState(b *testing.B) *indexedState {
 	f := withWorker(b)
 	for i := range *benchTasks {
 		cause := ""
-		if f.pass(100 * time.Microsecond); i%100 == 0 {
+		f.pass(100 * time.Microsecond)
+		if i%100 == 0 {
 			cause = fmt.Sprint("error: no user ", i)
 			f.state.Settle()
 		}

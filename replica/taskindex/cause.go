@@ -47,7 +47,8 @@ func generalize(cause string) string {
 	var out []byte
 	for cause != "" && len(out) < maxGeneralBytes {
 		part, detail := nextPart(cause)
-		if cause = cause[len(part):]; detail {
+		cause = cause[len(part):]
+		if detail {
 			part = "#"
 		}
 		out = append(out, part...)

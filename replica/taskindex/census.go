@@ -90,7 +90,8 @@ func (r *reader) renewCensus() *census {
 			})
 		})
 	}
-	if c.last = max(c.last, after); r.err == nil {
+	c.last = max(c.last, after)
+	if r.err == nil {
 		r.data.census.Store(c)
 	}
 	return c

@@ -49,7 +49,8 @@ func TestQueryDoesNotWaitForARecount(t *testing.T) {
 			t.Error("the query has counted")
 		}
 		go f.index.Run(t.Context())
-		if synctest.Wait(); queued() != backlog-1 {
+		synctest.Wait()
+		if queued() != backlog-1 {
 			t.Error("Run has not counted")
 		}
 	})

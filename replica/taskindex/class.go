@@ -102,7 +102,8 @@ func (cs *classes) register(c *class) {
 // remove undoes one call of add.
 func (cs *classes) remove(id uint32) {
 	c := cs.byID[id]
-	if c.tasks--; c.tasks > 0 {
+	c.tasks--
+	if c.tasks > 0 {
 		return
 	}
 	delete(cs.byKey, c.key)

@@ -42,7 +42,8 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 	}
 	f.retrying = l.GetState() == "retrying"
 	for !f.retrying && f.state.String() != l.GetState() {
-		if f.state++; f.state > scheduler.Cancelled {
+		f.state++
+		if f.state > scheduler.Cancelled {
 			return nil, fmt.Errorf("unknown state %.40q: use queued, running, retrying, succeeded, failed or cancelled", l.GetState())
 		}
 	}

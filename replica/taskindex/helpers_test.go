@@ -128,7 +128,8 @@ func (f *indexedState) attempts(q *api.ListAttempts, token *scheduler.Token) *ap
 
 // searchAll follows the cursors of a search.
 func (f *indexedState) searchAll(q *api.SearchTasks, token *scheduler.Token) (ids []string, count int) {
-	if q = proto.CloneOf(q); q.List == nil {
+	q = proto.CloneOf(q)
+	if q.List == nil {
 		q.List = &api.ListTasks{}
 	}
 	for {
@@ -136,10 +137,12 @@ func (f *indexedState) searchAll(q *api.SearchTasks, token *scheduler.Token) (id
 		for _, t := range page.Tasks {
 			ids = append(ids, t.Id)
 		}
-		if count += int(page.Count); page.Indexing || page.Examined > MaxExamined || q.List.Limit > 0 && len(page.Tasks) > int(q.List.Limit) {
+		count += int(page.Count)
+		if page.Indexing || page.Examined > MaxExamined || q.List.Limit > 0 && len(page.Tasks) > int(q.List.Limit) {
 			f.Fatalf("%v: the page is %v", q, page)
 		}
-		if q.List.From = page.Next; page.Next == "" {
+		q.List.From = page.Next
+		if page.Next == "" {
 			return ids, count
 		}
 	}

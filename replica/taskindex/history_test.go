@@ -174,7 +174,8 @@ func (h randomHistory) compareOverview(all []scannedTask, token *scheduler.Token
 			want[t.Queue+" waits for "+t.reason]++
 			want[t.Queue+" oldest"] = min(cmp.Or(want[t.Queue+" oldest"], math.MaxUint64), uint64(t.Submitted))
 		case "failed":
-			if want[t.cause]++; want[t.cause] == 1 {
+			want[t.cause]++
+			if want[t.cause] == 1 {
 				want["example "+t.Id] = uint64(t.Finished)
 			}
 		case "succeeded", "cancelled":
@@ -193,7 +194,8 @@ func (h randomHistory) compareOverview(all []scannedTask, token *scheduler.Token
 	for _, g := range o.Waiting {
 		got[g.Queue+" waits for "+g.Reason] = g.Count
 	}
-	if maps.DeleteFunc(got, func(_ string, n uint64) bool { return n == 0 }); !maps.Equal(got, want) {
+	maps.DeleteFunc(got, func(_ string, n uint64) bool { return n == 0 })
+	if !maps.Equal(got, want) {
 		h.Fatalf("the overview has\n%v, want\n%v", got, want)
 	}
 }

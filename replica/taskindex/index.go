@@ -145,7 +145,8 @@ func (r *reader) load(ids []string) {
 		r.step(func(s *scheduler.State) {
 			for work := 0; work < stepWork && len(ids) > 0; ids = ids[1:] {
 				t := s.Task(ids[0])
-				if work += recordWork(t); t != nil && t.State.Final() {
+				work += recordWork(t)
+				if t != nil && t.State.Final() {
 					r.data.Retained(t)
 				}
 			}

@@ -29,7 +29,8 @@ func FuzzGeneralize(f *testing.F) {
 		`error: got "a text that was cut`:            "error: got #",
 		"error: " + strings.Repeat("ä", 100):         "error: " + strings.Repeat("ä", 56),
 	} {
-		if f.Add(cause); generalize(cause) != want {
+		f.Add(cause)
+		if generalize(cause) != want {
 			f.Errorf("%q becomes %q, want %q", cause, generalize(cause), want)
 		}
 	}
@@ -97,7 +98,8 @@ func TestDetailsOfCauses(t *testing.T) {
 	} {
 		ids, _ := f.searchAll(&api.SearchTasks{Cause: cause}, nil)
 		_, count := f.searchAll(&api.SearchTasks{Cause: cause, Count: true}, nil)
-		if slices.Sort(ids); strings.Join(ids, "") != want || count != len(want) {
+		slices.Sort(ids)
+		if strings.Join(ids, "") != want || count != len(want) {
 			t.Errorf("%s finds %v and counts %d, want %q", cause, ids, count, want)
 		}
 	}
@@ -148,7 +150,8 @@ func TestSharedCensus(t *testing.T) {
 	if queued() != n+2 {
 		t.Error("the census is not shared")
 	}
-	if f.pass(time.Second); queued() != n+3 {
+	f.pass(time.Second)
+	if queued() != n+3 {
 		t.Error("the census is not renewed")
 	}
 }
@@ -247,7 +250,8 @@ func TestTaskEndsDuringASearch(t *testing.T) {
 		f, step := withWorker(t), 0
 		f.apply(submit("t", inMail))
 		f.beforeStep = func() {
-			if step++; step == end {
+			step++
+			if step == end {
 				f.apply(f.report("t", ""))
 			}
 		}

@@ -74,7 +74,8 @@ func (o *overviewer) addLive(live *census) {
 			q.Running += c.tasks
 			continue
 		}
-		if q.Queued += c.tasks; q.OldestTask == "" || oldest.at < q.Oldest {
+		q.Queued += c.tasks
+		if q.OldestTask == "" || oldest.at < q.Oldest {
 			q.Oldest, q.OldestTask = oldest.at, oldest.task
 		}
 		key := [2]string{c.wait.Text, c.scope.Queue}
@@ -82,7 +83,8 @@ func (o *overviewer) addLive(live *census) {
 			groups[key] = &api.WaitingGroup{Reason: c.wait.Text, Queue: c.scope.Queue, Stuck: c.wait.Stuck, Blocked: c.wait.Blocked, Oldest: math.MaxInt64}
 		}
 		g := groups[key]
-		if g.Count += c.tasks; oldest.at < g.Oldest {
+		g.Count += c.tasks
+		if oldest.at < g.Oldest {
 			g.Oldest, g.Task = oldest.at, oldest.task
 		}
 	}
@@ -143,7 +145,8 @@ func (o *overviewer) addFinished() {
 		if !o.sees(&c.scope) {
 			return
 		}
-		if o.out.Tasks[c.state.String()] += c.tasks; c.state == scheduler.Failed {
+		o.out.Tasks[c.state.String()] += c.tasks
+		if c.state == scheduler.Failed {
 			o.queue(c.scope.Queue).Parked += c.tasks
 		}
 		if c.cause != "" {
@@ -155,7 +158,8 @@ func (o *overviewer) addFinished() {
 		}
 	})
 	for _, g := range largest(groups) {
-		if o.findNewest(g, &failed); g.Task != "" { // its tasks can have gone meanwhile
+		o.findNewest(g, &failed)
+		if g.Task != "" { // its tasks can have gone meanwhile
 			o.out.Failures = append(o.out.Failures, g)
 		}
 	}

@@ -48,7 +48,8 @@ func (x *Index) Recount(ctx context.Context, v *api.Status, token *scheduler.Tok
 	v.Queued, v.Running = byState[scheduler.Queued], byState[scheduler.Running]
 	v.Succeeded, v.Failed, v.Cancelled = byState[scheduler.Succeeded], byState[scheduler.Failed], byState[scheduler.Cancelled]
 	for _, q := range queues {
-		if q.Keys = uint64(len(q.keys)); one {
+		q.Keys = uint64(len(q.keys))
+		if one {
 			q.Busiest = q.busiest()
 		}
 	}
@@ -78,7 +79,8 @@ func (q *queueCount) addClass(c *class) {
 	case c.wait.Delayed:
 		q.Delayed += c.tasks
 	case c.state == scheduler.Queued:
-		if q.Waiting += c.tasks; c.wait.Limited {
+		q.Waiting += c.tasks
+		if c.wait.Limited {
 			q.Limited += c.tasks
 		}
 	}

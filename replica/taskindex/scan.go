@@ -91,7 +91,8 @@ func (sc *scan) readBlock(d *contents, b *block, rows []row) bool {
 
 // spend counts the work up to a row, and reports whether the step has room for more.
 func (sc *scan) spend(work int, b *block, last *row) bool {
-	if sc.work += work; sc.work >= stepWork {
+	sc.work += work
+	if sc.work >= stepWork {
 		sc.below, sc.paused = b.place(last), true
 	}
 	return !sc.paused

@@ -107,7 +107,8 @@ func (q *searcher) hasRoom() bool {
 // add lists or counts a task if its error matches. It matches the other conditions.
 func (q *searcher) add(s *scheduler.State, t *scheduler.TaskRecord) {
 	if q.filter.readsErrors() {
-		if q.list.Examined++; !q.filter.hasError(t) {
+		q.list.Examined++
+		if !q.filter.hasError(t) {
 			return
 		}
 	}
@@ -190,7 +191,8 @@ func (q *searcher) visitCensus(after uint64) uint64 {
 	f.state, f.waiting, f.text, f.retrying, f.cause = 0, "", "", false, "" // these may have changed since
 	var orders []uint64
 	c.each(&f, after, func(order uint64) bool {
-		if orders = append(orders, order); len(orders) == stepTasks {
+		orders = append(orders, order)
+		if len(orders) == stepTasks {
 			q.visitOrders(orders)
 			orders = orders[:0]
 		}

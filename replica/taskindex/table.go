@@ -162,7 +162,8 @@ func (t *table) remove(p place) (class uint32, found bool) {
 	}
 	class, b.cached = b.rows[i].class, nil
 	copy(b.rows[1:], b.rows[:i]) // i is usually 0
-	if b.rows = b.rows[1:]; len(b.rows) == 0 {
+	b.rows = b.rows[1:]
+	if len(b.rows) == 0 {
 		t.blocks = slices.Delete(t.blocks, k, k+1)
 	} else {
 		t.mergeSmall(k)

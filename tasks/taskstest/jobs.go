@@ -25,7 +25,8 @@ func (n *fakeNode) retryJob(q *api.RetryJob, reply func(*api.Reply)) {
 	for over := false; !over; {
 		var steps []*scheduler.Replace
 		var refusal *api.Error
-		if steps, over, refusal = apiconv.NextRetrySteps(n.state, q); refusal != nil {
+		steps, over, refusal = apiconv.NextRetrySteps(n.state, q)
+		if refusal != nil {
 			reply(&api.Reply{Error: refusal})
 			return
 		}

@@ -417,9 +417,12 @@ func (f *TypeBuilder) takeEntry(fn Pointer) (int32, error) {
 	i := methodEntries.n
 	if n := len(methodEntries.free); n > 0 {
 		i, methodEntries.free = methodEntries.free[n-1], methodEntries.free[:n-1]
-	} else if methodEntries.n++; i == maxMethodEntries {
-		methodEntries.n--
-		return 0, errNoMethodEntries
+	} else {
+		methodEntries.n++
+		if i == maxMethodEntries {
+			methodEntries.n--
+			return 0, errNoMethodEntries
+		}
 	}
 	methodFuncs[i] = fn
 	f.entries = append(f.entries, i)

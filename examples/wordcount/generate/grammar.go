@@ -14,7 +14,8 @@ func list(s string) []string {
 	}
 	var out []string
 	for _, e := range strings.Split(s, "|") {
-		if e = strings.TrimSpace(e); e != "" {
+		e = strings.TrimSpace(e)
+		if e != "" {
 			out = append(out, e)
 		}
 	}

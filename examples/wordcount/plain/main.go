@@ -57,7 +57,8 @@ func count(r io.Reader) (answer, error) {
 		}
 		a.Texts++
 		for _, w := range strings.Fields(strings.ToLower(text)) {
-			if w = strings.Trim(w, `.,;:!?"'()`); w != "" {
+			w = strings.Trim(w, `.,;:!?"'()`)
+			if w != "" {
 				total[w]++
 				a.Words++
 			}

@@ -35,7 +35,8 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	}
 	if wanted {
 		t.sendReport(a)
-		if a.waitsForCommit = r.hasUpload(); !a.waitsForCommit {
+		a.waitsForCommit = r.hasUpload()
+		if !a.waitsForCommit {
 			t.passOn(a)
 		}
 	}

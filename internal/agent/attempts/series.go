@@ -41,7 +41,8 @@ func (t *Tracker) follow(a, before *Attempt) {
 // takeFollower returns the transaction that waits for a, or nil, and ends its wait.
 func (a *Attempt) takeFollower() *Attempt {
 	next := a.follower
-	if a.follower = nil; next == nil || next.State != Waiting {
+	a.follower = nil
+	if next == nil || next.State != Waiting {
 		return nil
 	}
 	return next
@@ -110,7 +111,8 @@ func (a *Attempt) hasBacklog(n int) bool {
 		return len(a.Namespace.queue) >= n
 	}
 	for range n {
-		if a = a.follower; a == nil || a.State != Waiting {
+		a = a.follower
+		if a == nil || a.State != Waiting {
 			return false
 		}
 	}

@@ -153,12 +153,14 @@ func (t *Tracker) assign(in *api.Assign) bool {
 		return true
 	}
 	if in.Job != "" && a.Work.GetHandler() == "" {
-		if a.JobSpec = t.jobSpecs.get(in.Job); a.JobSpec == nil {
+		a.JobSpec = t.jobSpecs.get(in.Job)
+		if a.JobSpec == nil {
 			t.Return(a)
 			return false
 		}
 	}
-	if a.pinned = a.Work.GetReadAt() != 0; in.Shared != nil && in.Shared.Follows == nil {
+	a.pinned = a.Work.GetReadAt() != 0
+	if in.Shared != nil && in.Shared.Follows == nil {
 		a.receiveShared(in.Shared)
 	}
 	switch {

@@ -67,7 +67,8 @@ func (t *Tracker) HasUploads(l Lane) bool { return len(t.uploads[l]) > 0 }
 func (t *Tracker) TakeUploads(l Lane) (taken []*Attempt) {
 	for size := int64(0); t.HasUploads(l); {
 		a := t.uploads[l][0]
-		if size += a.Upload().size(); size > SmallUploadBytes && len(taken) > 0 {
+		size += a.Upload().size()
+		if size > SmallUploadBytes && len(taken) > 0 {
 			break
 		}
 		taken, t.uploads[l] = append(taken, a), t.uploads[l][1:]

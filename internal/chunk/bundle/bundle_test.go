@@ -286,7 +286,8 @@ func TestLimitsOfTheIndex(t *testing.T) {
 			}
 		}
 		err := x.Add(Entry{Name: fmt.Sprintf(c.pattern, c.fit)})
-		if expectError(t, err, c.want); !errors.Is(err, ErrLimit) {
+		expectError(t, err, c.want)
+		if !errors.Is(err, ErrLimit) {
 			t.Errorf("%v is not ErrLimit", err)
 		}
 	}

@@ -83,7 +83,8 @@ func TestOutDirNamesBothInputsOfAClash(t *testing.T) {
 	must(t, writeOut(d, "A", Entry{"d/f", File, 1}, Entry{"e", Folder, 0}))
 	for e, name := range map[Entry]string{{"d/f", File, 1}: "d/f", {"d", File, 1}: "d", {"d/f/g", File, 1}: "d/f", {"d/f", Folder, 0}: "d/f", {"e", File, 1}: "e"} {
 		err := writeOut(d, "B", Entry{"b", File, 1}, e)
-		if expectError(t, err, fmt.Sprintf("A and B have both created %q", name)); !errors.Is(err, ErrClash) {
+		expectError(t, err, fmt.Sprintf("A and B have both created %q", name))
+		if !errors.Is(err, ErrClash) {
 			t.Errorf("%v is not ErrClash", err)
 		}
 	}

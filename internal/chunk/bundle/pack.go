@@ -106,7 +106,8 @@ func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.F
 	case len(children) == 0:
 		return s.add(scanned{Entry: Entry{Name: name, Kind: Folder}, path: folder})
 	default:
-		if s.folders[name] = true; len(s.folders) > MaxFolders {
+		s.folders[name] = true
+		if len(s.folders) > MaxFolders {
 			return limitError(name, MaxFolders, "folders")
 		}
 	}
@@ -124,7 +125,8 @@ func (s *scanner) add(f scanned) error {
 	if old, ok := s.found[f.Name]; ok && (old.Entry != f.Entry || old.version != f.version || !bytes.Equal(old.content, f.content)) {
 		return fmt.Errorf("%q and %q would both have the name %q; rename one", cmp.Or(old.path, old.Name), cmp.Or(f.path, f.Name), f.Name)
 	}
-	if s.found[f.Name] = f; len(s.found) > MaxFiles {
+	s.found[f.Name] = f
+	if len(s.found) > MaxFiles {
 		return limitError(f.Name, MaxFiles, "files")
 	}
 	return nil
@@ -170,7 +172,8 @@ func (l *List) Stamp() (sum [sha256.Size]byte, changed time.Time) {
 	for _, f := range l.files {
 		_, _ = fmt.Fprintf(h, "%q %d %d %d %d\n", f.Name, f.Kind, f.Size, f.version, len(f.content)) // a hash has no errors
 		_, _ = h.Write(f.content)
-		if newest = max(newest, f.version.changed); f.version.changed == 0 && f.path != "" && f.Kind != Folder {
+		newest = max(newest, f.version.changed)
+		if f.version.changed == 0 && f.path != "" && f.Kind != Folder {
 			newest = time.Now().UnixNano()
 		}
 	}

@@ -99,7 +99,8 @@ func (r *Reader) nextChunk() ([]byte, error) {
 	}
 	h := hashAt(m, r.at.chunk)
 	b := r.held.chunks[h]
-	if r.size += uint64(len(b)); len(b) == 0 || r.size > m.Size {
+	r.size += uint64(len(b))
+	if len(b) == 0 || r.size > m.Size {
 		return nil, fmt.Errorf("%w: chunk %x is missing or too long", chunk.ErrMismatch, h[:6])
 	}
 	r.at.chunk++
@@ -153,7 +154,8 @@ func (r *Reader) fetch(hashes []chunk.Hash, end place) fetched {
 			f.chunks[h], distinct = nil, append(distinct, h)
 		}
 	}
-	if f.err = r.ctx.Err(); f.err == nil && len(distinct) > 0 {
+	f.err = r.ctx.Err()
+	if f.err == nil && len(distinct) > 0 {
 		f.err = r.get(r.ctx, distinct, func(h chunk.Hash, b []byte) { f.chunks[h] = b })
 	}
 	return f

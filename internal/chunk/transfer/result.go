@@ -24,7 +24,8 @@ func FoldInputs(a *api.Assign, o *api.Outcome) {
 	for _, m := range o.Missing {
 		missing[int(m.Index)] = true
 	}
-	if a.ResultType = o.ResultType; o.ResultType == argv.OutputType {
+	a.ResultType = o.ResultType
+	if o.ResultType == argv.OutputType {
 		a.Results = [][]byte{o.Value} // a command has one input
 		return
 	}
@@ -35,7 +36,8 @@ func FoldInputs(a *api.Assign, o *api.Outcome) {
 		if missing[i] {
 			r = nil
 		}
-		if a.Results = append(a.Results, r); i < len(o.Encoded) && len(o.Encoded[i]) > 0 {
+		a.Results = append(a.Results, r)
+		if i < len(o.Encoded) && len(o.Encoded[i]) > 0 {
 			a.Encoded = append(a.Encoded, make([][]byte, len(a.Results)-len(a.Encoded))...)
 			a.Encoded[len(a.Results)-1] = o.Encoded[i]
 		}

@@ -86,7 +86,8 @@ func TestValuesTravelInFewSmallRequests(t *testing.T) {
 	r.Progress = func(n int64) { left -= n }
 	for i, want := range values {
 		got, err := io.ReadAll(r)
-		if left += int64(len(want)); err != nil || !bytes.Equal(got, want) || left != 0 {
+		left += int64(len(want))
+		if err != nil || !bytes.Equal(got, want) || left != 0 {
 			t.Fatalf("value %d: %d bytes, want %d; %v", i, len(got), len(want), err)
 		}
 		r.Next()

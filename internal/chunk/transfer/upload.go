@@ -121,7 +121,8 @@ func (u *Uploader) wait() {
 	if u.sending == 0 {
 		return
 	}
-	if u.err = <-u.sent; u.err == nil && u.Progress != nil {
+	u.err = <-u.sent
+	if u.err == nil && u.Progress != nil {
 		u.Progress(u.sending)
 	}
 	u.sending = 0

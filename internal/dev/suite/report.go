@@ -145,7 +145,8 @@ func (r *report) printSummary() {
 	}
 	count := map[string]int{}
 	for _, e := range r.ended {
-		if count[e.Action]++; e.Action == "fail" {
+		count[e.Action]++
+		if e.Action == "fail" {
 			r.print(fmt.Sprintf("FAIL\t%s %s\n", e.Package, e.Test))
 		}
 	}

@@ -86,8 +86,11 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 					reason = fmt.Errorf("%w; --join needs the --listen or --advertise address of a node", reason)
 				}
 				s.askNext()
-			} else if s.follow(a.location); a.location.Leader == "" {
-				reason = fmt.Errorf("%s knows no leader", a.addr)
+			} else {
+				s.follow(a.location)
+				if a.location.Leader == "" {
+					reason = fmt.Errorf("%s knows no leader", a.addr)
+				}
 			}
 		}
 	}
@@ -140,7 +143,8 @@ func (s *search) follow(at *api.Location) {
 func (s *search) askNext() {
 	for len(s.waiting) > 0 {
 		addr := s.waiting[0]
-		if s.waiting = s.waiting[1:]; s.ask(addr) {
+		s.waiting = s.waiting[1:]
+		if s.ask(addr) {
 			return
 		}
 	}

@@ -108,7 +108,8 @@ func (s *stream) Send(m *api.FromWorker) error {
 func (s *stream) Recv() (*api.ToWorker, error) {
 	m, err := s.Workers_AttachClient.Recv()
 	if err == nil && !s.welcomed {
-		if s.welcomed = true; s.link.cfg.OnWelcome != nil {
+		s.welcomed = true
+		if s.link.cfg.OnWelcome != nil {
 			s.link.cfg.OnWelcome(s.addr)
 		}
 	}

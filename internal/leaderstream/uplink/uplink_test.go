@@ -50,7 +50,8 @@ func TestWorkerFindsNodesThatJoinedAfterIt(t *testing.T) {
 	}
 	first.members.Store(&[]string{first.addr, later.addr})
 	for _, known := l.known(); !slices.Contains(known, later.addr); _, known = l.known() {
-		if time.Sleep(time.Millisecond); ctx.Err() != nil {
+		time.Sleep(time.Millisecond)
+		if ctx.Err() != nil {
 			t.Fatalf("the worker knows only %v", known)
 		}
 	}

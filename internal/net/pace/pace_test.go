@@ -13,7 +13,8 @@ func TestFactor(t *testing.T) {
 func TestFactorFallsLate(t *testing.T) {
 	factor := 0
 	for _, step := range [][2]int{{256, 1}, {257, 2}, {256, 2}, {193, 2}, {192, 1}, {256, 1}, {5000, 16}, {3, 1}} {
-		if factor = Next(factor, step[0]); factor != step[1] {
+		factor = Next(factor, step[0])
+		if factor != step[1] {
 			t.Fatalf("%d workers have the factor %d, want %d", step[0], factor, step[1])
 		}
 	}

@@ -46,8 +46,11 @@ func (c *Claim) ReserveAny(n int) (addrs []string, err error) {
 	for tries := 0; len(addrs) < n; {
 		if addr := fmt.Sprint("127.0.0.1:", Low+rand.N(High-Low)); c.Reserve(addr) == "" {
 			addrs = append(addrs, addr)
-		} else if tries++; tries == maxTries {
-			return nil, fmt.Errorf("there is no free port between %d and %d", Low, High)
+		} else {
+			tries++
+			if tries == maxTries {
+				return nil, fmt.Errorf("there is no free port between %d and %d", Low, High)
+			}
 		}
 	}
 	return addrs, nil

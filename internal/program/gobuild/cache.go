@@ -37,7 +37,8 @@ type cache struct {
 func openCache(dir string, t *toolchain) (cache, error) {
 	if dir == "" {
 		base, err := os.UserCacheDir()
-		if dir = filepath.Join(base, "farm", "build"); err != nil || os.MkdirAll(dir, 0o700) != nil {
+		dir = filepath.Join(base, "farm", "build")
+		if err != nil || os.MkdirAll(dir, 0o700) != nil {
 			if !filepath.IsAbs(t.GOCACHE) {
 				return cache{}, errors.New("there is no folder for the cache of programs: set XDG_CACHE_HOME or HOME to a folder that you can write")
 			}
@@ -106,7 +107,8 @@ func (c cache) trim() {
 		remove := false
 		switch name := e.Name(); {
 		case strings.HasPrefix(name, executablePrefix):
-			if executables++; executables > 1 {
+			executables++
+			if executables > 1 {
 				size += e.Size()
 			}
 			remove = size > c.maxBytes

@@ -45,7 +45,8 @@ func (p *Package) compileError(err error) error {
 				line = m[1] + p.userPath(m[2]) + m[3]
 			}
 		}
-		if lines = append(lines, line); len(lines) == maxErrorLines {
+		lines = append(lines, line)
+		if len(lines) == maxErrorLines {
 			lines = append(lines, "(there are more errors)")
 			break
 		}
@@ -69,7 +70,8 @@ func (p *Package) diagnose(ctx context.Context, arch string) error {
 	}
 	err = p.compileError(err)
 	if e, ok := errors.AsType[*CompileError](err); ok && e.Advice == "" {
-		if e.Advice = p.explainCgo(ctx, arch, e.Output); e.Advice == "" && arch != hostArch {
+		e.Advice = p.explainCgo(ctx, arch, e.Output)
+		if e.Advice == "" && arch != hostArch {
 			e.Advice = "these errors are those for linux/" + arch
 		}
 	}

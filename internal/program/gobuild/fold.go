@@ -293,7 +293,8 @@ func (w *cellWriter) writeImports(wanted func(path string) bool) {
 			continue
 		}
 		w.begin(piece{origin: w.p.Fset.Position(use.Pos()), reason: w.n.reason(use.in)})
-		if w.text = append(w.text, "import "...); name != w.n.packages[use.path].Name {
+		w.text = append(w.text, "import "...)
+		if name != w.n.packages[use.path].Name {
 			w.text = append(w.text, name+" "...)
 		}
 		w.text = fmt.Appendf(w.text, "%q\n", use.path)
@@ -322,7 +323,8 @@ func (w *cellWriter) writeDecl(d *decl) {
 	for _, use := range w.n.usesOf(d).imports {
 		at := d.file.offset(use.Pos()) - start
 		w.text = append(append(w.text, source[done:at]...), w.names[use.Ident]...)
-		if done = at + len(use.Name); use.dot {
+		done = at + len(use.Name)
+		if use.dot {
 			w.text = append(w.text, "."+use.Name...)
 		}
 	}

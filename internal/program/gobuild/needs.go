@@ -114,7 +114,8 @@ func (g *graph) resolve(f *File, id *ast.Ident, stack []ast.Node, u *uses) {
 		return
 	}
 	if d := g.byName[id.Name]; d != nil && (o == nil || o.Parent() == g.scope) {
-		if u.decls = append(u.decls, d); d.is(token.VAR) && mayChange(g.scope.Lookup(id.Name), id, stack) {
+		u.decls = append(u.decls, d)
+		if d.is(token.VAR) && mayChange(g.scope.Lookup(id.Name), id, stack) {
 			u.changed = append(u.changed, d)
 		}
 		return

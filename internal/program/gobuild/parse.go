@@ -29,7 +29,8 @@ func (p *Package) parse(l listed) (*Source, error) {
 func parseFile(fset *token.FileSet, name string, text []byte) *File {
 	const mode = parser.SkipObjectResolution | parser.ParseComments | parser.AllErrors
 	f := &File{Text: text}
-	if f.Syntax, f.err = parser.ParseFile(fset, name, text, mode); f.err == nil {
+	f.Syntax, f.err = parser.ParseFile(fset, name, text, mode)
+	if f.err == nil {
 		return f
 	}
 	readable, unknown := bytes.Clone(text), map[int]bool{}
@@ -70,15 +71,18 @@ func bodies(text []byte) (list []span) {
 		case token.EOF:
 			return list
 		case token.LBRACE, token.LPAREN, token.LBRACK:
-			if depth++; depth == 1 && tok == token.LBRACE {
+			depth++
+			if depth == 1 && tok == token.LBRACE {
 				last = span{start: file.Offset(pos)}
 			}
 		case token.RBRACE, token.RPAREN, token.RBRACK:
-			if depth--; depth == 0 && tok == token.RBRACE {
+			depth--
+			if depth == 0 && tok == token.RBRACE {
 				last.end = file.Offset(pos) + 1
 			}
 		}
-		if begins = tok == token.SEMICOLON && depth == 0; begins && inFunc && last.end > last.start {
+		begins = tok == token.SEMICOLON && depth == 0
+		if begins && inFunc && last.end > last.start {
 			list = append(list, last)
 		}
 	}

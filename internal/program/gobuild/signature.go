@@ -207,7 +207,8 @@ func mentions(root ast.Node) (list []mention) {
 // importsNamed returns the packages that a file imports under a name. The empty name stands for a dot.
 func (o *outliner) importsNamed(ctx context.Context, f *File, name string) (list []*outline, err error) {
 	if name == "" {
-		if name = "."; !slices.ContainsFunc(f.Syntax.Imports, func(s *ast.ImportSpec) bool { return localName(s, nil) == name }) {
+		name = "."
+		if !slices.ContainsFunc(f.Syntax.Imports, func(s *ast.ImportSpec) bool { return localName(s, nil) == name }) {
 			return nil, nil
 		}
 	}

@@ -79,7 +79,7 @@ func Data() (map[string]any, error) { return nil, nil }
 	}
 	got = append(got, row.Tag(1), types.TypeString(row.Field(0).Type().Underlying(), nil))
 	want := []string{
-		"row rows.Row", "rate dot.Rate is float32", "own m.Own",
+		"row rows.Row", "rate dot.Rate is float32", "own main.Own",
 		"Base rows.Base", "When time.Time reads text", "Sizes [2]uint8", "Big *big.Int reads text",
 		"Level rows.Level is int reads text", "Pair rows.Pair[time.Duration]", "Next *rows.Row",
 		`json:"when"`, "struct{ID int16}",

@@ -115,7 +115,8 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 		r := c.call(input)
 		resp.Results = append(resp.Results, r)
 		size += len(r.JSON) + len(r.Encoded) + len(r.Error) + len(r.Missing)
-		if resp.Spent = size > protocol.MaxResults || s.baseline.leftBehind(i == len(inputs)-1 || i%filesInterval == filesInterval-1); resp.Spent {
+		resp.Spent = size > protocol.MaxResults || s.baseline.leftBehind(i == len(inputs)-1 || i%filesInterval == filesInterval-1)
+		if resp.Spent {
 			return
 		}
 	}

@@ -115,7 +115,8 @@ func (c *connection) send(t byte, body func([]byte) []byte) {
 
 func (c *connection) sendLocked(t byte, body func([]byte) []byte) {
 	b, err := frame.End(body(frame.Start(c.buf[:0], t)))
-	if c.buf = b; cap(b) > frame.MaxKeptBuffer {
+	c.buf = b
+	if cap(b) > frame.MaxKeptBuffer {
 		c.buf = nil
 	}
 	if err == nil {

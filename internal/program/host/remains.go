@@ -38,7 +38,8 @@ func newBaseline() baseline {
 // has more open files.
 func (b baseline) leftBehind(files bool) bool {
 	for wait := goroutineGrace / 64; runtime.NumGoroutine() > b.goroutines; wait *= 2 {
-		if runtime.Gosched(); runtime.NumGoroutine() <= b.goroutines {
+		runtime.Gosched()
+		if runtime.NumGoroutine() <= b.goroutines {
 			break
 		}
 		if wait >= goroutineGrace {

@@ -145,7 +145,8 @@ func invalidText(v reflect.Value) (text string, found bool) {
 		}
 	case reflect.Map:
 		for entry := v.MapRange(); !found && entry.Next(); {
-			if text, found = invalidText(entry.Key()); !found {
+			text, found = invalidText(entry.Key())
+			if !found {
 				text, found = invalidText(entry.Value())
 			}
 		}

@@ -45,7 +45,8 @@ func newCaller(req *protocol.Request) (*caller, error) {
 	for in := range t.Ins() {
 		c.args, c.methods = append(c.args, reflect.New(in).Elem()), append(c.methods, value.HasUnmarshaler(in))
 	}
-	if c.values = t.NumOut(); c.values > 0 && t.Out(c.values-1) == errorType {
+	c.values = t.NumOut()
+	if c.values > 0 && t.Out(c.values-1) == errorType {
 		c.values--
 	}
 	if c.forFold && c.values == 1 {
@@ -128,7 +129,8 @@ func (c *caller) call(input []byte) protocol.Result {
 	list := make([][]byte, c.values)
 	for i := range list {
 		r := encode(out[i], false)
-		if list[i] = r.JSON; r.JSON == nil {
+		list[i] = r.JSON
+		if r.JSON == nil {
 			return r
 		}
 	}
@@ -159,7 +161,8 @@ func (c *caller) setArgs(input []byte) error {
 }
 
 func (c *caller) setArg(i int, j []byte) (err error) {
-	if c.args[i].SetZero(); c.methods[i] {
+	c.args[i].SetZero()
+	if c.methods[i] {
 		err = c.options.DecodeWithMethods(c.args[i], j)
 	} else {
 		err = c.options.DecodeJSON(nil, c.args[i], j)

@@ -80,7 +80,8 @@ func groupFolders(root fs.FS, controller string) (dirs []string) {
 			continue
 		}
 		for group = path.Clean("/" + group); ; group = path.Dir(group) {
-			if dirs = append(dirs, path.Join(".", point, group)); group == "/" {
+			dirs = append(dirs, path.Join(".", point, group))
+			if group == "/" {
 				break
 			}
 		}

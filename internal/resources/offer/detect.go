@@ -88,7 +88,8 @@ func tasksOnNode(getenv func(string) string) int64 {
 	node := positive(getenv("SLURM_NODEID"))
 	for group := range strings.SplitSeq(getenv("SLURM_STEP_TASKS_PER_NODE"), ",") {
 		tasks, repeats, _ := strings.Cut(strings.TrimSuffix(group, ")"), "(x")
-		if node -= max(positive(repeats), 1); node < 0 {
+		node -= max(positive(repeats), 1)
+		if node < 0 {
 			return max(positive(tasks), 1)
 		}
 	}

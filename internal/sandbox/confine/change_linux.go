@@ -200,7 +200,8 @@ func changeTimes(unit time.Duration) func(*request, string, []uint64) error {
 		}
 		var times [2]unix.Timespec
 		for i := range times {
-			if times[i].Sec = int64(binary.NativeEndian.Uint64(b[i*size:])); unit != time.Second {
+			times[i].Sec = int64(binary.NativeEndian.Uint64(b[i*size:]))
+			if unit != time.Second {
 				times[i].Nsec = int64(binary.NativeEndian.Uint64(b[i*size+8:])) * int64(unit)
 			}
 		}

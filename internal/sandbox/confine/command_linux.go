@@ -163,7 +163,8 @@ func (c *CommandRules) allowSurroundings(set *ruleset) error {
 	for _, path := range slices.Concat(c.Hidden, c.ReadOnly) {
 		excluded[stampOf(unix.AT_FDCWD, path).identity] = true
 		for path != "/" {
-			if path = filepath.Dir(path); !slices.Contains(ways, path) && !hidden(path) {
+			path = filepath.Dir(path)
+			if !slices.Contains(ways, path) && !hidden(path) {
 				ways = append(ways, path)
 			}
 		}

@@ -39,7 +39,8 @@ func TestMemoryKills(t *testing.T) {
 	t.Cleanup(func() { killCounter = system })
 	killCounter = func() string { return counter }
 	for _, n := range []int{3, 4} {
-		if count(n); MemoryKills() != uint64(n) {
+		count(n)
+		if MemoryKills() != uint64(n) {
 			t.Errorf("%d kills, want %d", MemoryKills(), n)
 		}
 	}

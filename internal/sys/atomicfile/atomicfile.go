@@ -76,7 +76,8 @@ func create(path string, old fs.FileInfo, perm fs.FileMode) (*File, error) {
 	out := &File{path: target}
 	name := ".farm-" + rand.Text() + ".tmp"
 	temporary := filepath.Join(filepath.Dir(target), name)
-	if out.File, out.unnamed = openUnnamed(temporary, perm); !out.unnamed {
+	out.File, out.unnamed = openUnnamed(temporary, perm)
+	if !out.unnamed {
 		out.File, err = os.OpenFile(temporary, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 	}
 	var wrong *fs.PathError

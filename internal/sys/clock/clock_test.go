@@ -22,7 +22,8 @@ func TestFollow(t *testing.T) {
 		if err := os.WriteFile(path, []byte(step.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if readOffset(path); off() != step.want {
+		readOffset(path)
+		if off() != step.want {
 			t.Errorf("after %q the clock is off by %v", step.text, off())
 		}
 	}

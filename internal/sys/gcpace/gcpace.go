@@ -137,7 +137,8 @@ type controller struct {
 // check takes the size of the live heap and the total of allocated bytes. It returns the
 // new value of GOGC, or 0 to keep it, and whether to return memory to the system.
 func (t *controller) check(live, allocated uint64) (percent int, free bool) {
-	if percent = newPercent(t.percent, t.garbage, live); percent > 0 {
+	percent = newPercent(t.percent, t.garbage, live)
+	if percent > 0 {
 		t.percent = percent
 	}
 	if allocated-t.allocatedBefore < idleBytes {

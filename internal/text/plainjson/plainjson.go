@@ -50,9 +50,11 @@ func Size(text []byte) int {
 			return n
 		}
 		written, meant := len(`\n`), 1
-		if text = text[i:]; text[1] == 'u' && len(text) >= long {
+		text = text[i:]
+		if text[1] == 'u' && len(text) >= long {
 			r, _ := strconv.ParseUint(string(text[2:long]), 16, 16) // callers refuse invalid JSON
-			if written, meant = long, utf8.RuneLen(rune(r)); utf16.IsSurrogate(rune(r)) {
+			written, meant = long, utf8.RuneLen(rune(r))
+			if utf16.IsSurrogate(rune(r)) {
 				meant = utf8.UTFMax / 2
 			}
 		}

@@ -133,7 +133,8 @@ func TestEveryChartIsBoundedAndWellFormed(t *testing.T) {
 	numbers := func(n int) []float64 {
 		list, center, spread := make([]float64, n), special[r.IntN(len(special))], math.Pow(10, float64(r.IntN(40)-20)*[]float64{1, 16}[r.IntN(2)])
 		for i := range list {
-			if list[i] = center + spread*r.NormFloat64(); r.IntN(20) == 0 {
+			list[i] = center + spread*r.NormFloat64()
+			if r.IntN(20) == 0 {
 				list[i] = special[r.IntN(len(special))]
 			}
 		}

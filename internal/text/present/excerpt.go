@@ -39,10 +39,12 @@ func excerptOf(v Value) *excerpt {
 	t := NewMatrix(rows, MaxColumns)
 	width := length(rows[0])
 	if t == nil {
-		if width = 0; !isMap && !slices.ContainsFunc(rows, func(row json.RawMessage) bool { return isObject(row) }) {
+		width = 0
+		if !isMap && !slices.ContainsFunc(rows, func(row json.RawMessage) bool { return isObject(row) }) {
 			return nil
 		}
-		if t = NewTable(rows); len(t.Columns) == 0 {
+		t = NewTable(rows)
+		if len(t.Columns) == 0 {
 			return nil
 		}
 	}

@@ -96,7 +96,8 @@ func valueLength(b []byte) (n int, whole bool) {
 		case quoted && c == '\\':
 			i++
 		case c == '"':
-			if quoted = !quoted; !quoted && depth == 0 {
+			quoted = !quoted
+			if !quoted && depth == 0 {
 				return i + 1, true
 			}
 		case quoted:
@@ -106,7 +107,8 @@ func valueLength(b []byte) (n int, whole bool) {
 			if depth == 0 {
 				return i, true
 			}
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i + 1, true
 			}
 		case depth == 0 && isSeparator(c):

@@ -121,13 +121,15 @@ func (c *columns) add(key []byte, row int, value []byte) {
 	}
 	i := slices.IndexFunc(c.keys, func(k string) bool { return k == string(key) })
 	if i < 0 {
-		if i = len(c.keys); i == MaxColumns {
+		i = len(c.keys)
+		if i == MaxColumns {
 			c.narrow = true
 			return
 		}
 		c.keys, c.series = append(c.keys, string(key)), append(c.series, Series{Name: cellText(key)})
 	}
-	if c.numbers = max(c.numbers, (row+1)*len(c.keys)); c.numbers <= MaxNumbers {
+	c.numbers = max(c.numbers, (row+1)*len(c.keys))
+	if c.numbers <= MaxNumbers {
 		c.series[i].Y = append(padded(c.series[i].Y, row), n)
 	}
 }

@@ -31,7 +31,8 @@ func NewTable(list []json.RawMessage) *Table {
 		eachField(value, func(key, field []byte) {
 			i := slices.Index(keys, string(key))
 			if i < 0 {
-				if i = len(keys); i == MaxColumns {
+				i = len(keys)
+				if i == MaxColumns {
 					t.Narrow = true
 					return
 				}

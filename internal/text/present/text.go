@@ -96,7 +96,8 @@ func Truncate(s string, most int) string {
 	}
 	n := 1 // one column for the mark …
 	for i, r := range s {
-		if n += columnsOf(r); n > most {
+		n += columnsOf(r)
+		if n > most {
 			return s[:i] + "…"
 		}
 	}

@@ -43,7 +43,8 @@ func CheckEnv(env []string) error {
 func checkAll(what string, texts []string, most int) error {
 	total := 0
 	for _, s := range texts {
-		switch total += len(s) + 1; {
+		total += len(s) + 1
+		switch {
 		case len(s) > MaxArg:
 			return fmt.Errorf("the %s %.32q… is %w: it has %d bytes, and the limit is %d; pass large data in a file", what, s, ErrLimit, len(s), MaxArg)
 		case total > most:
@@ -72,7 +73,8 @@ const (
 func Quote(args []string) string {
 	words := make([]string, len(args))
 	for i, arg := range args {
-		if words[i] = arg; !isPlain(arg) || i == 0 && strings.Contains(arg, "=") {
+		words[i] = arg
+		if !isPlain(arg) || i == 0 && strings.Contains(arg, "=") {
 			words[i] = singleQuoted(arg)
 		}
 	}

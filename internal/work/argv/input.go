@@ -95,7 +95,8 @@ func hasLoneSurrogate(s string) bool {
 			continue
 		}
 		if r := escaped(i); utf16.IsSurrogate(r) {
-			if i += len(`\ud800`); utf16.DecodeRune(r, escaped(i)) == utf8.RuneError {
+			i += len(`\ud800`)
+			if utf16.DecodeRune(r, escaped(i)) == utf8.RuneError {
 				return true
 			}
 		}

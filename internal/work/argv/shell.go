@@ -174,7 +174,8 @@ func (s *scanner) step() {
 			return
 		}
 	case s.take("\\\n"):
-		if s.wordStart = start; !start {
+		s.wordStart = start
+		if !start {
 			s.lost = "after a word that continues on the next line"
 		}
 		return

@@ -329,7 +329,8 @@ func (f *filler) word(p piece) (w word, err error) {
 		w.values, err = cutAll(f.values[i:i+1], how)
 	}
 	for _, v := range w.values {
-		if f.size += len(v) + 1; f.size > MaxBytes {
+		f.size += len(v) + 1
+		if f.size > MaxBytes {
 			return w, fmt.Errorf("the arguments are %w: the limit is %d bytes in total; pass large data in a file", ErrLimit, MaxBytes)
 		}
 	}

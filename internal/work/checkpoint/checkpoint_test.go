@@ -43,11 +43,13 @@ func TestValuesThatJSONLoses(t *testing.T) {
 	if fmt.Sprint(got.private) != "[NaN -Inf -0]" || got.Self != &got {
 		t.Errorf("restored %v, and the cycle %p in %p", got.private, got.Self, &got)
 	}
-	if s.private, got.private = nil, nil; !reflect.DeepEqual(s, got) {
+	s.private, got.private = nil, nil
+	if !reflect.DeepEqual(s, got) {
 		t.Errorf("restored %+v, want %+v", got, s)
 	}
 	var n int
-	if restore(t, 7, &n); n != 7 {
+	restore(t, 7, &n)
+	if n != 7 {
 		t.Errorf("restored %d", n)
 	}
 }
@@ -82,7 +84,8 @@ func TestTypeGainsAField(t *testing.T) {
 	}
 	type progress struct{ A, B int }
 	got := progress{5, 5}
-	if restore(t, old, &got); got != (progress{1, 0}) {
+	restore(t, old, &got)
+	if got != (progress{1, 0}) {
 		t.Errorf("restored %+v", got)
 	}
 }
@@ -93,7 +96,8 @@ func TestLargestValue(t *testing.T) {
 		t.Fatal(err)
 	}
 	largest, got := strings.Repeat("x", MaxBytes-(len(data)-MaxBytes/2)), ""
-	if restore(t, largest, &got); got != largest {
+	restore(t, largest, &got)
+	if got != largest {
 		t.Error("the largest value has changed")
 	}
 	if _, err := Encode(largest + "x"); !errors.Is(err, ErrTooLarge) {

@@ -60,7 +60,8 @@ func TestNext(t *testing.T) {
 		at, _ := time.Parse(time.RFC3339, c.from)
 		at = at.In(mustZone(t, c.zone))
 		for _, want := range strings.Fields(c.want) {
-			if at = s.Next(at); at.UTC().Format(time.RFC3339) != want {
+			at = s.Next(at)
+			if at.UTC().Format(time.RFC3339) != want {
 				t.Errorf("%s in %s: %s, want %s", c.spec, c.zone, at.UTC().Format(time.RFC3339), want)
 			}
 		}
@@ -85,7 +86,8 @@ func TestAgainstMinutes(t *testing.T) {
 			if !slow(s, m) {
 				continue
 			}
-			if at = s.Next(at); !at.Equal(m) {
+			at = s.Next(at)
+			if !at.Equal(m) {
 				t.Fatalf("%s in %s after %s: %s, want %s", text, loc, from, at, m)
 			}
 		}

@@ -36,7 +36,8 @@ type generator struct {
 }
 
 func field[T any](g *generator, show func(T) string, ordinary T, edges ...T) T {
-	if g.left--; g.left != -1 {
+	g.left--
+	if g.left != -1 {
 		return ordinary
 	}
 	v := edges[g.IntN(len(edges))]
@@ -87,7 +88,8 @@ func (g *generator) command() scheduler.Command {
 	case 0:
 		c := g.task()
 		o := c.Options
-		if c.ID, o.At, o.Deadline, o.After = g.name("t"), g.date(), g.date(), g.list("t", scheduler.MaxAfter); o.After != nil {
+		c.ID, o.At, o.Deadline, o.After = g.name("t"), g.date(), g.date(), g.list("t", scheduler.MaxAfter)
+		if o.After != nil {
 			o.AfterWhen = scheduler.AllFinished
 		}
 		return c

@@ -59,7 +59,8 @@ func (x *session) handleCheckpoints(requests []*api.CheckpointRequest) error {
 		failpoint.Here("checkpoint.before-propose")
 		number := q.Number
 		err := x.d.store.ProposeInTurn(x.d.life.Ctx, scheduler.WithToken(x.token, c), func(r scheduler.Result, err error) {
-			if x.endIfFailed(err); err == nil {
+			x.endIfFailed(err)
+			if err == nil {
 				failpoint.Here("checkpoint.before-answer")
 				x.answerCheckpoint(leases.CheckpointReply(number, r))
 			}

@@ -18,8 +18,11 @@ func TestCheckpointPace(t *testing.T) {
 		if wait := p.admit(size, start.Add(now)); wait > 0 {
 			due = append(due, now+wait)
 			slices.Sort(due)
-		} else if admitted++; float64(admitted-1)*size > (now+checkpointLead).Seconds()*CheckpointRate {
-			t.Fatalf("%d checkpoints are admitted after %v", admitted, now)
+		} else {
+			admitted++
+			if float64(admitted-1)*size > (now+checkpointLead).Seconds()*CheckpointRate {
+				t.Fatalf("%d checkpoints are admitted after %v", admitted, now)
+			}
 		}
 	}
 	if ideal := workers * size * time.Second / CheckpointRate; now > ideal+time.Second || requests > 2*workers {

@@ -46,7 +46,8 @@ func (d *Dispatcher) checkLeases(c *leaseClock) (out []scheduler.Command) {
 		if c.tick(now) {
 			d.leadingSince = now
 		}
-		if c.wait--; c.wait > 0 {
+		c.wait--
+		if c.wait > 0 {
 			return
 		}
 		if c.delay > 0 {
@@ -64,7 +65,8 @@ func (d *Dispatcher) arrive(worker string) (answered func()) {
 	count := func(by int) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.arriving[worker] += by; d.arriving[worker] == 0 {
+		d.arriving[worker] += by
+		if d.arriving[worker] == 0 {
 			delete(d.arriving, worker)
 		}
 	}

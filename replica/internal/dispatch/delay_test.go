@@ -13,7 +13,8 @@ func TestLateTicksAreDelay(t *testing.T) {
 		gap, delay time.Duration
 		suspended  bool
 	}{{tickEvery, 0, false}, {2 * tickEvery, 0, false}, {5 * tickEvery, 4 * tickEvery, false}, {time.Minute + tickEvery, time.Minute + 4*tickEvery, true}} {
-		if now = now.Add(x.gap); c.tick(now) != x.suspended || c.delay != x.delay {
+		now = now.Add(x.gap)
+		if c.tick(now) != x.suspended || c.delay != x.delay {
 			t.Errorf("%+v: the delay is %v", x, c.delay)
 		}
 	}

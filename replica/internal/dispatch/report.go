@@ -36,7 +36,8 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 		case len(c.Access.GetWrites()) > 0 && apiconv.OnlyAccessesVariable(t):
 			refusal = errors.New("a method that converts JSON cannot change namespaces")
 		case c.Access != nil && apiconv.ReadAt(t) != 0:
-			if c.Access.Writes, c.Submits = nil, nil; c.Ending != api.Ending_SUCCESS {
+			c.Access.Writes, c.Submits = nil, nil
+			if c.Ending != api.Ending_SUCCESS {
 				refusal = errors.New("a task that reads an earlier version cannot wait or run again")
 			}
 		case t != nil:
@@ -54,7 +55,8 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 		kind := cmp.Or(map[api.Code]string{api.Code_DENIED: "denied", api.Code_LIMIT: "limit"}[refused.Err.Code], "invalid")
 		return leases.FailedReport(c, kind, errors.New(refused.Err.Message)), nil
 	}
-	if c.Access = planned; errors.Is(err, values.ErrChanged) {
+	c.Access = planned
+	if errors.Is(err, values.ErrChanged) {
 		c.Ending = api.Ending_INCOMPLETE
 		return c, nil
 	}

@@ -92,7 +92,8 @@ func (f *Folder) ShrinkState(ctx context.Context, state *fsm.Machine, log *slog.
 	for wait := shrinkEvery; background.Sleep(ctx, wait); {
 		free, _ := f.LogSpace()
 		freed, err := state.Shrink(ctx, free/2)
-		switch wait = shrinkPause; {
+		wait = shrinkPause
+		switch {
 		case err != nil && ctx.Err() == nil:
 			log.Warn("could not make the state file smaller", "error", err)
 		case freed > 0:

@@ -86,13 +86,15 @@ func (v *Verified) read(ctx context.Context, dir string, state raft.SnapshotStor
 		batch = batch[:0]
 	}
 	err := consensus.Check(dir, state, func(l *raft.Log) error {
-		if v.Last = l.Index; v.First == 0 {
+		v.Last = l.Index
+		if v.First == 0 {
 			v.First = l.Index
 		}
 		if v.First != 1 || l.Index > v.Applied {
 			return ctx.Err()
 		}
-		if batch = append(batch, l); len(batch) == replayBatch {
+		batch = append(batch, l)
+		if len(batch) == replayBatch {
 			apply()
 		}
 		return ctx.Err()

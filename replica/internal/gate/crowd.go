@@ -39,7 +39,8 @@ func (c *crowd) remove(s *socket) bool {
 		return false
 	}
 	c.size--
-	if c.hosts[s.host] = slices.Delete(c.hosts[s.host], i, i+1); len(c.hosts[s.host]) == 0 {
+	c.hosts[s.host] = slices.Delete(c.hosts[s.host], i, i+1)
+	if len(c.hosts[s.host]) == 0 {
 		delete(c.hosts, s.host)
 	}
 	return true

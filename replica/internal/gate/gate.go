@@ -229,7 +229,8 @@ func (g *Gate) addTo(c *crowd, s *socket) {
 	if c == &g.costly && !g.strangers.has(s) {
 		return
 	}
-	if c.add(s); c.size > c.limit {
+	c.add(s)
+	if c.size > c.limit {
 		oldest := c.oldestOfMost()
 		_ = oldest.Close()
 		g.strangers.remove(oldest)
@@ -286,7 +287,8 @@ func (s *socket) Read(b []byte) (int, error) {
 	}
 	s.gate.turns.end(s)
 	n, err := s.Conn.Read(b[:min(len(b), StrangerBytes-s.received)])
-	if s.received += n; s.received > handshakeBytes {
+	s.received += n
+	if s.received > handshakeBytes {
 		s.gate.addTo(&s.gate.costly, s)
 	}
 	if s.shaking && err == nil {

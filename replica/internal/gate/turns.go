@@ -57,7 +57,8 @@ func (t *turns) grant() {
 	}
 	s := t.waiting.hosts[t.order[0]][0]
 	t.waiting.remove(s)
-	if t.order = t.order[1:]; len(t.waiting.hosts[s.host]) > 0 {
+	t.order = t.order[1:]
+	if len(t.waiting.hosts[s.host]) > 0 {
 		t.order = append(t.order, s.host)
 	}
 	t.free--

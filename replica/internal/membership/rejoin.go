@@ -86,7 +86,8 @@ func (n *Members) keepContact(ctx context.Context) {
 		case isLasting(err) && ctx.Err() == nil:
 			// When a node returns with a new folder, the leader removes it and then adds it
 			// again. Between these steps the node seems to be removed.
-			if unwanted++; unwanted < 2 {
+			unwanted++
+			if unwanted < 2 {
 				continue
 			}
 			n.stopRefused(err)

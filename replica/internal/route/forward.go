@@ -72,7 +72,8 @@ func (h *forwarder) run(ctx context.Context) {
 		calls := h.calls
 		h.calls = nil
 		h.mu.Unlock()
-		if calls = h.unexpired(calls); len(calls) > 0 {
+		calls = h.unexpired(calls)
+		if len(calls) > 0 {
 			h.forward(ctx, calls)
 		}
 	}

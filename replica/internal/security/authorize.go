@@ -159,7 +159,8 @@ func (r rule) check(s *scheduler.State, by string) (limited *scheduler.Token, re
 	case r.schedule != "":
 		result = t.CoversSchedule(s.Schedule(r.schedule))
 	case r.task != "":
-		if result = t.CoversTask(s.Task(r.task)); result.Code != scheduler.OK && s.FeedsHandlerOf(t, r.task) {
+		result = t.CoversTask(s.Task(r.task))
+		if result.Code != scheduler.OK && s.FeedsHandlerOf(t, r.task) {
 			return nil, scheduler.Result{Code: scheduler.OK}
 		}
 	}

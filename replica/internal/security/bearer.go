@@ -54,7 +54,8 @@ func (n *Guard) CheckBearer(r *http.Request) error {
 	err = errUndecided // stays if the node is stopping
 	n.store.FSM.View(func(s *scheduler.State) {
 		limited, result := rule{right: scheduler.MayRead}.check(s, who.By)
-		if err = DeniedError(result); limited != nil {
+		err = DeniedError(result)
+		if limited != nil {
 			err = status.Error(codes.PermissionDenied, "metrics describe the whole farm, so they need a token without patterns")
 		}
 	})

@@ -56,10 +56,12 @@ func TestWebCertificateFollowsItsFiles(t *testing.T) {
 		return c.Leaf
 	}
 	first := later()
-	if os.Remove(source.keyFile); !later().Equal(first) {
+	os.Remove(source.keyFile)
+	if !later().Equal(first) {
 		t.Error("a missing file has changed the certificate")
 	}
-	if write(); later().Equal(first) {
+	write()
+	if later().Equal(first) {
 		t.Error("new files have not changed the certificate")
 	}
 }

@@ -15,7 +15,8 @@ func TestEachRequestHasARule(t *testing.T) {
 	operations := (&api.Call{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 	for i := range operations.Len() {
 		c := &api.Call{}
-		if c.ProtoReflect().Mutable(operations.Get(i)); ruleOf(c).right == 0 {
+		c.ProtoReflect().Mutable(operations.Get(i))
+		if ruleOf(c).right == 0 {
 			t.Errorf("%s has no rule", operations.Get(i).Name())
 		}
 	}

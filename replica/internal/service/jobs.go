@@ -34,7 +34,8 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 		n.store.FSM.View(func(s *scheduler.State) {
 			jobs := s.Jobs(from, jobsPerRead)
 			add(jobs)
-			if more = len(jobs) == jobsPerRead; more {
+			more = len(jobs) == jobsPerRead
+			if more {
 				from = jobs[len(jobs)-1].ID + "\x00"
 			}
 		})
@@ -81,7 +82,8 @@ func (n *Service) cancelJob(c *route.Call, id string) {
 		var cmds []scheduler.Command
 		n.store.FSM.View(func(s *scheduler.State) {
 			j := s.Job(id)
-			if more = j != nil && j.Finished == 0 && j.Total-j.Succeeded-j.Failed > maxCancelled+apiconv.MaxChanged; !more {
+			more = j != nil && j.Finished == 0 && j.Total-j.Succeeded-j.Failed > maxCancelled+apiconv.MaxChanged
+			if !more {
 				return
 			}
 			before, more = s.LiveBefore(before, cancelBatch, func(t *scheduler.TaskRecord) bool {

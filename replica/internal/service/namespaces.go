@@ -55,7 +55,8 @@ func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 			return
 		}
 		v = namespaceView(found)
-		if inlineBytes = found.Bytes - found.ChunkedBytes; q.Items && inlineBytes > MaxStoredBytes {
+		inlineBytes = found.Bytes - found.ChunkedBytes
+		if q.Items && inlineBytes > MaxStoredBytes {
 			return
 		}
 		s.StoredItems(q.Name, 0, func(it scheduler.Item, version uint64) { list, versions = append(list, it), append(versions, version) })

@@ -89,7 +89,8 @@ func (w *ProblemWatch) IdleJobs(s *scheduler.State, limited *scheduler.Token, no
 		if !known {
 			since = now
 		}
-		if w.idleSince[key] = since; limited == nil || limited.SeesJob(j.By) {
+		w.idleSince[key] = since
+		if limited == nil || limited.SeesJob(j.By) {
 			idle = append(idle, trouble.IdleJob{ID: j.ID, Inputs: j.Inputs, Retrying: j.Resuming && j.Sealed, For: time.Duration(now - since)})
 		}
 	}

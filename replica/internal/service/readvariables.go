@@ -34,7 +34,8 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 	out, err := &api.VariableList{}, n.life.Ctx.Err()
 	n.store.FSM.ViewAt(func(now *scheduler.State, index uint64) {
 		s := now
-		if out.Index = index; pinned != 0 {
+		out.Index = index
+		if pinned != 0 {
 			s, out.Index, out.Pinned = n.store.FSM.Pinned(pinned, namesOf(q)), pinned, true
 		}
 		if err = values.CheckRights(now, q.GetUnchanged(), c.By); err != nil {
@@ -79,7 +80,8 @@ func addVariables(out *api.VariableList, s *scheduler.State, keys []*api.GetKey,
 		if r.Error == nil {
 			stamp = apiconv.Stamp(s, k.Namespace)
 		}
-		if out.Stamps = append(out.Stamps, stamp); size > maxReadBytes {
+		out.Stamps = append(out.Stamps, stamp)
+		if size > maxReadBytes {
 			continue
 		}
 		if r.Error == nil {

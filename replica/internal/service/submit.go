@@ -15,7 +15,8 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 		return
 	}
 	if s.RoomWait > 0 && c.RoomWait == nil {
-		if c.RoomWait = newRoomWait(s); n.waitingRoom.mustWait(s) {
+		c.RoomWait = newRoomWait(s)
+		if n.waitingRoom.mustWait(s) {
 			n.waitingRoom.add(c, "")
 			return
 		}

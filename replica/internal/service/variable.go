@@ -43,7 +43,8 @@ func encodedVariable(s *scheduler.State, q *api.GetKey) (*api.Variable, *api.Err
 	list, version := variableItems(s, q.Namespace, q.Key)
 	items := namespace.Items{}
 	for _, it := range list {
-		if items[it.Key] = it.Value; it.Manifest != nil {
+		items[it.Key] = it.Value
+		if it.Manifest != nil {
 			items[it.Key] = s.Part(it.Manifest.Chunks[0])
 		}
 	}

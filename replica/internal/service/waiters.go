@@ -129,7 +129,8 @@ func (ws *waiters) ended(key string, e ending) {
 		due = append(due, w)
 		return true
 	})
-	if delete(ws.byKey, key); len(held) > 0 {
+	delete(ws.byKey, key)
+	if len(held) > 0 {
 		ws.byKey[key] = held
 	}
 	ws.mu.Unlock()

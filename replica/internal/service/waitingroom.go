@@ -72,7 +72,8 @@ func (r *waitingRoom) add(c *route.Call, why string) {
 		c.RoomWait.Timer = time.AfterFunc(time.Until(c.RoomWait.Until), func() { background.Signal(r.recheck) })
 	}
 	line := r.queues[placeOf(s)]
-	if c.RoomWait.Why = cmp.Or(why, c.RoomWait.Why); c.RoomWait.Why == "" && len(line) > 0 {
+	c.RoomWait.Why = cmp.Or(why, c.RoomWait.Why)
+	if c.RoomWait.Why == "" && len(line) > 0 {
 		c.RoomWait.Why = line[0].RoomWait.Why
 	}
 	at, _ := slices.BinarySearchFunc(line, c.RoomWait.Since, func(o *route.Call, since time.Time) int {
@@ -109,7 +110,8 @@ func (r *waitingRoom) takeFinished(free func(place) int, now time.Time) (ready, 
 		}
 		r.waiting.Add(int64(len(kept) - len(line)))
 		clear(line[len(kept):])
-		if r.queues[p] = kept; len(kept) == 0 {
+		r.queues[p] = kept
+		if len(kept) == 0 {
 			delete(r.queues, p)
 		}
 	}
@@ -144,7 +146,8 @@ func (r *waitingRoom) beginCancel(x *cancellation) {
 	for p, line := range r.queues {
 		kept := slices.DeleteFunc(line, x.withdraw)
 		r.waiting.Add(int64(len(kept) - len(line)))
-		if r.queues[p] = kept; len(kept) == 0 {
+		r.queues[p] = kept
+		if len(kept) == 0 {
 			delete(r.queues, p)
 		}
 	}
@@ -155,7 +158,8 @@ func (r *waitingRoom) endCancel(x *cancellation) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rest := slices.DeleteFunc(r.cancellations[x.id], func(other *cancellation) bool { return other == x })
-	if r.cancellations[x.id] = rest; len(rest) == 0 {
+	r.cancellations[x.id] = rest
+	if len(rest) == 0 {
 		delete(r.cancellations, x.id)
 	}
 	return x.withdrew

@@ -28,7 +28,8 @@ const batchBytes = 1 << 20
 func BatchLength[M proto.Message](list []M) int {
 	size := 0
 	for i, m := range list {
-		if size += proto.Size(m); size > batchBytes && i > 0 {
+		size += proto.Size(m)
+		if size > batchBytes && i > 0 {
 			return i
 		}
 	}

@@ -45,7 +45,8 @@ func (n *Values) PlanAccess(a *api.Access, tokens ...string) (*api.Access, error
 	size := 0
 	for _, name := range names {
 		w := &api.NamespaceDelta{Namespace: name}
-		if out.Writes = append(out.Writes, w); err == nil {
+		out.Writes = append(out.Writes, w)
+		if err == nil {
 			err = n.planWrite(w, sets[name], &size)
 		}
 	}
@@ -115,7 +116,8 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int)
 		if err != nil { // not a conflict, because another try would fail too
 			return errs.Final(api.Code_INVALID, "%s", NamespaceError(w.Namespace, q.Key, err).Message)
 		}
-		if *size += d.Size(); *size > scheduler.MaxChangeBytes {
+		*size += d.Size()
+		if *size > scheduler.MaxChangeBytes {
 			return errs.Final(api.Code_LIMIT, "the values of the transaction have more than %d bytes", scheduler.MaxChangeBytes)
 		}
 		d.Apply(after)

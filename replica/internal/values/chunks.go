@@ -82,7 +82,8 @@ func (n *Values) needed(hashes []chunk.Hash) (needed []chunk.Hash, renewable []c
 			if !s.Needed(h) {
 				continue
 			}
-			if needed = append(needed, h); s.Renewable(h) {
+			needed = append(needed, h)
+			if s.Renewable(h) {
 				renewable = append(renewable, chunk.Chunk{Hash: h})
 			}
 		}

@@ -74,7 +74,8 @@ func (f *chunkFinder) inResults(s *scheduler.State, t *scheduler.TaskRecord) {
 			f.in(x.LargeResult)
 		}
 	}
-	if look(t.FoldOf); t.Options != nil {
+	look(t.FoldOf)
+	if t.Options != nil {
 		for _, id := range t.Options.After {
 			look(id)
 		}

@@ -33,7 +33,8 @@ func TestAgainstList(t *testing.T) {
 			x, in := &all[id], rapid.IntRange(0, 2).Draw(t, "in") > 0
 			x.id, x.rank = id, rapid.IntRange(0, 9).Draw(t, "rank")
 			h.Update(x, in)
-			if list = slices.DeleteFunc(list, func(o *item) bool { return o == x }); in {
+			list = slices.DeleteFunc(list, func(o *item) bool { return o == x })
+			if in {
 				list = append(list, x)
 			}
 			if h.Len() != len(list) || len(list) > 0 && h.Min() != slices.MinFunc(list, compare) {

@@ -124,11 +124,13 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 		p.countKeyed(sub.request, -1)
 		p.removeIdleKey(k)
 	}
-	if sub.bucketCount--; sub.bucketCount == 0 {
+	sub.bucketCount--
+	if sub.bucketCount == 0 {
 		delete(p.subqueues, subqueueKey{sub.queue, sub.needs, sub.request})
 		if r := sub.request; r != nil {
 			p.expiries.Remove(byEnd{sub})
-			if r.subqueues--; r.subqueues == 0 {
+			r.subqueues--
+			if r.subqueues == 0 {
 				delete(p.requests, r.key)
 			}
 		}

@@ -151,7 +151,8 @@ func allowedKind(need string) string {
 func describeNeeds(needs []string) string {
 	out := make([]string, len(needs))
 	for i, n := range needs {
-		if out[i] = strings.Replace(n, ":", " ", 1); allowedKind(n) != "" {
+		out[i] = strings.Replace(n, ":", " ", 1)
+		if allowedKind(n) != "" {
 			out[i] = "--allow " + allowedKind(n)
 		}
 	}

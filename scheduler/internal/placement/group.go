@@ -66,7 +66,8 @@ func (p *Placement) removeEmptyNeedsSet(set *needsSet) {
 	if g := set.group; !slices.ContainsFunc(g.sets, func(s *needsSet) bool { return len(s.subqueues) > 0 }) {
 		g.full = false // like a new group, so that spare sets influence no decision
 	}
-	if p.spareSets = append(p.spareSets, set); len(p.spareSets) > maxSpareSets {
+	p.spareSets = append(p.spareSets, set)
+	if len(p.spareSets) > maxSpareSets {
 		p.leaveGroup(p.spareSets[0])
 		p.spareSets = slices.Delete(p.spareSets, 0, 1)
 	}
@@ -117,7 +118,8 @@ func (p *Placement) leaveGroup(set *needsSet) {
 		}
 	}
 	p.updateGroup(g)
-	if g.sets = without(g.sets, set); len(g.sets) > 0 {
+	g.sets = without(g.sets, set)
+	if len(g.sets) > 0 {
 		return
 	}
 	p.groups = without(p.groups, g)

@@ -116,13 +116,15 @@ const minUnused = 64
 // updateIndex follows a change of the worker. It drops an index whose updates have cost more than a new one.
 func (m *member) updateIndex() {
 	x := m.group.index
-	if x.unused++; x.unused > max(minUnused, len(x.workers)) {
+	x.unused++
+	if x.unused > max(minUnused, len(x.workers)) {
 		m.group.index = nil
 		return
 	}
 	for i, n := x.leaves()+int(m.position), m.node(); x.nodes[i] != n; n = x.merged(i) {
 		x.nodes[i] = n
-		if i /= 2; i == 0 {
+		i /= 2
+		if i == 0 {
 			return
 		}
 	}
@@ -155,7 +157,8 @@ type search struct {
 
 // cheapest returns the suitable worker with the lowest cost, and the first by ID among equals. It returns nil if there is none.
 func (x *index) cheapest(s *search) *Worker {
-	if x.visit(s, 1, x.leaves()); s.found == 0 {
+	x.visit(s, 1, x.leaves())
+	if s.found == 0 {
 		return nil
 	}
 	return x.workers[s.found-x.leaves()]

@@ -36,7 +36,8 @@ func (m *member) set(takes, hasRoom bool, reserved *request) {
 	if m.reservation != nil {
 		m.group.reserved[m.reservation.class]--
 	}
-	if m.reservation = reserved; reserved != nil {
+	m.reservation = reserved
+	if reserved != nil {
 		m.group.reserved[reserved.class]++
 	}
 	switch {

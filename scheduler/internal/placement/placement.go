@@ -113,13 +113,17 @@ type Preference struct {
 // request reserves a worker instead.
 func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
 	if sub := t.bucket.subqueue; sub.request != nil {
-		if w = p.chooseFor(sub, prefer); w == nil {
+		w = p.chooseFor(sub, prefer)
+		if w == nil {
 			p.reserve(t)
 			return nil
 		}
-	} else if w = t.group().chooseWorker(prefer); w == nil {
-		p.markFull(t.group())
-		return nil
+	} else {
+		w = t.group().chooseWorker(prefer)
+		if w == nil {
+			p.markFull(t.group())
+			return nil
+		}
 	}
 	p.Dequeue(t)
 	return w

@@ -96,7 +96,8 @@ func (d *driver) change() {
 	case n < 12 && len(d.tasks) < 30:
 		d.submit()
 	case n < 22:
-		if t = pick(d, d.where((*modelTask).booked)); t != nil {
+		t = pick(d, d.where((*modelTask).booked))
+		if t != nil {
 			d.release(t)
 			d.afterAttempt(t)
 		}
@@ -164,7 +165,8 @@ func (d *driver) submit() {
 		d.keys[t.key()] = &KeyRecord{Queue: t.queue(), Name: t.Key}
 	}
 	d.join(t)
-	if d.setDeferred(t, d.one(5)); !t.deferred {
+	d.setDeferred(t, d.one(5))
+	if !t.deferred {
 		d.enqueue(t)
 	}
 }
@@ -183,7 +185,8 @@ func (d *driver) setDeferred(t *modelTask, to bool) {
 	if t.deferred {
 		t.task.CountDeferred(-1)
 	}
-	if t.deferred = to; to {
+	t.deferred = to
+	if to {
 		t.task.CountDeferred(1)
 	}
 }
@@ -338,7 +341,8 @@ func (d *driver) reload() {
 	d.p.UpdateServed()
 	slots := map[uint64]bool{}
 	for _, t := range d.tasks {
-		switch d.join(t); {
+		d.join(t)
+		switch {
 		case t.booked():
 			d.p.LoadBooking(Booking{&t.task, &t.worker.Worker, slots[t.slot]})
 			slots[t.slot] = true

@@ -60,7 +60,8 @@ func (m *model) fits(w *modelWorker, t *modelTask) bool {
 
 func (m *model) busy(w *modelWorker) (b Busy) {
 	for _, t := range m.where(func(t *modelTask) bool { return t.worker == w }) {
-		if b.All = max(b.All, t.until); t.counted() {
+		b.All = max(b.All, t.until)
+		if t.counted() {
 			b.Counted = max(b.Counted, t.until)
 		}
 	}
@@ -132,7 +133,8 @@ func (d *driver) drawRequest() Request {
 }
 
 func (d *driver) drawOffer(w *modelWorker) {
-	if w.offers = (Offer{Amounts: d.drawAmounts(5)}); d.one(3) {
+	w.offers = (Offer{Amounts: d.drawAmounts(5)})
+	if d.one(3) {
 		w.offers.Ends = d.now + 1 + d.rnd.Int64N(20*second)
 	}
 	d.p.SetOffer(&w.Worker, w.offers)
@@ -184,7 +186,8 @@ func checkRequests(p *Placement) error {
 		if kept := g.index; kept != nil {
 			g.index = nil
 			fresh := g.openIndex()
-			if g.index = kept; !slices.Equal(kept.nodes, fresh.nodes) {
+			g.index = kept
+			if !slices.Equal(kept.nodes, fresh.nodes) {
 				return fmt.Errorf("the index of group %d is outdated", i)
 			}
 		}

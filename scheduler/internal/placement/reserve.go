@@ -36,7 +36,8 @@ func (p *Placement) nextOfAll(fair bool) *Task {
 	}
 	worse := func(sub *subqueue) bool { return best.Task != nil && best.Before(sub.best()) }
 	if sub, found := p.asking.First(func(sub *subqueue) bool { return worse(sub) || p.canAct(sub) }); found && !worse(sub) {
-		if best = sub.best(); p.firstWithRoom(sub) == nil { // it reserves even if it is not the turn of its key
+		best = sub.best()
+		if p.firstWithRoom(sub) == nil { // it reserves even if it is not the turn of its key
 			return best.Task
 		}
 	}
@@ -125,7 +126,8 @@ func (p *Placement) endRound() {
 // keepPlaces adds by to limiter.kept of a queue and a key, which can be nil.
 func (p *Placement) keepPlaces(q *Queue, k *key, by int) {
 	keep := func(l *limiter) {
-		if l.kept += by; !l.limits().none() {
+		l.kept += by
+		if !l.limits().none() {
 			p.updateLimiter(l)
 		}
 	}

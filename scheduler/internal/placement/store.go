@@ -45,13 +45,15 @@ func (p *Placement) touchLimiter(l *limiter) {
 // Settle writes the changed queues and keys to the Store.
 func (p *Placement) Settle() {
 	for _, q := range p.dirtyQueues {
-		if q.dirty = false; !q.gone && !q.plain() {
+		q.dirty = false
+		if !q.gone && !q.plain() {
 			p.store.PutQueue(q.record())
 			q.stored = true
 		}
 	}
 	for _, k := range p.dirtyKeys {
-		switch k.dirty = false; {
+		k.dirty = false
+		switch {
 		case k.gone:
 		case k.limiter.next > 0 || k.served > 0:
 			p.store.PutKey(k.record())

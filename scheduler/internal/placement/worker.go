@@ -114,7 +114,8 @@ func (p *Placement) RemoveWorker(w *Worker) {
 // SetCapacity changes the capacity of a worker, before or after AddWorkers. Its bookings remain.
 func (p *Placement) SetCapacity(w *Worker, c Capacity) {
 	took := w.takes()
-	if w.capacity = c; w.takes() != took {
+	w.capacity = c
+	if w.takes() != took {
 		p.noteOffer(w)
 	}
 	p.updateWorker(w)

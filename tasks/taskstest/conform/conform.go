@@ -82,7 +82,8 @@ func (s *suite) serve(t *testing.T, mux *tasks.Mux, o tasks.WorkerOptions) *work
 	var err error
 	over := false
 	w := &worker{name: o.Name, stop: func() error {
-		if cancel(); !over {
+		cancel()
+		if !over {
 			err, over = <-ended, true
 		}
 		return err

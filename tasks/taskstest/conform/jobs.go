@@ -47,7 +47,8 @@ func testRetryJob(t *testing.T, s *suite) {
 		}
 		failed = append(failed, string(f.Input))
 	}
-	if slices.Sort(failed); !slices.Equal(failed, []string{`"a"`, `"b"`}) {
+	slices.Sort(failed)
+	if !slices.Equal(failed, []string{`"a"`, `"b"`}) {
 		t.Errorf("what failed had the inputs %v", failed)
 	}
 	mended.Store(true)

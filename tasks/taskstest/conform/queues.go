@@ -88,7 +88,8 @@ func testKeys(t *testing.T, s *suite) {
 		list = append(list, s.submit(t, name, key, tasks.Task{Queue: q, Key: key}))
 	}
 	first := []string{receive(t, "a key begins", began), receive(t, "the other key begins", began)}
-	if slices.Sort(first); !slices.Equal(first, []string{"a", "b"}) {
+	slices.Sort(first)
+	if !slices.Equal(first, []string{"a", "b"}) {
 		t.Errorf("%q run at the same time", first)
 	}
 	i, err := list[1].Get(t.Context())

@@ -116,7 +116,8 @@ func (r *renamer) rewrite(name string, old []byte) []byte {
 	case ".mod":
 		return r.inModule.ReplaceAll(text, replacement)
 	case ".go":
-		if text = r.constant.ReplaceAll(text, replacement); bytes.Equal(text, old) {
+		text = r.constant.ReplaceAll(text, replacement)
+		if bytes.Equal(text, old) {
 			return old
 		}
 		// The order of imports can change. Files of tests can be invalid on purpose.

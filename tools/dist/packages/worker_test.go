@@ -37,7 +37,8 @@ func TestKubernetesWorkerJoins(t *testing.T) {
 	nodes, pod := readObjects(t), d.Spec.Template
 	container, env := pod.Spec.Containers[0], map[string]string{}
 	for _, v := range container.Env {
-		if env[v.Name] = v.Value; v.ValueFrom != nil {
+		env[v.Name] = v.Value
+		if v.ValueFrom != nil {
 			env[v.Name] = "farm-worker-5d9c7-x2kqp"
 		}
 	}

@@ -74,7 +74,8 @@ func (x *execution) Cancel() { x.stop(taskError{outcome.Stopped()}) }
 // Discard implements agent.Execution.
 func (x *execution) Discard() {
 	x.Cancel()
-	if x.discarded = true; x.tree != nil {
+	x.discarded = true
+	if x.tree != nil {
 		time.AfterFunc(discardGrace, x.tree.Kill)
 	}
 }
@@ -169,7 +170,8 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	}
 	defer output.Close()
 	x.agent.Lock()
-	if x.tree, x.output = tree, output; x.discarded {
+	x.tree, x.output = tree, output
+	if x.discarded {
 		x.Discard()
 	}
 	x.agent.Unlock()
@@ -311,7 +313,8 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 	}
 	if f.Kind != outcome.Cancelled {
 		cause, advice, hasAdvice := strings.Cut(f.Message, "; ")
-		if f.Message = cause + " on worker " + x.cfg.Worker; hasAdvice {
+		f.Message = cause + " on worker " + x.cfg.Worker
+		if hasAdvice {
 			f.Message += "; " + advice
 		}
 		f.Message += x.lastErrors.Text()
@@ -322,7 +325,8 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 // value returns the result of a command that has succeeded. It waits until the worker has memory for a large one.
 func (x *execution) value() ([]byte, error) {
 	if n := x.result.size(); n >= outcome.LargeResponse {
-		if x.reserved = x.cfg.Budget.Reserve(2*n, func() bool { return x.ctx.Err() != nil }); x.reserved == 0 {
+		x.reserved = x.cfg.Budget.Reserve(2*n, func() bool { return x.ctx.Err() != nil })
+		if x.reserved == 0 {
 			return nil, context.Cause(x.ctx)
 		}
 	}
@@ -336,7 +340,8 @@ func (x *execution) report(value []byte, f *outcome.Failure) attempts.Report {
 	r := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started)),
 		Usage: x.usage, Outcome: subprocess.OutcomeOf(x.stdout, x.stderr)}
 	r.Outcome.Discarded = x.lostFile
-	if r.Outcome.Value = value; f == nil && a.JobSpec.GetFoldCall() != "" && a.JobSpec.GetKind() == a.Assign.Kind {
+	r.Outcome.Value = value
+	if f == nil && a.JobSpec.GetFoldCall() != "" && a.JobSpec.GetKind() == a.Assign.Kind {
 		r.Outcome.ResultType = argv.OutputType
 	}
 	return attempts.Report{Complete: r, Chunks: x.cfg.Stored.Seal(r, a.Assign, f)}

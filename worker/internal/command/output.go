@@ -19,7 +19,8 @@ type spool struct {
 func (s *spool) size() int64 { return s.stored + int64(len(s.rest)) }
 
 func (s *spool) add(data []byte) {
-	if s.rest = append(s.rest, data...); len(s.rest) >= outcome.LargeResponse && !s.failed {
+	s.rest = append(s.rest, data...)
+	if len(s.rest) >= outcome.LargeResponse && !s.failed {
 		s.failed = s.store() != nil
 	}
 }

@@ -85,7 +85,8 @@ func (c *exchange) converse() (spent bool, err error) {
 	if err != nil {
 		return true, &refusal{err: err}
 	}
-	if c.buf = b; cap(b) > frame.MaxKeptBuffer {
+	c.buf = b
+	if cap(b) > frame.MaxKeptBuffer {
 		c.buf = nil
 	}
 	limit, restarts := c.timeout, 0
@@ -114,7 +115,8 @@ func (c *exchange) converse() (spent bool, err error) {
 		}
 		c.cfg.Budget.Release(reserved)
 		if t == protocol.FrameClean {
-			if cleanings--; cleanings < 0 {
+			cleanings--
+			if cleanings < 0 {
 				return true, frame.ErrInvalid
 			}
 		}
@@ -237,13 +239,15 @@ func (c *exchange) ending(err error) (*outcome.Failure, error) {
 		case <-c.child.Done():
 		case <-c.ctx.Done():
 		case <-time.After(patience):
-			if broken = !isMain; isMain {
+			broken = !isMain
+			if isMain {
 				err = os.ErrDeadlineExceeded
 			}
 		}
 	}
 	c.kill()
-	switch c.death.BrokeProtocol = broken; {
+	c.death.BrokeProtocol = broken
+	switch {
 	case c.ctx.Err() != nil:
 		return outcome.Stopped(), nil //nolint:nilerr // a stop is an outcome
 	case errors.Is(err, os.ErrDeadlineExceeded) && !c.ready:

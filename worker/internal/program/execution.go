@@ -71,7 +71,8 @@ func (x *execution) Start(a *attempts.Attempt) {
 	if x.request.Call != "" {
 		x.process = x.takeIdle(x.identity)
 	}
-	if x.running[x] = struct{}{}; grant.Memory > 0 {
+	x.running[x] = struct{}{}
+	if grant.Memory > 0 {
 		x.withMemory++
 	}
 	x.freeBookedMemory()
@@ -112,7 +113,8 @@ func (x *execution) run() {
 	}
 	if err != nil {
 		x.dropProcess()
-		if f = x.failureOf(err); f != nil {
+		f = x.failureOf(err)
+		if f != nil {
 			report, _ = x.report(f) // only a success can cause an error
 		} else {
 			x.cfg.Log.Error("cannot run a program, so the task goes back to the farm", "task", x.attempt.Task, "error", err)
@@ -128,7 +130,8 @@ func (x *execution) run() {
 	}
 	x.agent.Lock()
 	defer x.agent.Unlock()
-	if delete(x.running, x); x.identity.memory > 0 {
+	delete(x.running, x)
+	if x.identity.memory > 0 {
 		x.withMemory--
 	}
 	if report.Complete != nil {
@@ -203,7 +206,8 @@ func (x *execution) contents() workdir.Contents {
 // prepare gives the attempt a process with a prepared folder.
 func (x *execution) prepare() (err error) {
 	forOneCall := x.attached.Input != nil || x.attempt.Work.KeepFiles
-	if x.request.Folder = protocol.FolderPrepared; forOneCall {
+	x.request.Folder = protocol.FolderPrepared
+	if forOneCall {
 		x.request.Folder = protocol.FolderForOneCall
 	}
 	switch p := x.process; {

@@ -128,7 +128,8 @@ func (u user) texts(t tasks.Task) []string {
 // mapAll runs a map with all inputs in one task.
 func (u user) mapAll(m tasks.Map, inputs []json.RawMessage) (*tasks.MapRun, []tasks.InputResult) {
 	u.Helper()
-	if m.Chunk = len(inputs); m.Source == "" {
+	m.Chunk = len(inputs)
+	if m.Source == "" {
 		m.Program = u.program
 	}
 	var results []tasks.InputResult

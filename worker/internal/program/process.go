@@ -101,7 +101,8 @@ func (p *process) watch() {
 	}
 	p.stopWatch = p.folder.Watch(p.child.HiddenBytes, exceeded)
 	if time.Since(p.hiddenAt) > time.Second { // short watches end before their first measurement, and cleaning frees no open file
-		if p.hiddenAt = time.Now(); p.fileBytes > 0 && p.child.HiddenBytes() > p.fileBytes {
+		p.hiddenAt = time.Now()
+		if p.fileBytes > 0 && p.child.HiddenBytes() > p.fileBytes {
 			exceeded(&workdir.TaskError{Err: fmt.Errorf("the program keeps more than %d MiB of deleted files open (--folder-size)", p.fileBytes>>20)})
 		}
 	}

@@ -157,7 +157,8 @@ func TestFunctionMain(t *testing.T) {
 		u.expectFailure(main("exit", code), "exit", "exit status "+code)
 	}
 	info := main("panic")
-	if u.expectFailure(info, "crash", "panic: in main"); info.Error == nil || len(info.Error.Stack) == 0 || !strings.HasPrefix(info.Error.Stack[0], "sample/main.go:") {
+	u.expectFailure(info, "crash", "panic: in main")
+	if info.Error == nil || len(info.Error.Stack) == 0 || !strings.HasPrefix(info.Error.Stack[0], "sample/main.go:") {
 		t.Errorf("%+v", info.Error)
 	}
 	if info := main("flood"); info.StdoutCut || strings.Count(info.Stdout, "0123456\n") != 1<<17 {
@@ -198,7 +199,8 @@ func TestCancelEndsTheProcess(t *testing.T) {
 	var output, progress bool
 	for e, err := range u.Watch(t.Context(), task.ID) {
 		u.must(err)
-		if output, progress = output || e.Output != nil, progress || e.Progress != nil; output && progress {
+		output, progress = output || e.Output != nil, progress || e.Progress != nil
+		if output && progress {
 			break
 		}
 	}
@@ -231,7 +233,8 @@ func TestResultOfAnotherTask(t *testing.T) {
 	u := use(t, sample)
 	id := u.run(tasks.Task{Source: "6*7"}).ID
 	info := u.run(tasks.Task{Call: "After", Inputs: encode(id, "other"), After: []string{id}})
-	if u.expectFailure(info, "call", "does not run after task other"); len(info.Results) == 0 || string(info.Results[0]) != "42" {
+	u.expectFailure(info, "call", "does not run after task other")
+	if len(info.Results) == 0 || string(info.Results[0]) != "42" {
 		t.Errorf("%s", info.Results)
 	}
 }

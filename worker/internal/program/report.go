@@ -67,7 +67,8 @@ func (x *execution) dependencies() (map[string]protocol.Dependency, error) {
 		if d.LargeResult != nil {
 			value := x.agent.Download(x.ctx, d.LargeResult)
 			b, err := io.ReadAll(value)
-			if _ = value.Close(); err == nil {
+			_ = value.Close()
+			if err == nil {
 				err = proto.Unmarshal(b, o)
 			}
 			if err != nil {

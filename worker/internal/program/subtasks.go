@@ -75,7 +75,8 @@ func (x *execution) submit(body []byte) (string, error) {
 	if err != nil {
 		return refuse(t.ID, err)
 	}
-	if s.bytes += proto.Size(m); s.bytes > taskopts.MaxSubmissionBytes {
+	s.bytes += proto.Size(m)
+	if s.bytes > taskopts.MaxSubmissionBytes {
 		return refuse(t.ID, tooLarge)
 	}
 	if m.Id == "" {

@@ -35,7 +35,8 @@ func NewPipes(keep int) (_ *Pipes, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if theirs[i], ours[i] = w, r; i == 0 {
+		theirs[i], ours[i] = w, r
+		if i == 0 {
 			theirs[i], ours[i] = r, w
 		}
 	}

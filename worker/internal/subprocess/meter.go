@@ -92,7 +92,8 @@ func (m *Meter) Size() Size {
 	field := 0
 	for _, c := range b[:n] {
 		if c == ' ' {
-			if field++; field == len(pages) {
+			field++
+			if field == len(pages) {
 				break
 			}
 			continue
@@ -153,7 +154,8 @@ func (m *Meter) SizeLimit(asked, usual, kernel int64) Size {
 func (m *Meter) Sample(limit Size) (size Size, exceeded bool) {
 	size = m.Size()
 	m.sampled.Store(max(size.Resident, m.sampled.Load()))
-	if exceeded = size.exceeds(limit); exceeded {
+	exceeded = size.exceeds(limit)
+	if exceeded {
 		m.exceeded.Store(true)
 	}
 	return size, exceeded

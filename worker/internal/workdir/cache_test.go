@@ -58,7 +58,8 @@ func TestDamagedFilesAreDownloadedAgain(t *testing.T) {
 		func(p string) error { return errors.Join(os.Chmod(p, 0o700), os.Truncate(p, 2)) }} {
 		r.restart(func() { must(t, damage(c.Path)) })
 		r.use(m).Release()
-		if downloads++; r.cache.bytes != int64(m.Size) {
+		downloads++
+		if r.cache.bytes != int64(m.Size) {
 			t.Errorf("the cache counts %d bytes", r.cache.bytes)
 		}
 		r.expectDownloads(downloads)

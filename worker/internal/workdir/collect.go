@@ -132,7 +132,8 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 	case s.isFile():
 		e := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(s.mode)), Size: s.size}
 		if p == nil || e != p.Entry || s.id != p.stamp.id || s.modified != p.stamp.modified || !c.hasContent(folder.fd, base, s, p) {
-			if c.found = append(c.found, output{e, s}); c.oneFile {
+			c.found = append(c.found, output{e, s})
+			if c.oneFile {
 				return errFoundFile
 			}
 		}

@@ -90,7 +90,8 @@ func TestLaterCallsSeeNothingOfEarlierOnes(t *testing.T) {
 		c.Input = r.bundle(input)
 		if round%3 == 0 {
 			old := f.Path()
-			if f.Release(); unix.Access(old, 0) == nil {
+			f.Release()
+			if unix.Access(old, 0) == nil {
 				t.Fatal("the path still exists")
 			}
 			f = r.prepared(c)
@@ -126,7 +127,8 @@ func TestContentDecidesIfTimesProveNothing(t *testing.T) {
 		// The stamp stays the same, as within one tick of a coarse clock, or on tmpfs.
 		s, err := stampAt(unix.AT_FDCWD, f.Path()+"/a")
 		must(t, err)
-		if f.shared["a"].stamp, f.clock, r.volatile = s, s.changed, volatile; volatile {
+		f.shared["a"].stamp, f.clock, r.volatile = s, s.changed, volatile
+		if volatile {
 			f.clock++
 		}
 		must(t, f.Prepare(t.Context(), c))
@@ -186,7 +188,8 @@ func TestCollectTakesWhatTheCallHasCreatedOrChanged(t *testing.T) {
 	f := r.prepared(Contents{Shared: r.bundle(tree{"s/same": "1", "s/changed": "2", "s/empty/": ""}), Links: map[string]string{"data": tree{"g": ""}.write(t, t.TempDir())},
 		Input: r.bundle(tree{"same": "3", "secret": "44", "rewritten": "5", "moved": "6", "gone/f": "7", "linked": "8", "mode": "9"})})
 	var report attempts.Report
-	if must(t, f.Collect(t.Context(), &report)); report.Files != nil {
+	must(t, f.Collect(t.Context(), &report))
+	if report.Files != nil {
 		t.Fatalf("outputs before the call: %q", outputs(t, report))
 	}
 	want := tree{"s/changed": "new", "rewritten": "5", "a/b/c*": "x", "a.b": "", "new/": "", "large": strings.Repeat("x", 3*bufferBytes)}

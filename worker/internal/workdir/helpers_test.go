@@ -113,7 +113,8 @@ func (r *rig) download(ctx context.Context, m *api.Manifest) io.ReadCloser {
 	pr, pw := io.Pipe()
 	go func() {
 		var err error
-		if _, _ = pw.Write(value[:1]); delay != nil {
+		_, _ = pw.Write(value[:1])
+		if delay != nil {
 			err = delay(ctx)
 		}
 		if err == nil {

@@ -185,7 +185,8 @@ func removeAll(dir int, name string) error {
 		}
 		r := remover{top: top}
 		err = r.empty(top, 0)
-		if top.close(); err != nil {
+		top.close()
+		if err != nil {
 			return err
 		}
 		if !r.moved {

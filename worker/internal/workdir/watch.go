@@ -183,7 +183,8 @@ func (m *meter) folder(dir int, base, prefix string, depth int) error {
 		case s.isFile() && st.Nlink > 1:
 			m.linked[s.id] = true
 		}
-		if m.bytes += size; !s.isFolder() || s.id.device != folder.id.device {
+		m.bytes += size
+		if !s.isFolder() || s.id.device != folder.id.device {
 			return nil
 		}
 		if err := m.folder(folder.fd, base, prefix+base+"/", depth+1); errors.Is(err, errTooDeep) || errors.Is(err, errMeasured) {

@@ -203,7 +203,8 @@ func TestInspect(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}
-	if slices.Sort(s.peeked); !slices.Equal(s.peeked, []string{"bank.total", "own.p", "own.shapes"}) {
+	slices.Sort(s.peeked)
+	if !slices.Equal(s.peeked, []string{"bank.total", "own.p", "own.shapes"}) {
 		t.Errorf("read %v", s.peeked)
 	}
 }

@@ -122,7 +122,8 @@ func (d *draft) match(o types.Object) Match {
 	case *types.Builtin:
 		m.Kind = "function"
 	case *types.Func:
-		if m.Kind = "function"; o.Signature().Recv() != nil {
+		m.Kind = "function"
+		if o.Signature().Recv() != nil {
 			m.Kind = "method"
 		}
 	case *types.Var:
@@ -205,7 +206,8 @@ func memberNames(t types.Type, seen map[types.Type]bool) (names []string) {
 		}
 	case *types.Struct:
 		for f := range u.Fields() {
-			if names = append(names, f.Name()); f.Embedded() {
+			names = append(names, f.Name())
+			if f.Embedded() {
 				names = append(names, memberNames(f.Type(), seen)...)
 			}
 		}

@@ -132,7 +132,8 @@ func (d *draft) source(o types.Object) string {
 func shortValue(ctx context.Context, s store, info *tasks.NamespaceInfo, name string) string {
 	var size, largest int64
 	for _, v := range info.Variables {
-		if largest = max(largest, v.Bytes); v.Name == name {
+		largest = max(largest, v.Bytes)
+		if v.Name == name {
 			size = v.Bytes
 		}
 	}

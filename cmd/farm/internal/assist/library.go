@@ -39,8 +39,11 @@ func newLibrary(target cell.Target) *library {
 	}
 	if target != cell.VM {
 		paths = slices.DeleteFunc(paths, func(path string) bool { return slices.Contains(packages.VMOnly, path) })
-	} else if paths = append(paths, nsimport.Library); typeinfo.HasGonum() {
-		paths = append(paths, packages.Gonum...)
+	} else {
+		paths = append(paths, nsimport.Library)
+		if typeinfo.HasGonum() {
+			paths = append(paths, packages.Gonum...)
+		}
 	}
 	paths = append(paths, "unsafe")
 	slices.Sort(paths)

@@ -38,7 +38,8 @@ func scan(code string) (list []lexeme, inComment bool) {
 		case text == "":
 			text = tok.String()
 		case text[0] == '`': // the scanner drops its carriage returns
-			if text = code[start:]; strings.Contains(text[1:], "`") {
+			text = code[start:]
+			if strings.Contains(text[1:], "`") {
 				text = text[:strings.IndexByte(text[1:], '`')+2]
 			}
 		}

@@ -92,7 +92,8 @@ const maxProblemsOfKind = 10
 func (a *actions) showProblems(list []tasks.Problem) {
 	shown, omitted := map[string]int{}, 0
 	for _, p := range list {
-		if shown[p.Kind]++; shown[p.Kind] > maxProblemsOfKind {
+		shown[p.Kind]++
+		if shown[p.Kind] > maxProblemsOfKind {
 			omitted++
 			continue
 		}

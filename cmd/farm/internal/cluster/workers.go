@@ -119,7 +119,8 @@ func workerSummary(all []tasks.WorkerStatus) string {
 	states := map[string]int{}
 	var busy, slots int
 	for _, w := range all {
-		if states[w.State]++; w.State != "away" {
+		states[w.State]++
+		if w.State != "away" {
 			busy, slots = busy+w.Busy, slots+w.Slots
 		}
 	}

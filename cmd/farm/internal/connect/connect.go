@@ -99,7 +99,8 @@ func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, 
 // connectRunning is connectFarm without the start: if no farm is running, it returns
 // localfarm.ErrNotRunning.
 func connectRunning(ctx context.Context, addr string) (*Connection, error) {
-	if addr = OrLogin(addr); addr == "" {
+	addr = OrLogin(addr)
+	if addr == "" {
 		dir, _ := FindFolder()
 		attached, err := localfarm.Attach(ctx, dir)
 		if err != nil {
@@ -184,7 +185,8 @@ func DialWith(ctx context.Context, o tasks.Options, addrs []string) (*tasks.Clie
 func SplitAddrs(s string) ([]string, error) {
 	var out []string
 	for a := range strings.SplitSeq(s, ",") {
-		if a = strings.TrimSpace(a); a == "" {
+		a = strings.TrimSpace(a)
+		if a == "" {
 			continue
 		}
 		if !strings.Contains(a, ":") || strings.HasPrefix(a, "http://") || strings.HasPrefix(a, "https://") {
@@ -200,7 +202,8 @@ func SplitAddrs(s string) ([]string, error) {
 
 // TokenFor returns the token that commands use with a value of --addr, or nil.
 func TokenFor(ctx context.Context, addr string) (*credential.Token, error) {
-	if addr = OrLogin(addr); addr != "" {
+	addr = OrLogin(addr)
+	if addr != "" {
 		addrs, err := SplitAddrs(addr)
 		if err != nil {
 			return nil, err

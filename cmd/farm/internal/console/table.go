@@ -37,7 +37,8 @@ func (t *Table) KeepReadable(cause string, optional ...string) *Table {
 func (t *Table) Row(cells ...any) {
 	r := make([]string, len(cells))
 	for i, c := range cells {
-		if r[i] = fmt.Sprint(c); t.s.OutTerm && r[i] == "" {
+		r[i] = fmt.Sprint(c)
+		if t.s.OutTerm && r[i] == "" {
 			r[i] = "-"
 		}
 		r[i] = Visible(strings.NewReplacer("\t", " ", "\n", " ").Replace(r[i]))

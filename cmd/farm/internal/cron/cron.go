@@ -178,7 +178,8 @@ func (a *actions) runCronAdd(ctx context.Context, o *cronOptions) error {
 	o.schedule.Task = o.Task
 	bar := work.ShowSending(a.io, conn)
 	i, err := conn.Schedule(ctx, o.schedule)
-	if bar.End(); err != nil {
+	bar.End()
+	if err != nil {
 		return err
 	}
 	defer a.warnTokenExpires(i)

@@ -48,7 +48,8 @@ func newCall(w http.ResponseWriter, r *http.Request, rt route) (c *call, err err
 	if err != nil {
 		return nil, badRequest("the body is incomplete: %v", err)
 	}
-	if c.body = bytes.TrimPrefix(c.body, []byte("\uFEFF")); !utf8.Valid(c.body) {
+	c.body = bytes.TrimPrefix(c.body, []byte("\uFEFF"))
+	if !utf8.Valid(c.body) {
 		return nil, badRequest("the body is not UTF-8")
 	}
 	// Otherwise the server would end a request that waits. A server without deadlines returns an error.

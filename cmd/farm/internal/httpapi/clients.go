@@ -81,7 +81,8 @@ func (p *clientPool) join(token string) (*client, error) {
 		c = &client{key: key, ready: make(chan struct{}), close: cancel}
 		p.clients[key] = c
 		go func() {
-			if c.farm, c.err = p.dial(ctx, token); c.err != nil {
+			c.farm, c.err = p.dial(ctx, token)
+			if c.err != nil {
 				p.forget(c)
 			}
 			close(c.ready)

@@ -91,7 +91,8 @@ func (f *testFarm) user(t *testing.T, node int) user {
 // with returns a user who sends another header, or omits it if value is empty.
 func (u user) with(name, value string) user {
 	u.header = u.header.Clone()
-	if u.header.Set(name, value); value == "" {
+	u.header.Set(name, value)
+	if value == "" {
 		u.header.Del(name)
 	}
 	return u

@@ -49,7 +49,8 @@ func TestRoutesAreThoseOfOpenAPI(t *testing.T) {
 		}
 	}
 	slices.Sort(served)
-	if slices.Sort(described); !slices.Equal(served, described) {
+	slices.Sort(described)
+	if !slices.Equal(served, described) {
 		t.Errorf("the server has\n%s\nbut the file has\n%s", strings.Join(served, "\n"), strings.Join(described, "\n"))
 	}
 }

@@ -59,7 +59,8 @@ func testLists(t *testing.T, u user) {
 			got = append(got, task.ID)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		t.Errorf("the pages have %v", got)
 	}
 	u.send("GET tasks?queue=listed&state=failed", "", 200, `"tasks":[]`)

@@ -109,7 +109,8 @@ func size(t tasks.Task) int {
 func (c *call) answerWithTask(status int, id string) error {
 	var info *tasks.Info
 	err := c.await(func(ctx context.Context) (err error) {
-		if info, err = c.farm.Wait(ctx, id); info != nil {
+		info, err = c.farm.Wait(ctx, id)
+		if info != nil {
 			err = nil // info has the error of the task
 		}
 		return err

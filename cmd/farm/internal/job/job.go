@@ -97,11 +97,13 @@ func (a *actions) noteIncomplete(jobs ...*tasks.Job) {
 		if j.Incomplete == "" {
 			continue
 		}
-		if n++; n <= maxIncompleteNotes {
+		n++
+		if n <= maxIncompleteNotes {
 			a.io.Message("%s", j.Incomplete)
 		}
 	}
-	if n -= maxIncompleteNotes; n > 0 {
+	n -= maxIncompleteNotes
+	if n > 0 {
 		a.io.Message("the same holds for %d other %s without a total in DONE", n, console.Plural(n, "job"))
 	}
 }

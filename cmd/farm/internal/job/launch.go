@@ -108,7 +108,8 @@ func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err er
 			if err = cmp.Or(err, context.Cause(ctx)); err == nil {
 				err = o.checkInput(position, input)
 			}
-			if position++; err != nil {
+			position++
+			if err != nil {
 				return in, err
 			}
 		}

@@ -83,7 +83,8 @@ func (a *actions) runMap(c *cli.Context, o *mapOptions) error {
 	if err != nil {
 		return err
 	}
-	if o.file = strings.Join(args, ""); o.inputs.Preview {
+	o.file = strings.Join(args, "")
+	if o.inputs.Preview {
 		return a.previewMap(c.Context, o)
 	}
 	if err := o.validate(); err != nil {

@@ -42,7 +42,8 @@ func (a *actions) loadCode(ctx context.Context, o *mapOptions) (work.Source, err
 	if err != nil {
 		return src, err
 	}
-	if o.Source = src.Text; o.Call != "" {
+	o.Source = src.Text
+	if o.Call != "" {
 		// Without a signature the types need imported namespaces, and resultFile reports empty results.
 		if sig, err := namespace.FunctionSignature(src.Engine, src.Text, o.Call); err == nil {
 			o.explained = a.reportHiddenResult(sig, o.Call)

@@ -44,7 +44,8 @@ func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most i
 		case most >= 0 && failed >= most:
 			return failed, o.Err()
 		default:
-			if failed++; failed <= maxReportedInputs {
+			failed++
+			if failed <= maxReportedInputs {
 				r.report(o)
 			}
 			if errors.Is(o.Err(), tasks.ErrCancelled) {

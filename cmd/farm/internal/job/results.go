@@ -81,7 +81,8 @@ func (a *actions) noResults(o outOptions) *resultFile {
 func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 	r := &resultFile{outOptions: o, io: a.io}
 	if o.out == "" || o.out == "-" {
-		if r.to, r.plain = a.io.JSONOut(), o.asText(records.Auto); r.plain {
+		r.to, r.plain = a.io.JSONOut(), o.asText(records.Auto)
+		if r.plain {
 			r.to = a.io.TextOut()
 		} else if !a.io.OutTerm && o.display.each == nil { // otherwise each line must appear in its place among other output
 			r.lines = newLineBuffer(r.to)
@@ -93,7 +94,8 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 	if err != nil {
 		return nil, cmdline.UsageErrorf("--out %s: %v", o.out, err)
 	}
-	if r.format = output.Format; r.format == records.XLSX {
+	r.format = output.Format
+	if r.format == records.XLSX {
 		if err := tablefile.CheckSheetRows(total); err != nil {
 			return nil, fmt.Errorf("--out %s: %w", o.out, refusedIfLimit(err))
 		}
@@ -216,11 +218,13 @@ func (r *resultFile) writeTable() (note string, err error) {
 	case r.format == records.Parquet:
 		err = tablefile.WriteParquet(r.content, r.table)
 	case r.format == records.XLSX:
-		if n, err = tablefile.WriteXLSX(r.content, r.table); n > 0 {
+		n, err = tablefile.WriteXLSX(r.content, r.table)
+		if n > 0 {
 			note = fmt.Sprintf("farm wrote %d %s as text, because a spreadsheet would lose digits", n, console.Plural(n, "number"))
 		}
 	default:
-		if n, err = r.table.WriteText(r.content, r.format, r.rawCSV); n > 0 {
+		n, err = r.table.WriteText(r.content, r.format, r.rawCSV)
+		if n > 0 {
 			note = fmt.Sprintf("farm put ' before %d %s that a spreadsheet would evaluate as a formula; --raw-csv and .xlsx keep texts unchanged", n, console.Plural(n, "text"))
 		}
 	}

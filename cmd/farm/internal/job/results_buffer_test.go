@@ -57,7 +57,8 @@ func TestResultsDoNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		written, full := make(chan string, 3), errors.New("full")
 		err := writeResults(t, func(b []byte) error {
-			if written <- string(b); string(b) == "3\n" {
+			written <- string(b)
+			if string(b) == "3\n" {
 				return full
 			}
 			return nil

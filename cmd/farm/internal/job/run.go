@@ -189,7 +189,8 @@ func (a *actions) previewRun(ctx context.Context, o *runOptions) error {
 		if err != nil {
 			return templateError(fmt.Errorf("%s: %w", text.Input(uint64(number)), err))
 		}
-		if number++; a.io.OutTerm {
+		number++
+		if a.io.OutTerm {
 			line = console.Visible(line)
 		}
 		fmt.Fprintln(a.io.Out, line)

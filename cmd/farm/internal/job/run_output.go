@@ -77,7 +77,8 @@ func outputAsCell(result json.RawMessage) json.RawMessage {
 	if !bytes.HasPrefix(result, []byte(`"`)) || json.Unmarshal(result, &out) != nil {
 		return result
 	}
-	if out = strings.TrimSuffix(out, "\n"); printedNumber.MatchString(out) {
+	out = strings.TrimSuffix(out, "\n")
+	if printedNumber.MatchString(out) {
 		return json.RawMessage(out)
 	}
 	return argv.EncodeOutput([]byte(out))

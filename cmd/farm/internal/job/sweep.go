@@ -40,7 +40,8 @@ func (s *sweep) flags() []cli.Flag {
 			})},
 		&cli.GenericFlag{Name: "files", Usage: "make an input for each file that matches `PATTERN`, such as 'photos/**/*.jpg'. The input is its relative path, and the file travels with it; may be repeated",
 			Value: cmdline.Setter(func(text string) error {
-				if s.patterns = append(s.patterns, text); text == "" {
+				s.patterns = append(s.patterns, text)
+				if text == "" {
 					return errors.New("is not a pattern")
 				}
 				return nil

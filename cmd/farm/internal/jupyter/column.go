@@ -90,7 +90,8 @@ func (c column) series() ([]present.Series, error) {
 	var names []string
 	hint := ""
 	for _, one := range all {
-		if names = append(names, one.Name); strings.Contains(one.Name, " ") {
+		names = append(names, one.Name)
+		if strings.Contains(one.Name, " ") {
 			hint = fmt.Sprintf(`; a name with spaces needs quotes, as in "%s.%s"`, c.variable, one.Name)
 		}
 	}

@@ -23,7 +23,8 @@ type codeRequest struct {
 func (c codeRequest) offset() int {
 	n := 0
 	for offset := range c.Code {
-		if n++; n > c.Cursor {
+		n++
+		if n > c.Cursor {
 			return offset
 		}
 	}

@@ -108,10 +108,12 @@ func splitCell(cell string) ([]piece, error) {
 	for line := range strings.Lines(cell) {
 		begin := at
 		at, number = at+len(line), number+1
-		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "%") {
+		line = strings.TrimSpace(line)
+		if !strings.HasPrefix(line, "%") {
 			continue
 		}
-		if scanned += begin - start; scanned > maxScanned {
+		scanned += begin - start
+		if scanned > maxScanned {
 			return nil, cmdline.UsageErrorf("the cell has too many lines that begin with %% inside its code; split the cell, or load the text from a file")
 		}
 		if lineedit.FindMissing(cell[start:begin]) != lineedit.Nothing {
@@ -122,7 +124,8 @@ func splitCell(cell string) ([]piece, error) {
 		if strings.HasPrefix(line, "%%") {
 			return append(pieces, piece{line, codeUpTo(len(cell))}), nil
 		}
-		if pieces = append(pieces, piece{magicLine: line}); len(pieces) > maxSteps {
+		pieces = append(pieces, piece{magicLine: line})
+		if len(pieces) > maxSteps {
 			return nil, cmdline.UsageErrorf("the cell has more than %d magics and pieces of code", maxSteps)
 		}
 	}

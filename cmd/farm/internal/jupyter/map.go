@@ -150,7 +150,8 @@ func (r *run) runJob(program string, inputs []json.RawMessage) ([]json.RawMessag
 		if err != nil {
 			return nil, err
 		}
-		if size += len(result) + len(","); size > tasks.MaxSetBytes {
+		size += len(result) + len(",")
+		if size > tasks.MaxSetBytes {
 			return nil, fmt.Errorf("%w: the results have more than %d bytes as JSON; \"farm map\" writes more to a file", tasks.ErrLimit, tasks.MaxSetBytes)
 		}
 		results = append(results, result)

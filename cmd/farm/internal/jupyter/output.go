@@ -184,7 +184,8 @@ func (b *progressBar) finish(total int64) {
 func (b *progressBar) remove() {
 	b.o.mu.Lock()
 	defer b.o.mu.Unlock()
-	if b.o.bar = nil; b.id != "" {
+	b.o.bar = nil
+	if b.id != "" {
 		b.data = object{"text/plain": ""}
 		b.send()
 	}

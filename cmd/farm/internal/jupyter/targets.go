@@ -47,7 +47,8 @@ func enginesOf(ctx context.Context, conn *connect.Connection, notebook string) (
 // findTargets returns the namespaces of a magic, and the choice that selects them. args has their number or
 // selection, or is empty.
 func (n *notebook) findTargets(ctx context.Context, conn *connect.Connection, args []string) (targets []string, choice string, err error) {
-	if choice = strings.Join(args, ""); choice == "" {
+	choice = strings.Join(args, "")
+	if choice == "" {
 		noted, err := readNotes(ctx, conn.Namespace(n.name+notesMark))
 		if err != nil {
 			return nil, "", err

@@ -96,7 +96,8 @@ func differenceText(a, b *tasks.NamespaceInfo) string {
 		}
 	}
 	slices.Sort(changed)
-	switch changed = slices.Compact(changed); {
+	changed = slices.Compact(changed)
+	switch {
 	case len(changed) == 0:
 		return "a cell that left everything as it was"
 	case len(changed) > maxUndoneNames:

@@ -67,7 +67,8 @@ func (h *History) load(f *os.File) error {
 		_, b, _ = bytes.Cut(b, []byte("\n"))
 	}
 	for line := range strings.Lines(string(b)) {
-		if line = strings.TrimRight(line, "\n"); line != "" && len(line) <= maxHistoryLine {
+		line = strings.TrimRight(line, "\n")
+		if line != "" && len(line) <= maxHistoryLine {
 			h.lines = append(h.lines, line)
 		}
 	}

@@ -60,7 +60,8 @@ func (o *lifeOptions) validateLife(c *cli.Context) error {
 		return cmdline.UsageErrorf("%s is %.40q, but must be a time in seconds since 1970: remove it, or set --lifetime", slurmEnd, text)
 	}
 	end := time.Unix(int64(seconds), 0)
-	if o.lifetime = min(end.Sub(o.born), maxWorkerTime); o.lifetime < minWorkerTime {
+	o.lifetime = min(end.Sub(o.born), maxWorkerTime)
+	if o.lifetime < minWorkerTime {
 		return cmdline.UsageErrorf("%s says that the allocation is over at %s: if it lasts longer, set --lifetime", slurmEnd, end.UTC().Format(time.RFC3339))
 	}
 	return nil

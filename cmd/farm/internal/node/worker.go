@@ -117,7 +117,8 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 	var tokenErr, joinErr, logErr, limitErr, allowErr error
 	hideToken(c, &o.allow, "token-file")
 	o.token, tokenErr = cmdline.TokenFromFlags(c, "token-file")
-	if o.join, joinErr = connect.SplitAddrs(c.String("join")); c.String("join") == "" {
+	o.join, joinErr = connect.SplitAddrs(c.String("join"))
+	if c.String("join") == "" {
 		joinErr = cmdline.UsageErrorf("worker: name a node of the farm with --join HOST:PORT")
 	}
 	o.log, logErr = o.logger("worker", s)

@@ -30,7 +30,8 @@ func (a *actions) scatterCommand() *cli.Command {
 			}
 			o.MaxRecord, o.Arrays = maxScatter, records.ArraysSplit
 			return a.withVariable(c, &o, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
-				if o.Type = datafile.ElementType(typ); o.Preview {
+				o.Type = datafile.ElementType(typ)
+				if o.Preview {
 					return o.RunPreview(c.Context)
 				}
 				values, err := o.Sequence(c.Context, maxScatter)

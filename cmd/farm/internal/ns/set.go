@@ -49,7 +49,8 @@ func (a *actions) setCommand() *cli.Command {
 				})
 			}
 			return a.withVariable(c, &value.Reader, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
-				if value.ReadAs(typ); value.Preview {
+				value.ReadAs(typ)
+				if value.Preview {
 					return value.RunPreview(c.Context)
 				}
 				if err := value.ReadFiles(c.Context); err != nil {

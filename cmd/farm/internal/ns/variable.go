@@ -31,7 +31,8 @@ func (a *actions) withVariable(c *cli.Context, o *datafile.Reader, selection, ke
 	a.farm.OnlyReads = o.Preview
 	var typ *records.Type
 	err = a.farm.With(c, func(ctx context.Context, conn *connect.Connection) (err error) {
-		if typ, err = variableType(ctx, conn, selection, key); o.Preview {
+		typ, err = variableType(ctx, conn, selection, key)
+		if o.Preview {
 			return err
 		}
 		if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrLimit) { // writing may still be possible

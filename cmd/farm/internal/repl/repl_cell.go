@@ -165,7 +165,8 @@ func (r *repl) complete(ctx context.Context, head string) (start int, found []st
 	before, code := r.entry.text, head
 	if before == "" && strings.HasPrefix(head, ":") {
 		var hasArgument bool
-		if _, code, hasArgument = strings.Cut(head, " "); !hasArgument {
+		_, code, hasArgument = strings.Cut(head, " ")
+		if !hasArgument {
 			return 0, commandsWithPrefix(head)
 		}
 	}

@@ -42,7 +42,8 @@ func (a *actions) submitCommand() *cli.Command {
 			"If it exits with a code other than 0, the task fails, and farm names that code and exits with 1.",
 		Flags: cmdline.ClientFlags(o.flags()...),
 		Action: cmdline.Action(0, -1, func(c *cli.Context, args []string) error {
-			if args, o.Task.Argv = work.SplitArgs(args); len(args) > 1 && work.IsFolder(args[0]) {
+			args, o.Task.Argv = work.SplitArgs(args)
+			if len(args) > 1 && work.IsFolder(args[0]) {
 				return cmdline.UsageErrorf("submit: put -- between the folder %s and the arguments of the program", args[0])
 			}
 			if err := cmdline.CountArgs(c, args, 0, 1); err != nil {

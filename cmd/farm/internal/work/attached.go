@@ -76,7 +76,8 @@ func SharedFiles(flags []string) (shared map[string]string, err error) {
 		if _, err := os.Stat(path); err != nil {
 			return nil, cmdline.MissingFile(err)
 		}
-		if name = filepath.Clean(name); !filepath.IsLocal(name) {
+		name = filepath.Clean(name)
+		if !filepath.IsLocal(name) {
 			return nil, cmdline.UsageErrorf("--file: the name %q leads outside the folder of the task; NAME=FILE sets another one", name)
 		}
 		if _, twice := shared[name]; twice {
@@ -134,7 +135,8 @@ func SaveFiles(ctx context.Context, streams *console.Streams, conn *connect.Conn
 		return "receiving " + resources.FormatSize(task.CreatedBytes) + TransferText(conn.Transfers())
 	})
 	err := conn.SaveFiles(ctx, task.ID, dir)
-	if bar.End(); err == nil {
+	bar.End()
+	if err == nil {
 		TellSaved(streams, conn, dir)
 	}
 	return err

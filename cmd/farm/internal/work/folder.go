@@ -37,7 +37,8 @@ func BuildFlags(o *tasks.BuildOptions) []cli.Flag {
 			return nil
 		}),
 		cmdline.ListFlag("arch", "build a program for the architectures `ARCH,...`: "+strings.Join(kinds.Architectures, ", ")+" (default: those of the workers)", func(all []string) error {
-			if o.Archs = all; slices.ContainsFunc(all, func(a string) bool { return !slices.Contains(kinds.Architectures, a) }) {
+			o.Archs = all
+			if slices.ContainsFunc(all, func(a string) bool { return !slices.Contains(kinds.Architectures, a) }) {
 				return errors.New("is not one of " + strings.Join(kinds.Architectures, ", "))
 			}
 			return nil

@@ -55,7 +55,8 @@ func forward(to, from net.Conn, delay func(bytes int)) {
 	piece := make([]byte, pieceBytes)
 	for {
 		n, err := from.Read(piece)
-		if delay(n); err != nil {
+		delay(n)
+		if err != nil {
 			return
 		}
 		if _, err := to.Write(piece[:n]); err != nil {

@@ -68,7 +68,8 @@ func open(t *testing.T) *farm {
 	t.Cleanup(func() { _ = f.conn.Close() })
 	for {
 		s, err := f.Status(t.Context())
-		if f.must(err); uint64(s.Level) >= echoKind.Level {
+		f.must(err)
+		if uint64(s.Level) >= echoKind.Level {
 			return f
 		}
 		time.Sleep(time.Millisecond)

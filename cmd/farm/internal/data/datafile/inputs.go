@@ -355,7 +355,8 @@ func (o *Reader) Sequence(ctx context.Context, limit int) ([]json.RawMessage, er
 		if err != nil {
 			return nil, err
 		}
-		if total += len(record); total > limit {
+		total += len(record)
+		if total > limit {
 			return nil, fmt.Errorf("%w: the data has more than %d bytes", tasks.ErrLimit, limit)
 		}
 		list = append(list, record)
@@ -398,7 +399,8 @@ func Head(all iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, erro
 	return func(yield func(json.RawMessage, error) bool) {
 		n := 0
 		for record, err := range all {
-			if n++; !yield(record, err) || n == previewRecords {
+			n++
+			if !yield(record, err) || n == previewRecords {
 				return
 			}
 		}

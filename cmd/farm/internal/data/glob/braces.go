@@ -84,7 +84,8 @@ func parseBraces(s string) (items []string, n int, err error) {
 		if err != nil {
 			return nil, 0, err
 		}
-		if items = append(items, inner...); len(items) > MaxAlternatives {
+		items = append(items, inner...)
+		if len(items) > MaxAlternatives {
 			return nil, 0, errTooMany
 		}
 	}

@@ -193,7 +193,8 @@ func parseSet(s string) (string, int) {
 		}
 		var from, to rune
 		from, rest = cutRune(rest)
-		if to = from; len(rest) > 1 && rest[0] == '-' && rest[1] != ']' {
+		to = from
+		if len(rest) > 1 && rest[0] == '-' && rest[1] != ']' {
 			to, rest = cutRune(rest[1:])
 		}
 		writeRange(&out, from, to)

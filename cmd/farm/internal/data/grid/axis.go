@@ -87,24 +87,29 @@ func Texts(name string, texts []string) *Axis {
 
 // cutValue splits a list before the comma that follows its first value.
 func cutValue(list string) (value string, quoted bool, rest string, err error) {
-	if rest, quoted = strings.CutPrefix(strings.TrimSpace(list), `"`); !quoted {
+	rest, quoted = strings.CutPrefix(strings.TrimSpace(list), `"`)
+	if !quoted {
 		value, _, _ = strings.Cut(list, ",")
-		if rest, value = list[len(value):], strings.TrimSpace(value); value == "" {
+		rest, value = list[len(value):], strings.TrimSpace(value)
+		if value == "" {
 			err = errors.New(`has an empty value; write "" for an empty text`)
 		}
 		return value, false, rest, err
 	}
 	for {
 		part, after, closed := strings.Cut(rest, `"`)
-		if value += part; !closed {
+		value += part
+		if !closed {
 			return "", true, "", errors.New("has a quotation mark that is never closed")
 		}
-		if rest, closed = strings.CutPrefix(after, `"`); !closed {
+		rest, closed = strings.CutPrefix(after, `"`)
+		if !closed {
 			break
 		}
 		value += `"`
 	}
-	if rest = strings.TrimSpace(rest); rest != "" && rest[0] != ',' {
+	rest = strings.TrimSpace(rest)
+	if rest != "" && rest[0] != ',' {
 		err = errors.New("has text after a closing quotation mark; put the whole value in marks, and double those inside it")
 	}
 	return value, true, rest, err
@@ -170,7 +175,8 @@ func (a *Axis) addRange(text string) error {
 	}
 	s := span{places: max(len(numbers[0][2]), len(numbers[2][2]))}
 	s.first, s.step = scaled(numbers[0], s.places), scaled(numbers[2], s.places)
-	if s.step.Abs(s.step); distance.Sign() < 0 {
+	s.step.Abs(s.step)
+	if distance.Sign() < 0 {
 		s.step.Neg(s.step)
 	}
 	kind := records.NumberCell

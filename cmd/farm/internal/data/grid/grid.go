@@ -40,7 +40,8 @@ func New(axes []*Axis, o Options) (*Grid, error) {
 			return nil, fmt.Errorf("the name %s appears twice; separate its values by commas", a.Name)
 		}
 		names = append(names, a.Name)
-		if g.total *= a.Len(); g.total > MaxInputs {
+		g.total *= a.Len()
+		if g.total > MaxInputs {
 			return nil, fmt.Errorf("%w: the grid has more than %d inputs; divide it into several jobs, or send the inputs through a pipe", records.ErrLimit, MaxInputs)
 		}
 	}
@@ -90,7 +91,8 @@ func (g *Grid) Inputs(yield func(json.RawMessage, error) bool) {
 			return
 		}
 		for changed = len(positions) - 1; changed >= 0; changed-- {
-			if positions[changed]++; positions[changed] < g.axes[changed].Len() {
+			positions[changed]++
+			if positions[changed] < g.axes[changed].Len() {
 				break
 			}
 			positions[changed] = 0

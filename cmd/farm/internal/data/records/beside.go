@@ -45,7 +45,8 @@ func (b *Beside) Close() error { return b.rows.Close() }
 // Add adds one row. input and result are JSON values or nil, and failure is "" for a success.
 func (b *Beside) Add(input, result json.RawMessage, failure string) error {
 	row := appendPart(appendPart([]byte{'{'}, inputPart, input), resultPart, result)
-	if row = append(row, `"`+errorPart+`":`...); failure == "" {
+	row = append(row, `"`+errorPart+`":`...)
+	if failure == "" {
 		row = append(row, "null"...)
 	} else {
 		row = appendText(row, failure)
@@ -59,14 +60,16 @@ func appendPart(row []byte, part string, value []byte) []byte {
 	add := func(name string, value []byte) {
 		row = append(append(append(appendText(row, part+"_"+name), ':'), value...), ',')
 	}
-	switch value = compactLines(trimBlank(value)); shapeOf(value) {
+	value = compactLines(trimBlank(value))
+	switch shapeOf(value) {
 	case NullShape:
 	case ValueShape:
 		add(part, value)
 	default:
 		n := 0
 		for key, member := range members(value) {
-			if n++; key == nil {
+			n++
+			if key == nil {
 				add(part+strconv.Itoa(n), member)
 			} else {
 				add(keyText(key), member)
@@ -155,7 +158,8 @@ func NameArguments(input json.RawMessage, parameters []string) json.RawMessage {
 			return input
 		}
 		name := parameters[n]
-		if n++; name == "" || name == "_" {
+		n++
+		if name == "" || name == "_" {
 			name = inputPart + strconv.Itoa(n)
 		}
 		out = append(append(append(appendText(out, name), ':'), value...), ',')

@@ -127,7 +127,8 @@ func (c *utf8Reader) Read(p []byte) (int, error) {
 			return 0, err
 		}
 		b, _ := c.r.Peek(c.r.Buffered()) // these bytes are in the buffer
-		if c.good = c.valid(b); c.good == 0 && (utf8.FullRune(b) || len(b) < want) {
+		c.good = c.valid(b)
+		if c.good == 0 && (utf8.FullRune(b) || len(b) < want) {
 			return 0, c.invalid()
 		}
 		c.line += bytes.Count(b[:c.good], newline)
@@ -309,7 +310,8 @@ func (m *macLineReader) isMac() bool {
 		case '\r':
 			outside = outside || !quoted
 		case '\n':
-			if newlines = true; !quoted || i == 0 || b[i-1] == '\r' {
+			newlines = true
+			if !quoted || i == 0 || b[i-1] == '\r' {
 				return false
 			}
 		}

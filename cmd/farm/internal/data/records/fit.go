@@ -22,7 +22,8 @@ func members(b []byte) iter.Seq2[[]byte, []byte] {
 			if b[0] == '{' {
 				key, rest = cutValue(rest)
 			}
-			if value, rest = cutValue(rest); len(value) == 0 || !yield(key, value) {
+			value, rest = cutValue(rest)
+			if len(value) == 0 || !yield(key, value) {
 				return
 			}
 		}
@@ -143,7 +144,8 @@ func (f *fitter) next() (Record, error) {
 		return rec, err
 	}
 	if object, t := f.typ.unfit(rec.JSON); object != nil {
-		if f.unfits++; f.unfits == 1 {
+		f.unfits++
+		if f.unfits == 1 {
 			keys, list := keysOf(object)
 			advice := t.keyAdvice(keys)
 			if advice == "" && list != "" {
@@ -159,7 +161,8 @@ func (f *fitter) next() (Record, error) {
 	}
 	f.begun = true
 	if f.typ.renames {
-		if rec.JSON = f.typ.appendRenamed(nil, rec.JSON); len(rec.JSON) > f.max {
+		rec.JSON = f.typ.appendRenamed(nil, rec.JSON)
+		if len(rec.JSON) > f.max {
 			return Record{}, tooLong(rec.Line, f.max)
 		}
 	}
@@ -169,7 +172,8 @@ func (f *fitter) next() (Record, error) {
 // keysOf returns the first keys of an object, and the first key whose value is a list.
 func keysOf(object []byte) (keys []string, list string) {
 	for key, value := range members(object) {
-		if keys = append(keys, keyText(key)); list == "" && value[0] == '[' {
+		keys = append(keys, keyText(key))
+		if list == "" && value[0] == '[' {
 			list = keyText(key)
 		}
 		if len(keys) == MaxColumns {

@@ -26,7 +26,8 @@ func (b *tableReader) names(rows []row, line int) ([]Cell, error) {
 		}
 		return make([]Cell, cells), nil
 	}
-	if b.guessed = line == 0; b.guessed {
+	b.guessed = line == 0
+	if b.guessed {
 		var err error
 		if line, err = b.findHeader(rows); err != nil {
 			return nil, err

@@ -112,7 +112,8 @@ func (j *jsonReader) followed(n int) bool {
 		if len(trimBlank(j.t.unread()[n:])) > 0 {
 			return true
 		}
-		if n = len(j.t.unread()); !j.t.readMore() {
+		n = len(j.t.unread())
+		if !j.t.readMore() {
 			return false
 		}
 	}
@@ -137,7 +138,8 @@ func (j *jsonReader) value() (Record, error) {
 	}
 	// Several objects can be on one line. Other values cannot: "1 2" is a mistake.
 	rest, _, err := j.t.peekLine()
-	if rest = trimBlank(rest); err == nil && len(rest) > 0 && (rest[0] != '{' || rec.JSON[0] != '{') {
+	rest = trimBlank(rest)
+	if err == nil && len(rest) > 0 && (rest[0] != '{' || rec.JSON[0] != '{') {
 		return Record{}, at(j.t.line, "is not JSON: %s follows a value", quote(rest))
 	}
 	return rec, nil

@@ -59,7 +59,8 @@ func (b *tableReader) noteEmpty(r *row) {
 	switch {
 	case b.ragged:
 	case len(r.cells) > 1:
-		if b.skipped.rows++; b.skipped.rows == 1 {
+		b.skipped.rows++
+		if b.skipped.rows == 1 {
 			b.skipped.first = r.line
 		}
 	case len(b.columns) == 1 && b.blank == 0:

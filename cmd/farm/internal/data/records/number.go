@@ -193,7 +193,8 @@ func (n *number) text() string {
 
 // wholeDigits removes leading zeros, which JSON does not allow.
 func wholeDigits(s string) string {
-	if s = strings.TrimLeft(s, "0"); s == "" {
+	s = strings.TrimLeft(s, "0")
+	if s == "" {
 		return "0"
 	}
 	return s

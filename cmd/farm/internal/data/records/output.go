@@ -52,7 +52,8 @@ func OutputOf(path string) (Output, error) {
 	if slices.Contains(markupExtensions, ext) {
 		o.Markup = ext
 	}
-	switch o.Format = FormatOf(name); {
+	o.Format = FormatOf(name)
+	switch {
 	case compressions[ext] != "":
 		return o, fmt.Errorf("the name has two compressions; remove %s", ext)
 	case o.Compression != "" && (o.Format == XLSX || o.Format == Parquet):

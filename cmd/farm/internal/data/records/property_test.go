@@ -330,7 +330,8 @@ func follow(o ReaderOptions, flag string) ReaderOptions {
 	unquoted, _ := strconv.Unquote(value)
 	switch name {
 	case "header":
-		if o.Header, _ = strconv.Atoi(value); value == "none" {
+		o.Header, _ = strconv.Atoi(value)
+		if value == "none" {
 			o.Header = NoHeader
 		}
 	case "no-quotes":

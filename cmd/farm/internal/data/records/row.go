@@ -75,7 +75,8 @@ func (s splitter) split(b []byte, last bool) (r row, end rowEnd) {
 		}
 		// The cell ends at the next separator or line end.
 		if lineEnd < i {
-			if lineEnd = bytes.IndexByte(b[i:], '\n'); lineEnd >= 0 {
+			lineEnd = bytes.IndexByte(b[i:], '\n')
+			if lineEnd >= 0 {
 				lineEnd += i
 			} else if !last {
 				return r, rowUnfinished
@@ -169,7 +170,8 @@ func (s splitter) joinedLines(text []byte, cells int) (n int) {
 		return 0
 	}
 	for line := range bytes.Lines(text) {
-		if n++; len(trimBlank(line)) > 0 && bytes.Count(line, []byte(string(s.separator))) < cells-1 {
+		n++
+		if len(trimBlank(line)) > 0 && bytes.Count(line, []byte(string(s.separator))) < cells-1 {
 			return 0
 		}
 	}

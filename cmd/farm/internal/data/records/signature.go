@@ -84,7 +84,8 @@ type steadyReader struct {
 func (s *steadyReader) Read(p []byte) (n int, err error) {
 	const patience = 100 // as in package bufio
 	for try := 0; n == 0 && s.err == nil; try++ {
-		if n, s.err = s.r.Read(p); n == 0 && s.err == nil && try == patience {
+		n, s.err = s.r.Read(p)
+		if n == 0 && s.err == nil && try == patience {
 			s.err = io.ErrNoProgress
 		}
 	}

@@ -232,7 +232,8 @@ func (s *sourceRows) read() (row, error) {
 	}
 	cells, number, err := s.source.Next()
 	s.tell()
-	if s.ended = errors.Is(err, io.EOF); s.ended {
+	s.ended = errors.Is(err, io.EOF)
+	if s.ended {
 		return row{}, nil
 	}
 	if err != nil {

@@ -175,7 +175,8 @@ func (b *tableReader) match(names []Cell, sample []row) error {
 			col.name = unusedName(fmt.Sprintf("column%d", i+1), used)
 		} else if seen[c.Text] {
 			col.name = unusedName(c.Text, used)
-			if renamed++; renamed <= mostNotes {
+			renamed++
+			if renamed <= mostNotes {
 				b.r.note("two columns are called %s: column %d is %s here", quote(c.Text), i+1, quote(col.name))
 			} else {
 				b.noteOnce("further columns have the names of earlier ones, and get a number too")
@@ -247,7 +248,8 @@ func (b *tableReader) findBase64(rows []row) {
 				all, some, padded = all && err == nil, true, padded || text[len(text)-1] == '='
 			}
 		}
-		if col.base64 = all && padded; col.base64 {
+		col.base64 = all && padded
+		if col.base64 {
 			b.r.note("column %s holds base64, so %s gets the decoded bytes; a string gets the text", quote(col.name), col.typ.Name)
 		} else if all && some {
 			b.r.note("column %s may hold base64, but %s gets the text; JSON Lines keeps bytes exactly", quote(col.name), col.typ.Name)

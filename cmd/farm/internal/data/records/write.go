@@ -71,7 +71,8 @@ func (t *Table) Write(line []byte) (int, error) {
 	err := spread(record, func(column string, value json.RawMessage) error {
 		i, known := t.index[column]
 		if !known {
-			if i = len(t.columns); i == MaxColumns {
+			i = len(t.columns)
+			if i == MaxColumns {
 				return fmt.Errorf("%w: the table has more than %d columns; a .jsonl file has no such limit", ErrLimit, MaxColumns)
 			}
 			t.index[column], t.columns, t.filled = i, append(t.columns, column), append(t.filled, 0)
@@ -84,7 +85,8 @@ func (t *Table) Write(line []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	if t.rows++; isNull(record) {
+	t.rows++
+	if isNull(record) {
 		t.nulls++
 	}
 	_, _ = t.buffered.Write(record) // the writer keeps an error for the next call
@@ -159,10 +161,14 @@ func spread(record []byte, f func(column string, value json.RawMessage) error) e
 	i := 0
 	for key, value := range members(record) {
 		var column string
-		if i++; shape == ListShape {
+		i++
+		if shape == ListShape {
 			column = ListColumn(i - 1)
-		} else if column = keyText(key); !utf8.ValidString(column) {
-			column = CellOf(key).Text
+		} else {
+			column = keyText(key)
+			if !utf8.ValidString(column) {
+				column = CellOf(key).Text
+			}
 		}
 		if err := f(column, value); err != nil {
 			return err

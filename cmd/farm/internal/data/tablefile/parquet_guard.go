@@ -120,7 +120,8 @@ func checkFooter(file io.ReaderAt, size int64) error {
 	}
 	var rows int64
 	for _, g := range footer.RowGroups {
-		if rows += g.NumRows; len(g.Columns) != leaves || g.NumRows < 0 {
+		rows += g.NumRows
+		if len(g.Columns) != leaves || g.NumRows < 0 {
 			return damaged(errors.New("a row group does not fit the columns"))
 		}
 	}

@@ -124,7 +124,8 @@ func (p *parquetFile) Next() (cells []records.Cell, number int, err error) {
 		if cells[i], err = p.cell(f); err != nil {
 			return nil, 0, err
 		}
-		if p.size += len(cells[i].Text); p.size > p.maxRecord {
+		p.size += len(cells[i].Text)
+		if p.size > p.maxRecord {
 			return nil, 0, p.tooLong()
 		}
 	}
@@ -168,7 +169,8 @@ func (p *parquetFile) nextGroup() error {
 		return io.EOF
 	}
 	group, about := p.file.RowGroups()[p.group], &p.file.Metadata().RowGroups[p.group]
-	if p.group++; about.NumRows == 0 {
+	p.group++
+	if about.NumRows == 0 {
 		return nil
 	}
 	if err := p.checker.checkGroup(about); err != nil {
@@ -207,7 +209,8 @@ func (c *cursor) peek() (v parquet.Value, more bool, err error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return v, false, damaged(err)
 		}
-		if c.unread = c.buffer[:n]; n == 0 {
+		c.unread = c.buffer[:n]
+		if n == 0 {
 			parquet.Release(c.page)
 			c.page = nil
 		}

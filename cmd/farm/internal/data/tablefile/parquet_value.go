@@ -59,7 +59,8 @@ func decimalOf(v parquet.Value, scale int) (records.Cell, error) {
 	n := big.NewInt(integerOf(v))
 	if v.Kind() != parquet.Int32 && v.Kind() != parquet.Int64 {
 		b := v.ByteArray()
-		if n.SetBytes(b); len(b) > 0 && b[0] >= 0x80 { // two's complement
+		n.SetBytes(b)
+		if len(b) > 0 && b[0] >= 0x80 { // two's complement
 			n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
 		}
 	}

@@ -230,7 +230,8 @@ func WriteParquet(to io.Writer, t *records.Table) error {
 	row, size, groups := make(parquet.Row, width), 0, 1
 	err = t.Each(func(r records.TableRow) error {
 		if size >= rowGroupBytes {
-			if size, groups = 0, groups+1; groups*width > maxChunks {
+			size, groups = 0, groups+1
+			if groups*width > maxChunks {
 				return fmt.Errorf("%w: a Parquet file of %d columns holds about %d MiB of results; .csv and .jsonl have no such limit", records.ErrLimit, width, maxChunks/width*rowGroupBytes>>20)
 			}
 			if err := w.Flush(); err != nil {

@@ -128,7 +128,8 @@ func (h *header) record(shape records.Shape, cells []records.Cell, absent func(c
 	case records.ListShape:
 		for n := range used {
 			i, ok := h.index[records.ListColumn(n)]
-			if used[n] = i; !ok || absent(i) {
+			used[n] = i
+			if !ok || absent(i) {
 				return nil
 			}
 		}

@@ -179,7 +179,8 @@ func TestDamagedFiles(t *testing.T) {
 		t.Run(string(f), rapid.MakeCheck(func(t *rapid.T) {
 			file, at := bytes.Clone(sound), rapid.IntRange(0, len(sound)-1).Draw(t, "at")
 			cut := rapid.Bool().Draw(t, "cut")
-			if file[at] ^= byte(rapid.IntRange(1, 255).Draw(t, "bits")); cut {
+			file[at] ^= byte(rapid.IntRange(1, 255).Draw(t, "bits"))
+			if cut {
 				file = file[:at]
 			}
 			got, _, err := read(f, file, records.ReaderOptions{})

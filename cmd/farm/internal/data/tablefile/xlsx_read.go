@@ -227,7 +227,8 @@ type limitedReaderAt struct {
 }
 
 func (l *limitedReaderAt) ReadAt(b []byte, offset int64) (int, error) {
-	if l.left -= int64(len(b)); l.left < 0 {
+	l.left -= int64(len(b))
+	if l.left < 0 {
 		return 0, fmt.Errorf("has a list of parts of more than %d bytes: %w", maxDirectoryBytes, records.ErrLimit)
 	}
 	return l.r.ReadAt(b, offset)

@@ -202,7 +202,8 @@ func (s *sheet) open(part *zip.File) (err error) {
 	for _, c := range first.cells {
 		names = append(names, c.Text)
 	}
-	if s.header = newHeader(names); len(s.header.index) < len(names) { // a user has repeated a name
+	s.header = newHeader(names)
+	if len(s.header.index) < len(names) { // a user has repeated a name
 		s.header, s.first = nil, &first
 	}
 	return nil

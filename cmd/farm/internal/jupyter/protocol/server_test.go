@@ -225,7 +225,8 @@ func TestSubscribersCannotStallThePublisher(t *testing.T) {
 	}()
 	for i := range messages {
 		var got struct{ Number int }
-		if check(t, json.Unmarshal(s.receive(reader).Content, &got)); got.Number != i {
+		check(t, json.Unmarshal(s.receive(reader).Content, &got))
+		if got.Number != i {
 			t.Fatalf("message %d arrived in place of %d", got.Number, i)
 		}
 	}
