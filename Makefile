@@ -125,7 +125,8 @@ precompile: # compile the packages that test-race, test-next-go, test-unsafe and
 	$(GO) -C tools/dist list -export tool
 
 .PHONY: lint
-lint: ## run golangci-lint with vet and gofmt; the first run builds the linter
+lint: ## check farm's own rules, and run golangci-lint with vet and gofmt; the first run builds the linter
+	$(GO) run ./internal/dev/lint
 	$(GO) vet ./api
 	$(LINT) run
 	lint=$$($(GO) tool -modfile=tools/go.mod -n golangci-lint) && cd tools/dist && "$$lint" run

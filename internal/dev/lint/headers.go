@@ -1,0 +1,76 @@
+package main
+
+import (
+	"go/ast"
+	"go/token"
+	"slices"
+	"strings"
+)
+
+// header is the part of an if or switch statement before its body.
+type header struct {
+	init      ast.Stmt // the statement before the semicolon
+	condition ast.Node // nil in a switch without a tag
+}
+
+// headerOf returns the header of a node. It reports false unless the node is an if or switch
+// statement with a statement before a semicolon.
+func headerOf(node ast.Node) (header, bool) {
+	var h header
+	switch s := node.(type) {
+	case *ast.IfStmt:
+		h = header{init: s.Init, condition: s.Cond}
+	case *ast.SwitchStmt:
+		h = header{init: s.Init}
+		if s.Tag != nil {
+			h.condition = s.Tag
+		}
+	case *ast.TypeSwitchStmt:
+		h = header{init: s.Init, condition: s.Assign}
+	}
+	return h, h.init != nil
+}
+
+// hidesStatement reports whether the header has an effect that outlasts its statement. A header may
+// declare variables, and it may assign the error or the "ok" that it tests.
+func (h header) hidesStatement() bool {
+	assignment, ok := h.init.(*ast.AssignStmt)
+	if !ok {
+		return true
+	}
+	if assignment.Tok == token.DEFINE {
+		return false
+	}
+	return assignment.Tok != token.ASSIGN || !slices.ContainsFunc(assignment.Lhs, h.testsVerdict)
+}
+
+// testsVerdict reports whether target is an error or "ok" that the header tests.
+func (h header) testsVerdict(target ast.Expr) bool {
+	variable, ok := target.(*ast.Ident)
+	if !ok {
+		return false
+	}
+	if variable.Name != "err" && variable.Name != "ok" && !strings.HasSuffix(variable.Name, "Err") {
+		return false
+	}
+	if h.condition == nil {
+		return true // the cases test it
+	}
+	for node := range ast.Preorder(h.condition) {
+		if name, ok := node.(*ast.Ident); ok && name.Name == variable.Name {
+			return true
+		}
+	}
+	return false
+}
+
+// plainHeaders is the rule that no header hides a statement.
+func plainHeaders(_ string, file *ast.File) []finding {
+	var found []finding
+	for node := range ast.Preorder(file) {
+		if h, ok := headerOf(node); ok && h.hidesStatement() {
+			found = append(found, finding{h.init.Pos(), "this header hides a statement; give the statement a line of its own"})
+		}
+	}
+	return found
+}
