@@ -17,149 +17,9 @@ import (
 
 const module = "farm"
 
-// place lists the farm packages that a package can import. Patterns are paths in this
-// module: "x/..." means x and all packages below it, and "leaf" means any small package
-// below internal (see isLeaf).
-type place struct {
-	pkg   string
-	uses  []string
-	tests []string // additional packages that its tests can import
-}
-
-// places is the layout of farm. The first entry whose pattern matches a package applies.
-//
-//	scheduler ← fsm ← replica ← cmd
-//	engine ← namespace ← worker ← replica
-//	api ← tasks ← localfarm ← bench, chaos, cmd
-var places = []place{
-	{pkg: "api/..."},
-	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/resources"}},
-	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/names", "internal/resources", "internal/text/unicode15"}},
-	{pkg: "fsm", uses: []string{"scheduler", "leaf"}},
-	{pkg: "replica/consensus", uses: []string{"leaf"}, tests: []string{"fsm", "scheduler"}},
-	{pkg: "replica/internal/security", uses: nodePart("store", "peers")},
-	{pkg: "replica/internal/membership", uses: nodePart("store", "peers", "security", "folder")},
-	{pkg: "replica/internal/dispatch", uses: nodePart("store", "security", "values", "watch")},
-	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "values"), "worker")},
-	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "folder", "values", "watch", "dispatch", "route"), "namespace")},
-	{pkg: "replica/...", uses: []string{"replica/...", "fsm", "scheduler", "worker", "namespace", "api", "leaf"}, tests: []string{"tasks"}},
-	{pkg: "engine/internal/gosrc"},
-	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo"}},
-	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/sys/gcpace"}},
-	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/work/argv", "internal/text/plainjson", "internal/program/userpackage", "internal/work/checkpoint", "internal/sys/watchdog"}, tests: []string{"internal/dev/testcells"}},
-	{pkg: "worker/...", uses: []string{"worker/...", "namespace/...", "engine/cell", "api", "leaf"}},
-	{pkg: "tasks/taskstest", uses: []string{"tasks", "replica/apiconv", "replica/leases", "replica/taskindex", "scheduler", "api", "leaf"}, tests: []string{"tasks/..."}},
-	{pkg: "tasks/...", uses: []string{"tasks/...", "namespace/value", "api", "leaf"}},
-	{pkg: "localfarm", uses: []string{"tasks", "api", "leaf"}},
-	{pkg: "bench", uses: []string{"localfarm", "tasks", "api", "leaf"}},
-	{pkg: "bench/internal/budget", tests: []string{"replica", "worker", "tasks", "fsm", "scheduler", "leaf"}},
-	{pkg: "internal/chunk/transfer", uses: []string{"api", "leaf"}},
-	{pkg: "internal/leaderstream", uses: []string{"api", "internal/net/pace"}},
-	{pkg: "internal/agent", uses: []string{"api", "internal/agent/attempts", "internal/leaderstream", "internal/work/kinds", "internal/chunk/...", "internal/text", "internal/resources/offer", "internal/resources"}},
-	{pkg: "worker/internal/outcome", uses: []string{"api", "leaf"}},
-	{pkg: "worker/internal/subprocess", uses: []string{"api", "leaf"}},
-	{pkg: "worker/internal/program", uses: []string{"api", "leaf"}, tests: []string{"embedded", "tasks", "worker"}},
-	{pkg: "internal/program/...", uses: []string{"namespace/value", "leaf"}, tests: []string{"engine/cell", "namespace"}},
-	{pkg: "internal/leaderstream/uplink", uses: []string{"api", "leaf"}},
-	{pkg: "internal/work/checkpoint", uses: []string{"namespace/value"}},
-	{pkg: "internal/sandbox/confine", uses: []string{"internal/sandbox/threadstack"}},
-	{pkg: "internal/work/kinds/kindtest", tests: []string{"embedded", "tasks", "api", "leaf"}},
-	{pkg: "internal/agent/attempts", uses: []string{"api", "leaf"}},
-	{pkg: "internal/taskopts/batches", uses: []string{"api"}},
-	{pkg: "internal/work/validate", uses: []string{"scheduler", "replica/leases", "api", "leaf"}},
-	{pkg: "internal/work/trouble", uses: []string{"api"}},
-	{pkg: "internal/text", uses: []string{"api"}},
-	{pkg: "internal/taskopts", uses: []string{"api", "leaf"}},
-	{pkg: "internal/chunk/bundle"},
-	{pkg: "internal/text/present"},
-	{pkg: "worker/internal/workdir", uses: []string{"api", "internal/agent/attempts", "internal/chunk/bundle", "internal/chunk/transfer", "internal/sys/openfiles"}},
-	{pkg: "worker/internal/command", uses: []string{"api", "leaf"}, tests: []string{"embedded", "tasks", "worker"}},
-	{pkg: "internal/...", uses: []string{"leaf"}},
-	{pkg: "chaos/sim/...", uses: []string{"chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "api", "leaf"}},
-	{pkg: "chaos/...", uses: []string{"chaos/...", "tasks", "localfarm", "api", "leaf"}, tests: []string{"namespace", "namespace/live"}},
-	{pkg: "compat", tests: []string{"localfarm", "tasks", "tasks/taskstest/conform", "scheduler", "api", "leaf"}},
-	{pkg: "coord"},
-	{pkg: "backup", uses: []string{"replica", "fsm", "scheduler", "tasks", "leaf"}, tests: []string{"worker", "localfarm"}},
-	{pkg: "dashboard", uses: []string{"tasks", "internal/work/argv", "internal/text/present", "internal/taskopts"}, tests: []string{"localfarm"}},
-	{pkg: "packaging/monitoring", tests: []string{"localfarm", "tasks", "leaf"}},
-	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},
-	{pkg: "embedded", uses: []string{"replica", "worker", "tasks", "leaf"}},
-	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest"}},
-	{pkg: "cmd/farm/internal/assist", uses: []string{"engine/cell", "engine/typeinfo/...", "namespace", "tasks", "leaf"}, tests: []string{"embedded"}},
-	{pkg: "cmd/...", uses: []string{"cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "leaf", "replica", "replica/monitor", "worker", "namespace", "tasks", "api"}, tests: []string{"tasks/taskstest/conform"}},
-}
-
-// nodePart returns what a part of a node can import: the named other parts, and the packages that all
-// parts share.
-func nodePart(parts ...string) []string {
-	uses := []string{"replica/apiconv", "replica/consensus", "replica/leases", "replica/logtime", "replica/monitor", "replica/taskindex", "fsm", "scheduler", "api", "leaf"}
-	for _, name := range append(parts, "background", "errs", "streams") {
-		uses = append(uses, "replica/internal/"+name)
-	}
-	return uses
-}
-
-func isLeaf(pkg string) bool {
-	return strings.HasPrefix(pkg, "internal/")
-}
-
-// outside lists the packages that can import each external module. Every module in the
-// source code must have an entry. docs/develop/why/dependencies.md explains why farm uses the module.
-var outside = map[string][]string{
-	"github.com/hashicorp/raft":           {"fsm", "replica/...", "chaos/sim", "bench/internal/budget"},
-	"github.com/hashicorp/go-hclog":       {"fsm", "replica/consensus"},
-	"go.etcd.io/bbolt":                    {"fsm", "replica/consensus", "internal/sys/boltfile"},
-	"github.com/hashicorp/raft-boltdb":    {"replica/consensus"},
-	"github.com/hashicorp/raft-wal":       {"replica/consensus"},
-	"github.com/traefik/yaegi":            {"engine/yaegi", "engine/typeinfo/gen/blob", "namespace/value"},
-	"golang.org/x/tools":                  {"engine/...", "namespace/gotest", "compat"},
-	"gonum.org/v1/gonum":                  {"engine/vm/gonum", "namespace/live"},
-	"github.com/bufbuild/protocompile":    {"api/generate"},
-	"google.golang.org/protobuf":          {"api/...", "replica", "replica/internal/...", "replica/apiconv", "replica/leases", "replica/taskindex", "worker", "tasks", "tasks/taskstest", "internal/...", "chaos/sim", "cmd/..."},
-	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "tasks", "tasks/taskstest", "worker", "internal/...", "localfarm", "chaos/...", "cmd/..."},
-	"github.com/urfave/cli":               {"cmd/..."},
-	"golang.org/x/net":                    {"replica"},
-	"golang.org/x/term":                   {"cmd/...", "cmd/farm/internal/lineedit"},
-	"golang.org/x/text":                   {"cmd/farm/internal/data/records", "internal/text/unicode15", "internal/text/present", "cmd/..."},
-	"github.com/klauspost/compress":       {"cmd/farm/internal/data/records", "internal/sys/atomicfile", "cmd/farm/internal/data/tablefile", "backup", "cmd/..."},
-	"github.com/xuri/excelize":            {"cmd/farm/internal/data/tablefile"},
-	"github.com/go-zeromq/zmq4":           {"cmd/farm/internal/jupyter/..."},
-	"github.com/parquet-go/parquet-go":    {"cmd/farm/internal/data/tablefile"},
-	"github.com/andybalholm/brotli":       {"cmd/farm/internal/data/tablefile"},
-	"github.com/pierrec/lz4":              {"cmd/farm/internal/data/tablefile"},
-	"github.com/bmatcuk/doublestar":       {"cmd/farm/internal/data/glob"},
-	"github.com/BurntSushi/toml":          {"cmd/..."},
-	"github.com/coreos/go-systemd":        {"cmd/..."},
-	"filippo.io/age":                      {"backup"},
-	"github.com/prometheus/client_golang": {"replica/monitor"},
-	"github.com/prometheus/client_model":  {"replica/monitor"},
-	"go.opentelemetry.io/otel":            {"replica/monitor", "internal/net/traceparent"},
-	"golang.org/x/sys":                    {"..."},
-	"golang.org/x/sync":                   {"..."},
-}
-
-// testOnly lists modules that only tests and chaos can import.
-var testOnly = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/anishathalye/porcupine", "github.com/hashicorp/raft-boltdb",
-	"go.opentelemetry.io/proto/otlp", "github.com/getkin/kin-openapi", "github.com/chromedp/chromedp", "github.com/chromedp/cdproto", "golang.org/x/exp"}
-
-// pure lists the standard packages that the scheduler and its dependencies can use. None of
-// them gives access to clocks, random numbers, files, the network or goroutines.
-var pure = []string{
-	"bytes", "cmp", "container/heap", "crypto/sha256", "encoding/binary", "errors", "fmt", "hash/crc32", "iter", "maps",
-	"math", "math/bits", "slices", "sort", "strconv", "strings", "unicode/utf8",
-}
-
-// engineFree lists packages that are part of client programs. They must not depend on an
-// engine, not even indirectly. Package tasks must not depend on any code for cells.
-var engineFree = []string{"tasks", "api", "namespace", "engine/cell", "namespace/value", "engine/typeinfo", "scheduler", "fsm"}
-
-const engineModule = "github.com/traefik/yaegi"
-
 // fits reports whether a pattern of the tables matches a package.
 func fits(pattern, pkg string) bool {
 	switch {
-	case pattern == "leaf":
-		return isLeaf(pkg)
 	case pattern == "...":
 		return true
 	case strings.HasSuffix(pattern, "/..."):
@@ -184,18 +44,29 @@ func TestImportsRunOneWay(t *testing.T) {
 	}
 }
 
+func TestInternalHasFewFolders(t *testing.T) {
+	folders, err := os.ReadDir(filepath.Join(moduleRoot(t), "internal"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(folders) > maxGroups {
+		t.Errorf("internal has %d entries, and may have %d: put the new package into a group, or below its only user", len(folders), maxGroups)
+	}
+}
+
 // violations returns the violations of the tables in a stable order.
 func violations(pkgs map[string]imports) []string {
 	var out []string
+	all := slices.Concat(groups, places)
 	for _, pkg := range slices.Sorted(maps.Keys(pkgs)) {
-		i := slices.IndexFunc(places, func(p place) bool { return fits(p.pkg, pkg) })
+		i := slices.IndexFunc(all, func(p place) bool { return fits(p.pkg, pkg) })
 		if i < 0 {
 			out = append(out, fmt.Sprintf("package %s has no place in the table", pkg))
 			continue
 		}
-		p := places[i]
+		p := all[i]
 		out = append(out, checkFiles(pkg, pkgs[pkg].code, p.uses, false)...)
-		out = append(out, checkFiles(pkg, pkgs[pkg].tests, slices.Concat(p.uses, p.tests), true)...)
+		out = append(out, checkFiles(pkg, pkgs[pkg].tests, slices.Concat(p.uses, p.tests, []string{"internal/dev/..."}), true)...)
 	}
 	return append(out, engineLinks(pkgs)...)
 }
@@ -213,9 +84,6 @@ func checkFiles(pkg string, files map[string]string, uses []string, test bool) [
 // refusal returns the reason why pkg must not import imp, or "" if it can.
 func refusal(pkg, imp string, uses []string, test bool) string {
 	if own, ok := strings.CutPrefix(imp, module+"/"); ok {
-		if own == "cmd/farm/internal/data/tablefile" && !fits("cmd/...", pkg) {
-			return "only the command may link its large libraries"
-		}
 		if own != pkg && !fitsAny(uses, own) {
 			return fmt.Sprintf("it may import of farm only %q", uses)
 		}
@@ -254,8 +122,8 @@ func engineLinks(pkgs map[string]imports) []string {
 			}
 			seen[pkg] = true
 			for _, imp := range slices.Sorted(maps.Keys(pkgs[pkg].code)) {
-				if strings.HasPrefix(imp, engineModule) || from == "tasks" && fitsAny([]string{"farm/engine/...", "farm/worker/..."}, imp) {
-					out = append(out, fmt.Sprintf("%s links the engine: %s", from, strings.Join(append(way, imp), " → ")))
+				if strings.HasPrefix(imp, engineModule) || from == "tasks" && fitsAny([]string{"farm/engine/...", "farm/worker/...", "farm/internal/sandbox/..."}, imp) {
+					out = append(out, fmt.Sprintf("%s links %s: %s", from, imp, strings.Join(way, " → ")))
 				}
 				if own, ok := strings.CutPrefix(imp, module+"/"); ok {
 					visit(own, append(slices.Clone(way), own))
@@ -357,8 +225,13 @@ func TestViolationsAreSeen(t *testing.T) {
 		{"fsm", "farm/localfarm", "may import of farm only"},
 		{"tasks", "farm/scheduler", "may import of farm only"},
 		{"tasks", "farm/namespace", "may import of farm only"},
-		{"tasks", "farm/cmd/farm/internal/data/tablefile", "only the command may link"},
-		{"tasks", "farm/engine/cell", "tasks links the engine"},
+		{"tasks", "farm/internal/sandbox", "may import of farm only"},
+		{"tasks", "farm/internal/dev/released", "may import of farm only"},
+		{"replica", "farm/internal/agent", "may import of farm only"},
+		{"internal/sys/clock", "farm/internal/work/kinds", "may import of farm only"},
+		{"internal/agent", "farm/internal/sandbox", "may import of farm only"},
+		{"internal/extra", "fmt", "has no place in the table"},
+		{"tasks", "farm/engine/cell", "tasks links farm/engine/cell"},
 		{"engine/cell", "farm/worker", "may import of farm only"},
 		{"worker", "farm/replica", "may import of farm only"},
 		{"api", "farm/tasks", "may import of farm only"},
@@ -369,7 +242,7 @@ func TestViolationsAreSeen(t *testing.T) {
 		{"replica", "example.com/new", "has no line in the table"},
 		{"fsm", "pgregory.net/rapid", "has no line in the table"},
 		{"extra", "fmt", "has no place in the table"},
-		{"namespace/value", "github.com/traefik/yaegi/interp", "links the engine: namespace/value → "},
+		{"namespace/value", "github.com/traefik/yaegi/interp", "namespace/value links github.com/traefik/yaegi/interp"},
 	} {
 		got := violations(map[string]imports{c.pkg: {code: map[string]string{c.imp: "x.go"}}})
 		if len(got) == 0 || !strings.Contains(strings.Join(got, "\n"), c.want) {
@@ -384,7 +257,7 @@ func TestEngineIsSeenFromAfar(t *testing.T) {
 		"namespace":    {code: map[string]string{"farm/engine/yaegi": "a.go"}},
 		"engine/yaegi": {code: map[string]string{"github.com/traefik/yaegi/interp": "b.go"}},
 	})
-	want := "namespace links the engine: namespace → engine/yaegi → github.com/traefik/yaegi/interp"
+	want := "namespace links github.com/traefik/yaegi/interp: namespace → engine/yaegi"
 	if !slices.Equal(got, []string{want}) {
 		t.Fatalf("got %q, want only %q", got, want)
 	}

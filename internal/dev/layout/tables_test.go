@@ -1,0 +1,156 @@
+package layout
+
+// place lists the farm packages that a package can import. Patterns are paths in this
+// module, and "x/..." means x and all packages below it. Every test can also import internal/dev.
+type place struct {
+	pkg   string
+	uses  []string
+	tests []string // additional packages that its tests can import
+}
+
+// shared returns the groups of internal that clients, nodes and workers all use, and further patterns.
+func shared(more ...string) []string {
+	return append(more, "api", "internal/chunk/...", "internal/credential", "internal/net/...", "internal/nsimport", "internal/resources/...",
+		"internal/sys/...", "internal/taskopts/...", "internal/text/...", "internal/wire/...", "internal/work/...")
+}
+
+// maxGroups is the greatest number of folders in internal. A newcomer must be able to guess where code is.
+const maxGroups = 15
+
+// groups has a rule for each folder of internal, from the lowest to the highest. An exception for a single package
+// comes before the rule of its group.
+var groups = []place{
+	{pkg: "internal/sys/...", uses: []string{"internal/sys/..."}, tests: []string{"internal/credential"}},
+	{pkg: "internal/net/...", uses: []string{"internal/net/..."}},
+	{pkg: "internal/wire/...", uses: []string{"internal/wire"}},
+	{pkg: "internal/nsimport/..."},
+	{pkg: "internal/text", uses: []string{"api"}},
+	{pkg: "internal/text/...", uses: []string{"internal/text/unicode15"}},
+	{pkg: "internal/credential/...", uses: []string{"internal/net/...", "internal/sys/..."}},
+	{pkg: "internal/resources/...", uses: []string{"internal/resources", "internal/work/names"}},
+	{pkg: "internal/chunk/transfer", uses: []string{"api", "internal/chunk", "internal/work/..."}},
+	{pkg: "internal/chunk/bundle"},
+	{pkg: "internal/chunk/...", uses: []string{"internal/wire"}},
+	{pkg: "internal/taskopts/...", uses: []string{"api", "internal/resources", "internal/work/label"}},
+	{pkg: "internal/work/checkpoint", uses: []string{"namespace/value"}},
+	{pkg: "internal/work/validate", uses: shared("scheduler", "replica/leases")},
+	{pkg: "internal/work/kinds/kindtest", tests: shared("embedded", "tasks", "internal/agent/...", "internal/leaderstream")},
+	{pkg: "internal/work/...", uses: []string{"api", "internal/work/..."}},
+	{pkg: "internal/sandbox/...", uses: []string{"internal/sandbox/...", "internal/work/kinds"}},
+	{pkg: "internal/program/...", uses: shared("internal/program/...", "namespace/value"), tests: []string{"engine/cell", "namespace"}},
+	{pkg: "internal/leaderstream/...", uses: shared("internal/leaderstream")},
+	{pkg: "internal/agent/...", uses: shared("internal/agent/...", "internal/leaderstream")},
+	{pkg: "internal/dev/...", uses: []string{"internal/dev/..."}},
+}
+
+// places is the layout of farm outside internal. The first entry whose pattern matches a package applies.
+//
+//	scheduler ← fsm ← replica ← cmd
+//	engine ← namespace ← worker ← replica
+//	api ← tasks ← localfarm ← bench, chaos, cmd
+var places = []place{
+	{pkg: "api/..."},
+	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/resources"}},
+	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/names", "internal/resources", "internal/text/unicode15"}},
+	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/sys/...", "internal/wire"}},
+	{pkg: "replica/consensus", uses: []string{"internal/net/...", "internal/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
+	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},
+	{pkg: "replica/internal/membership", uses: nodePart("store", "peers", "security", "folder")},
+	{pkg: "replica/internal/dispatch", uses: nodePart("store", "security", "values", "watch")},
+	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "values"), "worker")},
+	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "folder", "values", "watch", "dispatch", "route"), "namespace")},
+	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace"), tests: []string{"tasks", "internal/leaderstream/..."}},
+	{pkg: "engine/internal/gosrc"},
+	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo"}},
+	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/sys/gcpace"}},
+	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/work/argv", "internal/text/plainjson", "internal/program/userpackage", "internal/work/checkpoint", "internal/sys/watchdog"}},
+	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/program/protocol"), tests: []string{"embedded", "tasks", "worker", "internal/program/gobuild"}},
+	{pkg: "worker", uses: workerPart("worker/internal/...", "namespace/...", "engine/cell")},
+	{pkg: "tasks/taskstest", uses: shared("tasks", "replica/apiconv", "replica/leases", "replica/taskindex", "scheduler"), tests: []string{"tasks/..."}},
+	{pkg: "tasks/...", uses: shared("tasks/...", "namespace/value", "internal/agent/...", "internal/leaderstream", "internal/program/gobuild")},
+	{pkg: "localfarm", uses: shared("tasks", "internal/sandbox")},
+	{pkg: "bench", uses: shared("localfarm", "tasks")},
+	{pkg: "bench/internal/budget", tests: shared("replica", "worker", "tasks", "fsm", "scheduler")},
+	{pkg: "chaos/sim/...", uses: shared("chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "internal/agent/attempts")},
+	{pkg: "chaos/...", uses: shared("chaos/...", "tasks", "localfarm", "internal/dev/released", "internal/dev/untar"), tests: []string{"namespace", "namespace/live"}},
+	{pkg: "compat", tests: shared("localfarm", "tasks", "tasks/taskstest/conform", "scheduler")},
+	{pkg: "coord"},
+	{pkg: "backup", uses: shared("replica", "fsm", "scheduler", "tasks"), tests: []string{"worker", "localfarm"}},
+	{pkg: "dashboard", uses: []string{"tasks", "internal/work/argv", "internal/text/present", "internal/taskopts"}, tests: []string{"localfarm"}},
+	{pkg: "packaging/monitoring", tests: shared("localfarm", "tasks")},
+	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},
+	{pkg: "embedded", uses: shared("replica", "worker", "tasks"), tests: []string{"internal/sandbox"}},
+	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest"}},
+	{pkg: "cmd/farm/internal/assist", uses: shared("cmd/farm/internal/lineedit", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
+	{pkg: "cmd/farm/internal/lineedit"},
+	{pkg: "cmd/farm/internal/data/...", uses: []string{"cmd/farm/internal/data/...", "cmd/farm/internal/cmdline", "cmd/farm/internal/console", "tasks", "internal/text/..."}},
+	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
+		"internal/agent", "internal/leaderstream/uplink", "internal/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/conform", "internal/sandbox"}},
+}
+
+// nodePart returns what a part of a node can import: the named other parts, and the packages that all
+// parts share.
+func nodePart(parts ...string) []string {
+	uses := shared("replica/apiconv", "replica/consensus", "replica/leases", "replica/logtime", "replica/monitor", "replica/taskindex", "fsm", "scheduler")
+	for _, name := range append(parts, "background", "errs", "streams") {
+		uses = append(uses, "replica/internal/"+name)
+	}
+	return uses
+}
+
+// workerPart returns what every part of a worker can import, and further patterns.
+func workerPart(more ...string) []string {
+	return append(shared(more...), "internal/agent/...", "internal/leaderstream", "internal/sandbox/...")
+}
+
+// outside lists the packages that can import each external module. Every module in the
+// source code must have an entry. docs/develop/why/dependencies.md explains why farm uses the module.
+var outside = map[string][]string{
+	"github.com/hashicorp/raft":           {"fsm", "replica/...", "chaos/sim", "bench/internal/budget"},
+	"github.com/hashicorp/go-hclog":       {"fsm", "replica/consensus"},
+	"go.etcd.io/bbolt":                    {"fsm", "replica/consensus", "internal/sys/boltfile"},
+	"github.com/hashicorp/raft-boltdb":    {"replica/consensus"},
+	"github.com/hashicorp/raft-wal":       {"replica/consensus"},
+	"github.com/traefik/yaegi":            {"engine/yaegi", "engine/typeinfo/gen/blob", "namespace/value"},
+	"golang.org/x/tools":                  {"engine/...", "namespace/gotest", "compat"},
+	"gonum.org/v1/gonum":                  {"engine/vm/gonum", "namespace/live"},
+	"github.com/bufbuild/protocompile":    {"api/generate"},
+	"google.golang.org/protobuf":          {"api/...", "replica", "replica/internal/...", "replica/apiconv", "replica/leases", "replica/taskindex", "worker/...", "tasks/...", "internal/...", "chaos/sim", "cmd/..."},
+	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "tasks/...", "worker/...", "internal/...", "localfarm", "chaos/...", "cmd/..."},
+	"github.com/urfave/cli":               {"cmd/..."},
+	"golang.org/x/net":                    {"replica"},
+	"golang.org/x/term":                   {"cmd/..."},
+	"golang.org/x/text":                   {"internal/text/unicode15", "internal/text/present", "cmd/..."},
+	"github.com/klauspost/compress":       {"internal/sys/atomicfile", "backup", "cmd/..."},
+	"github.com/xuri/excelize":            {"cmd/farm/internal/data/tablefile"},
+	"github.com/go-zeromq/zmq4":           {"cmd/farm/internal/jupyter/..."},
+	"github.com/parquet-go/parquet-go":    {"cmd/farm/internal/data/tablefile"},
+	"github.com/andybalholm/brotli":       {"cmd/farm/internal/data/tablefile"},
+	"github.com/pierrec/lz4":              {"cmd/farm/internal/data/tablefile"},
+	"github.com/bmatcuk/doublestar":       {"cmd/farm/internal/data/glob"},
+	"github.com/BurntSushi/toml":          {"cmd/..."},
+	"github.com/coreos/go-systemd":        {"cmd/..."},
+	"filippo.io/age":                      {"backup"},
+	"github.com/prometheus/client_golang": {"replica/monitor"},
+	"github.com/prometheus/client_model":  {"replica/monitor"},
+	"go.opentelemetry.io/otel":            {"replica/monitor", "internal/net/traceparent"},
+	"golang.org/x/sys":                    {"..."},
+	"golang.org/x/sync":                   {"..."},
+}
+
+// testOnly lists modules that only tests and chaos can import.
+var testOnly = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/anishathalye/porcupine", "github.com/hashicorp/raft-boltdb",
+	"go.opentelemetry.io/proto/otlp", "github.com/getkin/kin-openapi", "github.com/chromedp/chromedp", "github.com/chromedp/cdproto", "golang.org/x/exp"}
+
+// pure lists the standard packages that the scheduler and its dependencies can use. None of
+// them gives access to clocks, random numbers, files, the network or goroutines.
+var pure = []string{
+	"bytes", "cmp", "container/heap", "crypto/sha256", "encoding/binary", "errors", "fmt", "hash/crc32", "iter", "maps",
+	"math", "math/bits", "slices", "sort", "strconv", "strings", "unicode/utf8",
+}
+
+// engineFree lists packages that are part of client programs. They must not depend on an
+// engine, not even indirectly. Package tasks must not depend on any code for cells, or on the sandbox.
+var engineFree = []string{"tasks", "api", "namespace", "engine/cell", "namespace/value", "engine/typeinfo", "scheduler", "fsm"}
+
+const engineModule = "github.com/traefik/yaegi"
