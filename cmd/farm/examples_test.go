@@ -38,12 +38,17 @@ func verbsByPath(commands []*cli.Command, path string) map[string]*cli.Command {
 	return out
 }
 
-// shellWords returns the arguments that a shell passes to farm for a command line.
+// shellWords returns the arguments that a shell passes to farm for a command line. The shell also
+// carries out the redirections of the line, so all folders that it knows are temporary.
 func shellWords(t *testing.T, line string) []string {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "words")
-	cmd := exec.Command("bash", "-c", `farm() { printf '%s\0' "$@" >>`+file+"; }\n"+line)
-	_ = cmd.Run() // other commands of the line may not exist here
+	dir := t.TempDir()
+	file := filepath.Join(dir, "words")
+	const prelude = `fpath=(. .); farm() { printf '%s\0' "$@" >>words; }` + "\n"
+	cmd := exec.Command("bash", "-c", prelude+line)
+	cmd.Dir = dir
+	cmd.Env = []string{"HOME=" + dir, "PATH=" + dir}
+	_ = cmd.Run() // the shell finds no other command of the line
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatalf("%s does not call farm: %v", line, err)
