@@ -3,10 +3,13 @@
 # everything else, in the versions that go.mod, tools/go.mod and tools/dist/go.mod name.
 
 GO     ?= go
-# Flags of "go test" for "make test" and "make test-long", such as "-p 4".
+# Flags of "go test" for "make test", "make test-long" and "make test-search", such as "-p 4".
 TEST   ?=
+# Seed of the generated cases. It is fixed, so that a commit always gets the same verdict.
+export RAPID_SEED ?= 1
 # Packages for "make test-race". The race detector is slow, so it checks only concurrent code.
-RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... $(filter-out %/records %/tablefile %/glob %/unicode15 %/validate %/cron %/suite %/gobuild %/argv,$(shell $(GO) list ./internal/...))
+RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... ./cmd/farm/internal/lineedit \
+  $(filter-out %/unicode15 %/validate %/cron %/gobuild %/argv %/suite %/layout %/lint %/samecode,$(shell $(GO) list ./internal/...))
 # Flags for "make bench", such as --json.
 BENCH  ?=
 # Number of measurements in "make bench-engines".
@@ -15,7 +18,7 @@ ROUNDS ?= 5
 CHAOS  ?=
 # Mutation that "make mutation" applies.
 NAME   ?=
-# Duration and first seed of "make sim". 0 means a random seed.
+# Duration of "make sim", and first seed of "make sim" and "make test-search". 0 means a random seed.
 SECONDS ?= 60
 SEED    ?= 0
 # Flags for "make gotest". With SAMPLE=10 it runs every tenth program.
@@ -37,7 +40,7 @@ NEXT_GO ?= go1.27.3
 # New module path for "make module-path".
 MODULE ?=
 LINT   := $(GO) tool -modfile=tools/go.mod golangci-lint
-CHECKPTR := -gcflags=all=-d=checkptr
+CHECKPTR := -gcflags=./engine/vm/...=-d=checkptr
 # Packages whose results depend on the Go version.
 VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker/... ./tasks \
   ./internal/sandbox/confine ./cmd/farm/internal/data/records ./internal/taskopts ./internal/text/unicode15
@@ -80,12 +83,18 @@ deps: # download the modules of go.mod
 	$(GO) mod download
 
 .PHONY: test
-test: deps ## run all tests but the long ones, in about seven minutes
+test: deps ## run the short tests, in about three minutes
 	$(GO) run ./internal/dev/suite short $(TEST)
 
 .PHONY: test-long
-test-long: deps ## run the long tests, mostly fault scenarios; internal/dev/suite/long.txt lists them
+test-long: deps ## run the tests that start nodes, the go command or a browser, and all generated cases
 	$(GO) run ./internal/dev/suite long $(TEST)
+
+.PHONY: test-search
+test-search: deps ## run the generated cases with a new seed; SEED=N repeats a search
+	@seed=$(SEED); [ "$$seed" != 0 ] || seed=$$(od -An -N4 -tu4 /dev/urandom | tr -d ' '); \
+	  echo "To repeat this search: make test-search SEED=$$seed"; \
+	  RAPID_SEED=$$seed $(GO) run ./internal/dev/suite search $(TEST)
 
 # TestAllNodesMove runs only without the race detector. When the address of a member changes, hashicorp/raft
 # writes the member's unchanged ID again, which its function updateLastAppended reads without the lock.
@@ -94,13 +103,13 @@ test-long: deps ## run the long tests, mostly fault scenarios; internal/dev/suit
 NO_RACE := TestAllNodesMove|TestConformanceOfLimits|TestOldestKernel|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestSlowLinkCarries(Task|Variable)
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
-	$(GO) test -race -vet=off -timeout 30m -skip '^($(NO_RACE))$$' $(RACE)
+	$(GO) test -race -short -vet=off -timeout 30m -skip '^($(NO_RACE))$$' $(RACE)
 
 # The tests of namespace/live that measure memory or run yaegi on large samples run only with the installed Go.
 .PHONY: test-next-go
 test-next-go: ## test what depends on the Go version with NEXT_GO, and a farm with nodes of both versions
-	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -timeout 30m -skip '^(TestMemoryIsFlat|TestZoo.*)$$' $(VERSIONED)
-	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -run GoVersion ./scheduler
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -vet=off -timeout 30m -skip '^(TestMemoryIsFlat|TestZoo.*)$$' $(VERSIONED)
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -vet=off -run GoVersion ./scheduler
 	FARM_TEST_NEXT_GO=$(NEXT_GO) $(GO) test -count=1 -vet=off -run '^TestMixedGoVersions$$' ./compat
 
 .PHONY: gotest

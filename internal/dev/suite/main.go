@@ -1,15 +1,24 @@
-// Suite runs one half of the tests, for "make test" and "make test-long", and prints a line for each
-// package as it ends.
+// Suite runs one part of the tests, for the Makefile, and prints a line for each package as it ends.
 //
-//	go run ./internal/dev/suite short|long [flags of go test]
+//	go run ./internal/dev/suite short|long|search [flags of go test]
+//	go run ./internal/dev/suite list short|long|search
 //
-// The file long.txt names the long tests. One half runs with -run and the other with -skip of the same
-// pattern, so each test runs in exactly one of them. Tests never know in which half they are.
+// One rule divides the tests, from what they and their helpers in test files call:
+//
+//   - A test is long if it starts real nodes, the go command or a browser, unless it runs under
+//     testing/synctest. All other tests are short.
+//   - A test that calls testing.Short or draws cases with rapid is scaled. The part short runs it with
+//     the flag -short, and the parts long and search run it in full.
+//
+// The last line of a doc comment can make an exception:
+//
+//	//farm:long   for a test or helper that is slow for another reason
+//	//farm:short  for one of the few tests that prove farm from end to end in "make test"
+//	//farm:both   for a test that must run in both parts
 package main
 
 import (
 	"bufio"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io"
@@ -19,47 +28,88 @@ import (
 	"sync"
 )
 
-//go:embed long.txt
-var longList string
+const usage = `usage: go run ./internal/dev/suite short|long|search [flags of go test]
+       go run ./internal/dev/suite list short|long|search`
 
 // lastPackage starts hundreds of workers at once. Beside the fault tests, which come first, it can
 // starve their nodes and its own.
 const lastPackage = "farm/bench"
 
+// execVerb is the first argument with which "go test" calls this program for each test binary.
+const execVerb = "exec"
+
 func main() {
-	if len(os.Args) < 2 || os.Args[1] != "short" && os.Args[1] != "long" {
-		fmt.Fprintln(os.Stderr, "usage: go run ./internal/dev/suite short|long [flags of go test]")
+	args := os.Args[1:]
+	var err error
+	switch {
+	case len(args) >= 1 && isPart(args[0]):
+		err = run(os.Stdout, part(args[0]), args[1:])
+	case len(args) == 2 && args[0] == "list" && isPart(args[1]):
+		err = list(os.Stdout, part(args[1]))
+	case len(args) >= 3 && args[0] == execVerb:
+		err = execTests(args[1], args[2:])
+	default:
+		fmt.Fprintln(os.Stderr, usage)
 		os.Exit(2)
 	}
-	if err := run(os.Stdout, parseList(longList), os.Args[1] == "long", os.Args[2:]); err != nil {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "suite:", err)
 		os.Exit(1)
 	}
 }
 
-// run runs the listed tests of the module in the current folder if long is set, and otherwise all others.
-func run(out io.Writer, listed list, long bool, flags []string) error {
-	packages, err := listed.packages()
+func isPart(name string) bool {
+	return slices.Contains([]part{short, long, search}, part(name))
+}
+
+// list prints the tests of a part.
+func list(out io.Writer, p part) error {
+	tests, err := newPlan(p)
+	for _, pkg := range tests {
+		for _, test := range pkg.Tests {
+			fmt.Fprintln(out, pkg.ImportPath, test)
+		}
+	}
+	return err
+}
+
+// run runs the tests of a part, in the module of the current folder.
+func run(out io.Writer, p part, flags []string) error {
+	tests, err := newPlan(p)
 	if err != nil {
 		return err
 	}
-	selection := []string{"-skip", listed.pattern(), "./..."}
-	if long {
-		if i := slices.Index(packages, lastPackage); i >= 0 {
-			packages = append(slices.Delete(packages, i, i+1), lastPackage)
-		}
-		selection = append([]string{"-run", listed.pattern()}, packages...)
+	planFile, err := tests.save()
+	if err != nil {
+		return err
 	}
-	r := newReport(out)
+	defer os.Remove(planFile)
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
 	// The go command must not reuse results, because it does not know the source of the programs that
 	// tests start. Vet is a part of "make lint".
-	if err := goTest(r, slices.Concat([]string{"-count=1", "-vet=off", "-timeout=30m"}, flags, selection)); err != nil {
+	args := []string{"-count=1", "-vet=off", "-timeout=30m", fmt.Sprintf("-exec='%s' %s '%s'", self, execVerb, planFile)}
+	if p == short {
+		args = append(args, "-short")
+	}
+	if err := goTest(newReport(out), slices.Concat(args, flags, inOrder(tests))); err != nil {
 		return fmt.Errorf("go test: %w", err)
 	}
-	if long {
-		return listed.checkFound(r.started)
-	}
 	return nil
+}
+
+// inOrder returns the import paths of a plan, in the order in which their tests start.
+func inOrder(tests plan) []string {
+	var packages []string
+	for _, pkg := range tests {
+		packages = append(packages, pkg.ImportPath)
+	}
+	if i := slices.Index(packages, lastPackage); i >= 0 {
+		packages = append(slices.Delete(packages, i, i+1), lastPackage)
+	}
+	return packages
 }
 
 // goTest runs "go test" and passes its events to r. With -json the go command prints them at once.

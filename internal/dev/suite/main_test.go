@@ -9,21 +9,30 @@ import (
 	"time"
 )
 
-// sampleTests append their names to the file "ran". FAULT makes TestB fail or end its process.
+// TestMain lets the test binary take the place of the program when "go test" calls it back.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == execVerb {
+		main()
+	}
+	m.Run()
+}
+
+// sampleTests append their package and name to the file "ran". FAULT makes TestB fail or end its process.
 const sampleTests = `package p
 
-import ("fmt"; "os"; "testing")
+import ("fmt"; "os"; "path/filepath"; "testing")
 
-func note(t *testing.T) {
+func note(t *testing.T, suffix any) {
+	dir, _ := os.Getwd()
 	f, _ := os.OpenFile("../ran", os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	fmt.Fprintln(f, t.Name())
+	fmt.Fprint(f, filepath.Base(dir), ".", t.Name(), suffix, "\n")
 	f.Close()
 }
-func TestA(t *testing.T) { note(t); t.Log("needless detail") }
-func TestAB(t *testing.T) { note(t) }
-func TestParts(t *testing.T) { t.Run("x.y", note); t.Run("x-y", note) }
+func TestA(t *testing.T) { note(t, ""); t.Log("needless detail") }
+func TestScaled(t *testing.T) { note(t, fmt.Sprint("-", testing.Short())) }
 func TestB(t *testing.T) {
-	switch note(t); os.Getenv("FAULT") {
+	note(t, "")
+	switch os.Getenv("FAULT") {
 	case "error":
 		t.Error("the cause")
 	case "exit":
@@ -33,10 +42,14 @@ func TestB(t *testing.T) {
 }
 `
 
-// enterSample makes a module with one test file the current folder.
-func enterSample(t *testing.T, source string) {
+// enterSample makes a module the current folder. It has a package for each source, by name.
+func enterSample(t *testing.T, sources map[string]string) {
 	t.Chdir(t.TempDir())
-	for name, text := range map[string]string{"go.mod": "module sample\n", "p/p_test.go": source} {
+	files := map[string]string{"go.mod": "module sample\n\ngo 1.26\n"}
+	for pkg, source := range sources {
+		files[pkg+"/p_test.go"] = source
+	}
+	for name, text := range files {
 		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -46,40 +59,42 @@ func enterSample(t *testing.T, source string) {
 	}
 }
 
-func TestEachTestRunsInOneHalf(t *testing.T) {
-	enterSample(t, sampleTests)
-	listed := parseList("# TestB is short\nTestA # a comment\n\nTestParts/x.y\n")
-	for long, want := range map[bool][]string{true: {"TestA", "TestParts/x.y"}, false: {"TestAB", "TestParts/x-y", "TestB"}} {
+//farm:long
+func TestEachPartRunsItsTests(t *testing.T) {
+	enterSample(t, map[string]string{"p": sampleTests, "q": strings.Replace(sampleTests, "func TestA", "//farm:long\nfunc TestA", 1)})
+	for p, want := range map[part][]string{
+		short:  {"p.TestA", "p.TestB", "p.TestScaled-true", "q.TestB", "q.TestScaled-true"},
+		long:   {"p.TestScaled-false", "q.TestA", "q.TestScaled-false"},
+		search: {"p.TestScaled-false", "q.TestScaled-false"},
+	} {
 		os.Remove("ran")
 		var out strings.Builder
-		if err := run(&out, listed, long, nil); err != nil {
+		if err := run(&out, p, nil); err != nil {
 			t.Fatalf("%v\n%s", err, &out)
 		}
-		if ran, _ := os.ReadFile("ran"); !slices.Equal(strings.Fields(string(ran)), want) {
-			t.Errorf("long=%v ran %q, want %q", long, ran, want)
+		ran, _ := os.ReadFile("ran")
+		if got := slices.Sorted(strings.FieldsSeq(string(ran))); !slices.Equal(got, want) {
+			t.Errorf("%s ran %q, want %q", p, got, want)
 		}
 		if text := out.String(); !strings.Contains(text, "ok  \tsample/p\t") || !strings.Contains(text, " passed, 0 failed") || strings.Contains(text, "needless") {
-			t.Errorf("long=%v prints\n%s", long, text)
+			t.Errorf("%s prints\n%s", p, text)
 		}
 	}
 }
 
+//farm:long
 func TestSuiteFails(t *testing.T) {
-	for _, c := range []struct {
-		name, source, fault, list, want string
-		long                            bool
-	}{
-		{name: "stale test", source: sampleTests, list: "TestA TestGone", want: "there is no test TestGone;"},
-		{name: "stale subtest", source: sampleTests, list: "TestParts/gone", long: true, want: "there is no test TestParts/gone;"},
-		{name: "error", source: sampleTests, fault: "error", list: "TestA", want: "s)\n    p_test.go:16: the cause"},
-		{name: "exit", source: sampleTests, fault: "exit", list: "TestB", long: true, want: "the cause"},
-		{name: "compiler", source: sampleTests + "var _ = missing\n", list: "TestA", want: "undefined: missing"},
+	for _, c := range []struct{ name, source, fault, want string }{
+		{name: "error", source: sampleTests, fault: "error", want: "s)\n    p_test.go:17: the cause"},
+		{name: "exit", source: sampleTests, fault: "exit", want: "the cause"},
+		{name: "compiler", source: sampleTests + "var _ = missing\n", want: "undefined: missing"},
+		{name: "directive", source: sampleTests + "//farm:slow\nfunc TestC(*testing.T) {}\n", want: "TestC has the directive //farm:slow"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			enterSample(t, c.source)
+			enterSample(t, map[string]string{"p": c.source})
 			t.Setenv("FAULT", c.fault)
 			var out strings.Builder
-			if err := run(&out, parseList(c.list), c.long, nil); err == nil || !strings.Contains(out.String()+err.Error(), c.want) {
+			if err := run(&out, short, nil); err == nil || !strings.Contains(out.String()+err.Error(), c.want) {
 				t.Errorf("%v, want %q\n%s", err, c.want, &out)
 			}
 		})

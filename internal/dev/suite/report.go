@@ -30,7 +30,6 @@ type report struct {
 	began   time.Time
 	printed time.Time                  // time of the last output
 	running map[string]*runningPackage // by import path
-	started map[string]bool            // names of all tests and subtests that have started
 	ended   []event                    // last events of tests, without subtests
 }
 
@@ -41,7 +40,7 @@ type runningPackage struct {
 }
 
 func newReport(out io.Writer) *report {
-	return &report{out: out, began: time.Now(), printed: time.Now(), running: map[string]*runningPackage{}, started: map[string]bool{}}
+	return &report{out: out, began: time.Now(), printed: time.Now(), running: map[string]*runningPackage{}}
 }
 
 func (r *report) print(lines ...string) {
@@ -70,7 +69,7 @@ func (r *report) add(line string) {
 	}
 	switch e.Action {
 	case "run", "cont":
-		r.started[e.Test], p.latest = true, e.Test
+		p.latest = e.Test
 	case "output":
 		p.output[e.Test] = append(p.output[e.Test], e.Output)
 	case "pass", "fail", "skip":

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+)
+
+// part is a set of tests that one target of the Makefile runs.
+type part string
+
+const (
+	short  part = "short"  // "make test"
+	long   part = "long"   // "make test-long"
+	search part = "search" // "make test-search"
+)
+
+// starters start real nodes, the go command or a browser.
+var starters = []string{
+	goCommand,
+	"farm/localfarm.Build",
+	"farm/localfarm.Start",
+	"farm/replica.Start",
+	"farm/embedded.Start",
+	"github.com/chromedp/chromedp.NewContext",
+}
+
+// scaled do less work under the flag -short.
+var scaled = []string{"testing.Short", "pgregory.net/rapid.Check", "pgregory.net/rapid.MakeCheck"}
+
+// fakeTime runs a test in which waiting takes no time.
+const fakeTime = "testing/synctest.Test"
+
+// testsOf returns the tests of a package that belong to a part.
+func (s *source) testsOf(p part) ([]string, error) {
+	var tests []string
+	for _, test := range s.tests {
+		parts, err := s.partsOf(test)
+		if err != nil {
+			return nil, err
+		}
+		if slices.Contains(parts, p) {
+			tests = append(tests, test)
+		}
+	}
+	return tests, nil
+}
+
+// partsOf applies the rule that the comment of the package states.
+func (s *source) partsOf(test string) ([]part, error) {
+	reached := s.reach(test)
+	reachesAny := func(names []string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return reached[name] })
+	}
+	isLong := reachesAny(starters) || s.hasLongHelper(reached)
+	var parts []part
+	switch directive := s.decls[test].directive; {
+	case directive == "short":
+		parts = []part{short}
+	case directive == "long":
+		parts = []part{long}
+	case directive == "both":
+		parts = []part{short, long}
+	case directive != "":
+		return nil, fmt.Errorf("%s: %s has the directive //farm:%s; use short, long or both", s.pkg, test, directive)
+	case isLong && !reached[fakeTime]:
+		parts = []part{long}
+	default:
+		parts = []part{short}
+	}
+	if !reachesAny(scaled) {
+		return parts, nil
+	}
+	// A scaled test must run at its full size somewhere.
+	return append(parts, long, search), nil
+}
+
+// hasLongHelper reports whether one of the names has the directive //farm:long.
+func (s *source) hasLongHelper(names map[string]bool) bool {
+	for name := range names {
+		if d := s.decls[name]; d != nil && d.directive == "long" {
+			return true
+		}
+	}
+	return false
+}
