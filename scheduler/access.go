@@ -196,7 +196,7 @@ func (s *State) writesFit(a *Access) Result {
 		if !n.Exists() && count > MaxNamespaces {
 			return refuse(Limit, "there are %d namespaces, which is the limit", MaxNamespaces)
 		}
-		if r := firstRefusal(s.changeFits(n, &w.Delta), s.chunks.deltaExists(&w.Delta)); r.Code != OK {
+		if r := firstRefusal(s.changeFits(n, &w.Delta), s.blobs.chunks.deltaExists(&w.Delta)); r.Code != OK {
 			return r
 		}
 	}

@@ -132,12 +132,12 @@ func (s *State) AttachmentsOf(t *TaskRecord) *Attachments {
 	return t.Options.Attached.inherit(j.Attached, t.Options.workKind())
 }
 
-// attachmentsFor is AttachmentsOf for a submission with options.
-func (s *State) attachmentsFor(c *Submit) *Attachments {
-	if j := s.jobs[c.Job]; j != nil {
-		return c.Options.Attached.inherit(j.Attached, c.Options.workKind())
+// attachmentsIn is State.AttachmentsOf for a submission with options. j is its open job, or nil.
+func (c *Submit) attachmentsIn(j *Job) *Attachments {
+	if j == nil {
+		return c.Options.Attached
 	}
-	return c.Options.Attached
+	return c.Options.Attached.inherit(j.Attached, c.Options.workKind())
 }
 
 // withProgram returns a submission with all that follows from its program. A program that parent submits
@@ -156,7 +156,7 @@ func (s *State) withProgram(c *Submit, parent *TaskRecord) *Submit {
 		}
 		o.Attached = o.Attached.inherit(from, o.workKind())
 	}
-	if a := s.attachmentsFor(&x); a != nil && len(a.Program) == 1 {
+	if a := x.attachmentsIn(s.jobs[c.Job]); a != nil && len(a.Program) == 1 {
 		need := kinds.ArchCapability(a.Program[0].Arch)
 		if i, found := slices.BinarySearch(o.Needs, need); !found {
 			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)
@@ -165,21 +165,22 @@ func (s *State) withProgram(c *Submit, parent *TaskRecord) *Submit {
 	return &x
 }
 
-// attachmentsAllowed checks the attachments of a submission. b can be nil.
-func (s *State) attachmentsAllowed(c *Submit, b *batch) Result {
+// attachmentsAllowed checks the attachments of a submission. j is its open job, and earlier has the
+// earlier submissions of the same report. Both can be nil.
+func (b *blobStore) attachmentsAllowed(c *Submit, j *Job, earlier *batch) Result {
 	o := c.Options
 	if o == nil || o.Work == "" && o.Attached == nil {
 		return Result{Code: OK}
 	}
 	added := &newFiles{}
-	if b != nil {
-		added = &b.files
+	if earlier != nil {
+		added = &earlier.files
 	}
 	k := o.workKind()
-	if r := s.admitAttachments(o.Attached, k, added); r.Code != OK {
+	if r := b.admitAttachments(o.Attached, k, added); r.Code != OK {
 		return r
 	}
-	if k.Needs&kinds.Executables&^s.attachmentsFor(c).parts() != 0 {
+	if k.Needs&kinds.Executables&^c.attachmentsIn(j).parts() != 0 {
 		return refuse(Invalid, "a task of the kind %s needs a compiled program, or a job that has one", k.Name)
 	}
 	return Result{Code: OK}
@@ -194,14 +195,14 @@ func (s *State) jobWorkAllowed(c *OpenJob) Result {
 	if c.Attached != nil && c.Attached.Input != nil {
 		return refuse(Invalid, "a job cannot have input files: they belong to its tasks")
 	}
-	return s.admitAttachments(c.Attached, o.workKind(), &newFiles{})
+	return s.blobs.admitAttachments(c.Attached, o.workKind(), &newFiles{})
 }
 
 // options returns options with the kind of the job's tasks.
 func (c *OpenJob) options() *TaskOptions { return &TaskOptions{Work: c.Work} }
 
 // admitAttachments checks that work of a kind can have attachments, and that the state can hold them.
-func (s *State) admitAttachments(a *Attachments, k *kinds.Kind, added *newFiles) Result {
+func (b *blobStore) admitAttachments(a *Attachments, k *kinds.Kind, added *newFiles) Result {
 	if a == nil {
 		return Result{Code: OK}
 	}
@@ -213,33 +214,33 @@ func (s *State) admitAttachments(a *Attachments, k *kinds.Kind, added *newFiles)
 		if !slices.Contains(kinds.Architectures, x.Arch) || i > 0 && a.Program[i-1].Arch >= x.Arch {
 			return refuse(Invalid, "a program cannot be for the architecture %.64q: use amd64 and arm64, sorted, each once", x.Arch)
 		}
-		if r := s.files.admit(&x.Content, "the program", added); r.Code != OK {
+		if r := b.files.admit(&x.Content, "the program", added); r.Code != OK {
 			return r
 		}
 	}
-	if r := s.files.admit(a.Shared, "the shared files", added); r.Code != OK {
+	if r := b.files.admit(a.Shared, "the shared files", added); r.Code != OK {
 		return r
 	}
-	return s.files.admit(a.Input, "the input files", added)
+	return b.files.admit(a.Input, "the input files", added)
 }
 
 // hold adds a reference to each value of the attachments, which can be nil.
-func (s *State) hold(a *Attachments) {
+func (b *blobStore) hold(a *Attachments) {
 	for _, m := range a.Manifests() {
-		s.files.hold(m)
+		b.files.hold(m)
 	}
 }
 
 // release removes the references of hold.
-func (s *State) release(a *Attachments) {
+func (b *blobStore) release(a *Attachments, now int64) {
 	if a == nil {
 		return
 	}
 	for i := range a.Program {
-		s.files.release(&a.Program[i].Content, s.Clock+spareTime)
+		b.files.release(&a.Program[i].Content, now+spareTime)
 	}
-	s.files.release(a.Shared, s.Clock+spareTime)
-	s.files.release(a.Input, 0)
+	b.files.release(a.Shared, now+spareTime)
+	b.files.release(a.Input, 0)
 }
 
 // holds reports whether a task holds attachments.
@@ -250,28 +251,28 @@ func (t *TaskRecord) lacksAttachments() bool { return t.Options != nil && t.Opti
 
 // releaseTask releases the attachments of a task, and reports whether it held any. The caller must store
 // or remove its record.
-func (s *State) releaseTask(t *TaskRecord) bool {
+func (b *blobStore) releaseTask(t *TaskRecord, now int64) bool {
 	if !t.holds() {
 		return false
 	}
-	s.release(t.Options.Attached)
+	b.release(t.Options.Attached, now)
 	t.Options.released = true
 	return true
 }
 
 // releaseJob is releaseTask for a job.
-func (s *State) releaseJob(j *Job) {
+func (b *blobStore) releaseJob(j *Job, now int64) {
 	if j.Attached != nil && !j.released {
-		s.release(j.Attached)
+		b.release(j.Attached, now)
 		j.released = true
 	}
 }
 
 // dropRepeatedInput removes the uploads of a submission that repeats a task which has released its input.
 // A job that is submitted again would otherwise reach the limits of uploads.
-func (s *State) dropRepeatedInput(t *TaskRecord, c *Submit) {
+func (b *blobStore) dropRepeatedInput(t *TaskRecord, c *Submit) {
 	if a := c.Options.attached(); a != nil && a.Input != nil && t.lacksAttachments() && sameAttachments(a, t.Options.Attached) {
-		s.chunks.endLeases(a.Input)
+		b.chunks.endLeases(a.Input)
 	}
 }
 
@@ -286,20 +287,20 @@ func (t *TaskRecord) OutputFiles() *chunk.Manifest {
 }
 
 // outputFilesAllowed checks the files in the report of a successful attempt.
-func (s *State) outputFilesAllowed(t *TaskRecord, m *chunk.Manifest) Result {
+func (b *blobStore) outputFilesAllowed(t *TaskRecord, m *chunk.Manifest) Result {
 	if m != nil && !t.Options.workKind().Has(kinds.KeptFiles) {
 		return refuse(Invalid, "a task of this kind cannot have output files")
 	}
-	return s.files.admit(m, "the output files", &newFiles{})
+	return b.files.admit(m, "the output files", &newFiles{})
 }
 
 // keepOutputFiles gives a task that succeeds its files, and releases its attachments.
-func (s *State) keepOutputFiles(t *TaskRecord, m *chunk.Manifest) {
+func (b *blobStore) keepOutputFiles(t *TaskRecord, m *chunk.Manifest, now int64) {
 	if m != nil {
-		s.files.hold(m)
+		b.files.hold(m)
 		t.Options.files = m
 	}
-	s.releaseTask(t)
+	b.releaseTask(t, now)
 }
 
 // decodeJobWork decodes the kind and the attachments of a job, and the OpenJob to which they belong.

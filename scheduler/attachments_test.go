@@ -170,7 +170,7 @@ func checkFiles(s *State) error {
 			}
 		}
 	}
-	for _, x := range s.files.spares {
+	for _, x := range s.blobs.files.spares {
 		held.add(&x.manifest)
 		if held[holdKey(x.id)].references > 1 {
 			return fmt.Errorf("a spare is in use")
@@ -181,8 +181,8 @@ func checkFiles(s *State) error {
 		want[h.manifest.Chunks[0]]++
 	}
 	s.rec.Scan("c/", "", func(key string, _ []byte) bool {
-		if h := chunk.Hash([]byte(key[2:])); s.chunks.leases[h] == nil {
-			n, _ := s.chunks.count(h)
+		if h := chunk.Hash([]byte(key[2:])); s.blobs.chunks.leases[h] == nil {
+			n, _ := s.blobs.chunks.count(h)
 			got[h] = n.refs
 		}
 		return true
@@ -390,7 +390,7 @@ func TestFullDisksLimitOutputFiles(t *testing.T) {
 func TestUploadsDoNotWaitForEachOther(t *testing.T) {
 	const workers, chunks = 5, 8
 	s := mustLoad(plainRecords{})
-	s.chunks.addLease(&lease{owner: "others", until: UploadLease, size: MaxUploadBytes - 2*chunks*chunk.MaxBytes})
+	s.blobs.chunks.addLease(&lease{owner: "others", until: UploadLease, size: MaxUploadBytes - 2*chunks*chunk.MaxBytes})
 	s.Step(&RaiseLevel{NewestLevel})
 	s.Step(uploadOf("exe"))
 	for i := range workers {
@@ -428,7 +428,7 @@ func TestAbandonedUploadsMakeRoom(t *testing.T) {
 		recent, next := uploadOf("recent"), &Upload{Owner: "w", Bytes: make([]byte, chunk.MaxBytes)}
 		recent.Owner = "w"
 		s.Step(recent)
-		s.chunks.addLease(&lease{hash: chunk.Hash{1}, owner: "w", until: second, size: MaxUploaderBytes - 100})
+		s.blobs.chunks.addLease(&lease{hash: chunk.Hash{1}, owner: "w", until: second, size: MaxUploaderBytes - 100})
 		if r := s.Step(next); r.Code != want || s.Needed(recent.Hash) {
 			t.Errorf("level %d: %v; the recent chunk is lost: %v", level, r, s.Needed(recent.Hash))
 		}

@@ -30,7 +30,7 @@ func (s *State) complete(c *Complete) Result {
 			rerun, rerunBy, r = s.keepChannelOrder(t, c.Condition)
 		}
 		if r.Code == OK && c.Status == Success && !rerun {
-			r = s.outputFilesAllowed(t, c.Files)
+			r = s.blobs.outputFilesAllowed(t, c.Files)
 			if r.Code == OK {
 				children, r = s.submitsAllowed(t, c.Submits)
 			}
@@ -80,7 +80,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			s.createTask(child, t, t.By)
 		}
 		t.LargeResult = c.LargeResult
-		s.keepOutputFiles(t, c.Files)
+		s.blobs.keepOutputFiles(t, c.Files, s.Clock)
 		s.finish(t, Succeeded, c.Outcome)
 	case Stopped:
 		s.finish(t, Cancelled, c.Outcome)
@@ -115,7 +115,7 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 		c.Outcome = nil
 		return refuse(Limit, "the outcome is over the limit of %d bytes", MaxOutcome)
 	}
-	if r := s.largeResultAllowed(c.LargeResult); r.Code != OK {
+	if r := s.blobs.largeResultAllowed(c.LargeResult, s.Level); r.Code != OK {
 		return r
 	}
 	switch {
@@ -132,7 +132,7 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 	if r := s.changeFits(n, &c.Delta); r.Code != OK {
 		return r
 	}
-	return s.chunks.deltaExists(&c.Delta)
+	return s.blobs.chunks.deltaExists(&c.Delta)
 }
 
 // snooze queues a running private task again after a wait in nanoseconds.
@@ -291,9 +291,9 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.placement.Leave(&t.placing)
 	s.uniqueKeys.release(t, false)
 	if t.Kind == PatchChunks {
-		s.chunks.unpinBody(t.Body)
+		s.blobs.chunks.unpinBody(t.Body)
 	}
-	s.chunks.pin(t.LargeResult)
+	s.blobs.chunks.pin(t.LargeResult)
 	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
 	switch st {
 	case Succeeded:

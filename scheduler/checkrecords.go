@@ -32,7 +32,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 	})
 	each("i/", func(_ string, b []byte) error {
 		it, _ := readItem(b)
-		return s.checkChunks(it.Manifest)
+		return s.blobs.chunks.checkComplete(it.Manifest)
 	})
 	held := s.liveHolds()
 	each("t/", func(_ string, b []byte) error {
@@ -41,7 +41,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 			return err
 		}
 		held.addTask(t)
-		return s.checkChunks(t.LargeResult)
+		return s.blobs.chunks.checkComplete(t.LargeResult)
 	})
 	each(checkpointPrefix, s.checkpoints.checkData)
 	each("h/", func(_ string, b []byte) error {
@@ -59,13 +59,13 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 			return fmt.Errorf("%d tasks, jobs and schedules hold these files, but the record has another number", h.references)
 		}
 		bytes += h.manifest.Size
-		return s.checkChunks(h.manifest)
+		return s.blobs.chunks.checkComplete(h.manifest)
 	})
-	for _, x := range s.files.spares {
-		each(spareKey(x.id), func(string, []byte) error { return s.checkChunks(&x.manifest) })
+	for _, x := range s.blobs.files.spares {
+		each(spareKey(x.id), func(string, []byte) error { return s.blobs.chunks.checkComplete(&x.manifest) })
 	}
-	if err == nil && (len(held) > 0 || bytes != s.files.bytes) {
-		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", fileBytesKey, s.files.bytes, bytes, len(held))
+	if err == nil && (len(held) > 0 || bytes != s.blobs.files.bytes) {
+		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", fileBytesKey, s.blobs.files.bytes, bytes, len(held))
 	}
 	return err
 }
@@ -113,19 +113,4 @@ func (s *State) liveHolds() holds {
 		h.add(x.Task.Options.attached().Manifests()...)
 	}
 	return h
-}
-
-// checkChunks returns an error unless the chunks of a value are complete. m can be nil.
-func (s *State) checkChunks(m *chunk.Manifest) error {
-	if m == nil {
-		return nil
-	}
-	var size uint64
-	for _, h := range m.Chunks {
-		size += uint64(len(s.Part(h)))
-	}
-	if size != m.Size {
-		return fmt.Errorf("the value has %d bytes, but its chunks have %d", m.Size, size)
-	}
-	return nil
 }

@@ -43,10 +43,6 @@ type chunkStore struct {
 	orphans     []chunk.Hash      // chunks that may have lost their last reference
 }
 
-func newChunkStore(rec Records) chunkStore {
-	return chunkStore{rec: rec, leases: map[chunk.Hash]*lease{}, uploaders: map[string]uint64{}}
-}
-
 func chunkKey(h chunk.Hash) string { return "p/" + string(h[:]) }
 func countKey(h chunk.Hash) string { return "c/" + string(h[:]) }
 func leaseKey(h chunk.Hash) string { return "l/" + string(h[:]) }
@@ -130,19 +126,6 @@ func (c *chunkStore) putCount(h chunk.Hash, n counted) {
 	c.rec.Put(countKey(h), wire.AppendUint(wire.AppendUint([]byte{recordVersion}, n.refs), n.size))
 }
 
-// upload stores a chunk. A worker never needs all of MaxUploaderBytes at once, so at this limit its oldest
-// chunks are those of attempts that have ended without a result. They make room. A report that still
-// needs one of them gets the answer Missing.
-func (s *State) upload(u *Upload) Result {
-	if len(u.Bytes) == 0 && s.Level >= StatedKinds {
-		return s.chunks.renew(u.Hash, s.Clock)
-	}
-	if s.Level >= StatedKinds && s.chunks.uploaders[u.Owner]+chunk.MaxBytes > MaxUploaderBytes && s.workers.get(u.Owner) != nil {
-		s.chunks.endOldestLeases(u.Owner)
-	}
-	return s.chunks.upload(u, s.Clock, s.uploadLimit(u.Owner))
-}
-
 // endedLeaseBytes is the room that endOldestLeases makes, so that few uploads examine all leases.
 const endedLeaseBytes = 32 << 20
 
@@ -158,26 +141,6 @@ func (c *chunkStore) endOldestLeases(owner string) {
 func (c *chunkStore) endLease(l *lease) {
 	c.removeLease(l)
 	c.orphans = append(c.orphans, l.hash)
-}
-
-// uploadLimit returns the bytes of unused chunks up to which the farm accepts a chunk of an uploader. Many
-// workers could fill MaxUploadBytes with the beginnings of their values, and then wait for each other. So
-// the worker that has sent the most can go beyond it.
-func (s *State) uploadLimit(owner string) uint64 {
-	busy := func(id string) bool {
-		w := s.workers.get(id)
-		return w != nil && w.Assigned() > 0 && !w.Silent()
-	}
-	if s.Level < StatedKinds || s.chunks.leasedBytes+chunk.MaxBytes <= MaxUploadBytes || !busy(owner) {
-		return MaxUploadBytes
-	}
-	own := s.chunks.uploaders[owner]
-	for id, sent := range s.chunks.uploaders { // only maxima
-		if (sent > own || sent == own && id < owner) && busy(id) {
-			return MaxUploadBytes
-		}
-	}
-	return MaxUploadBytes + MaxUploaderBytes
 }
 
 // upload stores a chunk, or extends the lease of an existing one. limit is the result of uploadLimit.
@@ -366,5 +329,20 @@ func (c *chunkStore) needed(h chunk.Hash, now int64) bool {
 
 // Renewable reports whether an Upload without bytes would extend the lease of a chunk.
 func (s *State) Renewable(h chunk.Hash) bool {
-	return s.Level >= StatedKinds && s.chunks.leases[h] != nil
+	return s.Level >= StatedKinds && s.blobs.chunks.leases[h] != nil
+}
+
+// checkComplete returns an error unless the chunks of a value are complete. m can be nil.
+func (c *chunkStore) checkComplete(m *chunk.Manifest) error {
+	if m == nil {
+		return nil
+	}
+	var size uint64
+	for _, h := range m.Chunks {
+		size += uint64(len(c.read(h)))
+	}
+	if size != m.Size {
+		return fmt.Errorf("the value has %d bytes, but its chunks have %d", m.Size, size)
+	}
+	return nil
 }

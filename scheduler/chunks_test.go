@@ -129,7 +129,7 @@ func recountBulk(b *bulk) error {
 		}
 		return true
 	})
-	if c, _ := b.chunks.count(b.hash); c.refs != refs {
+	if c, _ := b.blobs.chunks.count(b.hash); c.refs != refs {
 		return fmt.Errorf("%d references, counted %d", refs, c.refs)
 	}
 	return nil
@@ -196,12 +196,12 @@ func TestUploadLimits(t *testing.T) {
 		t.Errorf("the largest part: %v", r)
 	}
 	// Pretend that the worker has uploaded more.
-	s.chunks.uploaders["w"] += MaxUploaderBytes - chunk.MaxBytes - 100
+	s.blobs.chunks.uploaders["w"] += MaxUploaderBytes - chunk.MaxBytes - 100
 	if r := send("w", 100); r.Code != OK {
 		t.Errorf("as much as one may send: %v", r)
 	}
 	refused(send("w", 8), fmt.Sprint(MaxUploaderBytes))
-	s.chunks.leasedBytes = MaxUploadBytes - 100
+	s.blobs.chunks.leasedBytes = MaxUploadBytes - 100
 	if r := send("v", 100); r.Code != OK {
 		t.Errorf("as much as all may send: %v", r)
 	}
@@ -212,7 +212,7 @@ func TestUploadLimits(t *testing.T) {
 	}
 	refused(send("", 8), fmt.Sprint(MaxUploads))
 	s.Advance(UploadLease)
-	if k, size := s.Uploads(); k != 0 || size != 0 || len(s.chunks.uploaders) != 0 || len(s.settled()) != 1 {
+	if k, size := s.Uploads(); k != 0 || size != 0 || len(s.blobs.chunks.uploaders) != 0 || len(s.settled()) != 1 {
 		t.Errorf("when their time is over, %d of %d bytes are left", k, size)
 	}
 	if r := send("", 8); r.Code != OK || s.NextDeadline() != 2*UploadLease {
@@ -283,7 +283,7 @@ func TestHistoryInChunks(t *testing.T) {
 	if err := recountBulk(b); err != nil {
 		t.Error(err)
 	}
-	if c, _ := b.chunks.count(b.hash); c.refs != 1 {
+	if c, _ := b.blobs.chunks.count(b.hash); c.refs != 1 {
 		t.Errorf("%d references are left of a past that is over", c.refs)
 	}
 }
@@ -344,8 +344,8 @@ func checkParts(s *State) error {
 	there, stored, size := 0, 0, uint64(0)
 	owners := map[string]uint64{}
 	for _, p := range partPool {
-		c, ok := s.chunks.count(p.Hash)
-		l := s.chunks.leases[p.Hash]
+		c, ok := s.blobs.chunks.count(p.Hash)
+		l := s.blobs.chunks.leases[p.Hash]
 		wanted := refs[p.Hash] > 0 || l != nil
 		if ok != wanted || c.refs != refs[p.Hash] || (s.Part(p.Hash) != nil) != wanted || s.rec.Get(leaseKey(p.Hash)) != nil != (l != nil) {
 			return fmt.Errorf("part %q: %d references, counted %d, there %v, leased %v", p.Bytes, refs[p.Hash], c.refs, ok, l != nil)
@@ -366,8 +366,8 @@ func checkParts(s *State) error {
 	}
 	s.rec.Scan("p/", "", func(string, []byte) bool { stored++; return true })
 	s.rec.Scan("c/", "", func(string, []byte) bool { stored++; return true })
-	if n, bytes := s.Uploads(); stored != 2*there || n != s.chunks.leasesByEnd.Len() || bytes != size || !maps.Equal(owners, s.chunks.uploaders) {
-		return fmt.Errorf("%d records of %d parts; %d leases of %d bytes, counted %d %v of %d", stored, there, s.chunks.leasesByEnd.Len(), size, n, s.chunks.uploaders, bytes)
+	if n, bytes := s.Uploads(); stored != 2*there || n != s.blobs.chunks.leasesByEnd.Len() || bytes != size || !maps.Equal(owners, s.blobs.chunks.uploaders) {
+		return fmt.Errorf("%d records of %d parts; %d leases of %d bytes, counted %d %v of %d", stored, there, s.blobs.chunks.leasesByEnd.Len(), size, n, s.blobs.chunks.uploaders, bytes)
 	}
 	return nil
 }

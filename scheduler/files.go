@@ -166,6 +166,13 @@ func (f *fileStore) expireSpare() {
 	f.removeSpare(0)
 }
 
+// expireSpares removes the spares whose time is over, or all of them.
+func (f *fileStore) expireSpares(now int64, all bool) {
+	for len(f.spares) > 0 && (f.spares[0].until <= now || all) {
+		f.expireSpare()
+	}
+}
+
 // newFiles contains the values to which a command gives their first reference.
 type newFiles struct {
 	ids   []chunk.Hash
@@ -195,28 +202,5 @@ func (f *fileStore) admit(m *chunk.Manifest, of string, added *newFiles) Result 
 	return f.chunks.manifestExists(m, of)
 }
 
-// expireFiles removes the spares whose time is over, and all of them if the disks are full. Otherwise only
-// the end of a task lets older ones expire, but files are too large to wait for that.
-func (s *State) expireFiles() {
-	for n := 0; s.files.bytes > 0 && n < maxExpiredTasks && s.expireOldest(); n++ {
-	}
-	for f := &s.files; len(f.spares) > 0 && (f.spares[0].until <= s.Clock || s.full != ""); {
-		f.expireSpare()
-	}
-}
-
-// nextFileExpiry returns the log time at which expireFiles has work, or 0. Finished tasks expire in
-// steps of a minute, so that they need few log entries.
-func (s *State) nextFileExpiry() (at int64) {
-	const minute = 60 * second
-	if f := &s.finished; s.files.bytes > 0 && f.first < f.next {
-		at = max((f.min().at+Retention)/minute*minute+minute, s.Clock)
-	}
-	if spares := s.files.spares; len(spares) > 0 && (at == 0 || spares[0].until < at) {
-		at = spares[0].until
-	}
-	return at
-}
-
 // FileRoom returns the bytes of further programs and files that MaxFileBytes permits.
-func (s *State) FileRoom() uint64 { return MaxFileBytes - min(s.files.bytes, MaxFileBytes) }
+func (s *State) FileRoom() uint64 { return MaxFileBytes - min(s.blobs.files.bytes, MaxFileBytes) }

@@ -80,8 +80,8 @@ func (s *State) adds(c Command) bool {
 	case *OpenJob:
 		return s.Job(c.ID) == nil
 	case *Upload:
-		_, there := s.chunks.count(c.Hash)
-		return !there && !s.uploadsWhenFull(c.Owner)
+		_, there := s.blobs.chunks.count(c.Hash)
+		return !there && !s.blobs.uploadsWhenFull(c.Owner, &s.workers, s.Level)
 	case *Retry:
 		t := s.Task(c.ID)
 		return t != nil && t.State.Final() && t.State != Succeeded
@@ -99,12 +99,12 @@ const maxUploadBytesWhenFull = 64 << 20
 
 // uploadsWhenFull reports whether a farm with full disks accepts a chunk of an uploader. It accepts those of
 // running attempts, unless they may be output files that exceed the space that nodes keep for them.
-func (s *State) uploadsWhenFull(owner string) bool {
-	if s.Level < StatedKinds {
+func (b *blobStore) uploadsWhenFull(owner string, workers *workerList, level uint64) bool {
+	if level < StatedKinds {
 		return owner != ""
 	}
-	w := s.workers.get(owner)
-	return w != nil && (s.chunks.leasedBytes < maxUploadBytesWhenFull ||
+	w := workers.get(owner)
+	return w != nil && (b.chunks.leasedBytes < maxUploadBytesWhenFull ||
 		!slices.ContainsFunc(w.tasks, func(t *TaskRecord) bool { return t != nil && t.Options.workKind().Has(kinds.KeptFiles) }))
 }
 

@@ -161,7 +161,7 @@ func undoKey(ns string, version uint64) string {
 // addUndo stores the undo record of the newest version and removes the oldest one.
 func (s *State) addUndo(n *NamespaceRecord, u *undo) {
 	for i := range u.previous {
-		s.chunks.pin(u.previous[i].Manifest)
+		s.blobs.chunks.pin(u.previous[i].Manifest)
 	}
 	s.rec.Put(undoKey(n.Name, n.Version), u.record())
 	if n.Version > HistoryVersions {
@@ -178,7 +178,7 @@ func (s *State) addUndo(n *NamespaceRecord, u *undo) {
 
 func (s *State) unpinPrevious(u *undo) {
 	for i := range u.previous {
-		s.chunks.unpin(u.previous[i].Manifest)
+		s.blobs.chunks.unpin(u.previous[i].Manifest)
 	}
 }
 

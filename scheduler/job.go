@@ -205,7 +205,7 @@ func (s *State) openJob(c *OpenJob) Result {
 	if r := s.jobWorkAllowed(c); r.Code != OK {
 		return r
 	}
-	s.hold(c.Attached)
+	s.blobs.hold(c.Attached)
 	j := &Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	s.jobs[c.ID] = j
 	s.touchJob(j)
@@ -352,7 +352,7 @@ func (s *State) endJob(j *Job) {
 	}
 	s.countLostResults(j)
 	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
-		s.releaseJob(j)
+		s.blobs.releaseJob(j, s.Clock)
 	}
 	j.Finished = max(s.Clock, 1)
 	delete(s.jobs, j.ID)

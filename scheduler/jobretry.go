@@ -353,7 +353,7 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	owed := mustUnfinished(key, s.rec.Get(key)).Owed
 	onlyUnfolded := s.OnlyUnfolded(t)
 	s.checkpoints.remove(t.ID)
-	if s.releaseTask(t) {
+	if s.blobs.releaseTask(t, s.Clock) {
 		s.rec.Put("t/"+t.ID, s.record(t))
 	}
 	if !onlyUnfolded {

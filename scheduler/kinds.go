@@ -76,7 +76,7 @@ func (s *State) mayPassKind(t *TaskRecord, c *Submit) Result {
 	case parent != k || !k.Has(kinds.Executables):
 		return refuse(Denied, "a task of the kind %s cannot submit %s", parent.Name, k.Name.Plural())
 	}
-	if own, asked := s.AttachmentsOf(t), s.attachmentsFor(c); own == nil || asked == nil ||
+	if own, asked := s.AttachmentsOf(t), c.attachmentsIn(s.jobs[c.Job]); own == nil || asked == nil ||
 		!sameAttachments(&Attachments{Program: own.Program}, &Attachments{Program: asked.Program}) {
 		return refuse(Denied, "a program can submit only its own functions")
 	}

@@ -40,18 +40,18 @@ func decodeLargeResult(r *wire.Reader) (Command, error) {
 }
 
 // largeResultAllowed checks the large result of a report.
-func (s *State) largeResultAllowed(m *chunk.Manifest) Result {
+func (b *blobStore) largeResultAllowed(m *chunk.Manifest, level uint64) Result {
 	switch {
 	case m == nil:
 		return Result{Code: OK}
-	case s.Level < LargeResults:
+	case level < LargeResults:
 		return refuse(Invalid, "the worker reported a large result, which this farm cannot store yet")
 	case m.Size > MaxResultBytes:
 		return refuse(Limit, "the result has %d bytes, the limit is %d", m.Size, MaxResultBytes)
 	case len(m.Chunks) == 0:
 		return refuse(Invalid, "the large result has no chunks")
 	}
-	return s.chunks.manifestExists(m, "the result")
+	return b.chunks.manifestExists(m, "the result")
 }
 
 // retainedBytes returns the size that a finished task has for the limits of retention.

@@ -142,17 +142,17 @@ func (s *State) change(n *NamespaceRecord, task string, c *Delta) {
 			u.addPrevious(old)
 			s.rec.Delete(itemKey(n.Name, k))
 			s.countItem(n, &old, -1)
-			s.chunks.unpin(old.Manifest)
+			s.blobs.chunks.unpin(old.Manifest)
 			n.Cleared = n.Version
 		}
 	}
 	for i := range c.Put {
 		it := &c.Put[i]
-		s.chunks.pin(it.Manifest)
+		s.blobs.chunks.pin(it.Manifest)
 		old, _, there := s.item(n.Name, it.Key)
 		if there {
 			s.countItem(n, &old, -1)
-			s.chunks.unpin(old.Manifest)
+			s.blobs.chunks.unpin(old.Manifest)
 		} else {
 			old = Item{Key: it.Key}
 		}
@@ -261,7 +261,7 @@ func (s *State) clearNamespace(n *NamespaceRecord) {
 		s.rec.Delete(k)
 	}
 	for i := range held {
-		s.chunks.unpin(held[i].Manifest)
+		s.blobs.chunks.unpin(held[i].Manifest)
 	}
 	n.Version, n.Items, n.Bytes, n.ChunkedBytes, n.Cleared = 0, 0, 0, 0, 0
 	n.Worker, n.Incarnation = "", 0

@@ -157,15 +157,15 @@ func (s *State) UniqueHolder(key string) string {
 }
 
 // Part returns the bytes of a chunk, or nil if it does not exist.
-func (s *State) Part(h chunk.Hash) []byte { return s.chunks.read(h) }
+func (s *State) Part(h chunk.Hash) []byte { return s.blobs.chunks.read(h) }
 
 // Needed reports whether a client must send a chunk before it refers to it. This is the case if
 // the chunk does not exist or may soon expire.
-func (s *State) Needed(h chunk.Hash) bool { return s.chunks.needed(h, s.Clock) }
+func (s *State) Needed(h chunk.Hash) bool { return s.blobs.chunks.needed(h, s.Clock) }
 
 // Uploads returns the number and the bytes of the chunks without references.
 func (s *State) Uploads() (parts int, bytes uint64) {
-	return len(s.chunks.leases), s.chunks.leasedBytes
+	return len(s.blobs.chunks.leases), s.blobs.chunks.leasedBytes
 }
 
 // Queues returns all queues that have live tasks, settings or parked tasks, by name. It returns

@@ -83,8 +83,8 @@ func (s *State) expireOldest() bool {
 		s.observe().Removed(l.id, l.at)
 		s.rec.Delete(l.key())
 	case l.kind == listedJob:
-		if s.files.bytes > 0 {
-			s.releaseJob(s.Job(l.id))
+		if s.blobs.files.bytes > 0 {
+			s.blobs.releaseJob(s.Job(l.id), s.Clock)
 		}
 		s.rec.Delete(l.key())
 	}
@@ -129,6 +129,27 @@ func (s *State) expireKept() {
 	}
 }
 
+// expireFiles removes the spares whose time is over, and all of them if the disks are full. Otherwise only
+// the end of a task lets older ones expire, but files are too large to wait for that.
+func (s *State) expireFiles() {
+	for n := 0; s.blobs.files.bytes > 0 && n < maxExpiredTasks && s.expireOldest(); n++ {
+	}
+	s.blobs.files.expireSpares(s.Clock, s.full != "")
+}
+
+// nextFileExpiry returns the log time at which expireFiles has work, or 0. Finished tasks expire in
+// steps of a minute, so that they need few log entries.
+func (s *State) nextFileExpiry() (at int64) {
+	const minute = 60 * second
+	if f := &s.finished; s.blobs.files.bytes > 0 && f.first < f.next {
+		at = max((f.min().at+Retention)/minute*minute+minute, s.Clock)
+	}
+	if spares := s.blobs.files.spares; len(spares) > 0 && (at == 0 || spares[0].until < at) {
+		at = spares[0].until
+	}
+	return at
+}
+
 // neededExtension is the extension of the retention period for a task that is still needed, in
 // nanoseconds.
 const neededExtension = 60 * second
@@ -164,14 +185,14 @@ func (s *State) removeFinished(id string) *TaskRecord {
 // releaseFinished removes the checkpoints, attachments and output files of a removed task.
 func (s *State) releaseFinished(t *TaskRecord) {
 	s.checkpoints.remove(t.ID)
-	s.releaseTask(t)
-	s.files.release(t.OutputFiles(), 0)
+	s.blobs.releaseTask(t, s.Clock)
+	s.blobs.files.release(t.OutputFiles(), 0)
 }
 
 // deleteFinished removes the record and the large result of a finished task.
 func (s *State) deleteFinished(t *TaskRecord) {
 	s.observe().Removed(t.ID, t.Finished)
-	s.chunks.unpin(t.LargeResult)
+	s.blobs.chunks.unpin(t.LargeResult)
 	s.rec.Delete("t/" + t.ID)
 }
 

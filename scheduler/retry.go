@@ -49,7 +49,7 @@ func (s *State) retry(c *Retry) Result {
 	}
 	s.renewDeadline(t)
 	if t.Kind == PatchChunks {
-		s.chunks.pinBody(t.Body)
+		s.blobs.chunks.pinBody(t.Body)
 	}
 	if c.Request != "" {
 		t.options().request = c.Request
@@ -107,7 +107,7 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 	}
 	if t.Kind == PatchChunks {
 		x, err := DecodeDelta(t.Body)
-		if err != nil || s.chunks.deltaExists(&x).Code != OK {
+		if err != nil || s.blobs.chunks.deltaExists(&x).Code != OK {
 			return refuse(Conflict, "the large values of task %s are no longer kept: set them again", t.ID)
 		}
 	}

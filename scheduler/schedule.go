@@ -266,9 +266,9 @@ func (s *State) putSchedule(c *PutSchedule) Result {
 	if t.Options != nil {
 		t.Options = t.Options.clone()
 	}
-	s.hold(t.Options.attached())
+	s.blobs.hold(t.Options.attached())
 	if old != nil {
-		s.release(old.Task.Options.attached())
+		s.blobs.release(old.Task.Options.attached(), s.Clock)
 	}
 	x.Task, x.By = &t, s.actor
 	s.schedules.put(x)
@@ -320,7 +320,7 @@ func (s *State) changeSchedule(c *ChangeSchedule) Result {
 		s.schedules.put(x)
 	case Remove:
 		s.schedules.remove(x)
-		s.release(x.Task.Options.attached())
+		s.blobs.release(x.Task.Options.attached(), s.Clock)
 	case RunNow:
 		return s.runNow(x, c.ID)
 	case HandOver:

@@ -80,8 +80,7 @@ type State struct {
 	actor   string // token of the command that Step is applying, or empty
 
 	uniqueKeys   uniqueKeys
-	chunks       chunkStore
-	files        fileStore
+	blobs        blobStore
 	checkpoints  checkpointList
 	schedules    scheduleList
 	dependencies dependencies
@@ -123,7 +122,7 @@ func Load(rec Records) (*State, error) {
 	s := &State{
 		rec:          rec,
 		uniqueKeys:   uniqueKeys{rec: rec},
-		chunks:       newChunkStore(rec),
+		blobs:        newBlobStore(rec),
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		dependencies: newDependencies(),
@@ -142,7 +141,7 @@ func Load(rec Records) (*State, error) {
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
 	}
-	s.Level, s.files = FirstLevel, fileStore{rec: rec, chunks: &s.chunks}
+	s.Level = FirstLevel
 	var err error
 	each := func(prefix string, fn func([]byte) error) {
 		if err != nil {
@@ -181,8 +180,8 @@ func Load(rec Records) (*State, error) {
 	each("n/", s.loadNamespace)
 	each(droppedKey, s.loadDropped)
 	each("j/", s.loadJob)
-	each("l/", s.chunks.load)
-	each(sparePrefix, s.files.loadSpare)
+	each("l/", s.blobs.chunks.load)
+	each(sparePrefix, s.blobs.files.loadSpare)
 	each("k/", s.kept.load)
 	each(checkpointPrefix, s.checkpoints.load)
 	each("s/", s.schedules.load)
@@ -222,7 +221,7 @@ func (s *State) loadTotals() (err error) {
 	if err := s.uniqueKeys.load(); err != nil {
 		return fmt.Errorf("record \"U\": %w", err)
 	}
-	if s.files.bytes, err = readNumber(s.rec.Get(fileBytesKey)); err != nil {
+	if s.blobs.files.bytes, err = readNumber(s.rec.Get(fileBytesKey)); err != nil {
 		return fmt.Errorf("record %q: %w", fileBytesKey, err)
 	}
 	return nil

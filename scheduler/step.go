@@ -86,10 +86,10 @@ func (s *State) Advance(now int64) {
 	s.failOverdue()
 	s.expireKept()
 	s.expireFiles()
-	s.chunks.expire(s.Clock)
+	s.blobs.chunks.expire(s.Clock)
 	s.foldMore()
 	s.assignReady()
-	s.chunks.removeOrphans()
+	s.blobs.chunks.removeOrphans()
 }
 
 // startDelayed queues the delayed tasks whose time has come.
@@ -125,8 +125,8 @@ func (s *State) NextDeadline() (at int64) {
 	if t := s.delayed.first(); t != nil {
 		next(t.NotBefore)
 	}
-	if s.chunks.leasesByEnd.Len() > 0 {
-		next(s.chunks.leasesByEnd.Min().until)
+	if s.blobs.chunks.leasesByEnd.Len() > 0 {
+		next(s.blobs.chunks.leasesByEnd.Min().until)
 	}
 	if s.deadlines.Len() > 0 {
 		next(s.deadlines.Min().Options.Deadline)
@@ -183,7 +183,7 @@ func (s *State) Step(c Command) Result {
 	case *FoundCluster:
 		r = s.foundCluster(c)
 	case *Upload:
-		r = s.upload(c)
+		r = s.blobs.upload(c, &s.workers, s.Clock, s.Level)
 	case *SetQueue:
 		r = s.queues.setQueue(c, s.actor)
 	case *Retry:
@@ -216,7 +216,7 @@ func (s *State) Step(c Command) Result {
 		s.reviewPlacesAfter(c)
 	}
 	s.assignReady()
-	s.chunks.removeOrphans()
+	s.blobs.chunks.removeOrphans()
 	return r
 }
 

@@ -11,7 +11,7 @@ func (s *State) submit(c *Submit, by string) Result {
 		return s.continueReservation(s.tasks[c.ID], c.Body)
 	}
 	if t := s.Task(c.ID); t != nil {
-		s.dropRepeatedInput(t, c)
+		s.blobs.dropRepeatedInput(t, c)
 		return Result{Code: Duplicate, Order: t.Order}
 	}
 	c = s.withProgram(c, nil)
@@ -42,7 +42,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	}
 	s.setTimes(t)
 	if c.Kind == PatchChunks {
-		s.chunks.pinBody(t.Body)
+		s.blobs.chunks.pinBody(t.Body)
 	}
 	if c.Job != "" {
 		j := s.jobs[c.Job]
@@ -81,8 +81,10 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 			return r
 		}
 	}
+	var j *Job
 	if c.Job != "" {
-		switch j := s.jobs[c.Job]; {
+		j = s.jobs[c.Job]
+		switch {
 		case j == nil:
 			return refuse(NotFound, "there is no open job %s", c.Job)
 		case j.Sealed && (parent == nil || parent.Job != c.Job):
@@ -98,9 +100,9 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 		return r
 	}
 	if c.Kind == PatchChunks {
-		return firstRefusal(s.attachmentsAllowed(c, b), s.patchAllowed(c))
+		return firstRefusal(s.blobs.attachmentsAllowed(c, j, b), s.blobs.patchAllowed(c))
 	}
-	return s.attachmentsAllowed(c, b)
+	return s.blobs.attachmentsAllowed(c, j, b)
 }
 
 // uniqueAllowed checks that no task holds a unique key. Otherwise the result has the code
@@ -117,19 +119,6 @@ func (s *State) uniqueAllowed(u *UniqueKey) Result {
 		return refuse(Limit, "%d unique keys are held, which is the limit", s.uniqueKeys.held)
 	}
 	return Result{Code: OK}
-}
-
-// patchAllowed checks a patch with items in chunks when it is submitted. The waiting task then
-// keeps the chunks.
-func (s *State) patchAllowed(c *Submit) Result {
-	x, err := DecodeDelta(c.Body)
-	if err != nil {
-		return refuse(Invalid, "the patch is malformed")
-	}
-	if r := x.check(MaxImportBytes); r.Code != OK {
-		return r
-	}
-	return s.chunks.deltaExists(&x)
 }
 
 // maxLive returns the greatest number of tasks that are not final.
@@ -184,7 +173,7 @@ func (s *State) Room(queue, namespace string) int {
 // addTask makes a new task live.
 func (s *State) addTask(t *TaskRecord) {
 	t.Submitted = s.Clock
-	s.hold(t.Options.attached())
+	s.blobs.hold(t.Options.attached())
 	s.makeLive(t)
 }
 

@@ -198,7 +198,7 @@ func (p *player) do() (out []string) {
 	case "parts":
 		return p.parts()
 	case "files":
-		return []string{fmt.Sprintf("%d bytes of files, %d spares with %d bytes", MaxFileBytes-p.s.FileRoom(), len(p.s.files.spares), p.s.files.spareBytes)}
+		return []string{fmt.Sprintf("%d bytes of files, %d spares with %d bytes", MaxFileBytes-p.s.FileRoom(), len(p.s.blobs.files.spares), p.s.blobs.files.spareBytes)}
 	case "queues":
 		return p.queues()
 	case "next":
@@ -336,9 +336,9 @@ func (f fields) attachments() *Attachments {
 func (p *player) parts() (out []string) {
 	p.s.rec.Scan("p/", "", func(k string, rec []byte) bool {
 		h := chunk.Hash([]byte(k[2:]))
-		c, _ := p.s.chunks.count(h)
+		c, _ := p.s.blobs.chunks.count(h)
 		text := fmt.Sprintf("%s: %d references", rec[1:], c.refs)
-		if l := p.s.chunks.leases[h]; l != nil {
+		if l := p.s.blobs.chunks.leases[h]; l != nil {
 			text += fmt.Sprintf(", kept until %v for %q", float64(l.until)/float64(second), l.owner)
 		}
 		out = append(out, text)

@@ -69,7 +69,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "hoard", what: "the farm keeps the files of a dropped task", promise: "resource usage", scenario: "files",
-		edits: []edit{{"scheduler/retention.go", "s.files.release(t.OutputFiles(), 0)", ""}},
+		edits: []edit{{"scheduler/retention.go", "s.blobs.files.release(t.OutputFiles(), 0)", ""}},
 	},
 	{
 		name: "dropped", what: "a new leader does not send earlier assignments", promise: "goes on", scenario: "upgrades",
@@ -89,7 +89,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "twice", what: "a repeated request runs again after the first one ended", promise: "exactly once", scenario: "nodes",
-		edits: []edit{{"scheduler/submit.go", "	if t := s.Task(c.ID); t != nil {\n		s.dropRepeatedInput(t, c)", "	if t := s.tasks[c.ID]; t != nil {\n		s.dropRepeatedInput(t, c)"}},
+		edits: []edit{{"scheduler/submit.go", "	if t := s.Task(c.ID); t != nil {\n		s.blobs.dropRepeatedInput(t, c)", "	if t := s.tasks[c.ID]; t != nil {\n		s.blobs.dropRepeatedInput(t, c)"}},
 	},
 	{
 		name: "unique", what: "a lost worker releases the unique key of its task", promise: "unique key", scenario: "queues",

@@ -291,14 +291,14 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 `,
 		``}}, []string{"job"}, "1"},
 	{"a finished task does not keep its large result", false, []edit{{"scheduler/attempt.go",
-		`	s.chunks.pin(t.LargeResult)
+		`	s.blobs.chunks.pin(t.LargeResult)
 `,
 		``}, {"scheduler/retention.go",
-		`	s.chunks.unpin(t.LargeResult)
+		`	s.blobs.chunks.unpin(t.LargeResult)
 `,
 		``}}, []string{"chunks"}, "1"},
 	{"the large result of a removed task is never deleted", false, []edit{{"scheduler/retention.go",
-		`	s.chunks.unpin(t.LargeResult)
+		`	s.blobs.chunks.unpin(t.LargeResult)
 `,
 		``}}, []string{"chunks"}, "1"},
 	{"a worker does not repeat its reports to a new leader", false, []edit{{"internal/agent/attempts/tracker.go",
