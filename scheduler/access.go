@@ -6,50 +6,6 @@ import (
 	"farm/internal/wire"
 )
 
-// Stamp identifies one content of a namespace. The version alone does not, because it begins again
-// after a Drop. Both numbers are 0 if the namespace does not exist.
-type Stamp struct {
-	Namespace string
-	Version   uint64
-	Changed   int64 // NamespaceRecord.Changed
-}
-
-// Stamp returns the stamp of the current content of a namespace.
-func (s *State) Stamp(name string) Stamp {
-	if n := s.namespaces[name]; n != nil && n.Exists() {
-		return Stamp{name, n.Version, n.Changed}
-	}
-	return Stamp{Namespace: name}
-}
-
-// droppedKey is the record with the greatest NamespaceRecord.Changed of a namespace that was dropped
-// while the clock stood still. Later changes get a greater value, so that no stamp occurs twice.
-const droppedKey = "X"
-
-func (s *State) noteDrop(n *NamespaceRecord) {
-	if s.Level >= Transactions && n.Changed >= s.changeTime() {
-		s.dropped = n.Changed
-		s.rec.Put(droppedKey, wire.AppendInt([]byte{recordVersion}, s.dropped))
-	}
-}
-
-func (s *State) loadDropped(b []byte) error {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != recordVersion {
-		return &VersionError{"drop record", v, recordVersion}
-	}
-	s.dropped = r.Int()
-	return r.Done()
-}
-
-// changeTime returns the value of NamespaceRecord.Changed for a change that happens now.
-func (s *State) changeTime() int64 {
-	if s.dropped == 0 {
-		return s.Clock
-	}
-	return max(s.Clock, s.dropped+1)
-}
-
 // Write is the change of one namespace in a transaction.
 type Write struct {
 	Namespace string
@@ -155,48 +111,31 @@ func (s *State) accessAllowed(t *TaskRecord, a *Access) Result {
 	return Result{Code: OK}
 }
 
-// Outdated returns the first namespace that has changed since it was read, or "".
-func (s *State) Outdated(reads []Stamp) string {
-	for _, r := range reads {
-		if s.Stamp(r.Namespace) != r {
-			return r.Namespace
-		}
-	}
-	return ""
-}
-
 // conflict returns a namespace that keeps a task from committing, or "". A task can write to a
 // namespace without a place in its line if the line is empty.
-func (s *State) conflict(t *TaskRecord, a *Access) string {
+func (d *namespaceStore) conflict(t *TaskRecord, a *Access) string {
 	for i := range a.Writes {
 		w := &a.Writes[i]
-		if first := s.Head(w.Namespace); first != nil && first != t {
+		if first := d.head(w.Namespace); first != nil && first != t {
 			return w.Namespace
 		}
 	}
-	return s.Outdated(a.Reads)
-}
-
-func (s *State) namespaceOrEmpty(name string) *NamespaceRecord {
-	if n := s.namespaces[name]; n != nil {
-		return n
-	}
-	return &NamespaceRecord{Name: name}
+	return d.outdated(a.Reads)
 }
 
 // writesFit checks that the state has room for the writes, and has their chunks.
-func (s *State) writesFit(a *Access) Result {
-	count := len(s.namespaces)
+func (d *namespaceStore) writesFit(a *Access) Result {
+	count := len(d.byName)
 	for i := range a.Writes {
 		w := &a.Writes[i]
-		if s.namespaces[w.Namespace] == nil {
+		if d.byName[w.Namespace] == nil {
 			count++
 		}
-		n := s.namespaceOrEmpty(w.Namespace)
+		n := d.getOrEmpty(w.Namespace)
 		if !n.Exists() && count > MaxNamespaces {
 			return refuse(Limit, "there are %d namespaces, which is the limit", MaxNamespaces)
 		}
-		if r := firstRefusal(s.changeFits(n, &w.Delta), s.blobs.chunks.deltaExists(&w.Delta)); r.Code != OK {
+		if r := firstRefusal(d.changeFits(n, &w.Delta), d.chunks.deltaExists(&w.Delta)); r.Code != OK {
 			return r
 		}
 	}
@@ -207,7 +146,7 @@ func (s *State) writesFit(a *Access) Result {
 func (s *State) applyWrites(t *TaskRecord, a *Access) {
 	for i := range a.Writes {
 		if w := &a.Writes[i]; !w.Delta.Empty() {
-			s.change(s.openNamespace(w.Namespace), t.ID, &w.Delta)
+			s.change(s.namespaces.open(w.Namespace, s.Clock), t.ID, &w.Delta)
 		}
 	}
 	t.addImports(a)
@@ -223,10 +162,10 @@ func (s *State) commit(t *TaskRecord) Result {
 	if r := s.accessAllowed(t, a); r.Code != OK {
 		return r
 	}
-	if name := s.conflict(t, a); name != "" {
+	if name := s.namespaces.conflict(t, a); name != "" {
 		return refuse(Conflict, "namespace %s was changed meanwhile", name)
 	}
-	if r := s.writesFit(a); r.Code != OK {
+	if r := s.namespaces.writesFit(a); r.Code != OK {
 		return r
 	}
 	s.applyWrites(t, a)

@@ -63,7 +63,7 @@ func (s *State) assignCandidates() (barred bool) {
 			break
 		}
 		t := next.Owner.(*TaskRecord)
-		n := s.namespaces[t.Home()]
+		n := s.namespaces.get(t.Home())
 		switch w := s.placement.Take(next, placement.Preference{Holder: s.workers.holder(n), Alone: t.suspect(s.Level)}); {
 		case w == nil:
 		case !s.mayReceiveInputs(w.Owner.(*Worker), t):
@@ -115,7 +115,7 @@ func (s *State) placeNamespace(n *NamespaceRecord, w *Worker) {
 		s.Epoch++
 		n.Epoch = s.Epoch
 		n.Worker, n.Incarnation = w.ID, w.Incarnation
-		s.touchNamespace(n)
+		s.namespaces.touch(n)
 	}
 	s.assignMore(n)
 }
@@ -161,7 +161,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	t.setStarted(s.Clock)
 	t.Usage = AttemptUsage{}
 	if t.Home() != "" {
-		t.Epoch = s.namespaces[t.Namespace].Epoch
+		t.Epoch = s.namespaces.get(t.Namespace).Epoch
 	}
 	s.placement.Book(s.workers.attach(t, w, shared, s.Level))
 	s.uniqueKeys.release(t, true)

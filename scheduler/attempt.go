@@ -5,7 +5,7 @@ func (s *State) complete(c *Complete) Result {
 	if t == nil || t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {
 		return refuse(Stale, "attempt %d of task %s is not the current one", c.Attempt, c.Task)
 	}
-	n := s.namespaces[t.Home()]
+	n := s.namespaces.get(t.Home())
 	if n != nil && (n.tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion) {
 		// The attempt is current, but it did not start from the current version of the
 		// namespace. The task runs again, and this attempt does not count as a failure.
@@ -17,7 +17,7 @@ func (s *State) complete(c *Complete) Result {
 			s.revokeTransaction(t)
 			return refuse(Stale, "attempt %d of task %s did not begin from the current versions of its namespaces", c.Attempt, c.Task)
 		}
-		s.completeStamps(t, c.Access)
+		s.namespaces.completeStamps(t, c.Access)
 	}
 	r := s.completeAllowed(c, n)
 	cause, parts := r.Detail, c.Parts
@@ -129,7 +129,7 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 	if r := c.Delta.check(MaxDeltaBytes); r.Code != OK {
 		return r
 	}
-	if r := s.changeFits(n, &c.Delta); r.Code != OK {
+	if r := s.namespaces.changeFits(n, &c.Delta); r.Code != OK {
 		return r
 	}
 	return s.blobs.chunks.deltaExists(&c.Delta)
@@ -213,7 +213,7 @@ func (s *State) unassign(t *TaskRecord) {
 	}
 	series := t.series()
 	shared := len(series) > 1
-	if n := s.namespaces[t.Home()]; n != nil {
+	if n := s.namespaces.get(t.Home()); n != nil {
 		n.running--
 		shared = n.running > 0
 	}
@@ -234,7 +234,7 @@ func (s *State) requeue(t *TaskRecord) {
 	s.unassign(t)
 	t.State = Queued
 	s.touch(t)
-	if n := s.namespaces[t.Home()]; n != nil {
+	if n := s.namespaces.get(t.Home()); n != nil {
 		n.sortRequeued()
 	}
 }
@@ -254,7 +254,7 @@ func (s *State) requeueWithSuccessors(t *TaskRecord) {
 		s.enqueue(t)
 		return
 	}
-	n := s.namespaces[t.Home()]
+	n := s.namespaces.get(t.Home())
 	for n.running > 0 && n.tasks[n.running-1] != t {
 		s.revoke(n.tasks[n.running-1])
 	}
@@ -275,7 +275,7 @@ func (s *State) revokeNamespace(n *NamespaceRecord) {
 		s.revoke(n.tasks[n.running-1])
 	}
 	n.Worker, n.Incarnation = "", 0
-	s.touchNamespace(n)
+	s.namespaces.touch(n)
 	s.enqueueNamespace(n)
 }
 
@@ -337,7 +337,7 @@ func (s *State) dequeue(t *TaskRecord) {
 		s.leavePlaces(t)
 		return
 	}
-	n := s.namespaces[t.Home()]
+	n := s.namespaces.get(t.Home())
 	if t.isDelayed() {
 		s.delayed.remove(t)
 		if !s.inBackoff(t) {

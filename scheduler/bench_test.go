@@ -23,7 +23,7 @@ func BenchmarkStep(b *testing.B) {
 				s.Advance(int64(i))
 				s.Step(&Submit{ID: id, Namespace: ns, Kind: Run, Body: body})
 				c := &Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: Success, Outcome: body, Duration: 1e6}
-				if n := s.namespaces[ns]; n != nil {
+				if n := s.namespaces.get(ns); n != nil {
 					c.Epoch, c.BaseVersion, c.Delta.Put = n.Epoch, n.Version, []Item{{Key: "x", Value: body}}
 				}
 				s.Step(c)

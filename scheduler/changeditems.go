@@ -15,16 +15,16 @@ type VersionItems struct {
 	Partial bool
 }
 
-// ChangedItems returns up to limit items for each version in History.
-func (s *State) ChangedItems(ns string, limit int) []VersionItems {
+// changedItems returns up to limit items for each kept version.
+func (d *namespaceStore) changedItems(ns string, limit int) []VersionItems {
 	var out []VersionItems
 	var current map[uint64][]ChangedItem
 	absent := map[string]bool{} // for items that later versions changed: whether they were absent before
-	for _, version := range s.History(ns) {
-		u, v := s.undoOf(ns, version.Number), VersionItems{Version: version}
+	for _, version := range d.history(ns) {
+		u, v := d.undoOf(ns, version.Number), VersionItems{Version: version}
 		if !u.complete {
 			if current == nil {
-				current = s.itemsByVersion(ns, version.Number-min(version.Number, HistoryVersions))
+				current = d.itemsByVersion(ns, version.Number-min(version.Number, HistoryVersions))
 			}
 			v.Items = current[version.Number]
 			v.Partial = len(v.Items) < u.changed
@@ -38,7 +38,7 @@ func (s *State) ChangedItems(ns string, limit int) []VersionItems {
 			removed, known := absent[it.Key]
 			absent[it.Key] = it.Value == nil && it.Manifest == nil
 			if len(v.Items) <= limit {
-				removed = removed || !known && s.rec.Get(itemKey(ns, it.Key)) == nil
+				removed = removed || !known && d.rec.Get(itemKey(ns, it.Key)) == nil
 				v.Items = append(v.Items, ChangedItem{it.Key, absent[it.Key], removed && version.Restorable})
 			}
 		}
@@ -51,8 +51,8 @@ func (s *State) ChangedItems(ns string, limit int) []VersionItems {
 }
 
 // itemsByVersion groups the items that changed after version since by their last change.
-func (s *State) itemsByVersion(ns string, since uint64) map[uint64][]ChangedItem {
+func (d *namespaceStore) itemsByVersion(ns string, since uint64) map[uint64][]ChangedItem {
 	out := map[uint64][]ChangedItem{}
-	s.StoredItems(ns, since, func(it Item, v uint64) { out[v] = append(out[v], ChangedItem{Key: it.Key}) })
+	d.eachItem(ns, since, func(it Item, v uint64) { out[v] = append(out[v], ChangedItem{Key: it.Key}) })
 	return out
 }

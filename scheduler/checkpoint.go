@@ -102,13 +102,13 @@ func (s *State) checkpointBasis(a *CheckpointAccess) (basis chunk.Hash, r Result
 		return basis, refuse(Stale, "attempt %d of task %.200s is not the current one", a.Attempt, a.Task)
 	}
 	b := wire.AppendBytes(nil, a.Basis)
-	switch n := s.namespaces[t.Home()]; {
+	switch n := s.namespaces.get(t.Home()); {
 	case t.InAdvance() && s.follows(t):
 		return basis, refuse(Conflict, "earlier transactions with the namespaces of task %s have not ended", a.Task)
 	case t.InAdvance() && !t.continuesSeries(a.BaseVersion):
 		return basis, refuse(Stale, "attempt %d of task %s did not begin from the current versions of its namespaces", a.Attempt, a.Task)
 	case t.InAdvance():
-		b = wire.AppendBytes(nil, s.completeBasis(t, a.Basis))
+		b = wire.AppendBytes(nil, s.namespaces.completeBasis(t, a.Basis))
 	case n == nil:
 	case n.tasks[0] != t: // the attempt builds on changes that the farm can still refuse
 		return basis, refuse(Conflict, "earlier tasks of namespace %s have not ended", n.Name)

@@ -19,7 +19,7 @@ func newCheckpointScene(t *testing.T) *scene {
 func (s *scene) access(id string) CheckpointAccess {
 	t := s.wantState(id, Running)
 	a := CheckpointAccess{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation}
-	if n := s.namespaces[t.Home()]; n != nil {
+	if n := s.namespaces.get(t.Home()); n != nil {
 		a.Epoch, a.BaseVersion = n.Epoch, n.Version
 	}
 	return a

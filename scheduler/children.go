@@ -173,7 +173,7 @@ type batch struct {
 }
 
 func newBatch(s *State) *batch {
-	return &batch{s: s, live: len(s.tasks), namespaces: len(s.namespaces), queued: map[string]int{}, taken: map[string]*Submit{}, needs: map[string]bool{},
+	return &batch{s: s, live: len(s.tasks), namespaces: s.namespaces.count(), queued: map[string]int{}, taken: map[string]*Submit{}, needs: map[string]bool{},
 		queues: map[string]bool{}, keys: map[string]bool{}, holders: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{}}
 }
 
@@ -219,7 +219,7 @@ func (b *batch) add(c *Submit) Result {
 		return Result{Code: OK}
 	}
 	b.queued[c.Namespace]++
-	n := b.s.namespaces[c.Namespace]
+	n := b.s.namespaces.get(c.Namespace)
 	if n == nil {
 		if b.queued[c.Namespace] == 1 {
 			b.namespaces++

@@ -92,11 +92,11 @@ func TestReportLimits(t *testing.T) {
 		"depth":      {submits: many(1, 0, ""), full: func(s *State) { s.tasks["a"].Depth = MaxDepth }, want: "the task has 1000 parents"},
 		"unfinished": {submits: many(9, 0, ""), full: func(s *State) { crowd(s, MaxLive-8) }, want: fmt.Sprintf("submission 9: %d tasks are waiting", MaxLive)},
 		"queue": {submits: many(9, 0, "n"), full: func(s *State) {
-			s.namespaces["n"] = &NamespaceRecord{Name: "n", tasks: make([]*TaskRecord, MaxNamespaceQueue-8)}
+			s.namespaces.byName["n"] = &NamespaceRecord{Name: "n", tasks: make([]*TaskRecord, MaxNamespaceQueue-8)}
 		}, want: fmt.Sprintf("submission 9: %d tasks wait in namespace n", MaxNamespaceQueue)},
 		"namespaces": {submits: append(many(9, 0, "n"), &Submit{ID: "m", Kind: Run, Namespace: "m"}), full: func(s *State) {
 			for i := range MaxNamespaces - 1 {
-				s.namespaces[fmt.Sprint("x", i)] = &NamespaceRecord{}
+				s.namespaces.byName[fmt.Sprint("x", i)] = &NamespaceRecord{}
 			}
 		}, want: fmt.Sprintf("submission 10: there are %d namespaces", MaxNamespaces)},
 	} {

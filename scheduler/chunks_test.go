@@ -120,7 +120,7 @@ func recountBulk(b *bulk) error {
 			refs += uint64(len(it.Manifest.Chunks))
 		}
 	}
-	for name := range b.namespaces {
+	for name := range b.namespaces.byName {
 		b.StoredItems(name, 0, func(it Item, _ uint64) { add(it) })
 	}
 	b.rec.Scan("u/", "", func(_ string, rec []byte) bool {
@@ -163,7 +163,7 @@ func TestMalformedManifests(t *testing.T) {
 		t.Error(r)
 	}
 	b.complete("b", x)
-	if b.hasPrefix(&Item{Manifest: b.manifest(2)}, make([]byte, 10)) != true || b.hasPrefix(&Item{Manifest: b.manifest(2)}, []byte{1}) {
+	if b.namespaces.hasPrefix(&Item{Manifest: b.manifest(2)}, make([]byte, 10)) != true || b.namespaces.hasPrefix(&Item{Manifest: b.manifest(2)}, []byte{1}) {
 		t.Error("how a value in parts begins")
 	}
 }
@@ -323,7 +323,7 @@ func checkParts(s *State) error {
 			}
 		}
 	}
-	for name := range s.namespaces {
+	for name := range s.namespaces.byName {
 		s.StoredItems(name, 0, func(it Item, _ uint64) { add(it.Manifest) })
 	}
 	s.rec.Scan("u/", "", func(_ string, rec []byte) bool {

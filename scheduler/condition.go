@@ -144,7 +144,7 @@ func (t *TaskRecord) isMessage() bool { return t.Parent != "" && t.Namespace != 
 func (s *State) keepChannelOrder(t *TaskRecord, c Condition) (rerun bool, by string, r Result) {
 	if s.Level >= Conditions && c.Channel && t.isMessage() {
 		for _, name := range t.Namespaces() {
-			if n := s.namespaces[name]; n != nil && t.passesWoken(n) {
+			if n := s.namespaces.get(name); n != nil && t.passesWoken(n) {
 				return true, name, Result{Code: OK}
 			}
 		}

@@ -92,7 +92,7 @@ func (s *State) failAtDeadline(t *TaskRecord) {
 // revokeWithSuccessors revokes a running task and the later tasks of its namespace that build
 // on it.
 func (s *State) revokeWithSuccessors(t *TaskRecord) {
-	n := s.namespaces[t.Home()]
+	n := s.namespaces.get(t.Home())
 	switch {
 	case n == nil:
 		s.revoke(t)

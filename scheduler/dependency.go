@@ -276,7 +276,7 @@ func (s *State) stopWaiting(t *TaskRecord) {
 // namespace of a task.
 func (s *State) countAwaiting(t *TaskRecord, by int) {
 	t.placing.CountDeferred(by)
-	if n := s.namespaces[t.Home()]; n != nil {
+	if n := s.namespaces.get(t.Home()); n != nil {
 		n.delayed += by
 	}
 }

@@ -88,7 +88,7 @@ func (s *State) LimitUsagesSeenBy(t *Token) []LimitUsage {
 func (s *State) namespaceUsages(counts func(name string) bool) []LimitUsage {
 	tasks, blocked := Usage("namespace_tasks", 0, MaxNamespaceQueue), Usage("namespace_blocked_tasks", 0, MaxBlocked)
 	items, size, whole := Usage("namespace_items", 0, MaxItems), Usage("namespace_bytes", 0, MaxNamespaceBytes), Usage("namespace_unchunked_bytes", 0, MaxWholeBytes)
-	for name, n := range s.namespaces { // only maxima
+	for name, n := range s.namespaces.byName { // only maxima
 		if counts(name) {
 			tasks.add(name, uint64(len(n.tasks)))
 			items.add(name, n.Items)
@@ -124,7 +124,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		Usage("needs", p.NeedsSets(), MaxNeedsSets),
 		Usage("requirements", p.Requests(false), MaxRequirements),
 		Usage("keyed_requirements", p.Requests(true), MaxKeyedRequirements),
-		Usage("namespaces", len(s.namespaces), MaxNamespaces),
+		Usage("namespaces", s.namespaces.count(), MaxNamespaces),
 		Usage("upload_bytes", s.blobs.chunks.leasedBytes, MaxUploadBytes),
 		Usage("file_bytes", s.blobs.files.bytes, MaxFileBytes),
 		Usage("checkpoints", s.checkpoints.count, MaxCheckpoints),

@@ -26,7 +26,7 @@ func (s *scene) orderedJob(tasks int, count uint64) (ids []string) {
 // folded.
 func (s *scene) runFolds() (order []string) {
 	s.t.Helper()
-	for n := s.namespaces["f"]; n != nil && len(n.tasks) > 0; {
+	for n := s.namespaces.get("f"); n != nil && len(n.tasks) > 0; {
 		t := n.tasks[0]
 		s.end(t.ID, Success)
 		order = append(order, t.FoldOf)
@@ -85,7 +85,7 @@ func TestManyFoldsWaitForOne(t *testing.T) {
 	s.end(ids[0], Success)
 	var got []string
 	for entries := 0; s.Job("j").Finished == 0; entries++ {
-		if n := s.namespaces["f"]; n != nil && len(n.tasks) > MaxFoldsAhead || entries > 2000 {
+		if n := s.namespaces.get("f"); n != nil && len(n.tasks) > MaxFoldsAhead || entries > 2000 {
 			t.Fatalf("after %d entries: %+v", entries, n)
 		}
 		s.reload()

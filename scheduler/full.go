@@ -76,7 +76,7 @@ func (s *State) roomForCommand(c Command) Result {
 func (s *State) adds(c Command) bool {
 	switch c := c.(type) {
 	case *Submit:
-		return s.Task(c.ID) == nil && s.grows(c)
+		return s.Task(c.ID) == nil && s.namespaces.grows(c)
 	case *OpenJob:
 		return s.Job(c.ID) == nil
 	case *Upload:
@@ -110,7 +110,7 @@ func (b *blobStore) uploadsWhenFull(owner string, workers *workerList, level uin
 
 // grows reports whether a submitted task can add data. Removing cannot, and neither can a patch
 // whose items are no larger than the current ones.
-func (s *State) grows(c *Submit) bool {
+func (d *namespaceStore) grows(c *Submit) bool {
 	if c.Kind != Patch {
 		return c.Kind != Drop
 	}
@@ -120,7 +120,7 @@ func (s *State) grows(c *Submit) bool {
 	}
 	was := 0
 	for _, it := range x.Put {
-		was += len(it.Key) + len(s.rec.Get(itemKey(c.Namespace, it.Key)))
+		was += len(it.Key) + len(d.rec.Get(itemKey(c.Namespace, it.Key)))
 	}
 	return x.Size() > was
 }

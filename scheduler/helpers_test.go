@@ -302,7 +302,7 @@ func (g *traffic) selection(all ...string) (some []string) {
 
 // version returns a random version of a namespace. The namespace may not have it any more.
 func (g *traffic) version(ns string) uint64 {
-	n := g.s.namespaces[ns]
+	n := g.s.namespaces.get(ns)
 	if n == nil {
 		return uint64(g.rnd.IntN(2))
 	}
@@ -333,7 +333,7 @@ func (g *traffic) complete() Command {
 	}
 	tasks := w.assigned()
 	t := tasks[g.rnd.IntN(len(tasks))]
-	if n := g.s.namespaces[t.Home()]; n != nil && !g.one(10) {
+	if n := g.s.namespaces.get(t.Home()); n != nil && !g.one(10) {
 		t = n.tasks[0]
 	}
 	if t.InAdvance() && !g.one(10) {
@@ -344,7 +344,7 @@ func (g *traffic) complete() Command {
 	if g.one(2) {
 		c.Duration /= 100
 	}
-	if n := g.s.namespaces[t.Home()]; n != nil {
+	if n := g.s.namespaces.get(t.Home()); n != nil {
 		c.Epoch, c.BaseVersion, c.Delta = n.Epoch, n.Version, g.change()
 	}
 	switch g.rnd.IntN(12) {

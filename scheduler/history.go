@@ -30,16 +30,16 @@ type Version struct {
 	Restorable bool   // a Restore can return to this version
 }
 
-// History returns the kept versions of a namespace, the newest first.
-func (s *State) History(ns string) []Version {
-	n := s.namespaces[ns]
+// history returns the kept versions of a namespace, the newest first.
+func (d *namespaceStore) history(ns string) []Version {
+	n := d.byName[ns]
 	if n == nil {
 		return nil
 	}
 	var out []Version
 	restorable := true
 	for v := n.Version; v > 0 && len(out) < HistoryVersions; v-- {
-		u := s.undoOf(ns, v)
+		u := d.undoOf(ns, v)
 		if u == nil {
 			break
 		}
@@ -138,8 +138,8 @@ func decodeUndo(b []byte) (*undo, error) {
 
 // undoOf returns the undo record of a version, or nil if it is not kept. It panics if the
 // record is damaged.
-func (s *State) undoOf(ns string, version uint64) *undo {
-	rec := s.rec.Get(undoKey(ns, version))
+func (d *namespaceStore) undoOf(ns string, version uint64) *undo {
+	rec := d.rec.Get(undoKey(ns, version))
 	if rec == nil {
 		return nil
 	}
@@ -159,35 +159,35 @@ func undoKey(ns string, version uint64) string {
 }
 
 // addUndo stores the undo record of the newest version and removes the oldest one.
-func (s *State) addUndo(n *NamespaceRecord, u *undo) {
+func (d *namespaceStore) addUndo(n *NamespaceRecord, u *undo) {
 	for i := range u.previous {
-		s.blobs.chunks.pin(u.previous[i].Manifest)
+		d.chunks.pin(u.previous[i].Manifest)
 	}
-	s.rec.Put(undoKey(n.Name, n.Version), u.record())
+	d.rec.Put(undoKey(n.Name, n.Version), u.record())
 	if n.Version > HistoryVersions {
 		oldest := undoKey(n.Name, n.Version-HistoryVersions)
-		if rec := s.rec.Get(oldest); rec != nil && rec[0] == partsVersion {
-			s.unpinPrevious(mustUndo(rec))
+		if rec := d.rec.Get(oldest); rec != nil && rec[0] == partsVersion {
+			d.unpinPrevious(mustUndo(rec))
 		}
-		s.rec.Delete(oldest)
+		d.rec.Delete(oldest)
 	}
 	if u.previousInChunks > 0 {
-		s.trimHistory(n, u.previousInChunks)
+		d.trimHistory(n, u.previousInChunks)
 	}
 }
 
-func (s *State) unpinPrevious(u *undo) {
+func (d *namespaceStore) unpinPrevious(u *undo) {
 	for i := range u.previous {
-		s.blobs.chunks.unpin(u.previous[i].Manifest)
+		d.chunks.unpin(u.previous[i].Manifest)
 	}
 }
 
 // trimHistory removes the oldest previous values in chunks until the history has at most
 // MaxPastBytes of them. size is the size of those in the newest undo record. A version whose
 // undo record loses its values cannot be undone.
-func (s *State) trimHistory(n *NamespaceRecord, size uint64) {
+func (d *namespaceStore) trimHistory(n *NamespaceRecord, size uint64) {
 	for v := n.Version - 1; v > 0 && v+HistoryVersions > n.Version; v-- {
-		rec := s.rec.Get(undoKey(n.Name, v))
+		rec := d.rec.Get(undoKey(n.Name, v))
 		if rec == nil {
 			return
 		}
@@ -199,48 +199,46 @@ func (s *State) trimHistory(n *NamespaceRecord, size uint64) {
 		if size <= MaxPastBytes {
 			continue
 		}
-		s.unpinPrevious(u)
+		d.unpinPrevious(u)
 		u.complete, u.previous, u.previousInChunks, u.size = false, nil, 0, 0
-		s.rec.Put(undoKey(n.Name, v), u.record())
+		d.rec.Put(undoKey(n.Name, v), u.record())
 	}
 }
 
-// restore restores the items of an earlier version. This is a change that makes a new version,
+// planRestore returns the change that restores the items of an earlier version. It makes a new version,
 // so the history stays as it is.
-func (s *State) restore(n *NamespaceRecord, t *TaskRecord) Result {
+func (d *namespaceStore) planRestore(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
 	r := wire.NewReader(t.Body)
 	to := r.Uint()
 	switch {
 	case r.Done() != nil || to == 0:
-		return refuse(Invalid, "this is no version to restore")
+		return Delta{}, refuse(Invalid, "this is no version to restore")
 	case !n.Exists():
-		return refuse(NotFound, "there is no namespace %s", n.Name)
+		return Delta{}, refuse(NotFound, "there is no namespace %s", n.Name)
 	case to > n.Version:
-		return refuse(NotFound, "namespace %s is at version %d, there is no version %d", n.Name, n.Version, to)
-	case s.rec.Get(undoKey(n.Name, to)) == nil:
-		return refuse(NotFound, "version %d of namespace %s is no longer kept, only the last %d are", to, n.Name, HistoryVersions)
+		return Delta{}, refuse(NotFound, "namespace %s is at version %d, there is no version %d", n.Name, n.Version, to)
+	case d.rec.Get(undoKey(n.Name, to)) == nil:
+		return Delta{}, refuse(NotFound, "version %d of namespace %s is no longer kept, only the last %d are", to, n.Name, HistoryVersions)
 	}
 	wanted := map[string]Item{}
 	for v := n.Version; v > to; v-- {
-		u := s.undoOf(n.Name, v)
+		u := d.undoOf(n.Name, v)
 		if u == nil || !u.complete {
-			return refuse(Limit, "version %d changed more than the %d bytes that are kept, or the %d in large values, it cannot be undone", v, MaxUndoBytes, MaxPastBytes)
+			return Delta{}, refuse(Limit, "version %d changed more than the %d bytes that are kept, or the %d in large values, it cannot be undone", v, MaxUndoBytes, MaxPastBytes)
 		}
 		// An item can occur twice in a version. The first entry has its previous state.
 		for _, it := range slices.Backward(u.previous) {
 			wanted[it.Key] = it
 		}
 	}
-	c := s.difference(n, wanted)
-	s.change(n, t.ID, &c)
-	return Result{Code: OK}
+	return d.difference(n, wanted), Result{Code: OK}
 }
 
 // difference returns the change that gives items the wanted values. It removes items whose
 // wanted value is nil.
-func (s *State) difference(n *NamespaceRecord, want map[string]Item) (c Delta) {
+func (d *namespaceStore) difference(n *NamespaceRecord, want map[string]Item) (c Delta) {
 	for key, it := range want { // sorted below
-		is, _, there := s.item(n.Name, key)
+		is, _, there := d.item(n.Name, key)
 		switch absent := it.Value == nil && it.Manifest == nil; {
 		case absent && there:
 			c.Delete = append(c.Delete, key)
@@ -252,26 +250,26 @@ func (s *State) difference(n *NamespaceRecord, want map[string]Item) (c Delta) {
 	return c
 }
 
-// fork copies the current items of another namespace to a namespace that does not exist yet.
-func (s *State) fork(n *NamespaceRecord, t *TaskRecord) Result {
+// planFork returns the change that copies the current items of another namespace to a namespace that
+// does not exist yet.
+func (d *namespaceStore) planFork(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
 	r := wire.NewReader(t.Body)
 	name := r.String()
-	from := s.namespaces[name]
+	from := d.byName[name]
 	switch {
 	case r.Done() != nil || !ValidName(name):
-		return refuse(Invalid, "this is no namespace to fork")
+		return Delta{}, refuse(Invalid, "this is no namespace to fork")
 	case n.Exists():
-		return refuse(Conflict, "namespace %s exists", n.Name)
+		return Delta{}, refuse(Conflict, "namespace %s exists", n.Name)
 	case from == nil || !from.Exists():
-		return refuse(NotFound, "there is no namespace %s", name)
+		return Delta{}, refuse(NotFound, "there is no namespace %s", name)
 	case from.Bytes-from.ChunkedBytes > MaxForkBytes:
-		return refuse(Limit, "namespace %s holds %d bytes besides its large values, the limit of a fork is %d", name, from.Bytes-from.ChunkedBytes, MaxForkBytes)
+		return Delta{}, refuse(Limit, "namespace %s holds %d bytes besides its large values, the limit of a fork is %d", name, from.Bytes-from.ChunkedBytes, MaxForkBytes)
 	}
 	c := Delta{Put: make([]Item, 0, from.Items)}
-	s.StoredItems(name, 0, func(it Item, _ uint64) { c.Put = append(c.Put, it) })
+	d.eachItem(name, 0, func(it Item, _ uint64) { c.Put = append(c.Put, it) })
 	if c.Empty() {
-		return refuse(Conflict, "namespace %s is empty", name)
+		return Delta{}, refuse(Conflict, "namespace %s is empty", name)
 	}
-	s.change(n, t.ID, &c)
-	return Result{Code: OK}
+	return c, Result{Code: OK}
 }

@@ -16,6 +16,8 @@ type Item struct {
 	Manifest *chunk.Manifest // manifest of a large value, instead of Value
 }
 
+func itemKey(ns, item string) string { return "i/" + ns + "/" + item }
+
 // partsVersion is the format of records that refer to chunks: of items, namespaces and undo
 // records.
 const partsVersion = 2
@@ -69,8 +71,8 @@ func readItem(rec []byte) (it Item, version uint64) {
 }
 
 // item returns an item of a namespace and the version that last changed it.
-func (s *State) item(ns, key string) (it Item, version uint64, there bool) {
-	rec := s.rec.Get(itemKey(ns, key))
+func (d *namespaceStore) item(ns, key string) (it Item, version uint64, there bool) {
+	rec := d.rec.Get(itemKey(ns, key))
 	if rec == nil {
 		return it, 0, false
 	}
@@ -81,34 +83,29 @@ func (s *State) item(ns, key string) (it Item, version uint64, there bool) {
 
 // hasPrefix reports whether the value of an item begins with the given bytes. For a value in
 // chunks, it reads only the first chunk.
-func (s *State) hasPrefix(it *Item, with []byte) bool {
+func (d *namespaceStore) hasPrefix(it *Item, with []byte) bool {
 	if it.Manifest == nil {
 		return bytes.HasPrefix(it.Value, with)
 	}
-	return bytes.HasPrefix(s.Part(it.Manifest.Chunks[0]), with)
+	return bytes.HasPrefix(d.chunks.read(it.Manifest.Chunks[0]), with)
 }
 
 // joinChunks returns the complete value of an item.
-func (s *State) joinChunks(it *Item) []byte {
+func (d *namespaceStore) joinChunks(it *Item) []byte {
 	if it.Manifest == nil {
 		return it.Value
 	}
-	b, err := chunk.Join(*it.Manifest, it.Manifest.Size, s.Part)
+	b, err := chunk.Join(*it.Manifest, it.Manifest.Size, d.chunks.read)
 	if err != nil {
 		panic("scheduler: item " + it.Key + ": " + err.Error())
 	}
 	return b
 }
 
-// Stored returns an item and the version that last changed it. It does not join the chunks of a
-// large value.
-func (s *State) Stored(ns, key string) (it Item, version uint64, there bool) { return s.item(ns, key) }
-
-// StoredItems calls fn for the items of a namespace that changed after version since, by key.
-// It does not join the chunks of large values.
-func (s *State) StoredItems(ns string, since uint64, fn func(it Item, version uint64)) {
+// eachItem calls fn for the items of a namespace that changed after version since, by key.
+func (d *namespaceStore) eachItem(ns string, since uint64, fn func(it Item, version uint64)) {
 	prefix := itemKey(ns, "")
-	s.rec.Scan(prefix, "", func(k string, rec []byte) bool {
+	d.rec.Scan(prefix, "", func(k string, rec []byte) bool {
 		if it, v := readItem(rec); v > since {
 			it.Key = k[len(prefix):]
 			fn(it, v)

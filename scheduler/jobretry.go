@@ -286,7 +286,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 			return r
 		}
 	}
-	if n := s.namespaces[t.Namespace]; n != nil && len(n.tasks)+len(c.Items) > MaxNamespaceQueue {
+	if n := s.namespaces.get(t.Namespace); n != nil && len(n.tasks)+len(c.Items) > MaxNamespaceQueue {
 		return refuse(Limit, "%d tasks wait in namespace %s, the limit is %d", len(n.tasks), n.Name, MaxNamespaceQueue)
 	}
 	for _, it := range c.Items {

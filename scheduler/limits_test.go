@@ -34,7 +34,7 @@ func TestSubmitLimits(t *testing.T) {
 	submitted(t, s, Submit{ID: "a", Retries: MaxRetries + 1}, Invalid, "out of range")
 	submitted(t, s, Submit{ID: "a", Kind: Patch}, Invalid, "needs a namespace")
 	submitted(t, s, Submit{ID: "a", Body: make([]byte, MaxBodyBytes+1)}, Limit, fmt.Sprint(MaxBodyBytes))
-	if len(s.tasks) != 0 || len(s.namespaces) != 0 || s.Order != 0 {
+	if len(s.tasks) != 0 || s.namespaces.count() != 0 || s.Order != 0 {
 		t.Error("a refused task left something")
 	}
 	submitted(t, s, Submit{ID: long, Namespace: long, Body: make([]byte, MaxBodyBytes), Retries: MaxRetries}, OK, "")
@@ -49,8 +49,8 @@ func TestFullNamespaceAndQueue(t *testing.T) {
 	}
 	submitted(t, s, Submit{ID: "more", Namespace: "n"}, Limit, fmt.Sprintf("%d tasks wait in namespace n", MaxNamespaceQueue))
 	submitted(t, s, Submit{ID: "more", Namespace: "m"}, OK, "")
-	for i := len(s.namespaces); i < MaxNamespaces; i++ {
-		s.namespaces[fmt.Sprint("x", i)] = &NamespaceRecord{}
+	for i := s.namespaces.count(); i < MaxNamespaces; i++ {
+		s.namespaces.byName[fmt.Sprint("x", i)] = &NamespaceRecord{}
 	}
 	submitted(t, s, Submit{ID: "another", Namespace: "new"}, Limit, fmt.Sprintf("%d namespaces", MaxNamespaces))
 	submitted(t, s, Submit{ID: "another", Namespace: "m"}, OK, "")

@@ -9,17 +9,6 @@ import "slices"
 // Running tasks wait for nothing, and all lines order the others in the same way. So the oldest
 // queued task becomes the first in all of its lines, and a deadlock is impossible.
 
-// openNamespace returns a namespace, and creates it if necessary.
-func (s *State) openNamespace(name string) *NamespaceRecord {
-	n := s.namespaces[name]
-	if n == nil {
-		n = &NamespaceRecord{Name: name, Created: s.Clock}
-		s.namespaces[name] = n
-		s.touchNamespace(n)
-	}
-	return n
-}
-
 // holdsPlaces reports whether no task can pass t in its lines.
 func (t *TaskRecord) holdsPlaces() bool { return t.State == Running || t.Granted() }
 
@@ -87,7 +76,7 @@ func (t *TaskRecord) placeNames() (names []string) {
 // takePlaces adds a queued transaction to its lines, unless it is stranded.
 func (s *State) takePlaces(t *TaskRecord) {
 	for i, im := range t.Options.imports() {
-		t.Options.Sharing.Imports[i].absent = s.namespaces[im.Name] == nil
+		t.Options.Sharing.Imports[i].absent = s.namespaces.get(im.Name) == nil
 	}
 	s.touch(t)
 	t.stranded = s.strands(t)
@@ -96,7 +85,7 @@ func (s *State) takePlaces(t *TaskRecord) {
 		return
 	}
 	for _, name := range t.placeNames() {
-		n := s.openNamespace(name)
+		n := s.namespaces.open(name, s.Clock)
 		s.joinLine(n, t)
 		t.places = append(t.places, n)
 	}

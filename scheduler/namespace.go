@@ -2,9 +2,34 @@ package scheduler
 
 import (
 	"slices"
+	"strings"
 
 	"farm/internal/wire"
 )
+
+// namespaceStore holds the namespaces with their items and their history:
+//
+//	n/<namespace>             the NamespaceRecord, which is in memory too
+//	i/<namespace>/<item>      an item
+//	u/<namespace>/<version>   the undo record of a version
+//	X                         see droppedKey
+//
+// Only apply and clear change items. They keep the sizes in the NamespaceRecord, the undo records and the
+// references to chunks in step with them. Neither can fail, so a command checks all its changes first.
+//
+// A NamespaceRecord also has the line of its tasks and its holder. Those belong to the life of a task (see
+// TaskState), which decides when a change has its turn.
+type namespaceStore struct {
+	rec     Records
+	chunks  *chunkStore
+	byName  map[string]*NamespaceRecord
+	dirty   []*NamespaceRecord
+	dropped int64 // see droppedKey
+}
+
+func newNamespaceStore(rec Records, chunks *chunkStore) namespaceStore {
+	return namespaceStore{rec: rec, chunks: chunks, byName: map[string]*NamespaceRecord{}}
+}
 
 // NamespaceRecord is a durable dictionary of items. Its tasks change it one at a time.
 type NamespaceRecord struct {
@@ -34,7 +59,77 @@ func (n *NamespaceRecord) Exists() bool { return n.Version > 0 }
 // Queue returns the number of tasks of the namespace that wait or run.
 func (n *NamespaceRecord) Queue() int { return len(n.tasks) }
 
-func (s *State) loadNamespace(b []byte) error {
+// get returns a namespace, or nil.
+func (d *namespaceStore) get(name string) *NamespaceRecord { return d.byName[name] }
+
+// count returns the number of namespaces, including those that only have waiting tasks.
+func (d *namespaceStore) count() int { return len(d.byName) }
+
+// getOrEmpty returns a namespace, or an empty one that is not in the store.
+func (d *namespaceStore) getOrEmpty(name string) *NamespaceRecord {
+	if n := d.byName[name]; n != nil {
+		return n
+	}
+	return &NamespaceRecord{Name: name}
+}
+
+// open returns a namespace, and creates it if necessary.
+func (d *namespaceStore) open(name string, now int64) *NamespaceRecord {
+	n := d.byName[name]
+	if n == nil {
+		n = &NamespaceRecord{Name: name, Created: now}
+		d.byName[name] = n
+		d.touch(n)
+	}
+	return n
+}
+
+// remove removes a namespace that has neither items nor tasks.
+func (d *namespaceStore) remove(n *NamespaceRecord) {
+	n.gone = true
+	delete(d.byName, n.Name)
+	d.rec.Delete("n/" + n.Name)
+}
+
+// head returns the first task in the line of a namespace, or nil.
+func (d *namespaceStore) head(ns string) *TaskRecord {
+	if n := d.byName[ns]; n != nil && len(n.tasks) > 0 {
+		return n.tasks[0]
+	}
+	return nil
+}
+
+// heldBy returns the namespaces that are placed on a worker, by name.
+func (d *namespaceStore) heldBy(w *Worker) []*NamespaceRecord {
+	var out []*NamespaceRecord
+	for _, n := range d.byName { // sorted below
+		if n.Worker == w.ID && n.Incarnation == w.Incarnation {
+			out = append(out, n)
+		}
+	}
+	slices.SortFunc(out, func(a, b *NamespaceRecord) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+func (d *namespaceStore) touch(n *NamespaceRecord) {
+	if !n.dirty {
+		n.dirty = true
+		d.dirty = append(d.dirty, n)
+	}
+}
+
+// settle writes the changed namespaces to the records.
+func (d *namespaceStore) settle() {
+	for _, n := range d.dirty {
+		n.dirty = false
+		if !n.gone {
+			d.rec.Put("n/"+n.Name, n.append(nil))
+		}
+	}
+	d.dirty = d.dirty[:0]
+}
+
+func (d *namespaceStore) load(b []byte) error {
 	r := wire.NewReader(b)
 	v := r.Byte()
 	if v != recordVersion && v != partsVersion {
@@ -45,7 +140,7 @@ func (s *State) loadNamespace(b []byte) error {
 	if v == partsVersion {
 		n.ChunkedBytes = r.Uint()
 	}
-	s.namespaces[n.Name] = n
+	d.byName[n.Name] = n
 	return r.Done()
 }
 
@@ -71,22 +166,15 @@ func (n *NamespaceRecord) append(b []byte) []byte {
 	return b
 }
 
-func (s *State) touchNamespace(n *NamespaceRecord) {
-	if !n.dirty {
-		n.dirty = true
-		s.dirtyNamespaces = append(s.dirtyNamespaces, n)
-	}
-}
-
-func (s *State) changeFits(n *NamespaceRecord, c *Delta) Result {
-	if n.Items+uint64(len(c.Put)) > MaxItems && n.Items+s.newItems(n, c) > MaxItems {
+func (d *namespaceStore) changeFits(n *NamespaceRecord, c *Delta) Result {
+	if n.Items+uint64(len(c.Put)) > MaxItems && n.Items+d.newItems(n, c) > MaxItems {
 		return refuse(Limit, "namespace %s has %d items, the limit is %d", n.Name, n.Items, MaxItems)
 	}
 	after, whole := n.Bytes+c.Total(), n.Bytes-n.ChunkedBytes+uint64(c.Size())
 	if after <= MaxNamespaceBytes && whole <= MaxWholeBytes {
 		return Result{Code: OK}
 	}
-	less, lessWhole := s.replaced(n, c)
+	less, lessWhole := d.replaced(n, c)
 	after -= less
 	if after > MaxNamespaceBytes {
 		return refuse(Limit, "namespace %s holds %d bytes and would hold %d, the limit is %d", n.Name, n.Bytes, after, MaxNamespaceBytes)
@@ -100,9 +188,9 @@ func (s *State) changeFits(n *NamespaceRecord, c *Delta) Result {
 
 // replaced returns the bytes of the items that a change removes or replaces. whole counts only
 // items that are not in chunks.
-func (s *State) replaced(n *NamespaceRecord, c *Delta) (bytes, whole uint64) {
+func (d *namespaceStore) replaced(n *NamespaceRecord, c *Delta) (bytes, whole uint64) {
 	count := func(key string) {
-		if it, _, there := s.item(n.Name, key); there {
+		if it, _, there := d.item(n.Name, key); there {
 			bytes += uint64(len(key)) + it.size()
 			whole += uint64(len(key) + len(it.Value))
 		}
@@ -119,53 +207,49 @@ func (s *State) replaced(n *NamespaceRecord, c *Delta) (bytes, whole uint64) {
 }
 
 // newItems returns the number of put items that the namespace does not have yet.
-func (s *State) newItems(n *NamespaceRecord, c *Delta) (count uint64) {
+func (d *namespaceStore) newItems(n *NamespaceRecord, c *Delta) (count uint64) {
 	for _, it := range c.Put {
-		if s.rec.Get(itemKey(n.Name, it.Key)) == nil {
+		if d.rec.Get(itemKey(n.Name, it.Key)) == nil {
 			count++
 		}
 	}
 	return count
 }
 
-// change applies the delta of a task to a namespace. An empty delta makes no new version.
-func (s *State) change(n *NamespaceRecord, task string, c *Delta) {
-	if c.Empty() {
-		return
-	}
+// apply makes the next version of a namespace from the delta of a task. The delta must have been checked.
+func (d *namespaceStore) apply(n *NamespaceRecord, task string, c *Delta, now int64) {
 	n.Version++
-	n.Changed = s.changeTime()
-	s.blocked.noteChange(n.Name)
-	u := &undo{made: s.Clock, task: task, complete: true}
+	n.Changed = d.changeTime(now)
+	u := &undo{made: now, task: task, complete: true}
 	for _, k := range c.Delete {
-		if old, _, there := s.item(n.Name, k); there {
+		if old, _, there := d.item(n.Name, k); there {
 			u.addPrevious(old)
-			s.rec.Delete(itemKey(n.Name, k))
-			s.countItem(n, &old, -1)
-			s.blobs.chunks.unpin(old.Manifest)
+			d.rec.Delete(itemKey(n.Name, k))
+			n.countItem(&old, -1)
+			d.chunks.unpin(old.Manifest)
 			n.Cleared = n.Version
 		}
 	}
 	for i := range c.Put {
 		it := &c.Put[i]
-		s.blobs.chunks.pin(it.Manifest)
-		old, _, there := s.item(n.Name, it.Key)
+		d.chunks.pin(it.Manifest)
+		old, _, there := d.item(n.Name, it.Key)
 		if there {
-			s.countItem(n, &old, -1)
-			s.blobs.chunks.unpin(old.Manifest)
+			n.countItem(&old, -1)
+			d.chunks.unpin(old.Manifest)
 		} else {
 			old = Item{Key: it.Key}
 		}
 		u.addPrevious(old)
-		s.countItem(n, it, 1)
-		s.rec.Put(itemKey(n.Name, it.Key), it.record(n.Version))
+		n.countItem(it, 1)
+		d.rec.Put(itemKey(n.Name, it.Key), it.record(n.Version))
 	}
-	s.addUndo(n, u)
-	s.touchNamespace(n)
+	d.addUndo(n, u)
+	d.touch(n)
 }
 
-// countItem adds an item to the sizes of a namespace (sign 1) or subtracts it (-1).
-func (s *State) countItem(n *NamespaceRecord, it *Item, sign int64) {
+// countItem adds an item to the sizes of the namespace (sign 1) or subtracts it (-1).
+func (n *NamespaceRecord) countItem(it *Item, sign int64) {
 	n.Items += uint64(sign)
 	n.Bytes += uint64(sign * int64(uint64(len(it.Key))+it.size()))
 	if it.Manifest != nil {
@@ -173,76 +257,57 @@ func (s *State) countItem(n *NamespaceRecord, it *Item, sign int64) {
 	}
 }
 
-// ---- tasks that Step carries out ----
-
-// carryOut executes a task that needs no worker. n is its namespace, or nil for a Commit.
-func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
-	t.Attempt, t.Started = 1, s.Clock
-	r := Result{Code: OK}
+// plan returns the change that a task of the kind Patch, PatchChunks, Restore or Fork asks for.
+func (d *namespaceStore) plan(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
 	switch t.Kind {
-	case Drop:
-		s.clearNamespace(n)
 	case Restore:
-		r = s.restore(n, t)
-	case Commit:
-		r = s.commit(t)
+		return d.planRestore(n, t)
 	case Fork:
-		r = s.fork(n, t)
-	default:
-		r = s.patch(n, t)
+		return d.planFork(n, t)
 	}
-	if r.Code == OK {
-		s.finish(t, Succeeded, nil)
-		return
-	}
-	t.Failures++
-	t.addCause(r.Code.String() + refusalMark + r.Detail)
-	s.finish(t, Failed, nil)
+	return d.planPatch(n, t)
 }
 
-// patch applies the encoded change of a task if its conditions hold.
-func (s *State) patch(n *NamespaceRecord, t *TaskRecord) Result {
+// planPatch returns the change in the body of a task if its conditions hold.
+func (d *namespaceStore) planPatch(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
 	c, err := DecodeDelta(t.Body)
 	if err != nil || c.HasChunks() != (t.Kind == PatchChunks) {
-		return refuse(Invalid, "the patch is malformed")
+		return Delta{}, refuse(Invalid, "the patch is malformed")
 	}
 	if r := c.check(MaxImportBytes); r.Code != OK {
-		return r
+		return Delta{}, r
 	}
-	if r := s.changeFits(n, &c); r.Code != OK {
-		return r
+	if r := d.changeFits(n, &c); r.Code != OK {
+		return Delta{}, r
 	}
 	if c.At == 1 && n.Exists() {
-		return refuse(Conflict, "namespace %s exists", n.Name)
+		return Delta{}, refuse(Conflict, "namespace %s exists", n.Name)
 	}
-	if !s.conditionsHold(n, &c) {
-		return refuse(Conflict, "the namespace was changed meanwhile")
+	if !d.conditionsHold(n, &c) {
+		return Delta{}, refuse(Conflict, "the namespace was changed meanwhile")
 	}
-	s.change(n, t.ID, &c)
-	return Result{Code: OK}
+	return c, Result{Code: OK}
 }
 
 // conditionsHold reports whether a namespace is as a delta requires it.
-func (s *State) conditionsHold(n *NamespaceRecord, c *Delta) bool {
+func (d *namespaceStore) conditionsHold(n *NamespaceRecord, c *Delta) bool {
 	for _, it := range c.Require {
-		is, _, there := s.item(n.Name, it.Key)
-		if there != (it.Value != nil) || there && !s.hasPrefix(&is, it.Value) {
+		is, _, there := d.item(n.Name, it.Key)
+		if there != (it.Value != nil) || there && !d.hasPrefix(&is, it.Value) {
 			return false
 		}
 	}
 	return c.At == 0 || c.At == n.Version+1
 }
 
-// clearNamespace removes the items and the history of a namespace. The namespace itself is
-// removed when its last task ends.
-func (s *State) clearNamespace(n *NamespaceRecord) {
+// clear removes the items and the history of a namespace, and ends its placement.
+func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
 	if n.Exists() {
-		s.noteDrop(n)
-		s.blocked.noteChange(n.Name)
+		d.noteDrop(n, now, level)
 	}
 	var keys []string
 	var held []Item
-	s.rec.Scan(itemKey(n.Name, ""), "", func(k string, rec []byte) bool {
+	d.rec.Scan(itemKey(n.Name, ""), "", func(k string, rec []byte) bool {
 		keys = append(keys, k)
 		if rec[0] == partsVersion {
 			it, _ := readItem(rec)
@@ -250,7 +315,7 @@ func (s *State) clearNamespace(n *NamespaceRecord) {
 		}
 		return true
 	})
-	s.rec.Scan("u/"+n.Name+"/", "", func(k string, rec []byte) bool {
+	d.rec.Scan("u/"+n.Name+"/", "", func(k string, rec []byte) bool {
 		keys = append(keys, k)
 		if rec[0] == partsVersion {
 			held = append(held, mustUndo(rec).previous...)
@@ -258,24 +323,12 @@ func (s *State) clearNamespace(n *NamespaceRecord) {
 		return true
 	})
 	for _, k := range keys {
-		s.rec.Delete(k)
+		d.rec.Delete(k)
 	}
 	for i := range held {
-		s.blobs.chunks.unpin(held[i].Manifest)
+		d.chunks.unpin(held[i].Manifest)
 	}
 	n.Version, n.Items, n.Bytes, n.ChunkedBytes, n.Cleared = 0, 0, 0, 0, 0
 	n.Worker, n.Incarnation = "", 0
-	s.touchNamespace(n)
-	s.emit(Effect{Kind: NamespaceRemoved, Namespace: n.Name})
-}
-
-// removeIfUnused removes a namespace that no task has changed and for which none waits.
-func (s *State) removeIfUnused(n *NamespaceRecord) {
-	if len(n.tasks) > 0 || n.delayed > 0 || n.Exists() || n.gone {
-		return
-	}
-	n.gone = true
-	delete(s.namespaces, n.Name)
-	s.rec.Delete("n/" + n.Name)
-	s.emit(Effect{Kind: NamespaceRemoved, Namespace: n.Name})
+	d.touch(n)
 }

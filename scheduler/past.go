@@ -13,10 +13,11 @@ func IsNamespaceRecord(key string) bool {
 // LoadNamespaces returns a state that answers only queries about the content of the named namespaces,
 // and Part. Nodes use it for the records of an earlier log index. Errors are those of Load.
 func LoadNamespaces(rec Records, names []string) (*State, error) {
-	s := &State{rec: rec, blobs: newBlobStore(rec), namespaces: make(map[string]*NamespaceRecord, len(names))}
+	blobs := newBlobStore(rec)
+	s := &State{rec: rec, blobs: blobs, namespaces: newNamespaceStore(rec, blobs.chunks)}
 	for _, name := range names {
 		if b := rec.Get("n/" + name); b != nil {
-			if err := s.loadNamespace(b); err != nil {
+			if err := s.namespaces.load(b); err != nil {
 				return nil, fmt.Errorf("namespace %s: %w", name, err)
 			}
 		}

@@ -21,7 +21,7 @@ func checkWorkers(s *State) error {
 			if t.State != Running || s.tasks[t.ID] != t || !w.has(t) {
 				return fmt.Errorf("worker %s has task %s, which does not run", w.ID, t.ID)
 			}
-			if n := s.namespaces[t.Home()]; n == nil && t.behindIn() == nil || n != nil && n.tasks[0] == t {
+			if n := s.namespaces.get(t.Home()); n == nil && t.behindIn() == nil || n != nil && n.tasks[0] == t {
 				load++
 			}
 		}
@@ -121,7 +121,7 @@ func checkReady(s *State) error {
 			want++
 		}
 	}
-	for _, n := range s.namespaces {
+	for _, n := range s.namespaces.byName {
 		if len(n.tasks) > 0 && s.inBackoff(n.tasks[0]) != s.isDelayed(n.tasks[0]) {
 			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, s.inBackoff(n.tasks[0]))
 		}

@@ -158,7 +158,7 @@ func checkTasks(s *State) error {
 	running := 0
 	for id, t := range s.tasks {
 		places := 0
-		n := s.namespaces[t.Home()]
+		n := s.namespaces.get(t.Home())
 		if (n == nil) != (t.Home() == "") {
 			return fmt.Errorf("task %s is in no known namespace", id)
 		}
@@ -219,7 +219,7 @@ func checkLive(s *State) error {
 }
 
 func (h *history) checkNamespaces(s *State) error {
-	for name, n := range s.namespaces {
+	for name, n := range s.namespaces.byName {
 		for i, t := range n.tasks {
 			onHolder := t.State == Running && !t.IsTransaction()
 			if onHolder != (i < n.running) || i > 0 && n.tasks[i-1].holdsPlaces() == t.holdsPlaces() && n.tasks[i-1].Order >= t.Order {
@@ -268,7 +268,7 @@ func (h *history) checkNamespaces(s *State) error {
 	}
 	var orphan error
 	s.rec.Scan("u/", "", func(k string, _ []byte) bool {
-		if ns, _, _ := strings.Cut(k[2:], "/"); s.namespaces[ns] == nil {
+		if ns, _, _ := strings.Cut(k[2:], "/"); s.namespaces.get(ns) == nil {
 			orphan = fmt.Errorf("undo record %q is of no namespace", k)
 		}
 		return orphan == nil
@@ -430,7 +430,7 @@ func drain(t interface{ Fatalf(string, ...any) }, seed uint64, sharing bool) {
 		for _, w := range slices.Clone(s.workers.list) {
 			for _, x := range w.assigned() {
 				c := &Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Success}
-				if n := s.namespaces[x.Namespace]; n != nil {
+				if n := s.namespaces.get(x.Namespace); n != nil {
 					c.Epoch, c.BaseVersion = n.Epoch, n.Version
 				}
 				s.Step(c)

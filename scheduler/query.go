@@ -47,44 +47,11 @@ func (s *State) Job(id string) *Job {
 	return j
 }
 
-// Namespace returns a namespace, or nil. It also returns one that does not exist yet but has
-// waiting tasks.
-func (s *State) Namespace(name string) *NamespaceRecord { return s.namespaces[name] }
-
-// Namespaces returns up to limit existing namespaces in the order of their names. The first one
-// is from, or the next one after it.
-func (s *State) Namespaces(from string, limit int) []*NamespaceRecord {
-	var out []*NamespaceRecord
-	for name, n := range s.namespaces { // sorted below
-		if n.Exists() && name >= from {
-			out = append(out, n)
-		}
-	}
-	slices.SortFunc(out, func(a, b *NamespaceRecord) int { return strings.Compare(a.Name, b.Name) })
-	return out[:min(limit, len(out))]
-}
-
 // Workers returns the workers by ID.
 func (s *State) Workers() []*Worker { return s.workers.list }
 
 // Worker returns a worker, or nil.
 func (s *State) Worker(id string) *Worker { return s.workers.get(id) }
-
-// Item returns the value of an item and the version that last changed it. The value is nil if
-// there is no such item. Item joins the chunks of a large value.
-func (s *State) Item(ns, key string) (value []byte, version uint64) {
-	it, version, there := s.item(ns, key)
-	if !there {
-		return nil, 0
-	}
-	return s.joinChunks(&it), version
-}
-
-// Items calls fn for the items of a namespace that changed after version since, by key. It
-// joins the chunks of large values; StoredItems does not.
-func (s *State) Items(ns string, since uint64, fn func(key string, value []byte, version uint64)) {
-	s.StoredItems(ns, since, func(it Item, v uint64) { fn(it.Key, s.joinChunks(&it), v) })
-}
 
 // Counts contains the number of tasks by state. Final tasks count since the farm was founded.
 type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
@@ -133,17 +100,6 @@ func (s *State) Assigned(worker string) []*TaskRecord {
 func (w *Worker) assigned() []*TaskRecord {
 	out := slices.Clone(w.tasks)
 	slices.SortFunc(out, func(a, b *TaskRecord) int { return compare(a.seq, b.seq) })
-	return out
-}
-
-func (s *State) namespacesOf(w *Worker) []*NamespaceRecord {
-	var out []*NamespaceRecord
-	for _, n := range s.namespaces { // sorted below
-		if n.Worker == w.ID && n.Incarnation == w.Incarnation {
-			out = append(out, n)
-		}
-	}
-	slices.SortFunc(out, func(a, b *NamespaceRecord) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
@@ -205,11 +161,3 @@ func (s *State) queueInfo(queue *placement.Queue) QueueInfo {
 
 // Cluster returns the ID of the cluster. It is empty until FoundCluster sets it.
 func (s *State) Cluster() string { return s.cluster }
-
-// Head returns the first waiting or running task of a namespace, or nil.
-func (s *State) Head(ns string) *TaskRecord {
-	if n := s.namespaces[ns]; n != nil && len(n.tasks) > 0 {
-		return n.tasks[0]
-	}
-	return nil
-}

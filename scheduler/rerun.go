@@ -36,9 +36,9 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 	case c.Status != Success || len(a.Writes)+len(c.Submits) == 0:
 		// An attempt without effects has its place in the serial order where it has read.
 	default:
-		by = s.conflict(t, a)
+		by = s.namespaces.conflict(t, a)
 		if by == "" {
-			return false, "", s.writesFit(a)
+			return false, "", s.namespaces.writesFit(a)
 		}
 	}
 	return by != "", by, Result{Code: OK}
@@ -60,7 +60,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 		s.finish(t, Cancelled, nil)
 		return
 	}
-	if n := s.namespaces[t.Home()]; n != nil && c.Status == Incomplete { // the task stays first
+	if n := s.namespaces.get(t.Home()); n != nil && c.Status == Incomplete { // the task stays first
 		for n.running > 1 {
 			s.revoke(n.tasks[n.running-1])
 		}

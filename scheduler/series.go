@@ -112,12 +112,12 @@ func (t *TaskRecord) continuesSeries(base uint64) bool {
 
 // completeStamps adds the times of the changes to the reads of an attempt that continues its series. Its worker
 // cannot know them.
-func (s *State) completeStamps(t *TaskRecord, a *Access) {
+func (d *namespaceStore) completeStamps(t *TaskRecord, a *Access) {
 	if a == nil {
 		return
 	}
 	for i, r := range a.Reads {
-		if now := s.Stamp(r.Namespace); now.Version == r.Version && t.uses(r.Namespace) {
+		if now := d.stamp(r.Namespace); now.Version == r.Version && t.uses(r.Namespace) {
 			a.Reads[i] = now
 		}
 	}
@@ -125,10 +125,10 @@ func (s *State) completeStamps(t *TaskRecord, a *Access) {
 
 // completeBasis does the same for the basis of a checkpoint. It returns the basis that the worker computes for a
 // transaction that was not assigned in advance, so that both kinds of attempt find the same checkpoints.
-func (s *State) completeBasis(t *TaskRecord, basis []byte) []byte {
+func (d *namespaceStore) completeBasis(t *TaskRecord, basis []byte) []byte {
 	var b []byte
 	for _, name := range t.Namespaces() {
-		r := s.Stamp(name)
+		r := d.stamp(name)
 		b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, name), r.Version), uint64(r.Changed))
 	}
 	sum := chunk.HashOf(append(b, basis...))

@@ -225,7 +225,7 @@ func checkLines(s *State) error {
 		}
 		for _, n := range t.places {
 			is = append(is, n.Name)
-			if s.namespaces[n.Name] != n || !slices.Contains(n.tasks, t) {
+			if s.namespaces.get(n.Name) != n || !slices.Contains(n.tasks, t) {
 				return fmt.Errorf("task %s is missing in the line of %s", id, n.Name)
 			}
 		}
@@ -261,7 +261,7 @@ func checkSeries(t, before *TaskRecord) error {
 }
 
 func checkLineMembers(s *State) error {
-	for name, n := range s.namespaces {
+	for name, n := range s.namespaces.byName {
 		for i, t := range n.tasks {
 			if t.InAdvance() && t.State != Running {
 				return fmt.Errorf("task %s is %s, but counts as assigned in advance", t.ID, t.State)
@@ -378,7 +378,7 @@ func (p *player) addAccess(c *Complete) {
 func (p *player) lines() (out []string) {
 	for _, name := range p.f.words[1:] {
 		text := name + ":"
-		for _, t := range p.s.namespaceOrEmpty(name).tasks {
+		for _, t := range p.s.namespaces.getOrEmpty(name).tasks {
 			text += " " + t.ID
 			if t.State == Running {
 				text += " (runs)"

@@ -81,6 +81,7 @@ type State struct {
 
 	uniqueKeys   uniqueKeys
 	blobs        blobStore
+	namespaces   namespaceStore
 	checkpoints  checkpointList
 	schedules    scheduleList
 	dependencies dependencies
@@ -96,13 +97,11 @@ type State struct {
 
 	tasks      map[string]*TaskRecord
 	live       liveList // the same tasks by TaskRecord.Order
-	namespaces map[string]*NamespaceRecord
 	jobs       map[string]*Job
 	delayed    delayedTasks
 	workerless []*NamespaceRecord      // namespaces whose first task needs no worker
 	commits    []*TaskRecord           // tasks of the kind Commit that are first in their lines
 	extensible []*NamespaceRecord      // namespaces whose series may get more transactions
-	dropped    int64                   // see droppedKey
 	deadlines  heap.Heap[deadlineItem] // live tasks with a deadline
 	unfolded   map[string]bool         // finished tasks whose results wait to be folded in order
 	folding    map[string]bool         // ordered jobs that can create more fold tasks with the next entry
@@ -110,19 +109,20 @@ type State struct {
 	effects    []Effect
 	taskBuffer []byte // buffer for the next records of tasks
 
-	dirtyTasks      []*TaskRecord
-	dirtyNamespaces []*NamespaceRecord
-	dirtyJobs       []*Job
+	dirtyTasks []*TaskRecord
+	dirtyJobs  []*Job
 }
 
 // Load builds the state from its records. Errors: *VersionError or wire.ErrCorrupt, wrapped
 // with the key of the record.
 func Load(rec Records) (*State, error) {
 	p := placement.New(queueRecords{rec})
+	blobs := newBlobStore(rec)
 	s := &State{
 		rec:          rec,
 		uniqueKeys:   uniqueKeys{rec: rec},
-		blobs:        newBlobStore(rec),
+		blobs:        blobs,
+		namespaces:   newNamespaceStore(rec, blobs.chunks),
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		dependencies: newDependencies(),
@@ -136,7 +136,6 @@ func Load(rec Records) (*State, error) {
 		tokens:       tokenList{rec: rec, byID: map[string]*Token{}, byKey: map[Fingerprint]*Token{}},
 		auditLog:     auditLog{rec: rec},
 		tasks:        map[string]*TaskRecord{},
-		namespaces:   map[string]*NamespaceRecord{},
 		jobs:         map[string]*Job{},
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
@@ -177,8 +176,8 @@ func Load(rec Records) (*State, error) {
 	each("w/", s.workers.load)
 	s.equipForTokens()
 	s.workers.loaded()
-	each("n/", s.loadNamespace)
-	each(droppedKey, s.loadDropped)
+	each("n/", s.namespaces.load)
+	each(droppedKey, s.namespaces.loadDropped)
 	each("j/", s.loadJob)
 	each("l/", s.blobs.chunks.load)
 	each(sparePrefix, s.blobs.files.loadSpare)
@@ -233,7 +232,7 @@ func (s *State) loadTask(t *TaskRecord) error {
 	s.live.add(t)
 	s.dependencies.add(t, 1)
 	s.joinPlacement(t)
-	n := s.namespaces[t.Home()]
+	n := s.namespaces.get(t.Home())
 	if t.State == Running {
 		w := s.workers.get(t.Worker)
 		if w == nil || w.Incarnation != t.Incarnation {
@@ -276,7 +275,7 @@ func (s *State) loadPlaces(t *TaskRecord) error {
 		return nil
 	}
 	for _, name := range t.placeNames() {
-		n := s.namespaces[name]
+		n := s.namespaces.get(name)
 		if n == nil {
 			return fmt.Errorf("has a place in unknown namespace %q", name)
 		}
@@ -295,7 +294,7 @@ func (s *State) loadCandidates(live []*TaskRecord) {
 		if len(t.places) > 0 {
 			s.enqueueIfFirst(t)
 		} else if t.State == Queued && s.Head(t.Home()) == t {
-			s.enqueueNamespace(s.namespaces[t.Namespace])
+			s.enqueueNamespace(s.namespaces.get(t.Namespace))
 		}
 	}
 }
@@ -352,12 +351,7 @@ func (s *State) Settle() {
 			t.stored = true
 		}
 	}
-	for _, n := range s.dirtyNamespaces {
-		n.dirty = false
-		if !n.gone {
-			s.rec.Put("n/"+n.Name, n.append(nil))
-		}
-	}
+	s.namespaces.settle()
 	s.workers.settle()
 	for _, j := range s.dirtyJobs {
 		j.dirty = false
@@ -368,13 +362,13 @@ func (s *State) Settle() {
 	}
 	s.placement.Settle()
 	s.finished.settle()
-	s.dirtyTasks, s.dirtyNamespaces, s.dirtyJobs = s.dirtyTasks[:0], s.dirtyNamespaces[:0], s.dirtyJobs[:0]
+	s.dirtyTasks, s.dirtyJobs = s.dirtyTasks[:0], s.dirtyJobs[:0]
 	s.rec.Put("m", s.encodeCounters())
 }
 
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + len(s.dirtyNamespaces) + len(s.dirtyJobs) + len(s.workers.dirty) + s.placement.Unsettled()
+	return len(s.dirtyTasks) + len(s.namespaces.dirty) + len(s.dirtyJobs) + len(s.workers.dirty) + s.placement.Unsettled()
 }
 
 func (s *State) touch(t *TaskRecord) {
@@ -383,8 +377,6 @@ func (s *State) touch(t *TaskRecord) {
 		s.dirtyTasks = append(s.dirtyTasks, t)
 	}
 }
-
-func itemKey(ns, item string) string { return "i/" + ns + "/" + item }
 
 func compare(a, b uint64) int {
 	switch {

@@ -97,7 +97,7 @@ func (s *State) startDelayed() {
 	for t := s.delayed.first(); t != nil && t.NotBefore <= s.Clock; t = s.delayed.first() {
 		s.delayed.remove(t)
 		first := t.Attempt == 0
-		if n := s.namespaces[t.Home()]; n != nil && first {
+		if n := s.namespaces.get(t.Home()); n != nil && first {
 			n.delayed--
 		}
 		switch {

@@ -138,9 +138,9 @@ func (s *State) roomFor(space string) Result {
 	if space == "" {
 		return Result{Code: OK}
 	}
-	n := s.namespaces[space]
-	if n == nil && len(s.namespaces) >= MaxNamespaces {
-		return refuse(Limit, "there are %d namespaces, which is the limit", len(s.namespaces))
+	n := s.namespaces.get(space)
+	if n == nil && s.namespaces.count() >= MaxNamespaces {
+		return refuse(Limit, "there are %d namespaces, which is the limit", s.namespaces.count())
 	}
 	if n != nil && len(n.tasks) >= MaxNamespaceQueue {
 		return noRoom("%s", s.fullLine(n.Name, len(n.tasks)))
@@ -164,7 +164,7 @@ func (s *State) Room(queue, namespace string) int {
 	if q := s.placement.Queue(queue); q != nil {
 		free = min(free, MaxLive-q.Tasks())
 	}
-	if n := s.namespaces[namespace]; n != nil {
+	if n := s.namespaces.get(namespace); n != nil {
 		free = min(free, MaxNamespaceQueue-len(n.tasks))
 	}
 	return max(free, 0)
@@ -188,7 +188,7 @@ func (s *State) makeLive(t *TaskRecord) {
 	s.joinPlacement(t)
 	s.touch(t)
 	if t.Home() != "" {
-		s.openNamespace(t.Namespace)
+		s.namespaces.open(t.Namespace, s.Clock)
 	}
 	s.addDeadline(t)
 	switch {
@@ -211,7 +211,7 @@ func (s *State) enqueueWhenDue(t *TaskRecord) {
 func (s *State) delay(t *TaskRecord) {
 	s.delayed.add(t)
 	if t.Home() != "" {
-		s.namespaces[t.Namespace].delayed++
+		s.namespaces.get(t.Namespace).delayed++
 	}
 }
 
@@ -224,7 +224,7 @@ func (s *State) enqueue(t *TaskRecord) {
 	case t.Namespace == "":
 		s.addCandidate(t)
 	default:
-		n := s.openNamespace(t.Namespace)
+		n := s.namespaces.open(t.Namespace, s.Clock)
 		s.joinLine(n, t)
 		s.enqueueNamespace(n)
 	}
@@ -236,5 +236,5 @@ func (s *State) enqueueAgain(t *TaskRecord) {
 		s.enqueue(t)
 		return
 	}
-	s.enqueueNamespace(s.namespaces[t.Namespace])
+	s.enqueueNamespace(s.namespaces.get(t.Namespace))
 }

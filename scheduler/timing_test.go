@@ -160,7 +160,7 @@ func (s *scene) end(id string, st Status) {
 		s.t.Fatalf("task %s does not run: %+v", id, t)
 	}
 	c := &Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: st, Cause: "failed"}
-	if n := s.namespaces[t.Namespace]; n != nil {
+	if n := s.namespaces.get(t.Namespace); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}
 	s.do(c)

@@ -61,7 +61,7 @@ func TestImportLimits(t *testing.T) {
 	submitted(t, s, Submit{ID: "malformed", Kind: Commit, Body: []byte{9}, Options: with("a")}, OK, "")
 	wantRefusal(t, s.Task("malformed"), Invalid, "malformed")
 
-	s.namespaces["full"] = &NamespaceRecord{Name: "full", tasks: make([]*TaskRecord, MaxNamespaceQueue)}
+	s.namespaces.byName["full"] = &NamespaceRecord{Name: "full", tasks: make([]*TaskRecord, MaxNamespaceQueue)}
 	submitted(t, s, Submit{ID: "writer", Options: with("full")}, Limit, "wait in namespace full")
 	submitted(t, s, Submit{ID: "sender", Options: &TaskOptions{Sharing: importing([]string{"full"}, nil)}}, OK, "")
 	report := s.reportOf("sender", Success, &Access{Writes: []Write{writeOf("a", 1)}})
@@ -91,10 +91,10 @@ func TestWriteLimits(t *testing.T) {
 	} {
 		s := sharingState()
 		for _, name := range numberedNames(c.namespaces) {
-			s.namespaces[name] = nil
+			s.namespaces.byName[name] = nil
 		}
 		if c.b != nil {
-			s.namespaces["b"] = c.b
+			s.namespaces.byName["b"] = c.b
 		}
 		submitted(t, s, Submit{ID: "t"}, OK, "")
 		s.Step(s.reportOf("t", Success, &Access{Writes: []Write{writeOf("a", MaxChangeBytes/2), c.write}}))
@@ -109,12 +109,12 @@ func TestTransactionReportsAgainWithItsChunks(t *testing.T) {
 	s := sharingState()
 	submitted(t, s, Submit{ID: "t"}, OK, "")
 	report := s.reportOf("t", Success, &Access{Writes: []Write{writeOf("a", 1), {"b", Delta{Put: []Item{{Key: "k", Manifest: manifestOf("x")}}}}}})
-	if r := s.Step(report); r.Code != Missing || len(s.namespaces) > 0 {
-		t.Fatalf("without the chunk: %+v, %d namespaces", r, len(s.namespaces))
+	if r := s.Step(report); r.Code != Missing || s.namespaces.count() > 0 {
+		t.Fatalf("without the chunk: %+v, %d namespaces", r, s.namespaces.count())
 	}
 	s.Step(&Upload{Hash: chunk.HashOf([]byte("x")), Bytes: []byte("x")})
-	if r := s.Step(report); r.Code != OK || len(s.namespaces) != 2 {
-		t.Fatalf("with the chunk: %+v, %d namespaces", r, len(s.namespaces))
+	if r := s.Step(report); r.Code != OK || s.namespaces.count() != 2 {
+		t.Fatalf("with the chunk: %+v, %d namespaces", r, s.namespaces.count())
 	}
 }
 

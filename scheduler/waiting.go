@@ -6,7 +6,7 @@ import "cmp"
 // It returns "" for other tasks. There
 // can be more reasons than the one that it returns.
 func (s *State) WaitsFor(t *TaskRecord) string {
-	n := cmp.Or(t.behindIn(), s.namespaces[t.Home()])
+	n := cmp.Or(t.behindIn(), s.namespaces.get(t.Home()))
 	switch {
 	case t.State == Running:
 		return s.describeAwaitedAttempt(t)

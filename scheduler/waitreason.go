@@ -28,7 +28,7 @@ func (s *State) WaitReasons() WaitReasons { return WaitReasons{s, s.placement.De
 // Of returns the reason of a task. It has a case for each case of WaitsFor.
 func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 	s := w.state
-	n := cmp.Or(t.behindIn(), s.namespaces[t.Home()])
+	n := cmp.Or(t.behindIn(), s.namespaces.get(t.Home()))
 	switch {
 	case t.State != Queued:
 		return WaitReason{}

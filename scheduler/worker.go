@@ -141,7 +141,7 @@ func (s *State) workerLost(c *WorkerLost) Result {
 func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause string) {
 	tasks := w.assigned()
 	s.blame(w, w.begun(tasks, began, guess), func(*TaskRecord) bool { return false }, cause)
-	for _, n := range s.namespacesOf(w) {
+	for _, n := range s.namespaces.heldBy(w) {
 		s.revokeNamespace(n)
 	}
 	s.requeueLost(tasks)

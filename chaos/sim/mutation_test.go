@@ -206,14 +206,14 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		x.assigned[t.ID] = t.Attempt
 		x.began[t.ID] = t.Attempt`}}, []string{"blame"}, "held-not-begun.txt"},
 	{"farm accepts the submissions of a refused report", true, []edit{{"scheduler/attempt.go",
-		`	n := s.namespaces[t.Home()]
+		`	n := s.namespaces.get(t.Home())
 	if n != nil && (n.tasks[0] != t`,
 		`	for _, x := range c.Submits {
 		if s.Task(x.ID) == nil {
 			s.createTask(x, t, t.By)
 		}
 	}
-	n := s.namespaces[t.Home()]
+	n := s.namespaces.get(t.Home())
 	if n != nil && (n.tasks[0] != t`}}, []string{"once", "durable"}, "1"},
 	{"farm accepts the submissions of a failed attempt", false, []edit{{"scheduler/attempt.go",
 		`	default:
@@ -347,7 +347,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`w.Patience, w.awaited = r.Int(), readAwaited(r)`,
 		`w.Patience, _ = r.Int(), readAwaited(r)`}}, []string{"replicas", "disk", "patience"}, "1"},
 	{"a commit does not validate its reads", true, []edit{{"scheduler/access.go",
-		`	return s.Outdated(a.Reads)
+		`	return d.outdated(a.Reads)
 `,
 		`	return ""
 `}}, []string{"serial"}, "1"},
@@ -363,13 +363,13 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 	{"a change does not wake a lone task", false, []edit{{"scheduler/blocked.go",
 		`len(b.byNamespace[name]) > 0 {`,
 		`len(b.byNamespace[name]) > 1 {`}}, []string{"wake"}, "1"},
-	{"a drop wakes no task", false, []edit{{"scheduler/namespace.go",
-		`		s.noteDrop(n)
-		s.blocked.noteChange(n.Name)`,
-		`		s.noteDrop(n)`}}, []string{"wake"}, "1"},
-	{"a task wakes without a change", false, []edit{{"scheduler/namespace.go",
+	{"a drop wakes no task", false, []edit{{"scheduler/task_carryout.go",
+		`	if n.Exists() {`,
+		`	if false {`}}, []string{"wake"}, "1"},
+	{"a task wakes without a change", false, []edit{{"scheduler/task_carryout.go",
 		`	if c.Empty() {`,
-		`	if s.blocked.noteChange(n.Name); c.Empty() {`}}, []string{"wake"}, "1"},
+		`	if c.Empty() {
+		s.blocked.noteChange(n.Name)`}}, []string{"wake"}, "1"},
 	{"a transaction leaves its lines when it starts", false, []edit{{"scheduler/assign.go",
 		`			s.assign(t, w.Owner.(*Worker), false)`,
 		`			s.assign(t, w.Owner.(*Worker), false)
@@ -404,7 +404,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`shared = first != nil && first.State == Running`,
 		`_ = first`}}, []string{"replicas", "disk"}, "1"},
 	{"a transaction in a series does not get its checkpoint", false, []edit{{"scheduler/checkpoint.go",
-		`s.completeBasis(t, a.Basis)`,
+		`s.namespaces.completeBasis(t, a.Basis)`,
 		`a.Basis`}}, []string{"progress"}, "1"},
 	{"a restart wakes blocked tasks", false, []edit{{"scheduler/transaction.go",
 		`uint64(x.Conflicts)), x.Blocked)`,

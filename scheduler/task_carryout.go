@@ -1,0 +1,57 @@
+package scheduler
+
+// namespaceStore changes data and knows nothing of its consequences. The methods here call it for a task,
+// and then wake the blocked tasks and tell the workers.
+
+// carryOut executes a task that needs no worker. n is its namespace, or nil for a Commit.
+func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
+	t.Attempt, t.Started = 1, s.Clock
+	r := Result{Code: OK}
+	switch t.Kind {
+	case Drop:
+		s.clearNamespace(n)
+	case Commit:
+		r = s.commit(t)
+	default:
+		var c Delta
+		c, r = s.namespaces.plan(n, t)
+		if r.Code == OK {
+			s.change(n, t.ID, &c)
+		}
+	}
+	if r.Code == OK {
+		s.finish(t, Succeeded, nil)
+		return
+	}
+	t.Failures++
+	t.addCause(r.Code.String() + refusalMark + r.Detail)
+	s.finish(t, Failed, nil)
+}
+
+// change applies the delta of a task to a namespace. An empty delta makes no new version.
+func (s *State) change(n *NamespaceRecord, task string, c *Delta) {
+	if c.Empty() {
+		return
+	}
+	s.namespaces.apply(n, task, c, s.Clock)
+	s.blocked.noteChange(n.Name)
+}
+
+// clearNamespace removes the items and the history of a namespace. The namespace itself is
+// removed when its last task ends.
+func (s *State) clearNamespace(n *NamespaceRecord) {
+	if n.Exists() {
+		s.blocked.noteChange(n.Name)
+	}
+	s.namespaces.clear(n, s.Clock, s.Level)
+	s.emit(Effect{Kind: NamespaceRemoved, Namespace: n.Name})
+}
+
+// removeIfUnused removes a namespace that no task has changed and for which none waits.
+func (s *State) removeIfUnused(n *NamespaceRecord) {
+	if len(n.tasks) > 0 || n.delayed > 0 || n.Exists() || n.gone {
+		return
+	}
+	s.namespaces.remove(n)
+	s.emit(Effect{Kind: NamespaceRemoved, Namespace: n.Name})
+}
