@@ -13,7 +13,7 @@ import (
 // Further transactions with the same namespaces can follow it there (series.go).
 //
 // A transaction has no place in a namespace that it only reads. Its report names the versions that
-// it has read, and it runs again if one of them is no longer current (access.go). After
+// it has read, and it runs again if one of them is no longer current (transaction_access.go). After
 // MaxConflicts it takes a place in those namespaces too, so that the next attempt commits.
 //
 // The submission can omit imports, or wrongly claim that the task only reads one. The report of the
