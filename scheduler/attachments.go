@@ -189,7 +189,7 @@ func (b *blobStore) attachmentsAllowed(c *Submit, j *Job, earlier *batch) Result
 // jobWorkAllowed checks the kind and the attachments of a new job.
 func (s *State) jobWorkAllowed(c *OpenJob) Result {
 	o := c.options()
-	if r := s.kindAllowed(o); r.Code != OK {
+	if r := s.access.kindAllowed(o, s.Level); r.Code != OK {
 		return r
 	}
 	if c.Attached != nil && c.Attached.Input != nil {

@@ -86,13 +86,12 @@ func (l *auditLog) event(class eventClass, position uint64) AuditEvent {
 	return AuditEvent{r.Uint(), r.Int(), r.String(), r.String(), r.String(), r.String()}
 }
 
-// AuditEvents returns the first kept events whose numbers are greater than after, at most limit.
-func (s *State) AuditEvents(after uint64, limit int) (out []AuditEvent) {
-	l := &s.auditLog
+// after returns up to limit events that follow the event with a number.
+func (l *auditLog) after(number uint64, limit int) (out []AuditEvent) {
 	for class := range eventClasses {
 		end := l.count[class]
 		first := end - min(end, MaxAuditEvents)
-		from := first + uint64(sort.Search(int(end-first), func(i int) bool { return l.event(class, first+uint64(i)).Number > after }))
+		from := first + uint64(sort.Search(int(end-first), func(i int) bool { return l.event(class, first+uint64(i)).Number > number }))
 		for position := from; position < min(end, from+uint64(limit)); position++ {
 			out = append(out, l.event(class, position))
 		}
@@ -101,40 +100,45 @@ func (s *State) AuditEvents(after uint64, limit int) (out []AuditEvent) {
 	return out[:min(len(out), limit)]
 }
 
+// AuditEvents returns the first kept events whose numbers are greater than after, at most limit.
+func (s *State) AuditEvents(after uint64, limit int) (out []AuditEvent) {
+	return s.access.auditLog.after(after, limit)
+}
+
 // audit adds an event for the current command.
-func (s *State) audit(class eventClass, action, object, detail string) {
+func (a *accessControl) audit(at moment, class eventClass, action, object, detail string) {
 	if len(detail) > maxAuditDetail {
 		detail = detail[:maxAuditDetail] + "…"
 	}
-	s.auditLog.add(class, AuditEvent{Time: s.Today(), By: s.actor, Action: action, Object: object, Detail: detail})
+	a.auditLog.add(class, AuditEvent{Time: at.today, By: a.actor, Action: action, Object: object, Detail: detail})
 }
 
 // auditCommand adds the event of a command that has succeeded, if it has one. Commands about
 // tokens and trust add their own events. An open farm has no audit log.
-func (s *State) auditCommand(c Command) {
-	if s.trust.Stage == StageOpen {
+func (a *accessControl) auditCommand(c Command, at moment) {
+	if a.trust.Stage == StageOpen {
 		return
 	}
 	switch c := c.(type) {
 	case *SetQueue:
-		s.audit(userEvents, "queue.set", c.Name, c.describe())
+		a.audit(at, userEvents, "queue.set", c.Name, c.describe())
 	case *PutSchedule:
-		s.audit(userEvents, "schedule.put", c.Name, strings.TrimSpace(c.Spec+" "+c.Zone))
+		a.audit(at, userEvents, "schedule.put", c.Name, strings.TrimSpace(c.Spec+" "+c.Zone))
 	case *ChangeSchedule:
 		if c.Change == HandOver {
-			s.audit(adminEvents, "schedule.handover", c.Name, "to token "+c.ID)
+			a.audit(at, adminEvents, "schedule.handover", c.Name, "to token "+c.ID)
 			return
 		}
-		s.audit(userEvents, "schedule."+[...]string{Pause: "pause", Resume: "resume", Remove: "remove", RunNow: "run"}[c.Change], c.Name, "")
+		a.audit(at, userEvents, "schedule."+[...]string{Pause: "pause", Resume: "resume", Remove: "remove", RunNow: "run"}[c.Change], c.Name, "")
 	case *CancelJob:
-		s.audit(userEvents, "job.cancel", c.ID, "")
+		a.audit(at, userEvents, "job.cancel", c.ID, "")
 	case *DrainWorker:
-		if s.actor != "" { // otherwise a worker stops by itself
-			s.audit(adminEvents, "node.drain", c.Worker, fmt.Sprintf("draining=%t", c.Drain))
+		if a.actor != "" { // otherwise a worker stops by itself
+			a.audit(at, adminEvents, "node.drain", c.Worker, fmt.Sprintf("draining=%t", c.Drain))
 		}
 	case *Submit:
 		if verb := auditedKinds[c.Kind]; verb != "" {
-			s.audit(userEvents, "namespace."+verb, c.Namespace, "task "+c.ID)
+			a.audit(at, userEvents, "namespace."+verb, c.Namespace, "task "+c.ID)
 		}
 	}
 }

@@ -108,7 +108,7 @@ func nameSubmission(i int, c *Submit) string {
 // task exists, the code is Duplicate. If another task holds the unique key, Detail is the ID of
 // that task.
 func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
-	if r := firstRefusal(s.permits(t.By, s.tokenOfWork, c), s.mayPassKind(t, c)); r.Code != OK {
+	if r := firstRefusal(s.permitsWork(t.By, c), s.mayPassKind(t, c)); r.Code != OK {
 		return r
 	}
 	switch there := s.Task(c.ID) != nil; {

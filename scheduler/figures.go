@@ -132,13 +132,13 @@ func (s *State) LimitUsages() []LimitUsage {
 		Usage("jobs", len(s.jobs), MaxJobs),
 		Usage("schedules", len(s.schedules.byName), MaxSchedules),
 		Usage("workers", len(s.workers.list), maxWorkers(s.Level)),
-		Usage("tokens", len(s.tokens.byID), MaxTokens),
-		Usage("node_keys", len(s.trust.Members), MaxMembers),
+		Usage("tokens", len(s.access.tokens.byID), MaxTokens),
+		Usage("node_keys", len(s.access.trust.Members), MaxMembers),
 		expires("finished_tasks", s.finished.next-s.finished.first, MaxFinished),
 		expires("finished_bytes", s.finished.bytes, MaxFinishedBytes),
 		expires("kept_tasks", uint64(len(s.kept.byID)), MaxKept),
 		expires("kept_bytes", s.kept.bytes, MaxKeptBytes),
-		expires("audit_events", min(slices.Max(s.auditLog.count[:]), MaxAuditEvents), MaxAuditEvents),
+		expires("audit_events", min(slices.Max(s.access.auditLog.count[:]), MaxAuditEvents), MaxAuditEvents),
 	)
 }
 

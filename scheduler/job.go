@@ -206,7 +206,7 @@ func (s *State) openJob(c *OpenJob) Result {
 		return r
 	}
 	s.blobs.hold(c.Attached)
-	j := &Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
+	j := &Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	s.jobs[c.ID] = j
 	s.touchJob(j)
 	return Result{Code: OK}

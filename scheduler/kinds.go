@@ -16,30 +16,29 @@ func (o *TaskOptions) workKind() *kinds.Kind {
 
 // kindAllowed checks that the farm's level accepts the kind of work that options state. Its text is the
 // same whether or not this build knows the kind.
-func (s *State) kindAllowed(o *TaskOptions) Result {
+func (a *accessControl) kindAllowed(o *TaskOptions, level uint64) Result {
 	if o == nil || o.Work == "" {
 		return Result{Code: OK}
 	}
 	switch k := o.workKind(); {
-	case s.Level < max(k.Level, StatedKinds) || k.Stated() == "":
-		return refuse(Invalid, "feature level %d has no such kind of work", s.Level)
+	case level < max(k.Level, StatedKinds) || k.Stated() == "":
+		return refuse(Invalid, "feature level %d has no such kind of work", level)
 	case kinds.Hosted(o.Needs): // a worker with that handler would get the task
 		return refuse(Invalid, "a task of the kind %s cannot need a handler", k.Name)
-	case k.Secured && s.trust.Stage < StageSecured:
+	case k.Secured && a.trust.Stage < StageSecured:
 		return refuse(Denied, `a farm that accepts clients without a token never runs %s, because anybody could use its machines: `+
 			`secure it with "farm secure"`, k.Name.Plural())
 	}
 	return Result{Code: OK}
 }
 
-// mayStartKind checks that a token has the right for the kind of work that a command starts. The
+// mayStartKind checks that a token has the right for the kind of work that options state. The
 // patterns of the token decide about the other rights.
-func (s *State) mayStartKind(t *Token, c Command) Result {
-	o := s.optionsStarted(c)
+func (a *accessControl) mayStartKind(t *Token, o *TaskOptions, level uint64) Result {
 	if o == nil || o.Work == "" {
 		return Result{Code: OK}
 	}
-	if r := s.kindAllowed(o); r.Code != OK {
+	if r := a.kindAllowed(o, level); r.Code != OK {
 		return r
 	}
 	return t.mayStart(o.workKind())
@@ -65,10 +64,10 @@ func (s *State) mayPassKind(t *TaskRecord, c *Submit) Result {
 		return Result{Code: OK}
 	}
 	switch k, parent := c.Options.workKind(), t.Options.workKind(); {
-	case k.Right != kinds.ByAllowance, parent.Name == kinds.Handler && s.actor == "":
+	case k.Right != kinds.ByAllowance, parent.Name == kinds.Handler && s.access.actor == "":
 		return Result{Code: OK}
 	case parent.Name == kinds.Handler:
-		worker, r := s.ValidToken(s.actor)
+		worker, r := s.ValidToken(s.access.actor)
 		if r.Code != OK {
 			return r
 		}

@@ -43,33 +43,33 @@ func (t *Token) admits(x *TaskRecord) bool {
 }
 
 // coversMachine checks that a token may start a worker for cells under its name.
-func (s *State) coversMachine(t *Token, c *WorkerUp) Result {
+func (a *accessControl) coversMachine(t *Token, c *WorkerUp, old *Worker) Result {
 	if r := t.May(MayCompute); r.Code != OK {
 		return r
 	}
-	if old := s.Worker(c.Worker); s.trust.HasNode(c.Worker) || old != nil && old.By != t.ID {
+	if a.trust.HasNode(c.Worker) || old != nil && old.By != t.ID {
 		return refuse(Denied, "the name %s belongs to a node or to a worker of another token: choose another name", c.Worker)
 	}
 	return Result{Code: OK}
 }
 
 // bindToToken records the token of a worker machine that has just registered, and applies the limits of tokens.
-func (s *State) bindToToken(w *Worker) {
+func (a *accessControl) bindToToken(w *Worker, level uint64) {
 	w.By = ""
-	if s.Level >= WorkerMachines && !kinds.Hosted(w.Has) {
-		w.By = s.actor
+	if level >= WorkerMachines && !kinds.Hosted(w.Has) {
+		w.By = a.actor
 	}
-	s.giveBars(w)
+	a.tokens.giveBars(w)
 }
 
 // giveBars lets a worker satisfy the bars of all tokens but its own. placement.AddWorkers applies that.
-func (s *State) giveBars(w *Worker) {
+func (l *tokenList) giveBars(w *Worker) {
 	w.place.Has = w.Has
-	if len(s.tokens.limited) == 0 {
+	if len(l.limited) == 0 {
 		return
 	}
 	has := slices.Clone(w.Has)
-	for _, t := range s.tokens.limited {
+	for _, t := range l.limited {
 		has = append(has, placement.Bar(t.ID))
 	}
 	slices.Sort(has)
@@ -77,32 +77,32 @@ func (s *State) giveBars(w *Worker) {
 	w.place.Has = slices.DeleteFunc(slices.Compact(has), func(x string) bool { return x == own })
 }
 
-// equipForTokens calls giveBars for all workers.
-func (s *State) equipForTokens() {
-	s.tokens.limitedChanged = false
-	for _, w := range s.workers.list {
-		s.giveBars(w)
+// equip calls giveBars for all workers.
+func (l *tokenList) equip(workers []*Worker) {
+	l.limitedChanged = false
+	for _, w := range workers {
+		l.giveBars(w)
 	}
 }
 
 // needsOf returns the needs of a task with its bars.
-func (s *State) needsOf(t *TaskRecord) (needs []string) {
+func (l *tokenList) needsOf(t *TaskRecord) (needs []string) {
 	if t.Options != nil {
 		needs = t.Options.Needs
 	}
-	if len(s.tokens.limited) == 0 || kinds.Hosted(needs) {
+	if len(l.limited) == 0 || kinds.Hosted(needs) {
 		return needs
 	}
 	var set tokenSet
-	for i, token := range s.tokens.limited {
+	for i, token := range l.limited {
 		if !token.admits(t) || slices.Contains(t.barred(), token.ID) {
 			set |= 1 << i
 		}
 	}
 	if len(needs) == 0 {
-		return s.tokens.bars(set)
+		return l.bars(set)
 	}
-	needs = slices.Concat(needs, s.tokens.bars(set))
+	needs = slices.Concat(needs, l.bars(set))
 	slices.Sort(needs)
 	return slices.Compact(needs)
 }
@@ -131,7 +131,9 @@ func (t *TaskRecord) barred() []string {
 }
 
 // updateBars follows a change of a live task's imports or stored bars.
-func (s *State) updateBars(t *TaskRecord) { s.placement.ChangeNeeds().Set(&t.placing, s.needsOf(t)) }
+func (s *State) updateBars(t *TaskRecord) {
+	s.placement.ChangeNeeds().Set(&t.placing, s.access.tokens.needsOf(t))
+}
 
 // updateAllBars follows a change of the limited tokens.
 func (s *State) updateAllBars() {
@@ -144,7 +146,7 @@ func (s *State) updateAllBars() {
 			continue
 		}
 		if last == nil || !sameBars(t, last) {
-			last, needs = t, s.needsOf(t)
+			last, needs = t, s.access.tokens.needsOf(t)
 		}
 		change.Set(&t.placing, needs)
 	}
@@ -156,13 +158,17 @@ func sameBars(a, b *TaskRecord) bool {
 	return plain(a.Options) && plain(b.Options) && a.Namespace == b.Namespace && a.Options.queue() == b.Options.queue()
 }
 
-// followTokens applies a change of the tokens to workers and tasks.
+// followTokens applies a change of the tokens to workers and tasks, if the command has made one.
 func (s *State) followTokens() {
-	s.dismissWorkers()
-	if !s.tokens.limitedChanged {
+	if !s.access.tokensChanged {
 		return
 	}
-	s.equipForTokens()
+	s.access.tokensChanged = false
+	s.dismissWorkers()
+	if !s.access.tokens.limitedChanged {
+		return
+	}
+	s.access.tokens.equip(s.workers.list)
 	all := make([]*placement.Worker, len(s.workers.list))
 	for i, w := range s.workers.list {
 		all[i] = &w.place
@@ -199,7 +205,7 @@ func (s *State) mayReceiveInputs(w *Worker, t *TaskRecord) bool {
 	if w.By == "" {
 		return true
 	}
-	token := s.tokens.byID[w.By]
+	token := s.access.tokens.byID[w.By]
 	if token == nil || !token.limitsWorkers() {
 		return true
 	}
@@ -213,7 +219,7 @@ func (s *State) mayReceiveInputs(w *Worker, t *TaskRecord) bool {
 // bar keeps a task from the workers of a token. The task was a candidate, and becomes one again.
 func (s *State) bar(t *TaskRecord, token string) {
 	x := t.sharing()
-	x.barred = append(slices.DeleteFunc(x.barred, func(id string) bool { return s.tokens.byID[id] == nil }), token)
+	x.barred = append(slices.DeleteFunc(x.barred, func(id string) bool { return s.access.tokens.byID[id] == nil }), token)
 	s.touch(t)
 	s.updateBars(t)
 	if len(t.places) > 0 && s.strands(t) {

@@ -53,9 +53,11 @@ func (s *State) Refound(c *Refounding) error {
 	if err := s.skipGap(c.NextTime); err != nil {
 		return err
 	}
-	if r := s.refoundTrust(c); r.Code != OK {
+	s.keepRightsOfNodes()
+	if r := s.access.refound(c, s.moment()); r.Code != OK {
 		return fmt.Errorf("create the first token: %s", r.Detail)
 	}
+	s.followTokens()
 	s.cluster = c.Cluster
 	s.Epoch += epochGap
 	s.rec.Put(backupKey, wire.AppendInt([]byte{recordVersion}, c.Taken))
@@ -124,59 +126,58 @@ func (s *State) skipGap(nextTime func(*Schedule, int64) (int64, error)) error {
 	return nil
 }
 
-// refoundTrust makes the new node the only member, and replaces the authority if c has one.
-func (s *State) refoundTrust(c *Refounding) Result {
-	s.keepRightsOfNodes()
-	if c.Authority == nil && s.trust.Stage < StageTokens { // at StageNodes no further node could join
-		s.trust = &Trust{}
-		s.rec.Delete(trustKey)
+// refound makes the new node the only member, and replaces the authority if c has one.
+func (a *accessControl) refound(c *Refounding, at moment) Result {
+	if c.Authority == nil && a.trust.Stage < StageTokens { // at StageNodes no further node could join
+		a.trust = &Trust{}
+		a.rec.Delete(trustKey)
 		return Result{Code: OK}
 	}
-	s.audit(adminEvents, "farm.restore", c.Cluster, "from a backup of "+s.cluster)
+	a.audit(at, adminEvents, "farm.restore", c.Cluster, "from a backup of "+at.cluster)
 	m := c.Member
-	m.Enrolled, m.Joined = s.Clock, true
-	s.changeTrust(func(t *Trust) { t.Members = []Member{m} })
-	s.audit(adminEvents, "node.enroll", m.Node, describeKey(m.Key))
+	m.Enrolled, m.Joined = at.now, true
+	a.changeTrust(func(t *Trust) { t.Members = []Member{m} })
+	a.audit(at, adminEvents, "node.enroll", m.Node, describeKey(m.Key))
 	if c.Authority == nil {
 		return Result{Code: OK}
 	}
-	s.changeTrust(func(t *Trust) {
+	a.changeTrust(func(t *Trust) {
 		t.Stage, t.Chain = StageSecured, nil
 		t.addAuthority(*c.Authority)
 	})
-	earlier := s.Tokens()
+	earlier := a.tokens.all()
 	for _, t := range earlier {
-		s.tokens.remove(t)
+		a.tokens.remove(t)
 	}
 	// The new token comes first, because the earlier ones can fill MaxTokens.
-	r := s.createToken(&CreateToken{Grant: adminGrant(FirstToken, c.Admin)})
+	r := a.createFirstToken(c.Admin, at)
 	for _, t := range earlier {
 		if t.May(MayRun).Code == OK { // other tokens own no work
-			s.retire(*t)
+			a.retire(*t)
 		}
 	}
-	s.tokens.findNextExpiry(s.Clock)
+	a.tokens.findNextExpiry(at.now)
 	return r
 }
 
 // keepRightsOfNodes adds a token for each member whose key has requested unfinished work, which would
 // lose its rights together with the member.
 func (s *State) keepRightsOfNodes() {
-	for _, m := range s.trust.Members {
+	for _, m := range s.access.trust.Members {
 		id := NodePrefix + m.Node
 		if slices.ContainsFunc(s.Schedules(), func(x *Schedule) bool { return x.By == id }) ||
 			len(s.liveWhere(func(t *TaskRecord) bool { return t.By == id })) > 0 {
-			s.retire(Token{ID: id, Grant: adminGrant(m.Node, m.Key), Created: m.Enrolled})
+			s.access.retire(Token{ID: id, Grant: adminGrant(m.Node, m.Key), Created: m.Enrolled})
 		}
 	}
 }
 
 // retire stores a token with which nobody can connect. Its tasks and schedules keep its rights, and
 // its name becomes free for a new token.
-func (s *State) retire(t Token) {
+func (a *accessControl) retire(t Token) {
 	const prefix = "restored-"
 	name := prefix + strings.TrimPrefix(t.Name, prefix)
-	t.Name, t.By, t.Generation = name[:min(len(name), MaxTokenName)], restoredBy, s.trust.Generation
+	t.Name, t.By, t.Generation = name[:min(len(name), MaxTokenName)], restoredBy, a.trust.Generation
 	t.Key = chunk.HashOf([]byte("this text is longer than a public key: " + t.ID))
-	s.tokens.put(&t)
+	a.tokens.put(&t)
 }

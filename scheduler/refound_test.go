@@ -79,12 +79,12 @@ func TestRestoredWorkKeepsItsRights(t *testing.T) {
 	}
 	s.want(Denied, alice, &Submit{ID: "x", Kind: Run, Namespace: "b"})
 	for _, name := range []string{"alice", "n1", FirstToken, "second"} {
-		if s.TokenWithKey(testKey(name)) != nil || s.trust.Member(testKey(name)) != nil {
+		if s.TokenWithKey(testKey(name)) != nil || s.access.trust.Member(testKey(name)) != nil {
 			t.Errorf("the key of %s is still valid", name)
 		}
 	}
-	if s.trust.Stage != StageSecured || len(s.trust.Chain) != 1 || string(s.trust.PrivateKey) != "third" {
-		t.Errorf("the trust is %+v", s.trust)
+	if s.access.trust.Stage != StageSecured || len(s.access.trust.Chain) != 1 || string(s.access.trust.PrivateKey) != "third" {
+		t.Errorf("the trust is %+v", s.access.trust)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestRefoundAtLimitOfTokens(t *testing.T) {
 	s := newSecuredState(t)
 	for i := len(s.Tokens()); i < MaxTokens; i++ {
 		name := fmt.Sprint("user", i)
-		s.tokens.put(&Token{ID: name, Grant: adminGrant(name, testKey(name))})
+		s.access.tokens.put(&Token{ID: name, Grant: adminGrant(name, testKey(name))})
 	}
 	c := refounding(100 * second)
 	c.Authority, c.Admin = &Authority{[]byte("new"), []byte("new")}, testKey("new")

@@ -54,35 +54,47 @@ func (s *State) stepAs(c *As) Result {
 	if r := s.Permits(c.Token, c.Command); r.Code != OK {
 		return r
 	}
-	s.actor = c.Token
+	s.access.actor = c.Token
 	r := s.Step(c.Command)
-	s.actor = ""
+	s.access.actor = ""
 	return r
 }
 
 // Permits checks that a token may request a command. An empty token may request all commands.
 func (s *State) Permits(token string, c Command) Result {
-	return s.permits(token, s.ValidToken, c)
-}
-
-// permits is Permits with a function that finds the token.
-func (s *State) permits(token string, find func(string) (*Token, Result), c Command) Result {
 	if token == "" {
 		return Result{Code: OK}
 	}
-	t, r := find(token)
+	t, r := s.access.validToken(token, s.Clock)
 	if r.Code != OK {
 		return r
 	}
+	return s.permits(t, c)
+}
+
+// permitsWork is Permits for a command that an accepted task of the token requests.
+func (s *State) permitsWork(token string, c Command) Result {
+	if token == "" {
+		return Result{Code: OK}
+	}
+	t, r := s.access.tokenOfWork(token, s.Clock, s.Level)
+	if r.Code != OK {
+		return r
+	}
+	return s.permits(t, c)
+}
+
+// permits checks the role, the allowances and the patterns of a token against a command.
+func (s *State) permits(t *Token, c Command) Result {
 	right := rightFor(c)
 	if right == 0 {
 		return refuse(Denied, "only nodes can request this command")
 	}
-	if r := firstRefusal(t.May(right), s.mayStartKind(t, c)); r.Code != OK {
+	if r := firstRefusal(t.May(right), s.access.mayStartKind(t, s.optionsStarted(c), s.Level)); r.Code != OK {
 		return r
 	}
 	if up, ok := c.(*WorkerUp); ok {
-		return s.coversWorker(t, up)
+		return s.access.coversWorker(t, up, s.Worker(up.Worker), s.Level)
 	}
 	if t.Unrestricted() {
 		return Result{Code: OK}
@@ -95,7 +107,7 @@ func (s *State) PermitsNamespace(token, name string) Result {
 	if token == "" {
 		return Result{Code: OK}
 	}
-	t, r := s.tokenOfWork(token)
+	t, r := s.access.tokenOfWork(token, s.Clock, s.Level)
 	if r.Code != OK {
 		return r
 	}
@@ -103,11 +115,11 @@ func (s *State) PermitsNamespace(token, name string) Result {
 }
 
 // tokenOfWork returns the token whose rights an accepted task has. Only a revocation ends these rights.
-func (s *State) tokenOfWork(id string) (*Token, Result) {
-	if t := s.tokens.byID[id]; t != nil && s.Level >= lastingRights {
+func (a *accessControl) tokenOfWork(id string, now int64, level uint64) (*Token, Result) {
+	if t := a.tokens.byID[id]; t != nil && level >= lastingRights {
 		return t, Result{Code: OK}
 	}
-	return s.ValidToken(id)
+	return a.validToken(id, now)
 }
 
 // rightFor returns the right that a command needs, or 0 if no token may request it.
@@ -222,13 +234,13 @@ func (s *State) coversUniqueKey(t *Token, key string) Result {
 }
 
 // coversWorker checks that a worker serves only work of the token, and that it does not take
-// the name of another kind of worker.
-func (s *State) coversWorker(t *Token, c *WorkerUp) Result {
+// the name of another kind of worker. old is the worker that has this name, or nil.
+func (a *accessControl) coversWorker(t *Token, c *WorkerUp, old *Worker, level uint64) Result {
 	switch hosted := kinds.Hosted(c.Has); {
-	case c.Node != "" || !hosted && s.Level < WorkerMachines:
+	case c.Node != "" || !hosted && level < WorkerMachines:
 		return refuse(Denied, "only nodes can run cells: a worker with a token needs handlers")
 	case !hosted:
-		return s.coversMachine(t, c)
+		return a.coversMachine(t, c, old)
 	}
 	if r := t.May(MayWork); r.Code != OK {
 		return r
@@ -236,8 +248,7 @@ func (s *State) coversWorker(t *Token, c *WorkerUp) Result {
 	if !matchesAll(t.Queues) {
 		return refuse(Denied, "token %s is limited to some queues, but a worker serves its handlers in all queues", t.ID)
 	}
-	old := s.Worker(c.Worker)
-	if s.trust.HasNode(c.Worker) || old != nil && (old.By != "" || t.coversHandlers(old.Has).Code != OK) {
+	if a.trust.HasNode(c.Worker) || old != nil && (old.By != "" || t.coversHandlers(old.Has).Code != OK) {
 		return t.outside("worker", c.Worker)
 	}
 	return t.coversHandlers(c.Has)
@@ -271,7 +282,7 @@ func (s *State) FeedsHandlerOf(t *Token, id string) bool {
 // task is gone, also if its ID now belongs to a task that the token of t must not read.
 func (s *State) InputOf(t *TaskRecord, id string) *TaskRecord {
 	x := s.Task(id)
-	switch token := s.tokens.byID[t.By]; {
+	switch token := s.access.tokens.byID[t.By]; {
 	case x == nil || t.By == "" || x.By == t.By || t.Job != "" && x.Job == t.Job:
 	case token != nil && token.CoversTask(x).Code != OK, token == nil && x.Submitted > t.Submitted:
 		return nil

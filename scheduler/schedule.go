@@ -270,7 +270,7 @@ func (s *State) putSchedule(c *PutSchedule) Result {
 	if old != nil {
 		s.blobs.release(old.Task.Options.attached(), s.Clock)
 	}
-	x.Task, x.By = &t, s.actor
+	x.Task, x.By = &t, s.access.actor
 	s.schedules.put(x)
 	return Result{Code: OK}
 }
@@ -286,7 +286,7 @@ func (s *State) scheduleAllowed(c *PutSchedule, old *Schedule) Result {
 		return refuse(Invalid, "the task of a schedule must run code, and cannot have an ID or a job")
 	case t.Options != nil && (t.Options.At != 0 || t.Options.Deadline != 0 || len(t.Options.After) > 0):
 		return refuse(Invalid, "the task of a schedule cannot have a start time, a date as its deadline, or dependencies")
-	case old != nil && old.same(c) && (old.By == s.actor || !c.Replace): // with Replace, another token takes it over
+	case old != nil && old.same(c) && (old.By == s.access.actor || !c.Replace): // with Replace, another token takes it over
 		return Result{Code: Duplicate}
 	case old != nil && !c.Replace:
 		return refuse(Conflict, "schedule %s exists with other times or another task: replace it, or use another name", c.Name)

@@ -76,12 +76,11 @@ type State struct {
 	counters
 	cluster string
 	full    string // see Full
-	trust   *Trust
-	actor   string // token of the command that Step is applying, or empty
 
 	uniqueKeys   uniqueKeys
 	blobs        blobStore
 	namespaces   namespaceStore
+	access       accessControl
 	checkpoints  checkpointList
 	schedules    scheduleList
 	dependencies dependencies
@@ -92,8 +91,6 @@ type State struct {
 	workers      workerList
 	queues       queueList
 	placement    *placement.Placement
-	tokens       tokenList
-	auditLog     auditLog
 
 	tasks      map[string]*TaskRecord
 	live       liveList // the same tasks by TaskRecord.Order
@@ -123,6 +120,7 @@ func Load(rec Records) (*State, error) {
 		uniqueKeys:   uniqueKeys{rec: rec},
 		blobs:        blobs,
 		namespaces:   newNamespaceStore(rec, blobs.chunks),
+		access:       newAccessControl(rec),
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		dependencies: newDependencies(),
@@ -133,8 +131,6 @@ func Load(rec Records) (*State, error) {
 		workers:      workerList{rec: rec, placement: p},
 		queues:       queueList{p},
 		placement:    p,
-		tokens:       tokenList{rec: rec, byID: map[string]*Token{}, byKey: map[Fingerprint]*Token{}},
-		auditLog:     auditLog{rec: rec},
 		tasks:        map[string]*TaskRecord{},
 		jobs:         map[string]*Job{},
 		unfolded:     map[string]bool{},
@@ -165,16 +161,16 @@ func Load(rec Records) (*State, error) {
 	if s.cluster != "" && rec.Get(pagesMark) == nil {
 		return nil, errors.New("an unreleased build of farm founded this farm, and no release can read its data")
 	}
-	if err = s.loadSecurity(); err != nil {
+	if err = s.access.load(); err != nil {
 		return nil, err
 	}
 	s.finished.load()
-	each("T/", s.tokens.load)
-	s.tokens.findNextExpiry(s.Clock)
+	each("T/", s.access.tokens.load)
+	s.access.tokens.findNextExpiry(s.Clock)
 	each("Q/", s.queues.loadQueue)
 	each("K/", s.queues.loadKey)
 	each("w/", s.workers.load)
-	s.equipForTokens()
+	s.access.tokens.equip(s.workers.list)
 	s.workers.loaded()
 	each("n/", s.namespaces.load)
 	each(droppedKey, s.namespaces.loadDropped)

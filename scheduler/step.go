@@ -79,8 +79,8 @@ func (s *State) Advance(now int64) {
 		s.reviewPlaces()
 	}
 	s.uniqueKeys.expire(s.Clock)
-	if at := s.tokens.nextExpiry; at != 0 && at <= s.Clock {
-		s.tokens.findNextExpiry(s.Clock)
+	if at := s.access.tokens.nextExpiry; at != 0 && at <= s.Clock {
+		s.access.tokens.findNextExpiry(s.Clock)
 		s.dismissWorkers()
 	}
 	s.failOverdue()
@@ -137,8 +137,8 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.placement.NextDeadline(); due != 0 {
 		next(due)
 	}
-	if s.tokens.nextExpiry != 0 {
-		next(s.tokens.nextExpiry)
+	if s.access.tokens.nextExpiry != 0 {
+		next(s.access.tokens.nextExpiry)
 	}
 	if due := s.nextFileExpiry(); due != 0 {
 		next(due)
@@ -160,7 +160,7 @@ func (s *State) Step(c Command) Result {
 	case *As:
 		return s.stepAs(c)
 	case *Submit:
-		r = s.submit(c, s.actor)
+		r = s.submit(c, s.access.actor)
 	case *Complete:
 		r = s.complete(c)
 	case *Cancel:
@@ -185,7 +185,7 @@ func (s *State) Step(c Command) Result {
 	case *Upload:
 		r = s.blobs.upload(c, &s.workers, s.Clock, s.Level)
 	case *SetQueue:
-		r = s.queues.setQueue(c, s.actor)
+		r = s.queues.setQueue(c, s.access.actor)
 	case *Retry:
 		r = s.retry(c)
 	case *RemoveTask:
@@ -209,10 +209,10 @@ func (s *State) Step(c Command) Result {
 	case *SaveCheckpoint:
 		r = s.saveCheckpoint(c)
 	default:
-		r = s.stepSecurity(c)
+		r = s.stepAccess(c)
 	}
 	if r.Code == OK {
-		s.auditCommand(c)
+		s.access.auditCommand(c, s.moment())
 		s.reviewPlacesAfter(c)
 	}
 	s.assignReady()

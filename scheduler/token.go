@@ -202,6 +202,9 @@ func (l *tokenList) remove(t *Token) {
 	l.findLimited(t)
 }
 
+// all returns the tokens, sorted by ID.
+func (l *tokenList) all() []*Token { return l.where(func(*Token) bool { return true }) }
+
 // where returns the tokens for which keep returns true, sorted by ID.
 func (l *tokenList) where(keep func(*Token) bool) (out []*Token) {
 	for _, t := range l.byID { // sorted below
@@ -213,79 +216,61 @@ func (l *tokenList) where(keep func(*Token) bool) (out []*Token) {
 	return out
 }
 
-func (s *State) createToken(c *CreateToken) Result {
-	if c.Role == RoleWorker && s.Level < WorkerMachines { // older nodes do not know the role, and answer Invalid too
-		return refuse(Invalid, "the role worker needs feature level %d, but the farm has level %d: upgrade all nodes", WorkerMachines, s.Level)
+// createToken creates a token, and removes the outdated ones.
+func (a *accessControl) createToken(c *CreateToken, outdated []*Token, at moment) Result {
+	if c.Role == RoleWorker && at.level < WorkerMachines { // older nodes do not know the role, and answer Invalid too
+		return refuse(Invalid, "the role worker needs feature level %d, but the farm has level %d: upgrade all nodes", WorkerMachines, at.level)
 	}
-	if len(c.Allow) > 0 && s.Level < StatedKinds {
-		return refuse(Invalid, "an allowance needs feature level %d, but the farm has level %d: upgrade all nodes", StatedKinds, s.Level)
+	if len(c.Allow) > 0 && at.level < StatedKinds {
+		return refuse(Invalid, "an allowance needs feature level %d, but the farm has level %d: upgrade all nodes", StatedKinds, at.level)
 	}
 	if r := c.check(); r.Code != OK {
 		return r
 	}
 	id := TokenID(c.Name, c.Key)
-	outdated := s.outdatedTokens()
-	switch old := s.tokens.byKey[c.Key]; {
-	case s.trust.Stage < StageTokens:
+	switch old := a.tokens.byKey[c.Key]; {
+	case a.trust.Stage < StageTokens:
 		return refuseOpen()
 	case c.Lifetime < 0 || c.Lifetime > MaxTokenLifetime:
 		return refuse(Invalid, "the lifetime of a token must be between 0 and 100 years")
 	case old != nil && old.ID == id:
 		return Result{Code: Duplicate}
-	case old != nil || s.tokens.byID[id] != nil || s.trust.Member(c.Key) != nil:
+	case old != nil || a.tokens.byID[id] != nil || a.trust.Member(c.Key) != nil:
 		return refuse(Conflict, "the key or the ID of token %s is in use: create the token again", id)
-	case len(s.tokens.byID)-len(outdated) >= MaxTokens:
+	case len(a.tokens.byID)-len(outdated) >= MaxTokens:
 		return refuse(Limit, "there are %d tokens, which is the limit", MaxTokens)
-	case c.limitsWorkers() && len(s.tokens.limited) >= maxLimitedWorkerTokens:
+	case c.limitsWorkers() && len(a.tokens.limited) >= maxLimitedWorkerTokens:
 		return refuse(Limit, "%d tokens with the role worker have patterns, which is the limit: remove one, also if it has expired", maxLimitedWorkerTokens)
 	}
 	for _, t := range outdated {
-		s.tokens.remove(t)
+		a.tokens.remove(t)
 	}
-	t := &Token{ID: id, Grant: c.Grant, Created: s.Clock, By: s.actor, Generation: s.trust.Generation}
+	t := &Token{ID: id, Grant: c.Grant, Created: at.now, By: a.actor, Generation: a.trust.Generation}
 	if c.Lifetime > 0 {
-		t.Expires = s.Clock + c.Lifetime
+		t.Expires = at.now + c.Lifetime
 	}
-	s.tokens.put(t)
-	s.tokens.findNextExpiry(s.Clock)
-	s.followTokens()
-	s.audit(adminEvents, "token.create", id, t.describe())
+	a.tokens.put(t)
+	a.tokens.findNextExpiry(at.now)
+	a.tokensChanged = true
+	a.audit(at, adminEvents, "token.create", id, t.describe())
 	return Result{Code: OK}
 }
 
-// outdatedTokens returns the tokens that have expired long ago, and whose rights no work needs.
-func (s *State) outdatedTokens() []*Token {
-	list := s.tokens.where(func(t *Token) bool { return t.Expired(s.Clock - ExpiredTokenRetention) })
-	if len(list) == 0 || s.Level < lastingRights {
-		return list
-	}
-	needed := map[string]bool{}
-	for _, e := range s.live.entries {
-		if e.task != nil {
-			needed[e.task.By] = true
-		}
-	}
-	for _, x := range s.Schedules() {
-		needed[x.By] = true
-	}
-	return slices.DeleteFunc(list, func(t *Token) bool { return needed[t.ID] })
-}
-
 // Token returns the token with an ID, even if it has expired, or nil.
-func (s *State) Token(id string) *Token { return s.tokens.byID[id] }
+func (s *State) Token(id string) *Token { return s.access.tokens.byID[id] }
 
-func (s *State) removeToken(c *RemoveToken) Result {
-	t := s.tokens.byID[c.ID]
+func (a *accessControl) removeToken(c *RemoveToken, at moment) Result {
+	t := a.tokens.byID[c.ID]
 	switch {
 	case t == nil:
 		return refuse(NotFound, "there is no token %s", c.ID)
-	case c.ID == s.actor:
+	case c.ID == a.actor:
 		return refuse(Conflict, "token %s cannot remove itself: use another token with the role admin", c.ID)
 	}
-	s.tokens.remove(t)
-	s.tokens.findNextExpiry(s.Clock)
-	s.followTokens()
-	s.audit(adminEvents, "token.remove", t.ID, "")
+	a.tokens.remove(t)
+	a.tokens.findNextExpiry(at.now)
+	a.tokensChanged = true
+	a.audit(at, adminEvents, "token.remove", t.ID, "")
 	return Result{Code: OK}
 }
 
@@ -305,10 +290,10 @@ func (g *Grant) describe() string {
 func (t *Token) Expired(now int64) bool { return t.Expires != 0 && now >= t.Expires }
 
 // Tokens returns all tokens, sorted by ID.
-func (s *State) Tokens() []*Token { return s.tokens.where(func(*Token) bool { return true }) }
+func (s *State) Tokens() []*Token { return s.access.tokens.all() }
 
 // TokenWithKey returns the token that has a key, or nil.
-func (s *State) TokenWithKey(key Fingerprint) *Token { return s.tokens.byKey[key] }
+func (s *State) TokenWithKey(key Fingerprint) *Token { return s.access.tokens.byKey[key] }
 
 // NodePrefix begins the token ID of a request that was made with the key of a node. The ID of the
 // node follows. Such a request has all rights.
@@ -317,14 +302,18 @@ const NodePrefix = "node:"
 // ValidToken returns the token with an ID. The code is Denied if the token was revoked or has
 // expired.
 func (s *State) ValidToken(id string) (*Token, Result) {
-	t := s.tokens.byID[id]
-	if node, ok := strings.CutPrefix(id, NodePrefix); ok && s.trust.HasNode(node) {
+	return s.access.validToken(id, s.Clock)
+}
+
+func (a *accessControl) validToken(id string, now int64) (*Token, Result) {
+	t := a.tokens.byID[id]
+	if node, ok := strings.CutPrefix(id, NodePrefix); ok && a.trust.HasNode(node) {
 		t = &Token{ID: id, Grant: adminGrant(node, Fingerprint{})}
 	}
 	switch {
 	case t == nil:
 		return nil, refuse(Denied, "token %s was revoked", id)
-	case t.Expired(s.Clock):
+	case t.Expired(now):
 		return nil, refuse(Denied, "token %s has expired", id)
 	}
 	return t, Result{Code: OK}

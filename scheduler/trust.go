@@ -90,7 +90,7 @@ type ChangeMember struct {
 }
 
 // Trust returns the farm's keys and its stage of security.
-func (s *State) Trust() *Trust { return s.trust }
+func (s *State) Trust() *Trust { return s.access.trust }
 
 // Member returns the member that has a key, or nil.
 func (t *Trust) Member(key Fingerprint) *Member {
@@ -106,13 +106,13 @@ func (t *Trust) HasNode(node string) bool {
 }
 
 // changeTrust replaces the trust by a changed copy.
-func (s *State) changeTrust(change func(*Trust)) {
-	t := *s.trust
+func (a *accessControl) changeTrust(change func(*Trust)) {
+	t := *a.trust
 	t.Version++
 	t.Members = slices.Clone(t.Members)
 	change(&t)
-	s.trust = &t
-	s.rec.Put(trustKey, t.Encode())
+	a.trust = &t
+	a.rec.Put(trustKey, t.Encode())
 }
 
 func (t *Trust) addAuthority(a Authority) {
@@ -125,11 +125,11 @@ func refuseOpen() Result {
 	return refuse(Conflict, "the farm is open: secure it first, with \"farm secure\"")
 }
 
-func (s *State) secure(c *Secure) Result {
-	from := s.trust.Stage
+func (a *accessControl) secure(c *Secure, at moment) Result {
+	from := a.trust.Stage
 	passes := func(stage Stage) bool { return from < stage && stage <= c.Stage }
 	switch {
-	case s.Level < Security:
+	case at.level < Security:
 		return refuse(Conflict, "some nodes run a version of farm without security: upgrade all nodes first")
 	case c.Stage <= from:
 		return Result{Code: Duplicate}
@@ -137,12 +137,12 @@ func (s *State) secure(c *Secure) Result {
 		passes(StageTokens) && (len(c.Authority.PrivateKey) == 0 || c.Admin == Fingerprint{}):
 		return refuse(Invalid, "a field of the command to secure the farm is out of range")
 	}
-	s.changeTrust(func(t *Trust) {
+	a.changeTrust(func(t *Trust) {
 		t.Stage = c.Stage
 		if passes(StageNodes) {
 			for _, m := range c.Members {
-				t.Members = append(t.Members, Member{m.Node, m.Instance, m.Key, s.Clock, true})
-				s.audit(adminEvents, "node.enroll", m.Node, describeKey(m.Key))
+				t.Members = append(t.Members, Member{m.Node, m.Instance, m.Key, at.now, true})
+				a.audit(at, adminEvents, "node.enroll", m.Node, describeKey(m.Key))
 			}
 		}
 		if passes(StageTokens) {
@@ -150,97 +150,83 @@ func (s *State) secure(c *Secure) Result {
 		}
 	})
 	if passes(StageTokens) {
-		s.createToken(&CreateToken{Grant: adminGrant(FirstToken, c.Admin)})
+		a.createFirstToken(c.Admin, at)
 	}
 	if passes(StageSecured) {
-		s.audit(adminEvents, "farm.secure", s.cluster, "")
+		a.audit(at, adminEvents, "farm.secure", at.cluster, "")
 	}
 	return Result{Code: OK}
+}
+
+// createFirstToken creates the token of a farm that has no usable one.
+func (a *accessControl) createFirstToken(key Fingerprint, at moment) Result {
+	return a.createToken(&CreateToken{Grant: adminGrant(FirstToken, key)}, nil, at)
 }
 
 func describeKey(key Fingerprint) string { return fmt.Sprintf("key %x", key[:8]) }
 
-func (s *State) rotate(c *Rotate) Result {
-	stranded := s.tokens.where(func(t *Token) bool { return t.Generation+MaxAuthorities <= c.Generation && !t.Expired(s.Clock) })
+func (a *accessControl) rotate(c *Rotate, at moment) Result {
+	stranded := a.tokens.where(func(t *Token) bool { return t.Generation+MaxAuthorities <= c.Generation && !t.Expired(at.now) })
 	switch {
-	case s.trust.Stage < StageTokens:
+	case a.trust.Stage < StageTokens:
 		return refuseOpen()
-	case c.Generation <= s.trust.Generation:
+	case c.Generation <= a.trust.Generation:
 		return Result{Code: Duplicate}
-	case c.Generation != s.trust.Generation+1 || len(c.Authority.PrivateKey) == 0:
-		return refuse(Invalid, "authority %d cannot follow authority %d", c.Generation, s.trust.Generation)
+	case c.Generation != a.trust.Generation+1 || len(c.Authority.PrivateKey) == 0:
+		return refuse(Invalid, "authority %d cannot follow authority %d", c.Generation, a.trust.Generation)
 	case len(stranded) > 0:
 		return refuse(Limit, "token %s has lasted for %d authorities, which is the limit: replace it first", stranded[0].ID, MaxAuthorities)
 	}
-	s.changeTrust(func(t *Trust) { t.addAuthority(c.Authority) })
-	s.audit(adminEvents, "authority.rotate", s.cluster, fmt.Sprintf("generation %d", c.Generation))
+	a.changeTrust(func(t *Trust) { t.addAuthority(c.Authority) })
+	a.audit(at, adminEvents, "authority.rotate", at.cluster, fmt.Sprintf("generation %d", c.Generation))
 	return Result{Code: OK}
 }
 
-func (s *State) enroll(c *Enroll) Result {
-	token := s.tokens.byID[s.actor]
+func (a *accessControl) enroll(c *Enroll, at moment) Result {
+	token := a.tokens.byID[a.actor]
 	switch {
-	case s.trust.Stage < StageTokens:
+	case a.trust.Stage < StageTokens:
 		return refuseOpen()
-	case !ValidName(c.Node) || len(c.Instance) > MaxIDBytes || s.tokens.byKey[c.Key] != nil:
+	case !ValidName(c.Node) || len(c.Instance) > MaxIDBytes || a.tokens.byKey[c.Key] != nil:
 		return refuse(Invalid, "the ID, instance or key of the node is invalid")
-	case s.trust.Member(c.Key) != nil:
+	case a.trust.Member(c.Key) != nil:
 		return Result{Code: Duplicate}
 	case token != nil && token.Once && token.Used:
 		return refuse(Denied, "token %s is for one node, and another node has used it", token.ID)
-	case len(s.trust.Members) >= MaxMembers:
+	case len(a.trust.Members) >= MaxMembers:
 		return refuse(Limit, "the farm knows the keys of %d nodes, which is the limit", MaxMembers)
 	}
 	if token != nil {
 		used := *token
 		used.Used = true
-		s.tokens.put(&used)
+		a.tokens.put(&used)
 	}
-	s.changeTrust(func(t *Trust) { t.Members = append(t.Members, Member{c.Node, c.Instance, c.Key, s.Clock, false}) })
-	s.audit(adminEvents, "node.enroll", c.Node, describeKey(c.Key))
+	a.changeTrust(func(t *Trust) { t.Members = append(t.Members, Member{c.Node, c.Instance, c.Key, at.now, false}) })
+	a.audit(at, adminEvents, "node.enroll", c.Node, describeKey(c.Key))
 	return Result{Code: OK}
 }
 
-func (s *State) changeMember(c *ChangeMember) Result {
-	m := s.trust.Member(c.Key)
+func (a *accessControl) changeMember(c *ChangeMember, at moment) Result {
+	m := a.trust.Member(c.Key)
 	if m == nil || c.Change == MemberJoined && m.Joined {
 		return Result{Code: Duplicate}
 	}
 	switch c.Change {
 	case MemberJoined:
-		s.changeTrust(func(t *Trust) {
+		a.changeTrust(func(t *Trust) {
 			t.Members = slices.DeleteFunc(t.Members, func(old Member) bool { return old.Node == m.Node && old.Joined })
 			t.Member(c.Key).Joined = true
 		})
-		s.audit(adminEvents, "node.join", m.Node, describeKey(m.Key))
+		a.audit(at, adminEvents, "node.join", m.Node, describeKey(m.Key))
 	case MemberLeaving:
-		s.audit(adminEvents, "node.remove", m.Node, "")
+		a.audit(at, adminEvents, "node.remove", m.Node, "")
 	case MemberLeft:
-		s.changeTrust(func(t *Trust) { t.Members = slices.DeleteFunc(t.Members, func(x Member) bool { return x == *m }) })
-		s.audit(adminEvents, "node.revoke", m.Node, describeKey(m.Key))
+		a.changeTrust(func(t *Trust) { t.Members = slices.DeleteFunc(t.Members, func(x Member) bool { return x == *m }) })
+		a.audit(at, adminEvents, "node.revoke", m.Node, describeKey(m.Key))
 	default:
 		return refuse(Invalid, "unknown change of a member")
 	}
 	return Result{Code: OK}
-}
-
-// stepSecurity applies a command about tokens or trust.
-func (s *State) stepSecurity(c Command) Result {
-	switch c := c.(type) {
-	case *CreateToken:
-		return s.createToken(c)
-	case *RemoveToken:
-		return s.removeToken(c)
-	case *Secure:
-		return s.secure(c)
-	case *Rotate:
-		return s.rotate(c)
-	case *Enroll:
-		return s.enroll(c)
-	case *ChangeMember:
-		return s.changeMember(c)
-	}
-	panic(fmt.Sprintf("scheduler: Step of %T", c))
 }
 
 // ---- encoding ----
@@ -337,15 +323,4 @@ func DecodeTrust(b []byte) (*Trust, error) {
 	}
 	t.PrivateKey = r.Bytes()
 	return t, r.Done()
-}
-
-// loadSecurity loads the trust and the counters of the audit log.
-func (s *State) loadSecurity() (err error) {
-	if s.trust, err = DecodeTrust(s.rec.Get(trustKey)); err != nil {
-		return fmt.Errorf("record %q: %w", trustKey, err)
-	}
-	if err := s.auditLog.load(); err != nil {
-		return fmt.Errorf("record %q: %w", auditKey, err)
-	}
-	return nil
 }

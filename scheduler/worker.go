@@ -120,7 +120,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	}
 	w.Incarnation, w.Node, w.Slots, w.Drain = c.Incarnation, c.Node, c.Slots, false
 	w.equip(c.Has)
-	s.bindToToken(w)
+	s.access.bindToToken(w, s.Level)
 	s.workers.changed(w)
 	s.workers.setOffer(w, c.Offer)
 	s.placement.AddWorkers(&w.place)
