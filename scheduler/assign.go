@@ -148,7 +148,7 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 		return true
 	}
 	woken := t.Options != nil && t.Options.Sharing != nil
-	return !t.IsTransaction() && t.Order > before.Order && before.requires() == nil && !s.inBackoff(t) && (t.Attempt < maxInAdvance || woken)
+	return !t.IsTransaction() && t.Order > before.Order && before.requires() == nil && !t.inBackoff(s.Clock) && (t.Attempt < maxInAdvance || woken)
 }
 
 // assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace or series.

@@ -68,8 +68,8 @@ func (s *State) complete(c *Complete) Result {
 
 // endAttempt finishes a task after its report was accepted, or lets it try again.
 func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
-	s.observe().Reported(t, c)
-	s.dropCondition(t)
+	s.finished.observe().Reported(t, c)
+	s.blocked.dropCondition(t)
 	t.inputsDone = c.InputsDone
 	switch c.Status {
 	case Success:
@@ -92,7 +92,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		t.addCause(c.Cause)
 		if c.Status == Failure && t.Failures <= t.Retries && !t.Cancelling {
 			t.inputsDone = 0
-			s.keepOutcome(t, c.Outcome)
+			t.keepOutcome(c.Outcome, s.Level)
 			s.retryAfterBackoff(t)
 		} else {
 			t.LargeResult = c.LargeResult // results of the inputs that did not fail
@@ -205,7 +205,7 @@ func (s *State) cancelTask(t *TaskRecord) {
 // unassign takes a running task from its worker. The task keeps its position in its namespace,
 // unless it is a transaction.
 func (s *State) unassign(t *TaskRecord) {
-	s.observe().Unassigned(t)
+	s.finished.observe().Unassigned(t)
 	served := uint64(0)
 	if s.Level >= FairKeys && t.placing.HasKey() {
 		s.Order++
@@ -247,7 +247,7 @@ func (s *State) requeueWithSuccessors(t *TaskRecord) {
 	}
 	if t.Home() == "" {
 		s.requeue(t)
-		if s.inBackoff(t) {
+		if t.inBackoff(s.Clock) {
 			s.delay(t)
 			return
 		}
@@ -285,9 +285,9 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	if t.State == Running {
 		s.unassign(t)
 	}
-	s.dropCondition(t)
+	s.blocked.dropCondition(t)
 	s.dequeue(t)
-	s.removeDeadline(t)
+	s.deadlines.remove(t)
 	s.placement.Leave(&t.placing)
 	s.uniqueKeys.release(t, false)
 	if t.Kind == PatchChunks {
@@ -311,7 +311,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	if t.stored {
 		s.rec.Delete("q/" + t.ID)
 	}
-	rec := s.record(t)
+	rec := s.encoder.record(t)
 	s.rec.Put("t/"+t.ID, rec)
 	s.retainTask(t, t.retainedBytes(len(rec)))
 	s.emit(Effect{Kind: TaskEnded, Task: t})
@@ -340,7 +340,7 @@ func (s *State) dequeue(t *TaskRecord) {
 	n := s.namespaces.get(t.Home())
 	if t.isDelayed() {
 		s.delayed.remove(t)
-		if !s.inBackoff(t) {
+		if !t.inBackoff(s.Clock) {
 			n.delayed--
 		}
 	}

@@ -45,13 +45,13 @@ func (s *State) retryAfterBackoff(t *TaskRecord) {
 
 // inBackoff reports whether the task waits for its next attempt after a failure or a snooze. In
 // a namespace, such a task is the first one, and it is also in State.delayed.
-func (s *State) inBackoff(t *TaskRecord) bool { return t.Attempt > 0 && t.NotBefore > s.Clock }
+func (t *TaskRecord) inBackoff(now int64) bool { return t.Attempt > 0 && t.NotBefore > now }
 
 // delayNamespace delays a namespace if its first task waits for its next attempt. It returns
 // false otherwise.
 func (s *State) delayNamespace(n *NamespaceRecord) bool {
 	t := n.tasks[0]
-	if !s.inBackoff(t) {
+	if !t.inBackoff(s.Clock) {
 		return false
 	}
 	if !t.isDelayed() {

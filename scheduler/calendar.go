@@ -32,7 +32,7 @@ func (s *State) setShift(c *SetShift) Result {
 	}
 	by := s.Shift - c.Shift
 	s.Shift = c.Shift
-	for _, t := range s.liveWhere(func(t *TaskRecord) bool { return t.awaitsDate(s.Clock) || t.hasDateDeadline() }) {
+	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.awaitsDate(s.Clock) || t.hasDateDeadline() }) {
 		s.moveDates(t, by)
 	}
 	s.startDelayed()
@@ -64,9 +64,9 @@ func (s *State) moveDates(t *TaskRecord, by int64) {
 		}
 	}
 	if t.hasDateDeadline() {
-		s.removeDeadline(t)
+		s.deadlines.remove(t)
 		t.Options.Deadline = max(t.Options.Deadline+by, 1)
-		s.addDeadline(t)
+		s.deadlines.add(t)
 	}
 }
 

@@ -103,7 +103,7 @@ func (h holds) addJob(j *Job) {
 // liveHolds returns the values of live tasks, open jobs and schedules.
 func (s *State) liveHolds() holds {
 	h := holds{}
-	for _, t := range s.liveWhere((*TaskRecord).holds) {
+	for _, t := range s.live.where((*TaskRecord).holds) {
 		h.addTask(t)
 	}
 	for _, j := range s.OpenJobs() {

@@ -114,9 +114,9 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 	switch there := s.Task(c.ID) != nil; {
 	case c.Kind != Run:
 		return refuse(Invalid, "a task can submit cells and calls only")
-	case b.has(c.ID) && !s.validID(c.ID):
+	case b.has(c.ID) && !validID(c.ID, s.Level):
 		return refuse(Invalid, "the id %s is derived twice", c.ID)
-	case (there || b.has(c.ID)) && s.validID(c.ID):
+	case (there || b.has(c.ID)) && validID(c.ID, s.Level):
 		return s.sameWork(c, b)
 	case there: // with a derived ID, the existing task does different work
 		return refuse(Conflict, "there is a task %s, of an earlier task %s", c.ID, t.ID)
@@ -208,8 +208,8 @@ func (b *batch) resolveAfter(c *Submit) *Submit {
 // add adds an accepted submission.
 func (b *batch) add(c *Submit) Result {
 	b.live++
-	if b.live > b.s.maxLive() {
-		return refuse(Limit, "%d tasks are waiting or running, which is the limit", b.s.maxLive())
+	if b.live > maxLive(b.s.Level) {
+		return refuse(Limit, "%d tasks are waiting or running, which is the limit", maxLive(b.s.Level))
 	}
 	if r := b.addOptions(c); r.Code != OK {
 		return r
@@ -228,7 +228,7 @@ func (b *batch) add(c *Submit) Result {
 			return refuse(Limit, "there are %d namespaces, which is the limit", MaxNamespaces)
 		}
 	} else if len(n.tasks)+b.queued[c.Namespace] > MaxNamespaceQueue {
-		return refuse(Limit, "%s", b.s.fullLine(n.Name, MaxNamespaceQueue))
+		return refuse(Limit, "%s", fullLine(n.Name, MaxNamespaceQueue, b.s.Level))
 	}
 	return Result{Code: OK}
 }
@@ -246,7 +246,7 @@ func (b *batch) addOptions(c *Submit) Result {
 			return refuse(Limit, "waiting and running tasks have %d different sets of needs, which is the limit", MaxNeedsSets)
 		}
 	}
-	if r := b.s.addRequirements(&b.requirements, o); r.Code != OK {
+	if r := b.s.queues.addRequirements(&b.requirements, o); r.Code != OK {
 		return r
 	}
 	q := p.Queue(name)

@@ -77,8 +77,8 @@ func (t *TaskRecord) guardIn(name string) uint64 {
 }
 
 // setCondition stores the condition of a task that is in no line and is about to be blocked.
-func (s *State) setCondition(t *TaskRecord, c Condition) {
-	if s.Level < Conditions {
+func (b *blockedTasks) setCondition(t *TaskRecord, c Condition, level uint64) {
+	if level < Conditions {
 		return
 	}
 	if i, imported := t.findImport(c.GuardIn); imported && c.Guard != 0 {
@@ -89,7 +89,7 @@ func (s *State) setCondition(t *TaskRecord, c Condition) {
 		c.Guard, c.GuardIn = 0, ""
 	}
 	if old := t.condition(); old.Guard != c.Guard || old.GuardIn != c.GuardIn || old.Room != c.Room {
-		s.dropCondition(t)
+		b.dropCondition(t)
 	}
 	t.sharing().condition = c
 }
@@ -105,17 +105,17 @@ type handOver struct {
 const handOverTasks = 2
 
 // dropCondition forgets the condition of a task, and lets the tasks go on that have relied on it.
-func (s *State) dropCondition(t *TaskRecord) {
+func (b *blockedTasks) dropCondition(t *TaskRecord) {
 	c := t.condition()
 	if c == (Condition{}) {
 		return
 	}
 	if c.Guard != 0 && !t.Blocked() {
 		name := cmp.Or(c.GuardIn, t.Namespace, t.Namespaces()[0]) // one that all tasks with the guard use
-		s.blocked.handOvers = append(s.blocked.handOvers, handOver{name, c.Guard})
+		b.handOvers = append(b.handOvers, handOver{name, c.Guard})
 	}
 	if c.Room && t.isMessage() {
-		s.blocked.handOvers = append(s.blocked.handOvers, handOver{namespace: t.Namespace})
+		b.handOvers = append(b.handOvers, handOver{namespace: t.Namespace})
 	}
 	t.Options.Sharing.condition = Condition{}
 }

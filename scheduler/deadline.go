@@ -10,6 +10,9 @@ import (
 // A task fails if it is not final at its deadline. Step revokes it if it is running, and
 // refuses a later report.
 
+// deadlineList contains the live tasks that have a deadline.
+type deadlineList struct{ byTime heap.Heap[deadlineItem] }
+
 // deadlineItem is a live task in the heap of deadlines.
 type deadlineItem struct{ *TaskRecord }
 
@@ -29,43 +32,50 @@ func (t *TaskRecord) Deadline() int64 { return t.timing().Deadline }
 func (t *TaskRecord) overdue(now int64) bool { return t.Deadline() > 0 && t.Deadline() <= now }
 
 // setDeadline computes a deadline that is relative to now.
-func (s *State) setDeadline(t *TaskRecord) {
+func (t *TaskRecord) setDeadline(now int64) {
 	if o := t.Options; o != nil && o.Within > 0 {
-		o.Deadline = s.Clock + o.Within
+		o.Deadline = now + o.Within
 	}
 }
 
 // renewDeadline is setDeadline for a task that becomes live again. It removes an absolute
 // deadline that has passed.
-func (s *State) renewDeadline(t *TaskRecord) {
-	s.setDeadline(t)
-	if t.Deadline() > 0 && t.Deadline() <= s.Clock {
+func (t *TaskRecord) renewDeadline(now int64) {
+	t.setDeadline(now)
+	if t.Deadline() > 0 && t.Deadline() <= now {
 		t.Options.Deadline = 0
 	}
 }
 
-// addDeadline adds a live task to the heap of deadlines if it has one.
-func (s *State) addDeadline(t *TaskRecord) {
+// add adds a live task if it has a deadline.
+func (l *deadlineList) add(t *TaskRecord) {
 	if t.Deadline() > 0 {
-		s.deadlines.Push(deadlineItem{t})
+		l.byTime.Push(deadlineItem{t})
 	}
 }
 
-// removeDeadline is the opposite of addDeadline.
-func (s *State) removeDeadline(t *TaskRecord) {
+// remove is the opposite of add.
+func (l *deadlineList) remove(t *TaskRecord) {
 	if t.Deadline() > 0 {
-		s.deadlines.Remove(deadlineItem{t})
+		l.byTime.Remove(deadlineItem{t})
 	}
+}
+
+// first returns the task with the earliest deadline, or nil.
+func (l *deadlineList) first() *TaskRecord {
+	if l.byTime.Len() == 0 {
+		return nil
+	}
+	return l.byTime.Min().TaskRecord
 }
 
 // failOverdue fails the tasks whose deadline has passed. It starts with the newest one, because
 // the end of a task can start the next one in its namespace.
 func (s *State) failOverdue() {
 	var late []*TaskRecord
-	for s.deadlines.Len() > 0 && s.deadlines.Min().Options.Deadline <= s.Clock {
-		d := s.deadlines.Min()
-		s.deadlines.Remove(d)
-		late = append(late, d.TaskRecord)
+	for t := s.deadlines.first(); t != nil && t.Deadline() <= s.Clock; t = s.deadlines.first() {
+		s.deadlines.remove(t)
+		late = append(late, t)
 	}
 	slices.SortFunc(late, func(a, b *TaskRecord) int { return compare(b.Order, a.Order) })
 	for _, t := range late {

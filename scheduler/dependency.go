@@ -106,13 +106,13 @@ func (s *State) noteEndStates(t *TaskRecord) {
 
 // canWaitAgain checks whether the condition of a retried task can still hold. noteEndStates must
 // have stored the states.
-func (s *State) canWaitAgain(t *TaskRecord) Result {
+func (d *dependencies) canWaitAgain(t *TaskRecord) Result {
 	o := t.timing()
 	if o.evaluate() == conditionFailed {
 		return refuse(Conflict, "%s", o.failureReason())
 	}
 	for i, e := range o.endStates {
-		if id := o.After[i]; e == stillLive && len(s.dependencies.waiting[id]) >= MaxDependents {
+		if id := o.After[i]; e == stillLive && len(d.waiting[id]) >= MaxDependents {
 			return refuse(Limit, "%d tasks wait for task %s, which is the limit", MaxDependents, id)
 		}
 	}

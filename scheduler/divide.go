@@ -69,7 +69,7 @@ func (s *State) divides(t *TaskRecord, status Status, parts []Part) bool {
 		return false
 	case s.jobs[t.Job] == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
 		return false
-	case len(s.tasks)+len(parts) > s.maxLive():
+	case len(s.tasks)+len(parts) > maxLive(s.Level):
 		return false
 	}
 	taken := map[string]bool{}
@@ -77,7 +77,7 @@ func (s *State) divides(t *TaskRecord, status Status, parts []Part) bool {
 		if len(p.Body) > MaxBodyBytes || p.Span.Count == 0 || p.Span.First > maxPosition || p.Span.Count > maxPosition {
 			return false
 		}
-		if i > 0 && (taken[p.ID] || !s.validID(p.ID) || !strings.HasPrefix(p.ID, t.Job+".") || s.Task(p.ID) != nil) {
+		if i > 0 && (taken[p.ID] || !validID(p.ID, s.Level) || !strings.HasPrefix(p.ID, t.Job+".") || s.Task(p.ID) != nil) {
 			return false
 		}
 		taken[p.ID] = true
@@ -87,8 +87,8 @@ func (s *State) divides(t *TaskRecord, status Status, parts []Part) bool {
 
 // divide ends an attempt without effect, and queues the parts of its task.
 func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
-	s.observe().Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
-	s.dropCondition(t)
+	s.finished.observe().Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
+	s.blocked.dropCondition(t)
 	if t.Cancelling {
 		s.finish(t, Cancelled, nil)
 		return

@@ -18,8 +18,8 @@ type EarlierAttempt struct {
 }
 
 // keepOutcome stores the outcome of the current attempt before the next one.
-func (s *State) keepOutcome(t *TaskRecord, outcome []byte) {
-	if s.Level < KeptOutcomes || len(outcome) == 0 || len(outcome) > MaxEarlierBytes {
+func (t *TaskRecord) keepOutcome(outcome []byte, level uint64) {
+	if level < KeptOutcomes || len(outcome) == 0 || len(outcome) > MaxEarlierBytes {
 		return
 	}
 	size := len(outcome)

@@ -44,7 +44,7 @@ func (s *State) TakeLost() (lost []LostAttempt) {
 // Its time does not depend on the number of keys.
 func (s *State) QueueCounts() (out []QueueInfo) {
 	for _, q := range s.placement.Queues() {
-		i := s.queueInfo(q)
+		i := queueInfo(q, s.parked.byQueue)
 		out = append(out, QueueInfo{Name: i.Name, Paused: i.Paused, Waiting: i.Waiting, Running: i.Running, Delayed: i.Delayed, Parked: i.Parked})
 	}
 	for i, name := range s.parked.queues() {
@@ -117,7 +117,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		return LimitUsage{Name: name, Used: used, Max: limit, Expires: true}
 	}
 	return append(s.namespaceUsages(func(string) bool { return true }), queueTasks, queueKeys,
-		Usage("tasks", len(s.tasks), s.maxLive()),
+		Usage("tasks", len(s.tasks), maxLive(s.Level)),
 		Usage("queues", len(p.Queues()), MaxQueues),
 		Usage("keys", p.Keys(), maxKeys(s.Level)),
 		Usage("unique_keys", s.uniqueKeys.held, maxUniques(s.Level)),

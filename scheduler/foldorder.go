@@ -115,7 +115,7 @@ func (s *State) foldInTurn(j *Job, t *TaskRecord, results bool) {
 // foldNext creates fold tasks for the next results of an ordered job, as far as they exist.
 func (s *State) foldNext(j *Job) {
 	for step := 0; j.foldTasks() < MaxFoldsAhead; step++ {
-		key, b := s.nextFinished(j)
+		key, b := nextFinished(s.rec, j)
 		if b == nil {
 			return
 		}
@@ -139,9 +139,9 @@ func (s *State) foldNext(j *Job) {
 
 // nextFinished returns the record of the next task in the order of inputs, or nil if that task
 // has not finished. If no more inputs can come, it returns the first remaining record.
-func (s *State) nextFinished(j *Job) (key string, b []byte) {
+func nextFinished(rec Records, j *Job) (key string, b []byte) {
 	key = orderKey(j.ID, j.FoldAt)
-	b = s.rec.Get(key)
+	b = rec.Get(key)
 	if b != nil {
 		return key, b
 	}
@@ -149,7 +149,7 @@ func (s *State) nextFinished(j *Job) (key string, b []byte) {
 		return "", nil
 	}
 	key = ""
-	s.rec.Scan(orderPrefix(j.ID), "", func(k string, value []byte) bool {
+	rec.Scan(orderPrefix(j.ID), "", func(k string, value []byte) bool {
 		key, b = k, value
 		return false
 	})
@@ -176,7 +176,7 @@ func (s *State) loadFolding() {
 		if !j.Ordered || j.Resuming || j.foldTasks() >= MaxFoldsAhead {
 			continue
 		}
-		if _, b := s.nextFinished(j); b != nil {
+		if _, b := nextFinished(s.rec, j); b != nil {
 			s.folding[j.ID] = true
 		}
 	}
@@ -199,10 +199,10 @@ func (s *State) stopFolding(j *Job) {
 			j.Folds--
 			if t := s.Task(f.task); j.counted() {
 				t.inputsDone = f.count // the task's record does not contain this number
-				if s.Level >= WholeJobs && s.rec.Get(unfinishedKey(j.ID, t.Order)) == nil {
+				if s.Level >= WholeJobs && !s.unfinished.has(j.ID, t) {
 					t.inputsDone = 0 // no failed input is left, see OnlyUnfolded
 				}
-				s.recordUnfinished(j, t, true)
+				s.unfinished.add(j, t, true)
 			}
 		}
 		return true

@@ -87,7 +87,7 @@ func (s *State) adds(c Command) bool {
 		return t != nil && t.State.Final() && t.State != Succeeded
 	case *Replace:
 		t := s.Task(c.Task)
-		return t != nil && s.rec.Get(unfinishedKey(c.Job, t.Order)) != nil
+		return t != nil && s.unfinished.has(c.Job, t)
 	case *PutSchedule:
 		return true
 	}

@@ -195,7 +195,7 @@ func (s *State) openJob(c *OpenJob) Result {
 		return Result{Code: Duplicate}
 	}
 	switch {
-	case !s.validID(c.ID) || (c.Fold != "" && !ValidName(c.Fold)):
+	case !validID(c.ID, s.Level) || (c.Fold != "" && !ValidName(c.Fold)):
 		return refuse(Invalid, "a job id or namespace is not a name: %q, %q", c.ID, c.Fold)
 	case len(c.Body) > MaxBodyBytes:
 		return refuse(Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), MaxBodyBytes)
@@ -251,7 +251,7 @@ func (s *State) cancelJob(c *CancelJob) Result {
 	j.Sealed, j.Cancelled, j.Resuming = true, true, false
 	s.touchJob(j)
 	s.stopFolding(j)
-	for _, t := range s.liveWhere(func(t *TaskRecord) bool { return t.Job == c.ID }) {
+	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job == c.ID }) {
 		s.cancelTask(t)
 	}
 	s.endJob(j)

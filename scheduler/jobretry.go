@@ -104,6 +104,9 @@ type Unfinished struct {
 	Part  bool // it failed, but some of its inputs have results
 }
 
+// unfinishedTasks has a record e/<job>/<order> for each Unfinished.
+type unfinishedTasks struct{ rec Records }
+
 func unfinishedKey(job string, order uint64) string {
 	return "e/" + job + "/" + string(binary.BigEndian.AppendUint64(nil, order))
 }
@@ -115,29 +118,51 @@ func (s *State) countInputs(j *Job, t *TaskRecord, owed bool) {
 		j.Done += t.inputsDone
 	}
 	if t.State != Succeeded || owed {
-		s.recordUnfinished(j, t, owed)
+		s.unfinished.add(j, t, owed)
 	}
 }
 
-// recordUnfinished records a task for a retry of its job. The record is removed when the task is
+// add records a task for a retry of its job. The record is removed when the task is
 // replaced or the job expires.
-func (s *State) recordUnfinished(j *Job, t *TaskRecord, owed bool) {
+func (l unfinishedTasks) add(j *Job, t *TaskRecord, owed bool) {
 	b := wire.AppendBool([]byte{recordVersion}, owed)
 	b = wire.AppendBool(b, t.State != Succeeded && t.inputsDone > 0)
-	s.rec.Put(unfinishedKey(j.ID, t.Order), wire.AppendString(b, t.ID))
+	l.rec.Put(unfinishedKey(j.ID, t.Order), wire.AppendString(b, t.ID))
 }
 
-// Unfinished returns up to limit tasks that a retry of the job must handle. Their Order is at
-// least from. Only jobs that count their inputs have such tasks.
-func (s *State) Unfinished(job string, from uint64, limit int) []Unfinished {
+// has reports whether a retry of the job must handle a task.
+func (l unfinishedTasks) has(job string, t *TaskRecord) bool {
+	return l.rec.Get(unfinishedKey(job, t.Order)) != nil
+}
+
+// get returns the record of a task. there is false if no retry of the job must handle it.
+func (l unfinishedTasks) get(job string, t *TaskRecord) (u Unfinished, there bool) {
+	key := unfinishedKey(job, t.Order)
+	b := l.rec.Get(key)
+	if b == nil {
+		return u, false
+	}
+	return mustUnfinished(key, b), true
+}
+
+func (l unfinishedTasks) remove(job string, order uint64) { l.rec.Delete(unfinishedKey(job, order)) }
+
+// list returns up to limit tasks of a job whose Order is at least from.
+func (l unfinishedTasks) list(job string, from uint64, limit int) []Unfinished {
 	var out []Unfinished
-	s.rec.Scan("e/"+job+"/", unfinishedKey(job, from), func(key string, value []byte) bool {
+	l.rec.Scan("e/"+job+"/", unfinishedKey(job, from), func(key string, value []byte) bool {
 		if len(out) < limit {
 			out = append(out, mustUnfinished(key, value))
 		}
 		return len(out) < limit
 	})
 	return out
+}
+
+// Unfinished returns up to limit tasks that a retry of the job must handle. Their Order is at
+// least from. Only jobs that count their inputs have such tasks.
+func (s *State) Unfinished(job string, from uint64, limit int) []Unfinished {
+	return s.unfinished.list(job, from, limit)
 }
 
 // UnfinishedTask returns the task of u, or nil if it was removed. Another task can have the
@@ -163,31 +188,30 @@ func mustUnfinished(key string, value []byte) Unfinished {
 // retryAloneAllowed checks whether a failed task of a job can be retried on its own. This is
 // impossible if other tasks have replaced it. It is also impossible if some of its inputs have
 // results, because the job would fold them twice.
-func (s *State) retryAloneAllowed(j *Job, t *TaskRecord) Result {
+func (l unfinishedTasks) retryAloneAllowed(j *Job, t *TaskRecord) Result {
 	if !j.counted() {
 		return Result{Code: OK}
 	}
-	key := unfinishedKey(j.ID, t.Order)
-	note := s.rec.Get(key)
-	if note == nil {
+	u, there := l.get(j.ID, t)
+	if !there {
 		return refuse(Conflict, "other tasks replaced task %s when its job %s was retried", t.ID, j.ID)
 	}
-	if u := mustUnfinished(key, note); u.Part || u.Owed {
+	if u.Part || u.Owed {
 		return refuse(Conflict, "task %s has results for some of its inputs: retry its job %s instead", t.ID, j.ID)
 	}
 	return Result{Code: OK}
 }
 
-// maxRemovedUnfinished is the number of unfinished tasks that one call of removeUnfinished
+// maxRemovedUnfinished is the number of unfinished tasks that one call of removeExpired
 // removes, to limit the work for a log entry.
 const maxRemovedUnfinished = 64
 
-// removeUnfinished removes the records of unfinished tasks of an expired job. It returns false if
+// removeExpired removes the records of unfinished tasks of an expired job. It returns false if
 // more are left.
-func (s *State) removeUnfinished(job string) bool {
-	list := s.Unfinished(job, 0, maxRemovedUnfinished)
+func (l unfinishedTasks) removeExpired(job string) bool {
+	list := l.list(job, 0, maxRemovedUnfinished)
 	for _, u := range list {
-		s.rec.Delete(unfinishedKey(job, u.Order))
+		l.remove(job, u.Order)
 	}
 	return len(list) < maxRemovedUnfinished
 }
@@ -201,7 +225,7 @@ func (s *State) replace(c *Replace) Result {
 		return s.resumeJob(c, j)
 	case j == nil || t == nil:
 		return refuse(NotFound, "there is no job %s with a task %s", c.Job, c.Task)
-	case t.Job != j.ID || s.rec.Get(unfinishedKey(j.ID, t.Order)) == nil:
+	case t.Job != j.ID || !s.unfinished.has(j.ID, t):
 		return Result{Code: Duplicate, Detail: "the task was replaced"}
 	}
 	if r := s.roundAllowed(c, j, t); r.Code != OK {
@@ -218,7 +242,7 @@ func (s *State) replace(c *Replace) Result {
 		return r
 	}
 	if c.Round != j.Round {
-		s.beginRound(j, c.Round)
+		j.beginRound(c.Round, s.Order, s.Level)
 	}
 	s.reopenJob(j)
 	sealed := j.Sealed
@@ -278,8 +302,8 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 	if t.Kind != Run && len(c.Items) > 0 {
 		return refuse(Invalid, "task %s is a change of a namespace: it cannot be replaced", t.ID)
 	}
-	if len(s.tasks)+len(c.Items)+1 > s.maxLive() { // 1 for a fold task
-		return refuse(Limit, "%d tasks are waiting or running, the limit is %d", len(s.tasks), s.maxLive())
+	if len(s.tasks)+len(c.Items)+1 > maxLive(s.Level) { // 1 for a fold task
+		return refuse(Limit, "%d tasks are waiting or running, the limit is %d", len(s.tasks), maxLive(s.Level))
 	}
 	if t.Options != nil {
 		if r := s.queues.hasRoomFor(t.Options, s.Level); r.Code != OK {
@@ -342,24 +366,23 @@ func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 		n.Options = t.Options.clone()
 		n.Options.request, n.Options.Unique, n.Options.Span = "", nil, Span{} // these belong only to the old task
 		s.noteEndStates(n)
-		s.renewDeadline(n)
+		n.renewDeadline(s.Clock)
 	}
 	return n
 }
 
 // uncountReplaced removes a replaced task from the counts of its job.
 func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
-	key := unfinishedKey(j.ID, t.Order)
-	owed := mustUnfinished(key, s.rec.Get(key)).Owed
+	replaced, _ := s.unfinished.get(j.ID, t)
 	onlyUnfolded := s.OnlyUnfolded(t)
 	s.checkpoints.remove(t.ID)
 	if s.blobs.releaseTask(t, s.Clock) {
-		s.rec.Put("t/"+t.ID, s.record(t))
+		s.rec.Put("t/"+t.ID, s.encoder.record(t))
 	}
 	if !onlyUnfolded {
 		j.uncountCancelled(t)
 	}
-	s.rec.Delete(key)
+	s.unfinished.remove(j.ID, t.Order)
 	switch {
 	case onlyUnfolded:
 	case t.FoldOf != "":
@@ -372,7 +395,7 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 			j.Spawned--
 		}
 	}
-	if owed {
+	if replaced.Owed {
 		s.foldResults(j, t)
 	} else if j.Resuming && j.Ordered {
 		s.foldInTurn(j, t, false) // cancelling has removed the record of its turn

@@ -79,9 +79,9 @@ func (s *State) takePlaces(t *TaskRecord) {
 		t.Options.Sharing.Imports[i].absent = s.namespaces.get(im.Name) == nil
 	}
 	s.touch(t)
-	t.stranded = s.strands(t)
+	t.stranded = t.strands(s.Level)
 	if t.stranded {
-		s.dropCondition(t)
+		s.blocked.dropCondition(t)
 		return
 	}
 	for _, name := range t.placeNames() {

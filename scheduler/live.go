@@ -43,6 +43,17 @@ func (l *liveList) remove(t *TaskRecord) {
 	l.entries, l.gaps = kept, 0
 }
 
+// where returns the live tasks for which keep returns true, in order.
+func (l *liveList) where(keep func(*TaskRecord) bool) []*TaskRecord {
+	var out []*TaskRecord
+	for _, e := range l.entries {
+		if e.task != nil && keep(e.task) {
+			out = append(out, e.task)
+		}
+	}
+	return out
+}
+
 // renew moves a live task to the end of the order.
 func (s *State) renew(t *TaskRecord) {
 	s.live.remove(t)
@@ -87,15 +98,4 @@ func (s *State) LiveBefore(below uint64, look int, fn func(*TaskRecord) bool) (l
 		last, on = e.order, fn(e.task)
 	}
 	return last, false
-}
-
-// liveWhere returns the live tasks for which keep returns true, in order.
-func (s *State) liveWhere(keep func(*TaskRecord) bool) []*TaskRecord {
-	var out []*TaskRecord
-	for _, e := range s.live.entries {
-		if e.task != nil && keep(e.task) {
-			out = append(out, e.task)
-		}
-	}
-	return out
 }

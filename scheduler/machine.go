@@ -222,7 +222,7 @@ func (s *State) bar(t *TaskRecord, token string) {
 	x.barred = append(slices.DeleteFunc(x.barred, func(id string) bool { return s.access.tokens.byID[id] == nil }), token)
 	s.touch(t)
 	s.updateBars(t)
-	if len(t.places) > 0 && s.strands(t) {
+	if len(t.places) > 0 && t.strands(s.Level) {
 		s.dequeue(t)
 		s.takePlaces(t)
 		return

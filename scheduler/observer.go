@@ -25,11 +25,11 @@ type Observer interface {
 func (s *State) Observe(o Observer) { s.finished.observer = o }
 
 // observe returns the observer, or one that does nothing.
-func (s *State) observe() Observer {
-	if s.finished.observer == nil {
+func (f *finishedList) observe() Observer {
+	if f.observer == nil {
 		return noObserver{}
 	}
-	return s.finished.observer
+	return f.observer
 }
 
 type noObserver struct{}

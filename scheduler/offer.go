@@ -44,10 +44,10 @@ func decodeOffering(r *wire.Reader) (Command, error) {
 	return c, err
 }
 
-func (s *State) offerAllowed(o *Offer) Result {
+func (o *Offer) allowed(level uint64) Result {
 	switch {
 	case o.none():
-	case s.Level < Resources:
+	case level < Resources:
 		return refuse(Invalid, "workers can offer resources and state a lifetime only from feature level %d on", Resources)
 	case o.Check() != nil || o.Ends < 0:
 		return refuse(Invalid, "the resources or the lifetime of the worker are out of range")
@@ -55,14 +55,14 @@ func (s *State) offerAllowed(o *Offer) Result {
 	return Result{Code: OK}
 }
 
-func (s *State) workerOffers(c *WorkerOffers) Result {
-	w := s.workers.get(c.Worker)
+func (l *workerList) replaceOffer(c *WorkerOffers, level uint64) Result {
+	w := l.get(c.Worker)
 	if w == nil || w.Incarnation != c.Incarnation {
 		return refuse(Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
 	}
-	r := s.offerAllowed(&c.Offer)
-	if r.Code == OK && s.Level >= Resources {
-		s.workers.setOffer(w, c.Offer)
+	r := c.Offer.allowed(level)
+	if r.Code == OK && level >= Resources {
+		l.setOffer(w, c.Offer)
 	}
 	return r
 }

@@ -237,7 +237,7 @@ func (s *State) optionsAllowed(c *Submit) Result {
 	if c.Job != "" && o.Unique != nil {
 		return refuse(Invalid, "a task of a job cannot have a unique key")
 	}
-	return firstRefusal(s.requirementsAllowed(o), s.queues.hasRoomFor(o, s.Level))
+	return firstRefusal(s.queues.requirementsAllowed(o, s.Level), s.queues.hasRoomFor(o, s.Level))
 }
 
 // propertiesAllowed checks a list of labels and handlers. what begins the messages.

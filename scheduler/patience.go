@@ -115,11 +115,11 @@ func (s *State) firstInSlot(t *TaskRecord) *TaskRecord {
 // follows reports whether a running task is behind another one in its namespace or series.
 func (s *State) follows(t *TaskRecord) bool { return s.firstInSlot(t) != t }
 
-// patientWorker returns the worker to which a command about patience refers.
-func (s *State) patientWorker(id string, incarnation uint64) (*Worker, Result) {
-	w := s.workers.get(id)
+// patient returns the worker to which a command about patience refers.
+func (l *workerList) patient(id string, incarnation, level uint64) (*Worker, Result) {
+	w := l.get(id)
 	switch {
-	case s.Level < Patience:
+	case level < Patience:
 		return nil, refuse(Invalid, "the farm waits for silent workers only from feature level %d on", Patience)
 	case w == nil || w.Incarnation != incarnation:
 		return nil, refuse(Stale, "incarnation %d of worker %s is not the current one", incarnation, id)
@@ -128,7 +128,7 @@ func (s *State) patientWorker(id string, incarnation uint64) (*Worker, Result) {
 }
 
 func (s *State) workerSilent(c *WorkerSilent) Result {
-	w, r := s.patientWorker(c.Worker, c.Incarnation)
+	w, r := s.workers.patient(c.Worker, c.Incarnation, s.Level)
 	if w == nil {
 		return r
 	}
@@ -163,7 +163,7 @@ func (s *State) workerSilent(c *WorkerSilent) Result {
 }
 
 func (s *State) workerHeard(c *WorkerHeard) Result {
-	w, r := s.patientWorker(c.Worker, c.Incarnation)
+	w, r := s.workers.patient(c.Worker, c.Incarnation, s.Level)
 	if w == nil {
 		return r
 	}
@@ -214,9 +214,8 @@ func (s *State) ageChanged(t *TaskRecord) {
 	}
 }
 
-// describeAwaitedAttempt describes the wait for a running task, or returns "" if its worker is not silent.
-func (s *State) describeAwaitedAttempt(t *TaskRecord) string {
-	w := s.workers.get(t.Worker)
+// describeAwaitedAttempt describes the wait for a task of the worker, or returns "" if it is not silent.
+func (w *Worker) describeAwaitedAttempt(t *TaskRecord) string {
 	for _, a := range w.awaited {
 		if a.Task == t.ID {
 			return "its worker " + w.ID + ", which is silent; another attempt follows within " + strconv.FormatInt((a.Left+second-1)/second, 10) + " s"

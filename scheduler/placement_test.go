@@ -49,7 +49,7 @@ func checkWorkers(s *State) error {
 
 // waiting returns the candidates.
 func waiting(s *State) []*TaskRecord {
-	return s.liveWhere(func(t *TaskRecord) bool { return t.placing.IsCandidate() })
+	return s.live.where(func(t *TaskRecord) bool { return t.placing.IsCandidate() })
 }
 
 // isDelayed reports whether a task is in the heap of delayed tasks.
@@ -122,10 +122,10 @@ func checkReady(s *State) error {
 		}
 	}
 	for _, n := range s.namespaces.byName {
-		if len(n.tasks) > 0 && s.inBackoff(n.tasks[0]) != s.isDelayed(n.tasks[0]) {
-			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, s.inBackoff(n.tasks[0]))
+		if len(n.tasks) > 0 && n.tasks[0].inBackoff(s.Clock) != s.isDelayed(n.tasks[0]) {
+			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, n.tasks[0].inBackoff(s.Clock))
 		}
-		if n.running == 0 && len(n.tasks) > 0 && !s.inBackoff(n.tasks[0]) && !n.tasks[0].IsTransaction() {
+		if n.running == 0 && len(n.tasks) > 0 && !n.tasks[0].inBackoff(s.Clock) && !n.tasks[0].IsTransaction() {
 			want++
 			if n.tasks[0].Kind != Run {
 				return fmt.Errorf("task %s needs no worker and waits", n.tasks[0].ID)

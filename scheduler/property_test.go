@@ -168,7 +168,7 @@ func checkTasks(s *State) error {
 		if t.awaiting || t.Blocked() || t.stranded || t.Granted() || t.State == Queued && t.behindIn() != nil {
 			places++
 		}
-		if n == nil || !s.inBackoff(t) {
+		if n == nil || !t.inBackoff(s.Clock) {
 			places += count(s.delayed.byTime.Items(), func(x delayedTask) bool { return x.TaskRecord == t })
 		}
 		if n == nil && t.placing.IsCandidate() {
@@ -229,7 +229,7 @@ func (h *history) checkNamespaces(s *State) error {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if n.delayed != count(s.delayed.byTime.Items(), func(t delayedTask) bool { return t.Home() == name && !s.inBackoff(t.TaskRecord) })+s.awaitingIn(name) {
+		if n.delayed != count(s.delayed.byTime.Items(), func(t delayedTask) bool { return t.Home() == name && !t.TaskRecord.inBackoff(s.Clock) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)
@@ -420,7 +420,7 @@ func drain(t interface{ Fatalf(string, ...any) }, seed uint64, sharing bool) {
 		if rounds > 10_000 {
 			t.Fatalf("%d tasks never end, the first is %+v", len(s.tasks), *s.Live("", "", 1)[0])
 		}
-		for _, x := range s.liveWhere((*TaskRecord).Blocked) {
+		for _, x := range s.live.where((*TaskRecord).Blocked) {
 			change := Delta{Put: []Item{{Key: "a"}}}
 			s.Step(&Submit{ID: fmt.Sprint("wake", s.Order), Namespace: x.Namespaces()[0], Kind: Patch, Body: change.Encode()})
 		}

@@ -68,7 +68,7 @@ func (s *State) Now() int64 { return s.Clock }
 // Live returns up to limit tasks that are not final, by submission. It filters them by
 // namespace and job unless ns or job is empty.
 func (s *State) Live(ns, job string, limit int) []*TaskRecord {
-	out := s.liveWhere(func(t *TaskRecord) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
+	out := s.live.where(func(t *TaskRecord) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
 	return out[:min(limit, len(out))]
 }
 
@@ -129,7 +129,7 @@ func (s *State) Uploads() (parts int, bytes uint64) {
 func (s *State) Queues() []QueueInfo {
 	out := make([]QueueInfo, 0, len(s.placement.Queues()))
 	for _, q := range s.placement.Queues() {
-		out = append(out, s.queueInfo(q))
+		out = append(out, queueInfo(q, s.parked.byQueue))
 	}
 	for i, name := range s.parked.queues() {
 		if s.placement.Queue(name) == nil && i < MaxQueues {
@@ -146,16 +146,16 @@ func (s *State) Queue(name string) QueueInfo {
 	if q == nil {
 		return QueueInfo{Name: name, Parked: int(s.parked.byQueue[name])}
 	}
-	info := s.queueInfo(q)
+	info := queueInfo(q, s.parked.byQueue)
 	for _, k := range q.Busiest(MaxBusiest) {
 		info.Busiest = append(info.Busiest, KeyInfo{k.Name, k.Running, k.Waiting})
 	}
 	return info
 }
 
-func (s *State) queueInfo(queue *placement.Queue) QueueInfo {
+func queueInfo(queue *placement.Queue, parked map[string]uint64) QueueInfo {
 	q := queue.State()
-	return QueueInfo{Name: q.Name, Parked: int(s.parked.byQueue[q.Name]), By: q.By, Paused: q.Paused, Limits: settingsOf(q.Limits), KeyLimits: settingsOf(q.KeyLimits),
+	return QueueInfo{Name: q.Name, Parked: int(parked[q.Name]), By: q.By, Paused: q.Paused, Limits: settingsOf(q.Limits), KeyLimits: settingsOf(q.KeyLimits),
 		Waiting: q.Tasks - q.Running - q.Deferred, Running: q.Running, Delayed: q.Deferred, Limited: q.Limited, Keys: q.Keys}
 }
 

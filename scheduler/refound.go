@@ -44,7 +44,7 @@ type Refounding struct {
 func (s *State) Refound(c *Refounding) error {
 	s.raiseLevel(&RaiseLevel{RestoredFarms})
 	s.setFull(&SetFull{})
-	running := s.liveWhere(func(t *TaskRecord) bool { return t.State == Running })
+	running := s.live.where(func(t *TaskRecord) bool { return t.State == Running })
 	s.forgetNodes()
 	s.Advance(s.logTime(c.Now))
 	if c.FailRunning {
@@ -166,7 +166,7 @@ func (s *State) keepRightsOfNodes() {
 	for _, m := range s.access.trust.Members {
 		id := NodePrefix + m.Node
 		if slices.ContainsFunc(s.Schedules(), func(x *Schedule) bool { return x.By == id }) ||
-			len(s.liveWhere(func(t *TaskRecord) bool { return t.By == id })) > 0 {
+			len(s.live.where(func(t *TaskRecord) bool { return t.By == id })) > 0 {
 			s.access.retire(Token{ID: id, Grant: adminGrant(m.Node, m.Key), Created: m.Enrolled})
 		}
 	}

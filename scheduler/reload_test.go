@@ -31,7 +31,7 @@ func TestRoomAfterSuspect(t *testing.T) {
 	s.Step(&Submit{ID: "suspect", Namespace: "n", Kind: Run})
 	s.tasks["suspect"].Losses = SuspectLosses
 	s.tasks["suspect"].options().Deadline = second
-	s.addDeadline(s.tasks["suspect"])
+	s.deadlines.add(s.tasks["suspect"])
 	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
 	s.Step(&Submit{ID: "next", Kind: Run})
 	s.Effects()

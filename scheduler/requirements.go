@@ -69,33 +69,33 @@ func (s *State) setInputs(t *TaskRecord, n uint64) {
 }
 
 // requirementsAllowed checks the requirements of a submission, also against the state.
-func (s *State) requirementsAllowed(o *TaskOptions) Result {
+func (l queueList) requirementsAllowed(o *TaskOptions, level uint64) Result {
 	switch r := o.Requires; {
 	case r == nil:
 		return Result{Code: OK}
-	case s.Level < Resources:
+	case level < Resources:
 		return refuse(Invalid, "tasks can ask for resources and state a duration only from feature level %d on", Resources)
 	case r.Check() != nil || r.Duration < 0 || r.Duration > MaxAhead || r.Duration == 0 && r.None():
 		return refuse(Invalid, "the resources or the duration of the task are out of range")
 	}
-	return s.addRequirements(&newRequirements{}, o)
+	return l.addRequirements(&newRequirements{}, o)
 }
 
 // newRequirements has the requirements of submissions that no live task has, and those that no task with a key has.
 type newRequirements struct{ all, keyed []placement.RequestKey }
 
 // addRequirements adds the requirements in o, and checks the limits.
-func (s *State) addRequirements(to *newRequirements, o *TaskOptions) Result {
+func (l queueList) addRequirements(to *newRequirements, o *TaskOptions) Result {
 	if o.Requires == nil {
 		return Result{Code: OK}
 	}
 	key := new(o.Requires.request()).Key()
 	add := func(list *[]placement.RequestKey, keyed bool) int {
-		if s.placement.HasRequest(key, keyed) || slices.Contains(*list, key) {
+		if l.placement.HasRequest(key, keyed) || slices.Contains(*list, key) {
 			return 0
 		}
 		*list = append(*list, key)
-		return s.placement.Requests(keyed) + len(*list)
+		return l.placement.Requests(keyed) + len(*list)
 	}
 	switch {
 	case add(&to.all, false) > MaxRequirements:

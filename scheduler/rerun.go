@@ -54,7 +54,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 	} else {
 		condition.Closes = false
 	}
-	s.observe().Reported(t, c)
+	s.finished.observe().Reported(t, c)
 	s.revokeFollowers(t)
 	if t.Cancelling {
 		s.finish(t, Cancelled, nil)
@@ -81,7 +81,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 		s.updateBars(t)
 	}
 	if by == "" {
-		s.setCondition(t, condition)
+		s.blocked.setCondition(t, condition, s.Level)
 		s.blocked.add(t)
 		s.assignCandidates() // before a queued change wakes t, which would overtake them each time
 		return

@@ -41,9 +41,9 @@ func (s *State) continues(c *Submit, by string) bool {
 
 // continueReservation renews a reservation, or gives it its Body.
 func (s *State) continueReservation(t *TaskRecord, body []byte) Result {
-	s.removeDeadline(t)
-	s.setDeadline(t)
-	s.addDeadline(t)
+	s.deadlines.remove(t)
+	t.setDeadline(s.Clock)
+	s.deadlines.add(t)
 	s.touch(t)
 	t.Body = bytes.Clone(body)
 	if len(t.places) > 0 || t.Granted() { // otherwise it waits for its start time or for other tasks

@@ -35,5 +35,5 @@ func (s *State) resized(c *Replace, t *TaskRecord) (*Requirements, Result) {
 		o.Key = t.Options.Key
 	}
 	o.Requires.CPUs, o.Requires.Memory = cmp.Or(c.CPUs, o.Requires.CPUs), cmp.Or(c.Memory, o.Requires.Memory)
-	return o.Requires, s.requirementsAllowed(&o)
+	return o.Requires, s.queues.requirementsAllowed(&o, s.Level)
 }

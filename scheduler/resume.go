@@ -38,21 +38,21 @@ func (s *State) resumeJob(c *Replace, j *Job) Result {
 	if r := s.nextRoundAllowed(j); r.Code != OK {
 		return r
 	}
-	s.beginRound(j, c.Round)
+	j.beginRound(c.Round, s.Order, s.Level)
 	s.reopenJob(j)
 	s.endRetryStep(j)
 	return Result{Code: OK}
 }
 
-// beginRound begins a retry of a job.
-func (s *State) beginRound(j *Job, round uint64) {
-	if j.Cancelled && s.Level >= WholeJobs {
+// beginRound begins a retry of the job. mark is the Order of the newest task.
+func (j *Job) beginRound(round, mark, level uint64) {
+	if j.Cancelled && level >= WholeJobs {
 		j.Sealed, j.Resuming = !j.LacksEnd(), true
 		if j.FoldAt == lastPosition-1 { // the position is lost, so the job folds in order when all tasks have ended
 			j.FoldAt = 0
 		}
 	}
-	j.Round, j.Mark, j.Cancelled, j.AtCancel = round, s.Order, false, EndUnknown
+	j.Round, j.Mark, j.Cancelled, j.AtCancel = round, mark, false, EndUnknown
 }
 
 // resumeTask lets a cancelled task of a job run again.
@@ -94,12 +94,10 @@ func (s *State) TaskToRetry(u Unfinished) *TaskRecord {
 // OnlyUnfolded reports whether an unfinished task of a job lacks nothing but the fold of its results:
 // it has succeeded, or a retry has replaced its failed inputs.
 func (s *State) OnlyUnfolded(t *TaskRecord) bool {
-	key := unfinishedKey(t.Job, t.Order)
-	note := s.rec.Get(key)
-	if t.State == Succeeded || note == nil || s.Level < WholeJobs {
+	u, there := s.unfinished.get(t.Job, t)
+	if t.State == Succeeded || !there || s.Level < WholeJobs {
 		return t.State == Succeeded
 	}
-	u := mustUnfinished(key, note)
 	return u.Owed && !u.Part
 }
 

@@ -16,7 +16,7 @@ import (
 
 // retainTask keeps a task that has just become final. size is the result of TaskRecord.retainedBytes.
 func (s *State) retainTask(t *TaskRecord, size uint64) {
-	s.observe().Retained(t)
+	s.finished.observe().Retained(t)
 	if t.State == Succeeded {
 		s.checkpoints.remove(t.ID)
 	}
@@ -63,7 +63,7 @@ func (s *State) expireOldest() bool {
 	if l.kind != listedNothing && f.next-f.first <= MaxFinished && f.bytes <= MaxFinishedBytes && !aged {
 		return false
 	}
-	if l.kind == listedJob && !s.removeUnfinished(l.id) {
+	if l.kind == listedJob && !s.unfinished.removeExpired(l.id) {
 		return false // the next call removes the rest
 	}
 	var forJob int64
@@ -80,7 +80,7 @@ func (s *State) expireOldest() bool {
 		s.releaseFinished(s.removeFinished(l.id))
 	case l.kind == listedTask:
 		s.checkpoints.remove(l.id)
-		s.observe().Removed(l.id, l.at)
+		s.finished.observe().Removed(l.id, l.at)
 		s.rec.Delete(l.key())
 	case l.kind == listedJob:
 		if s.blobs.files.bytes > 0 {
@@ -191,7 +191,7 @@ func (s *State) releaseFinished(t *TaskRecord) {
 
 // deleteFinished removes the record and the large result of a finished task.
 func (s *State) deleteFinished(t *TaskRecord) {
-	s.observe().Removed(t.ID, t.Finished)
+	s.finished.observe().Removed(t.ID, t.Finished)
 	s.blobs.chunks.unpin(t.LargeResult)
 	s.rec.Delete("t/" + t.ID)
 }

@@ -41,13 +41,13 @@ func (s *State) retry(c *Retry) Result {
 	}
 	s.removeRetained(t)
 	s.reopenJobOf(t)
-	s.keepOutcome(t, t.Outcome)
+	t.keepOutcome(t.Outcome, s.Level)
 	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished, t.NotBefore = 0, 0, false, nil, 0, 0
 	t.LargeResult = nil
 	if t.Options != nil {
 		t.Options.cutShort = cutShort{}
 	}
-	s.renewDeadline(t)
+	t.renewDeadline(s.Clock)
 	if t.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
 	}
@@ -82,7 +82,7 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 		return r
 	}
 	s.noteEndStates(t)
-	if r := s.canWaitAgain(t); r.Code != OK {
+	if r := s.dependencies.canWaitAgain(t); r.Code != OK {
 		return r
 	}
 	if t.FoldOf != "" && s.Task(t.FoldOf) == nil {
@@ -97,7 +97,7 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 		case j.Finished != 0 && len(s.jobs) >= MaxJobs:
 			return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
 		default:
-			if r := s.retryAloneAllowed(j, t); r.Code != OK {
+			if r := s.unfinished.retryAloneAllowed(j, t); r.Code != OK {
 				return r
 			}
 		}
@@ -135,7 +135,7 @@ func (s *State) reopenJobOf(t *TaskRecord) {
 	j := s.Job(t.Job)
 	s.reopenJob(j)
 	if j.counted() {
-		s.rec.Delete(unfinishedKey(j.ID, t.Order))
+		s.unfinished.remove(j.ID, t.Order)
 	}
 	j.uncountCancelled(t)
 	if t.FoldOf != "" {

@@ -62,7 +62,7 @@ func (s *State) extendSeries(n *NamespaceRecord) {
 		return
 	}
 	w := s.workers.get(first.Worker)
-	if !w.runsSeries() || slices.ContainsFunc(first.places, s.preventsSeries) {
+	if !w.runsSeries() || slices.ContainsFunc(first.places, s.blocked.preventsSeries) {
 		return
 	}
 	for i := len(first.series()); i < len(n.tasks) && i <= w.ahead(); i++ {
@@ -96,8 +96,8 @@ func (w *Worker) runsSeries() bool {
 
 // preventsSeries reports whether no transaction may be assigned in advance in a namespace. A blocked task must get
 // its turn right after the change that wakes it, because a later one can make its condition false again.
-func (s *State) preventsSeries(n *NamespaceRecord) bool {
-	return !n.Exists() || len(s.blocked.byNamespace[n.Name]) > 0
+func (b *blockedTasks) preventsSeries(n *NamespaceRecord) bool {
+	return !n.Exists() || len(b.byNamespace[n.Name]) > 0
 }
 
 // continuesSeries reports whether an attempt that was assigned in advance has its turn, and has begun from the

@@ -104,7 +104,7 @@ func (g *traffic) sharingCommand() Command {
 
 // reservation returns a command that creates, renews or completes a reservation.
 func (g *traffic) reservation() Command {
-	open := g.s.liveWhere((*TaskRecord).Reserves)
+	open := g.s.live.where((*TaskRecord).Reserves)
 	if len(open) == 0 || g.one(4) {
 		g.ids++
 		return Reserve(fmt.Sprint("t", g.ids), g.others(""))
@@ -282,7 +282,7 @@ func checkLineMembers(s *State) error {
 // checkBlocked compares the lists of blocked tasks with the tasks.
 func checkBlocked(s *State) error {
 	want := map[string][]*TaskRecord{}
-	for _, t := range s.liveWhere((*TaskRecord).Blocked) {
+	for _, t := range s.live.where((*TaskRecord).Blocked) {
 		for _, name := range t.Namespaces() {
 			want[name] = append(want[name], t)
 		}
@@ -303,7 +303,7 @@ type awaitedStamps map[*TaskRecord][]Stamp
 
 func (s *State) blockedStamps() awaitedStamps {
 	all := awaitedStamps{}
-	for _, t := range s.liveWhere((*TaskRecord).Blocked) {
+	for _, t := range s.live.where((*TaskRecord).Blocked) {
 		all[t] = s.stamps(t.Namespaces())
 	}
 	return all
@@ -324,7 +324,7 @@ func (all awaitedStamps) check(s *State) error {
 
 func hasScout(s *State, t *TaskRecord, name string) bool {
 	guard := t.guardIn(name)
-	return guard != 0 && len(s.liveWhere(func(o *TaskRecord) bool { return !o.Blocked() && o.condition().Guard == guard })) > 0
+	return guard != 0 && len(s.live.where(func(o *TaskRecord) bool { return !o.Blocked() && o.condition().Guard == guard })) > 0
 }
 
 // ---- transcripts ----

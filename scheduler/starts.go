@@ -84,7 +84,7 @@ func (s *State) nodeStarted(c *NodeStarted) Result {
 		return refuse(Stale, "the newest start of node %s has number %d, this folder knows number %d", c.Node, is.Number, c.Last.Number)
 	}
 	if s.rec.Get(startKey(c.Node)) == nil {
-		s.removeOldestStart()
+		removeOldestStart(s.rec)
 	}
 	b := wire.AppendString([]byte{recordVersion}, c.Instance)
 	s.rec.Put(startKey(c.Node), wire.AppendInt(c.New.append(b), s.Clock))
@@ -93,9 +93,9 @@ func (s *State) nodeStarted(c *NodeStarted) Result {
 
 // removeOldestStart removes the record of the node that started longest ago, if there are
 // MaxNodes.
-func (s *State) removeOldestStart() {
+func removeOldestStart(rec Records) {
 	n, oldest, at := 0, "", int64(0)
-	s.rec.Scan(startKey(""), "", func(key string, b []byte) bool {
+	rec.Scan(startKey(""), "", func(key string, b []byte) bool {
 		if x := decodeStart(b); n == 0 || x.at < at {
 			oldest, at = key, x.at
 		}
@@ -103,6 +103,6 @@ func (s *State) removeOldestStart() {
 		return true
 	})
 	if n >= MaxNodes {
-		s.rec.Delete(oldest)
+		rec.Delete(oldest)
 	}
 }

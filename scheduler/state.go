@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"farm/internal/wire"
-	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/placement"
 )
 
@@ -88,6 +87,7 @@ type State struct {
 	finished     finishedList
 	kept         keptTasks
 	parked       parkedTasks
+	unfinished   unfinishedTasks
 	workers      workerList
 	queues       queueList
 	placement    *placement.Placement
@@ -96,15 +96,15 @@ type State struct {
 	live       liveList // the same tasks by TaskRecord.Order
 	jobs       map[string]*Job
 	delayed    delayedTasks
-	workerless []*NamespaceRecord      // namespaces whose first task needs no worker
-	commits    []*TaskRecord           // tasks of the kind Commit that are first in their lines
-	extensible []*NamespaceRecord      // namespaces whose series may get more transactions
-	deadlines  heap.Heap[deadlineItem] // live tasks with a deadline
-	unfolded   map[string]bool         // finished tasks whose results wait to be folded in order
-	folding    map[string]bool         // ordered jobs that can create more fold tasks with the next entry
+	deadlines  deadlineList
+	workerless []*NamespaceRecord // namespaces whose first task needs no worker
+	commits    []*TaskRecord      // tasks of the kind Commit that are first in their lines
+	extensible []*NamespaceRecord // namespaces whose series may get more transactions
+	unfolded   map[string]bool    // finished tasks whose results wait to be folded in order
+	folding    map[string]bool    // ordered jobs that can create more fold tasks with the next entry
 
-	effects    []Effect
-	taskBuffer []byte // buffer for the next records of tasks
+	effects []Effect
+	encoder taskEncoder
 
 	dirtyTasks []*TaskRecord
 	dirtyJobs  []*Job
@@ -128,6 +128,7 @@ func Load(rec Records) (*State, error) {
 		finished:     finishedList{rec: rec},
 		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
 		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
+		unfinished:   unfinishedTasks{rec},
 		workers:      workerList{rec: rec, placement: p},
 		queues:       queueList{p},
 		placement:    p,
@@ -244,7 +245,7 @@ func (s *State) loadTask(t *TaskRecord) error {
 			n.running++
 		}
 	}
-	s.addDeadline(t)
+	s.deadlines.add(t)
 	switch {
 	case t.Home() != "" && n == nil:
 		return fmt.Errorf("belongs to unknown namespace %q", t.Namespace)
@@ -252,7 +253,7 @@ func (s *State) loadTask(t *TaskRecord) error {
 		s.blocked.add(t)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
-	case t.NotBefore > s.Clock && (n == nil || !s.inBackoff(t)):
+	case t.NotBefore > s.Clock && (n == nil || !t.inBackoff(s.Clock)):
 		s.delay(t)
 	case t.IsTransaction():
 		return s.loadPlaces(t)
@@ -266,7 +267,7 @@ func (s *State) loadTask(t *TaskRecord) error {
 
 // loadPlaces adds a transaction to its lines while the state is loaded.
 func (s *State) loadPlaces(t *TaskRecord) error {
-	t.stranded = s.strands(t)
+	t.stranded = t.strands(s.Level)
 	if t.stranded {
 		return nil
 	}
@@ -343,7 +344,7 @@ func (s *State) Settle() {
 	for _, t := range s.dirtyTasks {
 		t.dirty = false
 		if !t.State.Final() {
-			s.rec.Put("q/"+t.ID, s.record(t))
+			s.rec.Put("q/"+t.ID, s.encoder.record(t))
 			t.stored = true
 		}
 	}

@@ -128,8 +128,8 @@ func (s *State) NextDeadline() (at int64) {
 	if s.blobs.chunks.leasesByEnd.Len() > 0 {
 		next(s.blobs.chunks.leasesByEnd.Min().until)
 	}
-	if s.deadlines.Len() > 0 {
-		next(s.deadlines.Min().Options.Deadline)
+	if t := s.deadlines.first(); t != nil {
+		next(t.Deadline())
 	}
 	if s.kept.byExpiry.Len() > 0 {
 		next(s.kept.byExpiry.Min().until)
@@ -259,8 +259,8 @@ func (s *State) foundCluster(c *FoundCluster) Result {
 func ValidName(s string) bool { return names.Name.Valid(s) }
 
 // validID reports whether a user can give a task or job this ID.
-func (s *State) validID(id string) bool {
-	if s.Level < WideIDs {
+func validID(id string, level uint64) bool {
+	if level < WideIDs {
 		return ValidName(id)
 	}
 	return names.ID.Valid(id)

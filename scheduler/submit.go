@@ -64,7 +64,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 // the earlier submissions of the same report.
 func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 	switch {
-	case !s.validID(c.ID) && !derivedFrom(parent, c.ID) || (c.Namespace != "" && !ValidName(c.Namespace)):
+	case !validID(c.ID, s.Level) && !derivedFrom(parent, c.ID) || (c.Namespace != "" && !ValidName(c.Namespace)):
 		return refuse(Invalid, "a task id or namespace is not a name: %q, %q", c.ID, c.Namespace)
 	case c.Kind < Run || c.Kind > Commit || c.Timeout < 0 || c.Delay < 0 || c.Delay > maxDelay || c.Retries > MaxRetries:
 		return refuse(Invalid, "a field of the task is out of range")
@@ -122,8 +122,8 @@ func (s *State) uniqueAllowed(u *UniqueKey) Result {
 }
 
 // maxLive returns the greatest number of tasks that are not final.
-func (s *State) maxLive() int {
-	if s.Level < QueueLimits {
+func maxLive(level uint64) int {
+	if level < QueueLimits {
 		return MaxLive
 	}
 	return MaxLiveTotal
@@ -132,7 +132,7 @@ func (s *State) maxLive() int {
 // roomFor checks that one more task fits into the state and into a namespace. An empty name
 // means no namespace.
 func (s *State) roomFor(space string) Result {
-	if len(s.tasks) >= s.maxLive() {
+	if len(s.tasks) >= maxLive(s.Level) {
 		return noRoom("%d tasks are waiting or running, which is the limit", len(s.tasks))
 	}
 	if space == "" {
@@ -143,15 +143,15 @@ func (s *State) roomFor(space string) Result {
 		return refuse(Limit, "there are %d namespaces, which is the limit", s.namespaces.count())
 	}
 	if n != nil && len(n.tasks) >= MaxNamespaceQueue {
-		return noRoom("%s", s.fullLine(n.Name, len(n.tasks)))
+		return noRoom("%s", fullLine(n.Name, len(n.tasks), s.Level))
 	}
 	return Result{Code: OK}
 }
 
 // fullLine returns the reason why a namespace takes no more tasks.
-func (s *State) fullLine(name string, tasks int) string {
+func fullLine(name string, tasks int, level uint64) string {
 	text := fmt.Sprintf("%d tasks wait in namespace %s, which is the limit", tasks, name)
-	if s.Level >= Transactions {
+	if level >= Transactions {
 		text += " for tasks and undelivered messages"
 	}
 	return text
@@ -160,7 +160,7 @@ func (s *State) fullLine(name string, tasks int) string {
 // Room returns how many more tasks fit into a queue and a namespace. An empty name means no
 // namespace.
 func (s *State) Room(queue, namespace string) int {
-	free := s.maxLive() - len(s.tasks)
+	free := maxLive(s.Level) - len(s.tasks)
 	if q := s.placement.Queue(queue); q != nil {
 		free = min(free, MaxLive-q.Tasks())
 	}
@@ -190,7 +190,7 @@ func (s *State) makeLive(t *TaskRecord) {
 	if t.Home() != "" {
 		s.namespaces.open(t.Namespace, s.Clock)
 	}
-	s.addDeadline(t)
+	s.deadlines.add(t)
 	switch {
 	case t.overdue(s.Clock):
 		s.failAtDeadline(t)

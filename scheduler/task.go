@@ -115,27 +115,29 @@ const (
 	MaxLosses     = 5 // lost workers that a task can have without failing
 )
 
-// Several task records share one allocation, to save time.
+// taskEncoder encodes tasks. Several records share one allocation, to save time.
+type taskEncoder struct{ buffer []byte }
+
 const (
 	taskBufferBytes  = 64 << 10
 	usualRecordBytes = 1 << 10 // usual greatest size of a record without body and outcome, in bytes
 )
 
 // record encodes a task. The result has no spare capacity.
-func (s *State) record(t *TaskRecord) []byte {
+func (e *taskEncoder) record(t *TaskRecord) []byte {
 	need := len(t.Body) + len(t.Outcome) + usualRecordBytes
 	switch {
 	case need > taskBufferBytes/8:
 		return t.append(make([]byte, 0, need))
-	case cap(s.taskBuffer)-len(s.taskBuffer) < need:
-		s.taskBuffer = make([]byte, 0, taskBufferBytes)
+	case cap(e.buffer)-len(e.buffer) < need:
+		e.buffer = make([]byte, 0, taskBufferBytes)
 	}
-	at, room := len(s.taskBuffer), cap(s.taskBuffer)
-	b := t.append(s.taskBuffer)
+	at, room := len(e.buffer), cap(e.buffer)
+	b := t.append(e.buffer)
 	if cap(b) != room { // the record did not fit, and append allocated a new array
 		return bytes.Clone(b[at:])
 	}
-	s.taskBuffer = b
+	e.buffer = b
 	return b[at:len(b):len(b)]
 }
 

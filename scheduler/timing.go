@@ -178,7 +178,7 @@ func (s *State) setTimes(t *TaskRecord) {
 	if o.Deadline > 0 {
 		o.Deadline = s.logTime(o.Deadline)
 	}
-	s.setDeadline(t)
+	t.setDeadline(s.Clock)
 	s.noteEndStates(t)
 }
 

@@ -9,7 +9,7 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 	n := cmp.Or(t.behindIn(), s.namespaces.get(t.Home()))
 	switch {
 	case t.State == Running:
-		return s.describeAwaitedAttempt(t)
+		return s.workers.get(t.Worker).describeAwaitedAttempt(t)
 	case t.State != Queued:
 		return ""
 	case t.Blocked():
@@ -18,7 +18,7 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return "the commit of its client, for which it holds its namespaces"
 	case t.awaiting:
 		return describeAwaited(t.Awaits())
-	case s.inBackoff(t):
+	case t.inBackoff(s.Clock):
 		return "its next attempt, after a failure"
 	case t.NotBefore > s.Clock:
 		return "its start time"

@@ -38,7 +38,7 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 		return WaitReason{Text: "a change of a namespace (farm.Wait)", Blocked: true, Delayed: true}
 	case t.awaiting:
 		return WaitReason{Text: "other tasks", Delayed: true}
-	case s.inBackoff(t):
+	case t.inBackoff(s.Clock):
 		return WaitReason{Text: "its next attempt, after a failure", Delayed: true}
 	case t.NotBefore > s.Clock:
 		return WaitReason{Text: "its start time", Delayed: true}

@@ -89,7 +89,7 @@ func (s *State) stepWorker(c Command) Result {
 	case *WorkerHeard:
 		return s.workerHeard(c)
 	case *WorkerOffers:
-		return s.workerOffers(c)
+		return s.workers.replaceOffer(c, s.Level)
 	case *DrainWorker:
 		return s.workers.drain(c)
 	}
@@ -100,7 +100,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	if !ValidName(c.Worker) || c.Slots == 0 || c.Slots > MaxSlots || len(c.Node) > MaxIDBytes {
 		return refuse(Invalid, "the worker needs a valid name and 1 to %d slots", MaxSlots)
 	}
-	if r := firstRefusal(propertiesAllowed("the worker has", c.Has, MaxHas), s.offerAllowed(&c.Offer)); r.Code != OK {
+	if r := firstRefusal(propertiesAllowed("the worker has", c.Has, MaxHas), c.Offer.allowed(s.Level)); r.Code != OK {
 		return r
 	}
 	w := s.workers.get(c.Worker)

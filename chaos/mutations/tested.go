@@ -156,7 +156,7 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "earlier-logs", what: "farm drops the output of earlier attempts", test: "TestEarlierOutcomes", pkg: "./scheduler",
-		edits: []edit{{"scheduler/earlier.go", "s.Level < KeptOutcomes", "true"}},
+		edits: []edit{{"scheduler/earlier.go", "level < KeptOutcomes", "true"}},
 	},
 	{
 		name: "unfair-keys", what: "keys do not take turns", test: "TestKeysTakeTurns", pkg: "./scheduler",
