@@ -106,7 +106,7 @@ const (
 	// not count. A task in a namespace cannot snooze, because the tasks behind it would have to
 	// wait too.
 	Snoozed Status = 30
-	// Blocked means that a condition of the code was false, see blocked.go.
+	// Blocked means that a condition of the code was false, see transaction_blocked.go.
 	Blocked Status = 31
 	// Incomplete means that the code could not start. Access.Reads names a namespace that the
 	// task must import too, or one whose large values have been replaced.
@@ -133,7 +133,7 @@ type Complete struct {
 	Outcome     []byte
 	Duration    int64     // duration of the attempt in nanoseconds
 	Wait        int64     // nanoseconds until the next attempt can start; only with Snoozed
-	Submits     []*Submit // tasks that the attempt submits, see children.go; only with Success
+	Submits     []*Submit // tasks that the attempt submits, see task_children.go; only with Success
 	// Done is the number of the job's inputs that have a result. A failed attempt can have some
 	// too. They count, and are folded, if the task does not run again.
 	// For a fold task it is 1 if the task had results to fold.
@@ -143,7 +143,7 @@ type Complete struct {
 	LargeResult *chunk.Manifest
 	// Access has the reads and writes of a transaction, also those in its own namespace.
 	Access *Access
-	// Parts divide the task if the attempt does not succeed, see divide.go.
+	// Parts divide the task if the attempt does not succeed, see job_divide.go.
 	Parts []Part
 	// Condition needs the level Conditions, unless it is zero.
 	Condition Condition

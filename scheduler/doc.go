@@ -37,7 +37,7 @@
 // Retry makes a failed or cancelled task live again: it is queued behind all others.
 //
 // Some queued tasks are not in the scheduler's queues yet: those that wait for their start
-// time (NotBefore), for other tasks (dependency.go), or for the next attempt (backoff.go).
+// time (NotBefore), for other tasks (task_dependency.go), or for the next attempt (task_backoff.go).
 //
 // # Parts of the state
 //
@@ -56,11 +56,11 @@
 //	parkedTasks     the number of failed tasks of each queue
 //	chunkStore      the chunks of large values, with their references and leases
 //	checkpointList  the progress that attempts have saved for later ones
-//	tokenList       the tokens; role.go and rights.go define their rights
+//	tokenList       the tokens; access_role.go and access_rights.go define their rights
 //	auditLog        the newest changes of the farm, with their tokens
 //
 // Package internal/placement chooses the next task and its worker. workerList and queueList pass their
-// changes to it. State tells it which tasks can start, and assigns them (assign.go).
+// changes to it. State tells it which tasks can start, and assigns them (task_assign.go).
 //
 // # Namespaces
 //
@@ -76,8 +76,8 @@
 // as one change, which makes a new version.
 //
 // A task can also import other namespaces (transaction.go), or leave the queues until a
-// namespace changes (blocked.go). Transactions with the same namespaces follow each other
-// on one worker too (series.go).
+// namespace changes (transaction_blocked.go). Transactions with the same namespaces follow each other
+// on one worker too (transaction_series.go).
 //
 // # Records
 //

@@ -36,7 +36,7 @@ type Job struct {
 	Round        uint64 // number of retries of the job
 	Mark         uint64 // order of the newest task that the current retry can replace
 
-	// An ordered job folds results in the order of its inputs, see foldorder.go. FoldAt is the
+	// An ordered job folds results in the order of its inputs, see job_foldorder.go. FoldAt is the
 	// position of the input whose result is next. Waiting is the number of results that have no
 	// fold task yet.
 	Ordered         bool
@@ -44,7 +44,7 @@ type Job struct {
 
 	// AtCancel tells whether a cancelled job had received the end of its input.
 	AtCancel InputEnd
-	// Resuming is set while a retry brings back the tasks of a cancelled job, see resume.go.
+	// Resuming is set while a retry brings back the tasks of a cancelled job, see job_resume.go.
 	Resuming bool
 
 	// CPUMicros is the processor time of all reported attempts, in microseconds. PeakKiB is their greatest

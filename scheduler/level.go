@@ -27,7 +27,7 @@ const (
 	OrderedFolds = 2
 
 	// LoneSuspects is the level from which a task that has lost several workers runs alone, and
-	// from which only it is blamed for further losses (see suspect.go).
+	// from which only it is blamed for further losses (see worker_suspect.go).
 	LoneSuspects = 2
 
 	// KeptOutcomes is the level from which a task keeps the outcomes of earlier attempts.
@@ -59,10 +59,10 @@ const (
 	// NodeStarts is the level from which the state records the starts of nodes, see starts.go.
 	NodeStarts = 2
 	// Security is the level from which a farm can be secured. Tokens, owners and the audit log
-	// exist only after that, see trust.go.
+	// exist only after that, see access_trust.go.
 	Security = 2
 	// Transactions is the level from which tasks can import namespaces and wait for conditions, see
-	// transaction.go and blocked.go.
+	// transaction.go and transaction_blocked.go.
 	Transactions = 2
 
 	// WideIDs is the level from which the IDs of tasks and jobs can contain ':' and '@'.
@@ -85,12 +85,12 @@ const (
 	Reservations = 3
 	// strandedTransactions is the level from which a transaction without a worker leaves its lines.
 	strandedTransactions = 3
-	// transactionSeries is the level from which a worker gets transactions of one line in advance, see series.go.
+	// transactionSeries is the level from which a worker gets transactions of one line in advance, see transaction_series.go.
 	transactionSeries = 3
 	// exactPlacement is the level from which a replica that has just loaded its state places every task like
 	// the others, see placement.Placement.SetExact.
 	exactPlacement = 3
-	// Patience is the level from which the farm waits for the long attempts of a silent worker, see patience.go.
+	// Patience is the level from which the farm waits for the long attempts of a silent worker, see worker_patience.go.
 	Patience = 3
 	// valuedFolds is the level from which a fold task that had no results to fold does not replace Job.LastFold.
 	valuedFolds = 3
@@ -98,7 +98,7 @@ const (
 	// command, and from which the tasks of a map can call a handler.
 	StatedKinds = 3
 	// WorkerMachines is the level from which workers that are no nodes can run cells, and from which
-	// tokens can have the role worker, see machine.go.
+	// tokens can have the role worker, see worker_machine.go.
 	WorkerMachines = 3
 	// Checkpoints is the level from which attempts can save checkpoints.
 	Checkpoints = 3

@@ -45,7 +45,7 @@ type NamespaceRecord struct {
 	Created      int64  // unix nanoseconds, also Changed
 	Changed      int64
 
-	tasks   []*TaskRecord // the line, see line.go
+	tasks   []*TaskRecord // the line, see task_line.go
 	running int           // tasks that run on the holder, which excludes transactions
 	delayed int           // tasks that wait for their time or for other tasks; they are not in tasks
 	dirty   bool

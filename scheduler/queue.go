@@ -39,7 +39,7 @@ type QueueInfo struct {
 	Running   int
 	Delayed   int // tasks that wait for their time or for other tasks
 	Limited   int // waiting tasks that a limit or the pause holds back, included in Waiting
-	Parked    int // parked tasks, see parked.go
+	Parked    int // parked tasks, see retention_parked.go
 	Keys      int // known keys
 	Busiest   []KeyInfo
 }

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// Finished tasks and jobs are in a list, from which the oldest expire first (see finished.go).
-// Tasks with a retention period of their own expire at its end (see kept.go). A task that is still
+// Finished tasks and jobs are in a list, from which the oldest expire first (see retention_finished.go).
+// Tasks with a retention period of their own expire at its end (see retention_kept.go). A task that is still
 // needed remains after its retention period, and so does a task of a long job.
 
 // retainTask keeps a task that has just become final. size is the result of TaskRecord.retainedBytes.

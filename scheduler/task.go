@@ -83,7 +83,7 @@ type TaskRecord struct {
 	Cancelling  bool   // must stop: it was cancelled while it ran
 	Causes      []string
 	Outcome     []byte
-	LargeResult *chunk.Manifest  // manifest of the result if it is too large for Outcome, see largeresult.go
+	LargeResult *chunk.Manifest  // manifest of the result if it is too large for Outcome, see blob_largeresult.go
 	Earlier     []EarlierAttempt // earlier attempts that have an outcome, oldest first
 	Usage       AttemptUsage     // of the last attempt, after its report
 
@@ -101,7 +101,7 @@ type TaskRecord struct {
 	dirty         bool          // the record is not up to date
 	stored        bool          // the task has a record q/<task>
 	awaiting      bool          // waits for other tasks, so it is in no queue
-	stranded      bool          // the transaction has left its lines for lack of a worker, see stranded.go
+	stranded      bool          // the transaction has left its lines for lack of a worker, see transaction_stranded.go
 }
 
 // Limits of a task. Step refuses more.

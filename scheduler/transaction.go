@@ -8,9 +8,9 @@ import (
 )
 
 // A transaction is a task that imports namespaces. It has a place in the line of its own namespace
-// and of each one that it writes, and it starts when it is first in all of them (line.go). For the
+// and of each one that it writes, and it starts when it is first in all of them (task_line.go). For the
 // placement it is a private task: its worker gets a copy of each namespace and keeps none.
-// Further transactions with the same namespaces can follow it there (series.go).
+// Further transactions with the same namespaces can follow it there (transaction_series.go).
 //
 // A transaction has no place in a namespace that it only reads. Its report names the versions that
 // it has read, and it runs again if one of them is no longer current (transaction_access.go). After
@@ -36,13 +36,13 @@ type Import struct {
 type Sharing struct {
 	Imports   []Import // sorted by name
 	Conflicts uint32   // attempts since the last wait whose reads were outdated
-	Blocked   bool     // the task waits until one of its namespaces changes, see blocked.go
+	Blocked   bool     // the task waits until one of its namespaces changes, see transaction_blocked.go
 	RerunBy   string   // namespace that caused the newest rerun
 
-	condition Condition // of the last wait, see condition.go
-	granted   bool      // see reservation.go
-	barred    []string  // tokens whose workers must not get the task, see machine.go
-	inAdvance bool      // see series.go
+	condition Condition // of the last wait, see transaction_condition.go
+	granted   bool      // see transaction_reservation.go
+	barred    []string  // tokens whose workers must not get the task, see worker_machine.go
+	inAdvance bool      // see transaction_series.go
 }
 
 func (x *Sharing) append(b []byte) []byte {

@@ -19,7 +19,7 @@ type edit struct{ file, old, new string }
 var mutations = append([]mutation{
 	{
 		name: "revoked", what: "the commands of a revoked token take effect", test: "TestWorkOfAnInvalidToken", pkg: "./scheduler",
-		edits: []edit{{"scheduler/rights.go", "s.Permits(c.Token, c.Command)", `s.Permits("", c.Command)`}},
+		edits: []edit{{"scheduler/access_rights.go", "s.Permits(c.Token, c.Command)", `s.Permits("", c.Command)`}},
 	},
 	{
 		name: "impersonation", what: "a client can name the token of its call", test: "TestPatternsHideObjects", pkg: "./replica",
@@ -32,8 +32,8 @@ var mutations = append([]mutation{
 	{
 		name: "fence", what: "farm accepts the report of a replaced attempt", promise: "exactly once", scenario: "zombies",
 		edits: []edit{
-			{"scheduler/attempt.go", "t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {", "t.State != Running {"},
-			{"scheduler/attempt.go", "n.tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion)", "n.tasks[0] != t)"},
+			{"scheduler/task_attempt.go", "t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {", "t.State != Running {"},
+			{"scheduler/task_attempt.go", "n.tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion)", "n.tasks[0] != t)"},
 			{"replica/leases/leases.go", "		x.revoke(id, held[id], \"\")\n	}\n	x.recordBegun", "		_ = id\n	}\n	x.recordBegun"},
 		},
 	},
@@ -82,14 +82,14 @@ var mutations = append([]mutation{
 	{
 		name: "submits", what: "farm accepts the submissions of a replaced attempt", promise: "exactly once", scenario: "zombies",
 		edits: []edit{
-			{"scheduler/attempt.go", "		return refuse(Stale, \"attempt %d of task %s is not the current one\", c.Attempt, c.Task)\n",
+			{"scheduler/task_attempt.go", "		return refuse(Stale, \"attempt %d of task %s is not the current one\", c.Attempt, c.Task)\n",
 				"		for _, x := range c.Submits {\n			x.ID += \"/late\"\n			if t := s.Task(c.Task); t != nil && s.Task(x.ID) == nil {\n				s.createTask(x, t, t.By)\n			}\n		}\n		return refuse(Stale, \"attempt %d of task %s is not the current one\", c.Attempt, c.Task)\n"},
 			{"replica/leases/leases.go", "	for _, id := range slices.Sorted(maps.Keys(held)) {\n", "	clear(held)\n	for _, id := range slices.Sorted(maps.Keys(held)) {\n"},
 		},
 	},
 	{
 		name: "twice", what: "a repeated request runs again after the first one ended", promise: "exactly once", scenario: "nodes",
-		edits: []edit{{"scheduler/submit.go", "	if t := s.Task(c.ID); t != nil {\n		s.blobs.dropRepeatedInput(t, c)", "	if t := s.tasks[c.ID]; t != nil {\n		s.blobs.dropRepeatedInput(t, c)"}},
+		edits: []edit{{"scheduler/task_submit.go", "	if t := s.Task(c.ID); t != nil {\n		s.blobs.dropRepeatedInput(t, c)", "	if t := s.tasks[c.ID]; t != nil {\n		s.blobs.dropRepeatedInput(t, c)"}},
 	},
 	{
 		name: "unique", what: "a lost worker releases the unique key of its task", promise: "unique key", scenario: "queues",
@@ -101,8 +101,8 @@ var mutations = append([]mutation{
 			{"scheduler/internal/placement/booking.go", "\tShared bool\n", "\tShared bool\n\tRetry bool\n"},
 			{"scheduler/internal/placement/booking.go", "count func(*limiter)) {\n", "count func(*limiter)) {\n\tif b.Retry {\n\t\tcount = func(*limiter) {}\n\t}\n"},
 			{"scheduler/internal/placement/booking.go", "served uint64) {\n", "served uint64) {\n\tif b.Retry {\n\t\tp.book(Booking{Task: b.Task, Worker: b.Worker, Shared: true}, func(l *limiter) { l.running++ })\n\t}\n"},
-			{"scheduler/workerlist.go", "l.running++\n\treturn placement.Booking{", "l.running++\n\treturn placement.Booking{Retry: t.Attempt > 1, "},
-			{"scheduler/workerlist.go", "l.running--\n\treturn placement.Booking{", "l.running--\n\treturn placement.Booking{Retry: t.Attempt > 1, "},
+			{"scheduler/worker_list.go", "l.running++\n\treturn placement.Booking{", "l.running++\n\treturn placement.Booking{Retry: t.Attempt > 1, "},
+			{"scheduler/worker_list.go", "l.running--\n\treturn placement.Booking{", "l.running--\n\treturn placement.Booking{Retry: t.Attempt > 1, "},
 		},
 	},
 	{
@@ -123,7 +123,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "after", what: "a task starts after its first dependency", promise: "times and dependencies", scenario: "queues",
-		edits: []edit{{"scheduler/dependency.go", "o.AfterWhen == AllFinished && live == 0,", "o.AfterWhen == AllFinished && live < all,"}},
+		edits: []edit{{"scheduler/task_dependency.go", "o.AfterWhen == AllFinished && live == 0,", "o.AfterWhen == AllFinished && live < all,"}},
 	},
 	{
 		name: "tick", what: "a schedule misses times without a leader", promise: "a schedule submits once", scenario: "queues",

@@ -96,11 +96,11 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "full-queue", what: "one full queue blocks the others", test: "TestFullQueueLeavesRoom", pkg: "./scheduler",
-		edits: []edit{{"scheduler/submit.go", "return MaxLiveTotal", "return MaxLive"}},
+		edits: []edit{{"scheduler/task_submit.go", "return MaxLiveTotal", "return MaxLive"}},
 	},
 	{
 		name: "all-keys", what: "one queue can use all keys", test: "TestKeysOfOneQueueLeaveRoom", pkg: "./scheduler",
-		edits: []edit{{"scheduler/keylimits.go", "return MaxKeysTotal", "return MaxKeys"}},
+		edits: []edit{{"scheduler/queue_keylimits.go", "return MaxKeysTotal", "return MaxKeys"}},
 	},
 	{
 		name: "set-conflict", what: "concurrent sets in one namespace conflict", test: "TestConcurrentSetsOfNewVariables", pkg: "./replica",
@@ -156,10 +156,10 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "earlier-logs", what: "farm drops the output of earlier attempts", test: "TestEarlierOutcomes", pkg: "./scheduler",
-		edits: []edit{{"scheduler/earlier.go", "level < KeptOutcomes", "true"}},
+		edits: []edit{{"scheduler/task_earlier.go", "level < KeptOutcomes", "true"}},
 	},
 	{
 		name: "unfair-keys", what: "keys do not take turns", test: "TestKeysTakeTurns", pkg: "./scheduler",
-		edits: []edit{{"scheduler/attempt.go", "s.Level >= FairKeys &&", "false &&"}},
+		edits: []edit{{"scheduler/task_attempt.go", "s.Level >= FairKeys &&", "false &&"}},
 	},
 }

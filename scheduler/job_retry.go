@@ -17,7 +17,7 @@ import (
 // tasks that it can replace: those that had failed by then. A repeated request therefore
 // continues the same retry.
 //
-// The retry of a cancelled job has two further steps, see resume.go.
+// The retry of a cancelled job has two further steps, see job_resume.go.
 type Replace struct {
 	Job   string
 	Round uint64

@@ -47,7 +47,7 @@ type listed struct {
 const (
 	listedNothing = 0 // the task or job is live again or was removed
 	listedTask    = 't'
-	listedParked  = 'p' // parked, see parked.go; can have a large result
+	listedParked  = 'p' // parked, see retention_parked.go; can have a large result
 	listedLarge   = 'T' // has a large result, attachments or output files, and is not parked
 	listedJob     = 'h'
 )

@@ -21,7 +21,7 @@ func (t *TaskRecord) Blocked() bool {
 type blockedTasks struct {
 	byNamespace map[string][]*TaskRecord // each list by TaskRecord.Order
 	changed     []string                 // changed namespaces whose tasks are still blocked
-	handOvers   []handOver               // likewise, see condition.go
+	handOvers   []handOver               // likewise, see transaction_condition.go
 }
 
 // allows checks that a task can be blocked.

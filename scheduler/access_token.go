@@ -134,7 +134,7 @@ type tokenList struct {
 	byKey      map[Fingerprint]*Token
 	nextExpiry int64 // log time at which the next token expires, or 0
 
-	limited        []*Token // those that limit their workers, by ID; see machine.go
+	limited        []*Token // those that limit their workers, by ID; see worker_machine.go
 	limitedChanged bool     // workers and tasks do not have the bars of limited yet
 	lastSet        tokenSet // argument of the last call of bars
 	lastBars       []string // its result

@@ -37,7 +37,7 @@ type TaskOptions struct {
 	Work string
 	// Requires is nil unless the task asks for resources or states a duration.
 	Requires *Requirements
-	// Attached is nil unless the task has attachments of its own, see attachments.go.
+	// Attached is nil unless the task has attachments of its own, see blob_attachments.go.
 	Attached *Attachments
 
 	released bool            // the task no longer holds Attached

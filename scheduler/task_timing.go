@@ -11,11 +11,11 @@ import (
 // calendar times; in the state they are log times.
 type Timing struct {
 	// Backoff is the wait before the first retry. It doubles with each retry, up to BackoffMax.
-	// See backoff.go.
+	// See task_backoff.go.
 	Backoff, BackoffMax int64
 	// Deadline is the time at which the task fails unless it is final. Within is a relative
 	// deadline. It counts from the submission or from a retry, and sets Deadline. See
-	// deadline.go.
+	// task_deadline.go.
 	Deadline, Within int64
 	// At is the time before which the task does not start. The state keeps it only while a
 	// correction of the calendar can move it, and NotBefore is then equal to it.
@@ -29,7 +29,7 @@ type Timing struct {
 
 	// The fields below are part of the state. Commands do not have them.
 
-	endStates []byte // state of each task in After when it ended, see dependency.go
+	endStates []byte // state of each task in After when it ended, see task_dependency.go
 	request   string // ID of the last request that retried the task
 	cutShort  cutShort
 	resent    int64 // time from TaskRecord.Started until the worker received the attempt, if it was sent again
