@@ -12,31 +12,6 @@ import (
 	"farm/scheduler/internal/placement"
 )
 
-// TaskState is the state of a task. The package documentation has a diagram of the changes.
-type TaskState uint8
-
-// The states of a task. Succeeded, Failed and Cancelled are final.
-const (
-	Queued    TaskState = iota + 1 // waits for a worker, a time, a limit or other tasks
-	Running                        // assigned to a worker, which runs it now or soon
-	Succeeded                      // its outcome and its changes are committed
-	Failed                         // failed, with no retry left
-	Cancelled                      // cancelled before it succeeded
-)
-
-var stateNames = [...]string{"", "queued", "running", "succeeded", "failed", "cancelled"}
-
-// String returns the state as in JSON and on the command line.
-func (s TaskState) String() string {
-	if int(s) < len(stateNames) {
-		return stateNames[s]
-	}
-	return fmt.Sprintf("state(%d)", uint8(s))
-}
-
-// Final reports whether the task has ended. Only a Retry changes a final task.
-func (s TaskState) Final() bool { return s >= Succeeded }
-
 // Kind is the kind of work that a task does.
 type Kind uint8
 

@@ -150,24 +150,3 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 	woken := t.Options != nil && t.Options.Sharing != nil
 	return !t.IsTransaction() && t.Order > before.Order && before.requires() == nil && !t.inBackoff(s.Clock) && (t.Attempt < maxInAdvance || woken)
 }
-
-// assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace or series.
-func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
-	s.Seq++
-	t.seq = s.Seq
-	t.State = Running
-	t.Attempt++
-	t.Worker, t.Incarnation = w.ID, w.Incarnation
-	t.setStarted(s.Clock)
-	t.Usage = AttemptUsage{}
-	if t.Home() != "" {
-		t.Epoch = s.namespaces.get(t.Namespace).Epoch
-	}
-	s.placement.Book(s.workers.attach(t, w, shared, s.Level))
-	s.uniqueKeys.release(t, true)
-	s.touch(t)
-	s.emit(Effect{Kind: Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
-	if len(t.places) > 0 && !shared {
-		s.noteSeries(t.places[0])
-	}
-}

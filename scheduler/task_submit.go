@@ -1,9 +1,6 @@
 package scheduler
 
-import (
-	"bytes"
-	"fmt"
-)
+import "fmt"
 
 // submit creates a task for the token by.
 func (s *State) submit(c *Submit, by string) Result {
@@ -24,40 +21,6 @@ func (s *State) submit(c *Submit, by string) Result {
 		}
 	}
 	return Result{Code: OK, Order: s.createTask(c, nil, by).Order}
-}
-
-// createTask creates the task of a submission that is allowed. parent is the task that submitted
-// it, or nil for a client's submission.
-func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord {
-	t := &TaskRecord{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: bytes.Clone(c.Body), Timeout: c.Timeout,
-		Retries: c.Retries, Priority: c.Priority, By: by}
-	if !c.Options.None() {
-		t.Options = c.Options.clone()
-	}
-	if c.Delay > 0 {
-		t.NotBefore = s.Clock + c.Delay
-	}
-	if parent != nil {
-		t.Parent, t.Depth = parent.ID, parent.Depth+1
-	}
-	s.setTimes(t)
-	if c.Kind == PatchChunks {
-		s.blobs.chunks.pinBody(t.Body)
-	}
-	if c.Job != "" {
-		j := s.jobs[c.Job]
-		j.Total++
-		j.Inputs += c.Inputs
-		if parent != nil {
-			j.Spawned++
-		}
-		s.touchJob(j)
-	}
-	if t.Options.unique() != nil {
-		s.uniqueKeys.hold(t, s.Clock, s.Level)
-	}
-	s.addTask(t)
-	return t
 }
 
 // submitAllowed checks a submission. For a submission by a task, parent is that task, and b has
@@ -168,73 +131,4 @@ func (s *State) Room(queue, namespace string) int {
 		free = min(free, MaxNamespaceQueue-len(n.tasks))
 	}
 	return max(free, 0)
-}
-
-// addTask makes a new task live.
-func (s *State) addTask(t *TaskRecord) {
-	t.Submitted = s.Clock
-	s.blobs.hold(t.Options.attached())
-	s.makeLive(t)
-}
-
-// makeLive makes a new or finished task live.
-func (s *State) makeLive(t *TaskRecord) {
-	s.Order++
-	t.Order = s.Order
-	t.State = Queued
-	s.tasks[t.ID] = t
-	s.live.add(t)
-	s.dependencies.add(t, 1)
-	s.joinPlacement(t)
-	s.touch(t)
-	if t.Home() != "" {
-		s.namespaces.open(t.Namespace, s.Clock)
-	}
-	s.deadlines.add(t)
-	switch {
-	case t.overdue(s.Clock):
-		s.failAtDeadline(t)
-	case !s.mustWait(t):
-		s.enqueueWhenDue(t)
-	}
-}
-
-// enqueueWhenDue queues a task at once, or when its time comes.
-func (s *State) enqueueWhenDue(t *TaskRecord) {
-	if t.NotBefore > s.Clock {
-		s.delay(t)
-		return
-	}
-	s.enqueue(t)
-}
-
-func (s *State) delay(t *TaskRecord) {
-	s.delayed.add(t)
-	if t.Home() != "" {
-		s.namespaces.get(t.Namespace).delayed++
-	}
-}
-
-// enqueue adds a task to its queue, or to the lines of its namespaces.
-func (s *State) enqueue(t *TaskRecord) {
-	t.ready = s.Clock
-	switch {
-	case t.IsTransaction():
-		s.takePlaces(t)
-	case t.Namespace == "":
-		s.addCandidate(t)
-	default:
-		n := s.namespaces.open(t.Namespace, s.Clock)
-		s.joinLine(n, t)
-		s.enqueueNamespace(n)
-	}
-}
-
-// enqueueAgain queues a task that already has a position in its namespace.
-func (s *State) enqueueAgain(t *TaskRecord) {
-	if t.Home() == "" {
-		s.enqueue(t)
-		return
-	}
-	s.enqueueNamespace(s.namespaces.get(t.Namespace))
 }

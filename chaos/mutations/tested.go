@@ -160,6 +160,6 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "unfair-keys", what: "keys do not take turns", test: "TestKeysTakeTurns", pkg: "./scheduler",
-		edits: []edit{{"scheduler/task_attempt.go", "s.Level >= FairKeys &&", "false &&"}},
+		edits: []edit{{"scheduler/task_life.go", "s.Level >= FairKeys &&", "false &&"}},
 	},
 }

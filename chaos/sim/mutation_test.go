@@ -146,7 +146,7 @@ var mutations = []mutation{
 		case conditionHolds:
 			continue
 			s.stopWaiting(t)`}}, []string{"live", "replicas"}, "1"},
-	{"a slot does not become free", true, []edit{{"scheduler/task_attempt.go",
+	{"a slot does not become free", true, []edit{{"scheduler/task_life.go",
 		`shared = n.running > 0`,
 		`shared = true`}}, []string{"slots"}, "1"},
 	{"the result of a retried task is not folded", false, []edit{{"scheduler/job.go",
@@ -159,7 +159,7 @@ var mutations = []mutation{
 		`	s.unfinished.remove(j.ID, t.Order)
 	switch {`,
 		`	switch {`}}, []string{"job", "once"}, "1"},
-	{"the newest task of a namespace runs first", false, []edit{{"scheduler/task_submit.go",
+	{"the newest task of a namespace runs first", false, []edit{{"scheduler/task_life.go",
 		`		s.joinLine(n, t)`,
 		`		n.tasks = append(n.tasks[:n.running:n.running], append([]*TaskRecord{t}, n.tasks[n.running:]...)...)`}}, []string{"order", "line", "replicas"}, "1"},
 	{"the state file contains a wrong index", true, []edit{{"fsm/flush.go",
@@ -290,7 +290,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`		j.Failed--
 `,
 		``}}, []string{"job"}, "1"},
-	{"a finished task does not keep its large result", false, []edit{{"scheduler/task_attempt.go",
+	{"a finished task does not keep its large result", false, []edit{{"scheduler/task_life.go",
 		`	s.blobs.chunks.pin(t.LargeResult)
 `,
 		``}, {"scheduler/retention.go",
@@ -340,7 +340,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 	{"a cancellation waits for a silent worker", false, []edit{{"scheduler/task_attempt.go",
 		`t.State == Running && s.workers.get(t.Worker).Silent() {`,
 		`false {`}}, []string{"patience"}, "1"},
-	{"the age of a task includes the tasks before it", false, []edit{{"scheduler/task_attempt.go",
+	{"the age of a task includes the tasks before it", false, []edit{{"scheduler/task_life.go",
 		`s.restartAge(n.tasks[1])`,
 		``}}, []string{"patience"}, "1"},
 	{"a restart forgets that a worker is silent", false, []edit{{"scheduler/worker_patience.go",

@@ -1,0 +1,270 @@
+package scheduler
+
+import (
+	"bytes"
+	"fmt"
+)
+
+// TaskState is the state of a task. The package documentation has a diagram of the changes.
+type TaskState uint8
+
+// The states of a task. Succeeded, Failed and Cancelled are final.
+const (
+	Queued    TaskState = iota + 1 // waits for a worker, a time, a limit or other tasks
+	Running                        // assigned to a worker, which runs it now or soon
+	Succeeded                      // its outcome and its changes are committed
+	Failed                         // failed, with no retry left
+	Cancelled                      // cancelled before it succeeded
+)
+
+var stateNames = [...]string{"", "queued", "running", "succeeded", "failed", "cancelled"}
+
+// String returns the state as in JSON and on the command line.
+func (s TaskState) String() string {
+	if int(s) < len(stateNames) {
+		return stateNames[s]
+	}
+	return fmt.Sprintf("state(%d)", uint8(s))
+}
+
+// Final reports whether the task has ended. Only a Retry changes a final task.
+func (s TaskState) Final() bool { return s >= Succeeded }
+
+// createTask creates the task of a submission that is allowed. parent is the task that submitted
+// it, or nil for a client's submission.
+func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord {
+	t := &TaskRecord{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: bytes.Clone(c.Body), Timeout: c.Timeout,
+		Retries: c.Retries, Priority: c.Priority, By: by}
+	if !c.Options.None() {
+		t.Options = c.Options.clone()
+	}
+	if c.Delay > 0 {
+		t.NotBefore = s.Clock + c.Delay
+	}
+	if parent != nil {
+		t.Parent, t.Depth = parent.ID, parent.Depth+1
+	}
+	s.setTimes(t)
+	if c.Kind == PatchChunks {
+		s.blobs.chunks.pinBody(t.Body)
+	}
+	if c.Job != "" {
+		j := s.jobs[c.Job]
+		j.Total++
+		j.Inputs += c.Inputs
+		if parent != nil {
+			j.Spawned++
+		}
+		s.touchJob(j)
+	}
+	if t.Options.unique() != nil {
+		s.uniqueKeys.hold(t, s.Clock, s.Level)
+	}
+	s.addTask(t)
+	return t
+}
+
+// addTask makes a new task live.
+func (s *State) addTask(t *TaskRecord) {
+	t.Submitted = s.Clock
+	s.blobs.hold(t.Options.attached())
+	s.makeLive(t)
+}
+
+// makeLive makes a new or finished task live.
+func (s *State) makeLive(t *TaskRecord) {
+	s.Order++
+	t.Order = s.Order
+	t.State = Queued
+	s.tasks[t.ID] = t
+	s.live.add(t)
+	s.dependencies.add(t, 1)
+	s.joinPlacement(t)
+	s.touch(t)
+	if t.Home() != "" {
+		s.namespaces.open(t.Namespace, s.Clock)
+	}
+	s.deadlines.add(t)
+	switch {
+	case t.overdue(s.Clock):
+		s.failAtDeadline(t)
+	case !s.mustWait(t):
+		s.enqueueWhenDue(t)
+	}
+}
+
+// enqueueWhenDue queues a task at once, or when its time comes.
+func (s *State) enqueueWhenDue(t *TaskRecord) {
+	if t.NotBefore > s.Clock {
+		s.delay(t)
+		return
+	}
+	s.enqueue(t)
+}
+
+func (s *State) delay(t *TaskRecord) {
+	s.delayed.add(t)
+	if t.Home() != "" {
+		s.namespaces.get(t.Namespace).delayed++
+	}
+}
+
+// enqueue adds a task to its queue, or to the lines of its namespaces.
+func (s *State) enqueue(t *TaskRecord) {
+	t.ready = s.Clock
+	switch {
+	case t.IsTransaction():
+		s.takePlaces(t)
+	case t.Namespace == "":
+		s.addCandidate(t)
+	default:
+		n := s.namespaces.open(t.Namespace, s.Clock)
+		s.joinLine(n, t)
+		s.enqueueNamespace(n)
+	}
+}
+
+// enqueueAgain queues a task that already has a position in its namespace.
+func (s *State) enqueueAgain(t *TaskRecord) {
+	if t.Home() == "" {
+		s.enqueue(t)
+		return
+	}
+	s.enqueueNamespace(s.namespaces.get(t.Namespace))
+}
+
+// assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace or series.
+func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
+	s.Seq++
+	t.seq = s.Seq
+	t.State = Running
+	t.Attempt++
+	t.Worker, t.Incarnation = w.ID, w.Incarnation
+	t.setStarted(s.Clock)
+	t.Usage = AttemptUsage{}
+	if t.Home() != "" {
+		t.Epoch = s.namespaces.get(t.Namespace).Epoch
+	}
+	s.placement.Book(s.workers.attach(t, w, shared, s.Level))
+	s.uniqueKeys.release(t, true)
+	s.touch(t)
+	s.emit(Effect{Kind: Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
+	if len(t.places) > 0 && !shared {
+		s.noteSeries(t.places[0])
+	}
+}
+
+// unassign takes a running task from its worker. The task keeps its position in its namespace,
+// unless it is a transaction.
+func (s *State) unassign(t *TaskRecord) {
+	s.finished.observe().Unassigned(t)
+	served := uint64(0)
+	if s.Level >= FairKeys && t.placing.HasKey() {
+		s.Order++
+		served = s.Order
+	}
+	series := t.series()
+	shared := len(series) > 1
+	if n := s.namespaces.get(t.Home()); n != nil {
+		n.running--
+		shared = n.running > 0
+	}
+	s.placement.Release(s.workers.detach(t, shared, s.Level), served)
+	if len(series) > 1 && series[0] == t {
+		s.restartAge(series[1])
+	}
+	if t.InAdvance() {
+		t.Options.Sharing.inAdvance = false
+	}
+	s.leavePlaces(t)
+}
+
+// requeue changes a running task to queued. It keeps its position in its namespace. The caller
+// must queue it for assignment.
+func (s *State) requeue(t *TaskRecord) {
+	s.revokeFollowers(t)
+	s.unassign(t)
+	t.State = Queued
+	s.touch(t)
+	if n := s.namespaces.get(t.Home()); n != nil {
+		n.sortRequeued()
+	}
+}
+
+// finish makes a task final. In the same entry it stores the finished record, updates the job,
+// and creates a fold task if necessary.
+func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
+	if t.State == Running {
+		s.unassign(t)
+	}
+	s.blocked.dropCondition(t)
+	s.dequeue(t)
+	s.deadlines.remove(t)
+	s.placement.Leave(&t.placing)
+	s.uniqueKeys.release(t, false)
+	if t.Kind == PatchChunks {
+		s.blobs.chunks.unpinBody(t.Body)
+	}
+	s.blobs.chunks.pin(t.LargeResult)
+	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
+	switch st {
+	case Succeeded:
+		s.Succeeded++
+	case Failed:
+		if s.Level < OutdatedUncounted || !t.Outdated() {
+			s.Failed++
+		}
+	default:
+		s.Cancelled++
+	}
+	delete(s.tasks, t.ID)
+	s.live.remove(t)
+	s.dependencies.add(t, -1)
+	if t.stored {
+		s.rec.Delete("q/" + t.ID)
+	}
+	rec := s.encoder.record(t)
+	s.rec.Put("t/"+t.ID, rec)
+	s.retainTask(t, t.retainedBytes(len(rec)))
+	s.emit(Effect{Kind: TaskEnded, Task: t})
+	s.dependencies.end(t)
+	if t.Job != "" {
+		s.countJob(s.jobs[t.Job], t)
+	}
+}
+
+// dequeue removes a task from all queues.
+func (s *State) dequeue(t *TaskRecord) {
+	if t.Blocked() {
+		s.blocked.remove(t)
+		return
+	}
+	held := t.awaiting
+	if held {
+		s.stopWaiting(t)
+	}
+	if t.Home() == "" {
+		s.delayed.remove(t)
+		s.placement.Dequeue(&t.placing)
+		s.leavePlaces(t)
+		return
+	}
+	n := s.namespaces.get(t.Home())
+	if t.isDelayed() {
+		s.delayed.remove(t)
+		if !t.inBackoff(s.Clock) {
+			n.delayed--
+		}
+	}
+	if held {
+		s.removeIfUnused(n)
+		return
+	}
+	s.dequeueNamespace(n)
+	if n.running > 0 && n.tasks[0] == t {
+		s.restartAge(n.tasks[1]) // it was assigned in advance
+	}
+	n.remove(t)
+	s.enqueueNamespace(n)
+	s.removeIfUnused(n)
+}
