@@ -11,56 +11,42 @@
 // Such a message can only change with a new feature level, like any other rule of Step (see
 // level.go).
 //
-// # The life of a task
-//
-//	Submit                      Step: a worker has room, it is the task's turn
-//	  │    ┌────────────┐ ───────────────────────────────▶ ┌─────────────┐
-//	  └──▶ │   Queued   │                                  │   Running   │
-//	       └────────────┘ ◀─────────────────────────────── └─────────────┘
-//	         │   │   │      Complete(Failure), retries left;   │   │   │
-//	         │   │   │      Return; WorkerLost                 │   │   │
-//	 Cancel, │   │   │                                         │   │   │
-//	 CancelJob   │   └─ Step: not a Run, at its turn ──────┐   │   │   │
-//	         │   │                                         ▼   ▼   │   │
-//	         │   │                    ┌───────────┐  Complete(Success) │
-//	         │   │                    │ Succeeded │ ◀──────────┘   │   │
-//	         │   │                    └───────────┘                │   │
-//	         │   │  what it asks for        ┌────────┐ Complete(Failure, Permanent);
-//	         │   └─ cannot be done ───────▶ │ Failed │ ◀── WorkerLost too often
-//	         │                              └────────┘                 │
-//	         │                 ┌───────────┐  Complete(Stopped); WorkerLost
-//	         └───────────────▶ │ Cancelled │ ◀── of a task being cancelled
-//	                           └───────────┘
-//
-// Succeeded, Failed and Cancelled are final. A task also fails at its deadline, and a queued
-// task fails when a task on which it depends ends in a way that rules out its start. Only a
-// Retry makes a failed or cancelled task live again: it is queued behind all others.
-//
-// Some queued tasks are not in the scheduler's queues yet: those that wait for their start
-// time (NotBefore), for other tasks (task_dependency.go), or for the next attempt (task_backoff.go).
-//
 // # Parts of the state
 //
-// State holds the tasks, namespaces and jobs, and carries out the commands. It uses these types. They
-// do not know State or each other, and they load and write their own records:
+// State is the state machine of the tasks, together with their jobs and workers. [TaskState] explains
+// that machine. Read it first.
 //
-//	workerList      the workers with their tasks
-//	queueList       the settings and limits of queues
-//	delayedTasks    the tasks that wait for their time
-//	dependencies    the tasks that wait for others
-//	blockedTasks    the tasks that wait for a change of a namespace
-//	uniqueKeys      the holders of unique keys
-//	scheduleList    the schedules and their next times
-//	finishedList    finished tasks and jobs, in pages
-//	keptTasks       finished tasks with their own retention period
-//	parkedTasks     the number of failed tasks of each queue
-//	chunkStore      the chunks of large values, with their references and leases
-//	checkpointList  the progress that attempts have saved for later ones
-//	tokenList       the tokens; access_role.go and access_rights.go define their rights
-//	auditLog        the newest changes of the farm, with their tokens
+// Three components own the data that tasks use. They never call State: it passes them the time and the
+// level, and acts on their answers.
+//
+//	blobStore       chunks, programs, files and large results
+//	namespaceStore  namespaces with their items, history and stamps; large items refer to chunks
+//	accessControl   the keys of the nodes, the tokens and their rights, and the audit log
+//
+// Smaller parts keep one list or count each. They do not know State either, and those with records
+// load and write them:
+//
+//	liveList         the tasks that are not final, by submission
+//	delayedTasks     the tasks that wait for their time
+//	deadlineList     the tasks that have a deadline
+//	dependencies     the tasks that wait for others
+//	blockedTasks     the tasks that wait for a change of a namespace
+//	uniqueKeys       the holders of unique keys
+//	checkpointList   the progress that attempts have saved for later ones
+//	unfinishedTasks  the tasks that a retry of their job must handle
+//	workerList       the workers with their tasks
+//	queueList        the settings and limits of queues
+//	scheduleList     the schedules and their next times
+//	finishedList     finished tasks and jobs, in pages
+//	keptTasks        finished tasks with their own retention period
+//	parkedTasks      the number of failed tasks of each queue
 //
 // Package internal/placement chooses the next task and its worker. workerList and queueList pass their
 // changes to it. State tells it which tasks can start, and assigns them (task_assign.go).
+//
+// step.go passes each command to its rule, and state.go loads and stores the state. The names of most
+// other files begin with their subject: task, transaction, job, worker, queue, retention, namespace,
+// blob, access or query.
 //
 // # Namespaces
 //

@@ -69,39 +69,48 @@ type counters struct {
 	Cancelled uint64
 }
 
-// State is the replicated state of a farm. It is not safe for concurrent use.
+// State is the replicated state of a farm. It is not safe for concurrent use. The package documentation
+// lists its parts, and [TaskState] explains how tasks move through them.
 type State struct {
 	rec Records
 	counters
 	cluster string
 	full    string // see Full
 
-	uniqueKeys   uniqueKeys
-	blobs        blobStore
-	namespaces   namespaceStore
-	access       accessControl
-	checkpoints  checkpointList
-	schedules    scheduleList
+	blobs      blobStore
+	namespaces namespaceStore
+	access     accessControl
+
+	// Live tasks, and the places in which they wait.
+	tasks        map[string]*TaskRecord
+	live         liveList // the same tasks by TaskRecord.Order
 	dependencies dependencies
+	delayed      delayedTasks
 	blocked      blockedTasks
-	finished     finishedList
-	kept         keptTasks
-	parked       parkedTasks
-	unfinished   unfinishedTasks
-	workers      workerList
-	queues       queueList
+	deadlines    deadlineList
 	placement    *placement.Placement
 
-	tasks      map[string]*TaskRecord
-	live       liveList // the same tasks by TaskRecord.Order
-	jobs       map[string]*Job
-	delayed    delayedTasks
-	deadlines  deadlineList
+	// Work that assignReady does before the command ends.
 	workerless []*NamespaceRecord // namespaces whose first task needs no worker
 	commits    []*TaskRecord      // tasks of the kind Commit that are first in their lines
 	extensible []*NamespaceRecord // namespaces whose series may get more transactions
-	unfolded   map[string]bool    // finished tasks whose results wait to be folded in order
-	folding    map[string]bool    // ordered jobs that can create more fold tasks with the next entry
+
+	// Jobs.
+	jobs       map[string]*Job // open ones
+	unfinished unfinishedTasks
+	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
+	folding    map[string]bool // ordered jobs that can create more fold tasks with the next entry
+
+	// Finished tasks and jobs.
+	finished finishedList
+	kept     keptTasks
+	parked   parkedTasks
+
+	workers     workerList
+	queues      queueList
+	schedules   scheduleList
+	uniqueKeys  uniqueKeys
+	checkpoints checkpointList
 
 	effects []Effect
 	encoder taskEncoder

@@ -5,7 +5,87 @@ import (
 	"fmt"
 )
 
-// TaskState is the state of a task. The package documentation has a diagram of the changes.
+// TaskState is the state of a task. This comment explains the state machine of tasks. The methods in
+// its file, task_life.go, are the transitions, and the other files decide when to use them.
+//
+// # States
+//
+//	Submit                      Step: a worker has room, it is the task's turn
+//	  │    ┌────────────┐ ───────────────────────────────▶ ┌─────────────┐
+//	  └──▶ │   Queued   │                                  │   Running   │
+//	       └────────────┘ ◀─────────────────────────────── └─────────────┘
+//	         │   │   │      Complete(Failure), retries left;   │   │   │
+//	         │   │   │      Return; WorkerLost                 │   │   │
+//	 Cancel, │   │   │                                         │   │   │
+//	 CancelJob   │   └─ Step: not a Run, at its turn ──────┐   │   │   │
+//	         │   │                                         ▼   ▼   │   │
+//	         │   │                    ┌───────────┐  Complete(Success) │
+//	         │   │                    │ Succeeded │ ◀──────────┘   │   │
+//	         │   │                    └───────────┘                │   │
+//	         │   │  what it asks for        ┌────────┐ Complete(Failure, Permanent);
+//	         │   └─ cannot be done ───────▶ │ Failed │ ◀── WorkerLost too often
+//	         │                              └────────┘                 │
+//	         │                 ┌───────────┐  Complete(Stopped); WorkerLost
+//	         └───────────────▶ │ Cancelled │ ◀── of a task being cancelled
+//	                           └───────────┘
+//
+// A task is live until it is Succeeded, Failed or Cancelled. These states are final. A task also fails at
+// its deadline, and when a task on which it depends ends in a way that rules out its start. Only a Retry
+// makes a failed or cancelled task live again.
+//
+// Running means assigned: the worker may not have received the task yet, or may hold it behind others.
+// A Cancel therefore only marks a running task as Cancelling and asks its worker to stop. The attempt
+// can still succeed.
+//
+// A queued task waits for one thing after the other, and each wait has its own place:
+//
+//	it waits for             place                               the wait ends in
+//	other tasks              State.dependencies                  updateDependents
+//	its start time, backoff  State.delayed                       startDelayed
+//	its turn                 the lines of its namespaces         enqueueNamespace, enqueueIfFirst
+//	a worker and the limits  the placement, as a candidate       assignCandidates
+//
+// A task without namespaces has no line. A task that needs no worker never becomes a candidate: at its
+// turn, carryOut executes it. During a backoff, a task keeps its place in its line unless it is a
+// transaction. Two further waits take a task out of its lines: a blocked task waits for a change of a
+// namespace (transaction_blocked.go), and a stranded transaction for a worker that could run it
+// (transaction_stranded.go).
+//
+// # Transitions
+//
+//	createTask  makes a task of a submission. Like folds, parts and replacements, it enters through addTask.
+//	makeLive    makes a new or retried task Queued behind all others, and begins its first wait.
+//	enqueue     puts a task into its lines, or makes it a candidate if it has none. dequeue ends any wait.
+//	assign      makes a task Running, as a new attempt on a worker. unassign frees that worker.
+//	requeue     makes a running task Queued again, with its old Order. The caller begins its next wait.
+//	finish      makes a live task final, stores it, and tells its job and the tasks that wait for it.
+//
+// An attempt that does not finish its task counts against it in only two cases. A failure uses one of the
+// task's Retries, and the loss of a worker that had begun the attempt can use one of MaxLosses. An attempt
+// that is returned, revoked, snoozed or divided costs nothing, and neither does a rerun, which makes its
+// task Queued without requeue because the task changes its lines (transaction_rerun.go).
+//
+// # Invariants
+//
+// These statements hold between two commands:
+//
+//  1. A task is live exactly if it is in State.tasks and State.live. Settle writes its record only if
+//     touch has marked it, so each change of a live task needs a touch. A final task is only a record.
+//  2. A running task has one current attempt, which is booked on one incarnation of one worker. assign
+//     gives each attempt a new number, and complete refuses the reports of all other attempts. So a task
+//     can run several times, but succeeds at most once.
+//  3. The changes, submissions and files of an attempt take effect in the command that makes its task
+//     Succeeded, or never. complete checks all of them before it applies the first.
+//  4. A line has the running tasks first, and then the others by Order (task_line.go). No task changes a
+//     namespace while another one is first in its line. A running task builds on the changes of those
+//     before it, so revoking a task also revokes those behind it.
+//  5. No candidate is left that could start, unless the disks are full. The end of a task can
+//     release any number of others, so finish only notes that work. assignReady does it in a loop, at the end
+//     of Step and Advance.
+//  6. The place of a task follows from the records. loadTask finds it again, so a replica that has just
+//     loaded its state decides like one that has applied the whole log.
+//
+// TestInvariants and package chaos/sim check this machine with random histories.
 type TaskState uint8
 
 // The states of a task. Succeeded, Failed and Cancelled are final.
