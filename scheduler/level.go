@@ -7,19 +7,23 @@ import "farm/internal/wire"
 // level that introduces them, and the leader raises the level only when every member supports
 // the new one.
 //
-// To change a rule of Step, add the new rule beside the old one:
+// Levels 1 to 3 are released, and therefore closed: never add, change or remove one of their rules,
+// commands or records. New ones start at level 4. The first of them raises NewestLevel, and that
+// level stays open until a release has it.
+//
+// To change a rule of Step, give it a constant with the open level, and add the new rule beside the
+// old one:
 //
 //	if s.Level >= OrderedFolds { … }
 //
 // The texts of causes and problems are rules too, because the state stores them.
 //
-// Never change or remove a rule of a released level. A build refuses states, snapshots and log
-// entries above NewestLevel before it changes anything.
+// A build refuses states, snapshots and log entries above NewestLevel before it changes anything.
 const (
 	// FirstLevel is the level of a new state. It has all rules of release bd744d1.
 	FirstLevel = 1
-	// NewestLevel is the highest level that this build supports. No release has it yet, so
-	// it may still gain rules.
+	// NewestLevel is the highest level that this build supports. Release 0959399 has it, so
+	// it is closed.
 	NewestLevel = 3
 
 	// OrderedFolds is the level from which jobs can be ordered. From this level on, results
