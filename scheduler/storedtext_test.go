@@ -86,8 +86,9 @@ func (s *sources) storedTexts(t *testing.T) (texts []string) {
 }
 
 // storesText reports whether a function gives a task a cause, adds an audit event or sets
-// the problem of a schedule.
+// the problem of a schedule. followTokens counts too, because it completes the commands that audit tokens.
 func storesText(fn *ast.FuncDecl) (stores bool) {
+	stores = fn.Name.Name == "followTokens"
 	ast.Inspect(fn, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.CallExpr:
