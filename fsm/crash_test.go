@@ -32,6 +32,8 @@ func entriesAfter(logs []*raft.Log, index uint64) []*raft.Log {
 // After a crash at any moment, the state can be opened. It is the state at one entry of the log
 // and contains everything that was written. When the machine then applies the rest of the log, it
 // reaches the same state as without a crash.
+//
+//farm:both
 func TestStateSurvivesEveryCrash(t *testing.T) {
 	logs := newTraffic(3).logs(60)
 	written, installed := logs[:40], logs[:50] // contained in flushes, and in a snapshot from another node
@@ -59,7 +61,7 @@ func TestStateSurvivesEveryCrash(t *testing.T) {
 	_, want := mustHash(t, straight)
 	var checks errgroup.Group
 	checks.SetLimit(16)
-	for c := range r.Cuts(t) {
+	for c := range sampleOfCuts(t, r) {
 		dir, name := c.Store(t), c.String()
 		least := uint64(0)
 		if n := len(c.Marks); n > 0 {

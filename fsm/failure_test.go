@@ -98,6 +98,8 @@ func TestCorruptValue(t *testing.T) {
 }
 
 // A changed bit in a key must not make its record, or those behind it, look absent.
+//
+//farm:both
 func TestCorruptKey(t *testing.T) {
 	dir := t.TempDir()
 	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
@@ -122,7 +124,7 @@ func TestCorruptKey(t *testing.T) {
 		m.View(func(s *scheduler.State) { s.Task(id) })
 		return nil
 	}
-	for _, id := range ids {
+	for _, id := range ids[:sample(1, len(ids))] {
 		for _, key := range []string{"q/live-" + id, "t/gone-" + id} {
 			for bit := range 8 * len(key) {
 				changed := []byte(key)

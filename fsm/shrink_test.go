@@ -52,8 +52,10 @@ func hashAfter(t *testing.T, logs []*raft.Log) string {
 }
 
 // The state does not depend on a copy, whatever is flushed during it and whatever is still in memory.
+//
+//farm:both
 func TestShrinkKeepsTheState(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range uint64(sample(2, 10)) {
 		logs, dir := wastefulLogs(seed, 80), t.TempDir()
 		m := wastefulMachine(t, dir, logs[:20])
 		flushed := 20 + 4*seed
@@ -129,6 +131,9 @@ func TestShrinkGivesWay(t *testing.T) {
 	}
 }
 
+// After a crash at any moment of Shrink, the state is complete and no copy remains.
+//
+//farm:both
 func TestShrinkSurvivesEveryCrash(t *testing.T) {
 	logs, prepared := wastefulLogs(2, 20), t.TempDir()
 	mustClose(t, wastefulMachine(t, prepared, logs[:10]))
@@ -148,7 +153,7 @@ func TestShrinkSurvivesEveryCrash(t *testing.T) {
 		mark("flushed")
 		return m.Close()
 	})
-	for c := range r.Cuts(t) {
+	for c := range sampleOfCuts(t, r) {
 		dir := c.Store(t)
 		m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
 		if len(c.Marks) > 0 && m.Applied() != logs[len(logs)-1].Index {

@@ -47,6 +47,8 @@ func fileNames(t *testing.T, dir string) string {
 
 // Restore refuses a snapshot with a changed bit, a missing end or additional bytes. The state does
 // not change.
+//
+//farm:both
 func TestDamagedSnapshot(t *testing.T) {
 	source, _ := filledMachine(t, MachineOptions{}, 12)
 	defer mustClose(t, source)
@@ -66,15 +68,16 @@ func TestDamagedSnapshot(t *testing.T) {
 	}
 	rnd := rand.New(rand.NewPCG(1, 1))
 	head := len(source.store.durable.Load().header())
-	for i := range 150 {
+	third := sample(10, 50)
+	for i := range 3 * third {
 		at := rnd.IntN(len(good))
-		if i < 50 {
+		if i < third {
 			at = rnd.IntN(head)
 		}
 		bad := bytes.Clone(good)
 		bad[at] ^= 1 << rnd.IntN(8)
 		refused(fmt.Sprintf("bit flipped in byte %d", at), bad)
-		if i < 50 {
+		if i < third {
 			n := rnd.IntN(len(good))
 			refused(fmt.Sprintf("cut off at %d", n), good[:n])
 		}

@@ -212,9 +212,11 @@ func endEverything(s *State) {
 
 // The references to files are exact after each command, a replica that restarts computes the same, and
 // nothing remains in the end.
+//
+//farm:both
 func TestFilesAreReleased(t *testing.T) {
 	accepted := map[string]int{}
-	for seed := range uint64(12) {
+	for seed := range uint64(sample(3, 12)) {
 		start := newSecuredState(t)
 		start.want(OK, "", &RaiseLevel{NewestLevel})
 		start.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: runsEverything})
@@ -261,7 +263,7 @@ func TestFilesAreReleased(t *testing.T) {
 	}
 	for _, want := range []string{"Submit ok", "Submit missing", "Submit duplicate", "Complete ok", "Complete missing", "Complete stale", "Retry ok",
 		"RemoveTask ok", "Replace ok", "SealJob ok", "CancelJob ok", "PutSchedule ok", "ChangeSchedule ok"} {
-		if accepted["*scheduler."+want] < 5 {
+		if accepted["*scheduler."+want] < sample(2, 5) {
 			t.Errorf("%s has occurred %d times", want, accepted["*scheduler."+want])
 		}
 	}
@@ -299,6 +301,8 @@ func gibibyte(s *State, n int) *chunk.Manifest {
 }
 
 // Output files stay up to their own limit. Beyond it a task fails with the remedy, and the remedy works.
+//
+//farm:long
 func TestLimitOfFiles(t *testing.T) {
 	s := newSecuredState(t)
 	s.want(OK, "", &RaiseLevel{NewestLevel})

@@ -170,6 +170,8 @@ func TestMalformedManifests(t *testing.T) {
 
 // TestUploadLimits checks the limits of chunks without references, in total and for one
 // uploader.
+//
+//farm:both
 func TestUploadLimits(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	n := uint64(0)
@@ -206,6 +208,9 @@ func TestUploadLimits(t *testing.T) {
 		t.Errorf("as much as all may send: %v", r)
 	}
 	refused(send("u", 8), fmt.Sprint(uint64(MaxUploadBytes)))
+	if testing.Short() {
+		return
+	}
 	s = mustLoad(plainRecords{})
 	for range MaxUploads {
 		send("", 8)

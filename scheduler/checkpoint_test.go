@@ -215,6 +215,9 @@ func (r recordsWithoutData) Put(key string, value []byte) {
 	}
 }
 
+// At a limit of the farm a further checkpoint is refused, until a task with checkpoints ends.
+//
+//farm:long
 func TestCheckpointsFillTheFarm(t *testing.T) {
 	for size, fit := range map[int]int{1: MaxCheckpoints, MaxCheckpointBytes: MaxTotalCheckpointBytes / MaxCheckpointBytes} {
 		t.Run(fmt.Sprint(fit), func(t *testing.T) {

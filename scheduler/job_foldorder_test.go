@@ -36,8 +36,10 @@ func (s *scene) runFolds() (order []string) {
 
 // Tasks finish in a random order, some without results, and the folds still follow the order of
 // inputs.
+//
+//farm:both
 func TestFoldsFollowTheInputs(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range uint64(sample(3, 20)) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		s := newScene(t, MaxSlots)
 		ids := s.orderedJob(300, 2)

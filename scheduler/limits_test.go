@@ -42,6 +42,8 @@ func TestSubmitLimits(t *testing.T) {
 
 // TestFullNamespaceAndQueue checks the limits of waiting tasks, and that other commands still
 // work when one is reached.
+//
+//farm:long
 func TestFullNamespaceAndQueue(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	for i := range MaxNamespaceQueue {
@@ -242,6 +244,8 @@ func TestRetentionByBytes(t *testing.T) {
 }
 
 // A full queue refuses more tasks, and other queues and changes of namespaces still work.
+//
+//farm:long
 func TestFullQueueLeavesRoom(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	s.Step(&RaiseLevel{Level: QueueLimits})

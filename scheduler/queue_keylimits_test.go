@@ -7,6 +7,8 @@ import (
 
 // TestKeysOfOneQueueLeaveRoom checks that the keys and unique keys of one queue block other queues
 // only below the level QueueLimits.
+//
+//farm:long
 func TestKeysOfOneQueueLeaveRoom(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	for i := range MaxKeys {

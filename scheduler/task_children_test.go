@@ -74,6 +74,8 @@ func runningParent(t *testing.T) (*State, *Complete) {
 
 // TestReportLimits checks that a task fails if its submissions exceed a limit, and that none of
 // them is created.
+//
+//farm:both
 func TestReportLimits(t *testing.T) {
 	many := func(n, body int, ns string) (out []*Submit) {
 		for i := range n {
@@ -100,6 +102,9 @@ func TestReportLimits(t *testing.T) {
 			}
 		}, want: fmt.Sprintf("submission 10: there are %d namespaces", MaxNamespaces)},
 	} {
+		if testing.Short() && name == "unfinished" { // it needs a million tasks
+			continue
+		}
 		s, report := runningParent(t)
 		report.Submits = c.submits
 		if c.full != nil {

@@ -20,6 +20,8 @@ func runTasks(s *State, n int) time.Duration {
 }
 
 // TestBlockedCostNothing checks that tasks which no worker can run do not slow down the others.
+//
+//farm:long
 func TestBlockedCostNothing(t *testing.T) {
 	const blocked, tasks = 100_000, 2_000
 	free, full := mustLoad(plainRecords{}), mustLoad(plainRecords{})

@@ -197,9 +197,11 @@ func (g *traffic) machineCommand() Command {
 
 // No worker gets a task or a result outside its token, no task waits while a worker could run it, and a state
 // that is loaded in between continues in the same way.
+//
+//farm:both
 func TestLimitedWorkersInRandomHistories(t *testing.T) {
 	limited, barred := 0, 0
-	for seed := range uint64(100) {
+	for seed := range uint64(sample(12, 100)) {
 		s := newMachineState(t).State
 		g := newTraffic(seed, s)
 		g.share()
@@ -237,7 +239,7 @@ func TestLimitedWorkersInRandomHistories(t *testing.T) {
 			}
 		}
 	}
-	if limited == 0 || barred == 0 {
+	if limited == 0 || barred == 0 && !testing.Short() { // bars are rare
 		t.Errorf("machines got %d tasks, and %d tasks were barred", limited, barred)
 	}
 }

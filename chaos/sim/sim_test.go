@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"cmp"
 	"flag"
 	"os"
 	"path/filepath"
@@ -14,14 +15,24 @@ import (
 
 var (
 	seed      = flag.Uint64("seed", 1, "seed of the first history of TestSearch")
-	histories = flag.Int("histories", 80, "number of histories of TestSearch")
+	histories = flag.Int("histories", 0, "number of histories of TestSearch; 0 means the usual number")
 )
+
+// sample returns the number of histories that a test runs: few under -short, and otherwise all.
+func sample(few, all int) int {
+	if testing.Short() {
+		return few
+	}
+	return all
+}
 
 // TestSearch checks that no promise is broken. It runs a fixed number of histories, so that a slow
 // machine also sees each kind of event.
+//
+//farm:both
 func TestSearch(t *testing.T) {
 	t.Logf("seed %d", *seed)
-	f := sim.Search{Seed: *seed, Limit: *histories, For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
+	f := sim.Search{Seed: *seed, Limit: cmp.Or(*histories, sample(10, 80)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
 	var b strings.Builder
 	f.Report(&b)
 	t.Log(b.String())
@@ -29,8 +40,11 @@ func TestSearch(t *testing.T) {
 		t.Fail()
 	}
 	if s := f.Stats; s.Faults == 0 || s.Crashes == 0 || s.Refused == 0 || s.Losses == 0 || s.Spawned == 0 || s.Snoozed == 0 || s.Retried == 0 || s.Resized == 0 ||
-		min(s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken) == 0 || s.Leaders <= f.Histories || min(s.Awaited, s.Saved, s.Resumed, s.Booked, s.Passed) == 0 {
+		min(s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken) == 0 || s.Leaders <= f.Histories {
 		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
+	}
+	if s := f.Stats; !testing.Short() && min(s.Awaited, s.Saved, s.Resumed, s.Booked, s.Passed) == 0 {
+		t.Errorf("the histories lack some rare kind of event: %+v", s)
 	}
 }
 
@@ -57,9 +71,12 @@ func TestTranscripts(t *testing.T) {
 
 // TestSameSeedSameHistory checks that a seed, or the transcript of its plan, always produces
 // the same history.
+//
+//farm:both
 func TestSameSeedSameHistory(t *testing.T) {
+	seeds := sample(2, 12)
 	hashes := map[uint64]bool{}
-	for s := uint64(1); s <= 12; s++ {
+	for s := uint64(1); s <= uint64(seeds); s++ {
 		p := sim.Draw(s)
 		first := sim.Run(p, false)
 		again, err := sim.Parse(p.String())
@@ -75,8 +92,8 @@ func TestSameSeedSameHistory(t *testing.T) {
 		}
 		hashes[first.Hash] = true
 	}
-	if len(hashes) != 12 {
-		t.Errorf("12 seeds produced only %d different histories", len(hashes))
+	if len(hashes) != seeds {
+		t.Errorf("%d seeds produced only %d different histories", seeds, len(hashes))
 	}
 }
 
