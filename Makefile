@@ -5,8 +5,6 @@
 GO     ?= go
 # Flags of "go test" for "make test", "make test-long" and "make test-search", such as "-p 4".
 TEST   ?=
-# Seed of the generated cases. It is fixed, so that a commit always gets the same verdict.
-export RAPID_SEED ?= 1
 # Packages for "make test-race". The race detector is slow, so it checks only concurrent code.
 RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... ./cmd/farm/internal/lineedit \
   $(filter-out %/unicode15 %/validate %/cron %/gobuild %/argv %/suite %/layout %/lint %/samecode,$(shell $(GO) list ./internal/...))

@@ -32,8 +32,6 @@ func entriesAfter(logs []*raft.Log, index uint64) []*raft.Log {
 // After a crash at any moment, the state can be opened. It is the state at one entry of the log
 // and contains everything that was written. When the machine then applies the rest of the log, it
 // reaches the same state as without a crash.
-//
-//farm:both
 func TestStateSurvivesEveryCrash(t *testing.T) {
 	logs := newTraffic(3).logs(60)
 	written, installed := logs[:40], logs[:50] // contained in flushes, and in a snapshot from another node

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
+	"farm/internal/dev/seeds"
 	"farm/internal/wire"
 	"farm/scheduler"
 )
@@ -98,8 +99,6 @@ func TestCorruptValue(t *testing.T) {
 }
 
 // A changed bit in a key must not make its record, or those behind it, look absent.
-//
-//farm:both
 func TestCorruptKey(t *testing.T) {
 	dir := t.TempDir()
 	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
@@ -124,7 +123,7 @@ func TestCorruptKey(t *testing.T) {
 		m.View(func(s *scheduler.State) { s.Task(id) })
 		return nil
 	}
-	for _, id := range ids[:sample(1, len(ids))] {
+	for _, id := range ids[:seeds.Count(1, len(ids))] {
 		for _, key := range []string{"q/live-" + id, "t/gone-" + id} {
 			for bit := range 8 * len(key) {
 				changed := []byte(key)

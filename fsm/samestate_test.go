@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
+	"farm/internal/dev/seeds"
 	"farm/internal/wire"
 	"farm/scheduler"
 )
@@ -111,15 +112,13 @@ func (l *disturbedMachine) moveToNewMachine() {
 
 // Only the log determines the hash, the chain hash and the snapshot of a machine. Batches,
 // flushes, crashes and snapshots do not.
-//
-//farm:both
 func TestSameLogSameState(t *testing.T) {
 	base := t.TempDir()
 	n := 0
 	scratch := func() string { n++; return fmt.Sprint(base, "/", n) }
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")
-		logs := newTraffic(seed).logs(rapid.IntRange(1, sample(20, 60)).Draw(t, "entries"))
+		logs := newTraffic(seed).logs(rapid.IntRange(1, seeds.Count(20, 60)).Draw(t, "entries"))
 		hash, chain := expected(t, logs)
 		var streams [2][]byte
 		for i := range streams {

@@ -13,6 +13,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/dev/diskreplay"
+	"farm/internal/dev/seeds"
 	"farm/scheduler"
 )
 
@@ -52,10 +53,8 @@ func hashAfter(t *testing.T, logs []*raft.Log) string {
 }
 
 // The state does not depend on a copy, whatever is flushed during it and whatever is still in memory.
-//
-//farm:both
 func TestShrinkKeepsTheState(t *testing.T) {
-	for seed := range uint64(sample(2, 10)) {
+	for seed := range seeds.Range(2, 10) {
 		logs, dir := wastefulLogs(seed, 80), t.TempDir()
 		m := wastefulMachine(t, dir, logs[:20])
 		flushed := 20 + 4*seed
@@ -132,8 +131,6 @@ func TestShrinkGivesWay(t *testing.T) {
 }
 
 // After a crash at any moment of Shrink, the state is complete and no copy remains.
-//
-//farm:both
 func TestShrinkSurvivesEveryCrash(t *testing.T) {
 	logs, prepared := wastefulLogs(2, 20), t.TempDir()
 	mustClose(t, wastefulMachine(t, prepared, logs[:10]))

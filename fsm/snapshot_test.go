@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"farm/internal/dev/seeds"
 	"farm/internal/wire"
 )
 
@@ -47,8 +48,6 @@ func fileNames(t *testing.T, dir string) string {
 
 // Restore refuses a snapshot with a changed bit, a missing end or additional bytes. The state does
 // not change.
-//
-//farm:both
 func TestDamagedSnapshot(t *testing.T) {
 	source, _ := filledMachine(t, MachineOptions{}, 12)
 	defer mustClose(t, source)
@@ -68,7 +67,7 @@ func TestDamagedSnapshot(t *testing.T) {
 	}
 	rnd := rand.New(rand.NewPCG(1, 1))
 	head := len(source.store.durable.Load().header())
-	third := sample(10, 50)
+	third := seeds.Count(10, 50)
 	for i := range 3 * third {
 		at := rnd.IntN(len(good))
 		if i < third {

@@ -100,6 +100,12 @@ func TestDamagedExport(t *testing.T) {
 	if _, err := ReadExport(bytes.NewReader(sealed([]byte("farmname\x02")))); !errors.Is(err, ErrNewerExport) {
 		t.Errorf("a newer format: %v", err)
 	}
+}
+
+// TestEndlessExport reads more than a namespace can hold.
+//
+//farm:long
+func TestEndlessExport(t *testing.T) {
 	if _, err := ReadExport(&endless{}); !isLimit(err) {
 		t.Errorf("a file without end: %v", err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"farm/internal/dev/seeds"
 	"farm/internal/wire"
 )
 
@@ -236,10 +237,8 @@ func TestUsersCannotFlushTheAuditLog(t *testing.T) {
 }
 
 // Random commands of several tokens give the same results in a state that is loaded again and again.
-//
-//farm:both
 func TestTokensAreDeterministic(t *testing.T) {
-	for seed := range uint64(sample(2, 20)) {
+	for seed := range seeds.Range(2, 20) {
 		s := newSecuredState(t)
 		tokens := []string{s.admin, s.admin, s.create(adminGrant("brief", Fingerprint{}), 60*second),
 			s.create(Grant{Name: "bob", Role: RoleRun, Namespaces: []string{"*1"}, Queues: allNames}, 0)}

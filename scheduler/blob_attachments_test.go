@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
+	"farm/internal/dev/seeds"
 	"farm/internal/wire"
 	"farm/internal/work/kinds"
 )
@@ -212,11 +213,9 @@ func endEverything(s *State) {
 
 // The references to files are exact after each command, a replica that restarts computes the same, and
 // nothing remains in the end.
-//
-//farm:both
 func TestFilesAreReleased(t *testing.T) {
 	accepted := map[string]int{}
-	for seed := range uint64(sample(3, 12)) {
+	for seed := range seeds.Range(3, 12) {
 		start := newSecuredState(t)
 		start.want(OK, "", &RaiseLevel{NewestLevel})
 		start.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: runsEverything})
@@ -263,7 +262,7 @@ func TestFilesAreReleased(t *testing.T) {
 	}
 	for _, want := range []string{"Submit ok", "Submit missing", "Submit duplicate", "Complete ok", "Complete missing", "Complete stale", "Retry ok",
 		"RemoveTask ok", "Replace ok", "SealJob ok", "CancelJob ok", "PutSchedule ok", "ChangeSchedule ok"} {
-		if accepted["*scheduler."+want] < sample(2, 5) {
+		if accepted["*scheduler."+want] < seeds.Count(2, 5) {
 			t.Errorf("%s has occurred %d times", want, accepted["*scheduler."+want])
 		}
 	}

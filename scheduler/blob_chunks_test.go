@@ -170,8 +170,6 @@ func TestMalformedManifests(t *testing.T) {
 
 // TestUploadLimits checks the limits of chunks without references, in total and for one
 // uploader.
-//
-//farm:both
 func TestUploadLimits(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	n := uint64(0)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/seeds"
 )
 
 // orderedJob creates an ordered job. Each task has count inputs, and its ID contains the first
@@ -36,10 +38,8 @@ func (s *scene) runFolds() (order []string) {
 
 // Tasks finish in a random order, some without results, and the folds still follow the order of
 // inputs.
-//
-//farm:both
 func TestFoldsFollowTheInputs(t *testing.T) {
-	for seed := range uint64(sample(3, 20)) {
+	for seed := range seeds.Range(3, 20) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		s := newScene(t, MaxSlots)
 		ids := s.orderedJob(300, 2)

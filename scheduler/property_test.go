@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"farm/internal/dev/seeds"
 	"farm/internal/wire"
 )
 
@@ -307,8 +308,6 @@ func (w *twin) same(s *State) error {
 // TestInvariants applies random commands. The state must stay consistent. A state that is
 // loaded in between must continue in the same way, however often each of them writes its
 // records.
-//
-//farm:both
 func TestInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})
@@ -322,7 +321,7 @@ func TestInvariants(t *testing.T) {
 		}
 		h := newHistory()
 		twins := []*twin{s.twin()} // the first twin does not write its records before the end
-		steps := rapid.IntRange(1, sample(150, 400)).Draw(t, "steps")
+		steps := rapid.IntRange(1, seeds.Count(150, 400)).Draw(t, "steps")
 		for i := range steps {
 			step(t, s, g, h, twins)
 			if g.one(40) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"farm/internal/dev/seeds"
 )
 
 // finishedIDs reads the list of finished tasks in pages of look tasks.
@@ -23,10 +25,8 @@ func finishedIDs(t *testing.T, s *State, look int) (ids []string) {
 
 // TestFinishedList checks that the list of finished tasks is the same after a state was loaded,
 // whatever number of tasks a query reads at a time.
-//
-//farm:both
 func TestFinishedList(t *testing.T) {
-	for seed := range uint64(sample(1, 6)) {
+	for seed := range seeds.Range(1, 6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s, loaded := mustLoad(plainRecords{}), mustLoad(plainRecords{})
 			g := newTraffic(seed, s)

@@ -74,8 +74,6 @@ func runningParent(t *testing.T) (*State, *Complete) {
 
 // TestReportLimits checks that a task fails if its submissions exceed a limit, and that none of
 // them is created.
-//
-//farm:both
 func TestReportLimits(t *testing.T) {
 	many := func(n, body int, ns string) (out []*Submit) {
 		for i := range n {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"farm/internal/dev/seeds"
 	"farm/internal/resources"
 	"farm/internal/wire"
 )
@@ -61,11 +62,9 @@ func (g *traffic) askingCommand() Command {
 
 // A state that is loaded in between places all tasks like one that has kept running, and tasks without a
 // worker stand in no line.
-//
-//farm:both
 func TestRequirementsInRandomHistories(t *testing.T) {
 	booked := 0
-	for seed := range uint64(sample(5, 40)) {
+	for seed := range seeds.Range(5, 40) {
 		s := newBusyFarm().State
 		g := newTraffic(seed, s)
 		g.share()

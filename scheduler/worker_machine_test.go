@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/seeds"
 	"farm/internal/wire"
 	"farm/scheduler/internal/placement"
 )
@@ -197,11 +198,9 @@ func (g *traffic) machineCommand() Command {
 
 // No worker gets a task or a result outside its token, no task waits while a worker could run it, and a state
 // that is loaded in between continues in the same way.
-//
-//farm:both
 func TestLimitedWorkersInRandomHistories(t *testing.T) {
 	limited, barred := 0, 0
-	for seed := range uint64(sample(12, 100)) {
+	for seed := range seeds.Range(12, 100) {
 		s := newMachineState(t).State
 		g := newTraffic(seed, s)
 		g.share()

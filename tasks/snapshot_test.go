@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/api"
+	_ "farm/internal/dev/seeds"
 )
 
 // TestPullFromOldNode changes all namespaces after some reads of a node that cannot read several at once.

@@ -28,8 +28,6 @@ func sample(few, all int) int {
 
 // TestSearch checks that no promise is broken. It runs a fixed number of histories, so that a slow
 // machine also sees each kind of event.
-//
-//farm:both
 func TestSearch(t *testing.T) {
 	t.Logf("seed %d", *seed)
 	f := sim.Search{Seed: *seed, Limit: cmp.Or(*histories, sample(10, 80)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
@@ -71,8 +69,6 @@ func TestTranscripts(t *testing.T) {
 
 // TestSameSeedSameHistory checks that a seed, or the transcript of its plan, always produces
 // the same history.
-//
-//farm:both
 func TestSameSeedSameHistory(t *testing.T) {
 	seeds := sample(2, 12)
 	hashes := map[uint64]bool{}

@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/cmd/farm/internal/data/tablefile"
+	_ "farm/internal/dev/seeds"
 )
 
 const sameValue = "func F(v any) any { return v }"

@@ -14,6 +14,7 @@ import (
 	"farm/engine/typeinfo/packages"
 	"farm/engine/vm/gonum"
 	"farm/engine/vm/stdlib"
+	_ "farm/internal/dev/seeds"
 )
 
 // pointerWords returns the offsets of the pointers in a value of type rt that begins at off.

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	_ "farm/internal/dev/seeds"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"farm/internal/dev/seeds"
 )
 
 type tagged struct {
@@ -191,7 +193,7 @@ func readRandom(t testing.TB, seed uint64) {
 }
 
 func TestReadRandom(t *testing.T) {
-	for seed := range uint64(3_000) {
+	for seed := range seeds.Range(300, 3_000) {
 		readRandom(t, seed)
 		if t.Failed() {
 			return

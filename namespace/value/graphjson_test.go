@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"testing"
+
+	"farm/internal/dev/seeds"
 )
 
 type kin struct {
@@ -129,7 +131,7 @@ func TestGoToGo(t *testing.T) {
 		Share       float64
 		Depth       int
 	}
-	for seed := range uint64(2_000) {
+	for seed := range seeds.Range(100, 2_000) {
 		v := randomKin(rand.New(rand.NewPCG(seed, 1)))
 		unit, err := FromGo(v)
 		if err != nil {

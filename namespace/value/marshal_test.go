@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"farm/internal/dev/seeds"
 )
 
 // compiled returns the JSON of encoding/json without HTML escaping.
@@ -301,7 +303,7 @@ func checkAsCompiled(t testing.TB, seed uint64) {
 }
 
 func TestMarshalRandom(t *testing.T) {
-	for seed := range uint64(3_000) {
+	for seed := range seeds.Range(300, 3_000) {
 		checkAsCompiled(t, seed)
 		if t.Failed() {
 			return

@@ -6,12 +6,14 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/seeds"
 )
 
 // TestToGoAsJSON checks that ToGo has the same result as json.Unmarshal of the value's JSON, even
 // if ToGo does not create JSON.
 func TestToGoAsJSON(t *testing.T) {
-	for seed := range uint64(3_000) {
+	for seed := range seeds.Range(300, 3_000) {
 		v := randomJSONValue(seed)
 		j, err := compiled(v.Interface())
 		if err != nil {

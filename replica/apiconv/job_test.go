@@ -13,6 +13,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
+	"farm/internal/dev/seeds"
 	"farm/internal/wire"
 	"farm/scheduler"
 )
@@ -235,7 +236,7 @@ func (w *jobWorld) play(steps int) {
 // A job succeeds only if each input has a result, whatever is cancelled, retried and divided, also if
 // it began at level 2. It can always be continued, and it folds each result once and in order.
 func TestJobSucceedsOnlyWithAllResults(t *testing.T) {
-	for seed := range uint64(400) {
+	for seed := range seeds.Range(40, 400) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newJobWorld(t, seed, 2+min(seed%4, 1))
 			if w.Level == 2 {
@@ -268,7 +269,7 @@ func TestJobSucceedsOnlyWithAllResults(t *testing.T) {
 
 // Whatever the batches are, only the inputs fail that would fail alone.
 func TestDividedTasksFailAlone(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range seeds.Range(20, 100) {
 		w := newJobWorld(t, seed, scheduler.DividedTasks)
 		w.finish()
 		want, got := maps.Clone(w.bad), map[uint64]bool{}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	_ "farm/internal/dev/seeds"
 )
 
 // The sizes agree with the store after any sequence of writes, cuts, conflicts and restarts.

@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel"
 	"pgregory.net/rapid"
 
+	_ "farm/internal/dev/seeds"
 	"farm/scheduler"
 )
 

@@ -13,11 +13,12 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/seeds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
 
-var histories = flag.Uint64("histories", 4, "number of random histories")
+var histories = flag.Int("histories", 4, "number of random histories")
 
 // randomHistory applies random entries, and compares the index with a plain scan of the state.
 type randomHistory struct {
@@ -36,7 +37,7 @@ func rarely[T any](h randomHistory, values ...T) (zero T) {
 }
 
 func TestIndexAgreesWithScan(t *testing.T) {
-	for seed := range *histories {
+	for seed := range seeds.Range(1, *histories) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			level := []uint64{scheduler.NewestLevel, scheduler.FirstLevel}[seed%2]
 			h := randomHistory{newIndexedState(t, level), rand.New(rand.NewPCG(seed, 0))}

@@ -15,7 +15,10 @@ import (
 	"testing"
 )
 
-const module = "farm"
+const (
+	module       = "farm"
+	seedsPackage = "internal/dev/seeds"
+)
 
 // fits reports whether a pattern of the tables matches a package.
 func fits(pattern, pkg string) bool {
@@ -51,6 +54,14 @@ func TestInternalHasFewFolders(t *testing.T) {
 	}
 	if len(folders) > maxGroups {
 		t.Errorf("internal has %d entries, and may have %d: put the new package into a group, or below its only user", len(folders), maxGroups)
+	}
+}
+
+func TestGeneratedCasesHaveFixedSeeds(t *testing.T) {
+	for _, pkg := range load(t) {
+		if file := pkg.tests["pgregory.net/rapid"]; file != "" && pkg.tests[module+"/"+seedsPackage] == "" {
+			t.Errorf("%s uses rapid, which draws a new seed in each run: import %s/%s too", file, module, seedsPackage)
+		}
 	}
 }
 
@@ -96,7 +107,7 @@ func refusal(pkg, imp string, uses []string, test bool) string {
 		return ""
 	}
 	within := func(mod string) bool { return imp == mod || strings.HasPrefix(imp, mod+"/") }
-	if (test || fits("chaos/...", pkg)) && slices.ContainsFunc(testOnly, within) {
+	if (test || fits("chaos/...", pkg) || pkg == seedsPackage) && slices.ContainsFunc(testOnly, within) {
 		return ""
 	}
 	for mod, users := range outside {

@@ -7,14 +7,13 @@
 //
 //   - A test is long if it starts real nodes, the go command or a browser, unless it runs under
 //     testing/synctest. All other tests are short.
-//   - A test that calls testing.Short or draws cases with rapid is scaled. The part short runs it with
-//     the flag -short, and the parts long and search run it in full.
+//   - A test that calls testing.Short, or gets cases from rapid or package seeds, is scaled. The part short
+//     runs it with the flag -short, and the parts long and search run it in full.
 //
 // The last line of a doc comment can make an exception:
 //
 //	//farm:long   for a test or helper that is slow for another reason
 //	//farm:short  for one of the few tests that prove farm from end to end in "make test"
-//	//farm:both   for a test that must run in both parts
 package main
 
 import (

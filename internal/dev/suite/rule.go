@@ -20,15 +20,16 @@ var starters = []string{
 	"farm/localfarm.Build",
 	"farm/localfarm.Start",
 	"farm/replica.Start",
-	"farm/embedded.Start",
+	"farm/embedded.Open",
+	"farm/internal/program/gobuild.Load",
 	"github.com/chromedp/chromedp.NewContext",
 }
 
 // scaled do less work under the flag -short.
-var scaled = []string{"testing.Short", "pgregory.net/rapid.Check", "pgregory.net/rapid.MakeCheck"}
+var scaled = []string{"testing.Short", "pgregory.net/rapid.Check", "farm/internal/dev/seeds.Count", "farm/internal/dev/seeds.Range"}
 
-// fakeTime runs a test in which waiting takes no time.
-const fakeTime = "testing/synctest.Test"
+// fakeTime run a test in which waiting takes no time.
+var fakeTime = []string{"testing/synctest.Test", "farm/internal/dev/faketime.Test"}
 
 // testsOf returns the tests of a package that belong to a part.
 func (s *source) testsOf(p part) ([]string, error) {
@@ -58,11 +59,9 @@ func (s *source) partsOf(test string) ([]part, error) {
 		parts = []part{short}
 	case directive == "long":
 		parts = []part{long}
-	case directive == "both":
-		parts = []part{short, long}
 	case directive != "":
-		return nil, fmt.Errorf("%s: %s has the directive //farm:%s; use short, long or both", s.pkg, test, directive)
-	case isLong && !reached[fakeTime]:
+		return nil, fmt.Errorf("%s: %s has the directive //farm:%s; use short or long", s.pkg, test, directive)
+	case isLong && !reachesAny(fakeTime):
 		parts = []part{long}
 	default:
 		parts = []part{short}

@@ -44,9 +44,6 @@ func Example()                     {}
 
 //farm:short
 func TestProof(t *testing.T) { Start() }
-
-//farm:both
-func TestTwice(t *testing.T) {}
 `
 
 func TestRule(t *testing.T) {
@@ -59,8 +56,8 @@ func TestRule(t *testing.T) {
 		t.Fatal(err)
 	}
 	for p, want := range map[part][]string{
-		short:  {"TestPlain", "TestOtherProgram", "TestShadow", "TestFakeTime", "TestDrawn", "Example", "TestProof", "TestTwice"},
-		long:   {"TestGo", "TestVariable", "TestMethod", "TestHelper", "TestDrawn", "FuzzDrawnNodes", "TestTwice"},
+		short:  {"TestPlain", "TestOtherProgram", "TestShadow", "TestFakeTime", "TestDrawn", "Example", "TestProof"},
+		long:   {"TestGo", "TestVariable", "TestMethod", "TestHelper", "TestDrawn", "FuzzDrawnNodes"},
 		search: {"TestDrawn", "FuzzDrawnNodes"},
 	} {
 		if got, err := s.testsOf(p); err != nil || !slices.Equal(got, want) {

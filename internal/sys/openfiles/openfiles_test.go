@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	_ "farm/internal/dev/seeds"
 )
 
 func TestAllUsesFitIntoTheLimit(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/seeds"
 	"farm/scheduler"
 )
 
@@ -113,7 +114,7 @@ func (g *generator) command() scheduler.Command {
 // message has the value and the rule.
 func TestAgreesWithScheduler(t *testing.T) {
 	refused := 0
-	for seed := range uint64(20_000) {
+	for seed := range seeds.Range(2_000, 20_000) {
 		s, err := scheduler.Load(records{})
 		if err != nil {
 			t.Fatal(err)
@@ -138,7 +139,7 @@ func TestAgreesWithScheduler(t *testing.T) {
 		}
 		refused++
 	}
-	if refused < 2000 {
+	if refused < seeds.Count(200, 2_000) {
 		t.Errorf("only %d commands were invalid", refused)
 	}
 }

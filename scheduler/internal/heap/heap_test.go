@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	_ "farm/internal/dev/seeds"
 )
 
 type item struct {

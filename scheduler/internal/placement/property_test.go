@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	_ "farm/internal/dev/seeds"
 )
 
 const second = int64(1e9)

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/cmd/farm/internal/console"
+	_ "farm/internal/dev/seeds"
 	"farm/namespace"
 	"farm/tasks"
 )

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/cmd/farm/internal/data/records"
+	_ "farm/internal/dev/seeds"
 )
 
 func valuesOf(a *Axis) (values []string) {

@@ -19,6 +19,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/text/encoding/htmlindex"
 	"pgregory.net/rapid"
+
+	_ "farm/internal/dev/seeds"
 )
 
 // outcome is everything that a user sees of a file.

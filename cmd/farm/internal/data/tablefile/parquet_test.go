@@ -19,6 +19,7 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/cmd/farm/internal/data/records"
+	_ "farm/internal/dev/seeds"
 )
 
 // parquetOf returns a file that the library writes from structs.
