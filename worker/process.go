@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"farm/internal/sandbox/confine"
+	"farm/internal/sandbox/procfs"
 	"farm/internal/sandbox/threadstack"
 	"farm/internal/sys/gcpace"
 	"farm/internal/wire"
@@ -26,7 +27,9 @@ type process struct {
 	death          *subprocess.Death // nil while the process lives
 	link           *subprocess.Link
 	output         *subprocess.Output
+	reader         *procfs.Reader // nil before awaitReady, as is meter
 	meter          *subprocess.Meter
+	inherited      procfs.Inheritance
 	processors     int   // of an attempt that asks for none
 	mappable       int64 // the kernel's limit of the child, in bytes
 	grace          time.Duration
@@ -67,7 +70,7 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 	if err := pipes.Started(p.cmd.Start()); err != nil {
 		return nil, err
 	}
-	p.meter = subprocess.NewMeter(p.cmd.Process.Pid)
+	p.inherited = procfs.Inherited()
 	return p, nil
 }
 
@@ -87,6 +90,8 @@ func childEnvironment(l Limits) []string {
 // awaitReady waits until the child accepts requests. After an error, the process has ended.
 func (p *process) awaitReady(l Limits) error {
 	p.killsBefore = memoryKills()
+	p.reader, _ = procfs.Open(p.cmd.Process.Pid) // cells also run on systems that do not show their memory
+	p.meter = subprocess.NewMeter(p.reader)
 	confine.LowerPriority(p.cmd.Process)
 	err := p.readReady(l.StartTimeout)
 	if err == nil {
@@ -223,18 +228,36 @@ func (p *process) kill() *subprocess.Death {
 	if p.death != nil {
 		return p.death
 	}
-	peak := p.meter.Peak()
+	peak := p.reader.Status().Peak
 	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
 	_ = p.cmd.Process.Kill()
 	err := p.cmd.Wait()
-	p.death = p.meter.Reaped(p.cmd.ProcessState, err, peak)
+	p.death = p.reaped(err, peak)
 	p.death.CrashMessage = p.output.CrashMessage()
 	return p.death
+}
+
+// reaped returns the death of the child, without its crash message. err is the result of waiting for it. peak is its
+// peak before the worker killed it, or 0 if it had already died.
+func (p *process) reaped(err error, peak int64) *subprocess.Death {
+	d, state := &subprocess.Death{}, p.cmd.ProcessState
+	if state == nil {
+		if _, exited := errors.AsType[*exec.ExitError](err); !exited {
+			d.StatusError = err
+		}
+		return d
+	}
+	d.Status, _ = state.Sys().(syscall.WaitStatus)
+	d.CPU, d.Peak = state.UserTime()+state.SystemTime(), peak
+	if used, ok := state.SysUsage().(*syscall.Rusage); ok && peak == 0 {
+		d.Peak = p.inherited.FinalPeak(used)
+	}
+	return d
 }
 
 // close releases the resources of a dead child.
 func (p *process) close() {
 	p.link.Close()
-	p.meter.Close()
+	p.reader.Close()
 	p.output.Close()
 }

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"farm/internal/sandbox/procfs"
 )
 
 // commands returns a runner for the machine. Without mounts, it is that of a system which refuses namespaces.
@@ -151,10 +153,10 @@ func TestNoProcessIsLeft(t *testing.T) {
 			tree.mu.Unlock()
 			pids := []int{out.pid(t), out.pid(t)}
 			first := pids[0]
-			if !strings.Contains(string(readSmall(procPath(first, "cmdline"))), "\x00tree\x00") {
+			if !strings.Contains(string(procfs.Read(procfs.Path(first, "cmdline"))), "\x00tree\x00") {
 				first = pids[1]
 			}
-			supervisor, _ := statOf(first)
+			supervisor, _ := procfs.Stat(first)
 			var want error
 			switch way {
 			case "stop":

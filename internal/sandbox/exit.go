@@ -31,7 +31,6 @@ type Usage struct {
 	CPU    time.Duration // processor time since the start
 	Memory int64         // present memory in bytes, without files that the kernel can read again
 	Peak   int64         // highest resident memory in bytes; 0 if a small command has ended before its first measurement
-	Mapped int64         // of a program: the bytes that count towards Limits.Mapped
 }
 
 // Exit describes the end of a program or a command.

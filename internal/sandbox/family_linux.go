@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/sandbox/procfs"
 )
 
 // family finds and ends the descendants of a guard or supervisor. As a subreaper, that process inherits all
@@ -46,7 +48,7 @@ func (f family) climb(pid int) (found bool, last int) {
 		if unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil) == nil {
 			return true, pid
 		}
-		parent, _ := statOf(pid)
+		parent, _ := procfs.Stat(pid)
 		if parent == f.head || parent == 0 {
 			return parent == f.head, pid
 		}
@@ -70,7 +72,7 @@ func (f family) reaches(pid int) bool {
 
 // members returns the descendants that /proc lists.
 func (f family) members() (pids []int) {
-	for _, pid := range numbersIn("/proc") {
+	for _, pid := range procfs.Numbers("/proc") {
 		if f.has(pid) {
 			pids = append(pids, pid)
 		}
@@ -118,7 +120,7 @@ func (f family) killUntil(gone <-chan struct{}) {
 		hiddenAfter  = 12 // rounds
 	)
 	for round, pause := 0, time.Millisecond; ; round, pause = round+1, min(pause*3/2, longestPause) {
-		for _, pid := range numbersIn("/proc") {
+		for _, pid := range procfs.Numbers("/proc") {
 			f.kill(pid)
 		}
 		for range newest {
@@ -142,7 +144,7 @@ func (f family) killUntil(gone <-chan struct{}) {
 
 // lastNumber returns the number at the end of a file, or 0.
 func lastNumber(path string) int {
-	b := bytes.TrimSpace(readSmall(path))
+	b := bytes.TrimSpace(procfs.Read(path))
 	n, _ := strconv.Atoi(string(b[bytes.LastIndexByte(b, ' ')+1:]))
 	return n
 }

@@ -3,6 +3,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -13,11 +14,11 @@ import (
 	"sync"
 	"syscall"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"farm/internal/sandbox/confine"
+	"farm/internal/sandbox/procfs"
 	"farm/internal/work/kinds"
 )
 
@@ -41,11 +42,12 @@ type Process struct {
 	folders   []string // its own
 	writable  []string // also the granted ones
 	fileBytes int64
+	limits    Limits
+	reader    *procfs.Reader // closed at its end
 	done      chan struct{}
 
 	mu       sync.Mutex
-	status   int // descriptor of its file in /proc; -1 after its end, when its ID may belong to another process
-	limits   Limits
+	ended    bool  // its ID may belong to another process
 	peak     int64 // as last seen
 	exceeded error
 	exit     Exit // valid after done
@@ -103,9 +105,9 @@ func (p *Process) live(started chan<- error) {
 		started <- err
 		return
 	}
-	var own syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &own) // it fails only for invalid arguments
-	if p.status, err = unix.Open(procPath(p.Pid(), "status"), unix.O_RDONLY|unix.O_CLOEXEC, 0); err != nil {
+	inherited := procfs.Inherited()
+	p.reader, err = procfs.Open(p.Pid())
+	if err != nil {
 		p.Kill()
 	}
 	started <- os.NewSyscallError("open the status of the program", err)
@@ -114,8 +116,8 @@ func (p *Process) live(started chan<- error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer close(p.done)
-	_ = unix.Close(p.status)
-	p.status, p.exit = -1, Exit{Code: -1}
+	p.reader.Close()
+	p.ended, p.exit = true, Exit{Code: -1}
 	_ = p.cmd.Wait()
 	if p.cmd.ProcessState == nil {
 		return
@@ -123,10 +125,8 @@ func (p *Process) live(started chan<- error) {
 	status, _ := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	used, _ := p.cmd.ProcessState.SysUsage().(*syscall.Rusage)
 	p.exit = exitOf(status)
-	p.exit.Exceeded, p.exit.CPU, p.exit.Peak = p.exceeded, processorTime(used), p.peak
-	if used.Maxrss > own.Maxrss/8*9 { // the kernel's figure is at least that of this process
-		p.exit.Peak = used.Maxrss << 10
-	}
+	p.exit.Exceeded, p.exit.CPU = p.exceeded, processorTime(used)
+	p.exit.Peak = cmp.Or(inherited.FinalPeak(used), p.peak)
 }
 
 // launch takes the launcher through its steps.
@@ -162,7 +162,7 @@ func (p *Process) setFirstLimits() error {
 // setLimit sets a limit of the kernel, as far as the worker's own one permits. The filter keeps the program from
 // raising it. The caller must hold the lock.
 func (p *Process) setLimit(resource int, value int64, final bool) error {
-	if p.status < 0 {
+	if p.ended {
 		return os.ErrProcessDone
 	}
 	var l unix.Rlimit
@@ -182,7 +182,7 @@ func (p *Process) setLimit(resource int, value int64, final bool) error {
 func (p *Process) mayStartThread() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if fields(readStart(p.status)).number("Threads") >= int64(MaxThreads+2*runtime.NumCPU()) {
+	if p.reader.Status().Threads >= int64(MaxThreads+2*runtime.NumCPU()) {
 		p.exceeded = ErrThreads
 		p.Kill()
 	}
@@ -206,48 +206,26 @@ func (p *Process) watch() {
 // Pid returns the ID of the process.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// SetLimits replaces the limits. The process keeps the memory that it has mapped.
-func (p *Process) SetLimits(l Limits) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if l.Mapped != p.limits.Mapped {
-		if err := p.setLimit(unix.RLIMIT_DATA, l.Mapped, false); err != nil {
-			return err
-		}
-	}
-	p.limits = l
-	return nil
-}
+// Reader returns the reader with which the sandbox measures the process. It closes at the end of the process.
+func (p *Process) Reader() *procfs.Reader { return p.reader }
 
 // Usage measures the process, and kills it if it exceeds Limits.Memory. After its end, the result is that of Wait.
 func (p *Process) Usage() Usage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.status < 0 {
+	if p.ended {
 		return p.exit.Usage
 	}
-	const exactClock = 2 // as in clock_getcpuclockid
-	var cpu unix.Timespec
-	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, uintptr(^p.Pid()<<3|exactClock), uintptr(unsafe.Pointer(&cpu)), 0)
-	status := fields(readStart(p.status))
-	p.peak = max(p.peak, status.bytes("VmHWM"))
-	u := Usage{CPU: time.Duration(cpu.Nano()), Memory: status.memory(), Peak: p.peak, Mapped: status.bytes("VmData", "VmStk")}
+	status := p.reader.Status()
+	p.peak = max(p.peak, status.Peak)
+	u := Usage{CPU: p.reader.CPU(), Memory: status.Held, Peak: p.peak}
 	if p.limits.Memory > 0 && u.Memory > p.limits.Memory {
 		p.exceeded = ErrMemory
 		p.Kill()
-	} else if u.Mapped == 0 { // its first thread has ended, so the others would be invisible
+	} else if status.Mapped == 0 { // its first thread has ended, so the others would be invisible
 		p.Kill()
 	}
 	return u
-}
-
-// ResetPeak lowers Usage.Peak to the present resident memory.
-func (p *Process) ResetPeak() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.status >= 0 && os.WriteFile(procPath(p.Pid(), "clear_refs"), []byte("5"), 0) == nil {
-		p.peak = 0
-	}
 }
 
 // HiddenBytes returns the size of the deleted files in its own folders that the process keeps. A file that it has

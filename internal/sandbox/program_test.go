@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/sandbox/procfs"
 )
 
 func (m machine) program(out output, attempt string, grants ...string) Program {
@@ -61,9 +64,9 @@ func TestWhatProgramsReach(t *testing.T) {
 func TestProgramHasLowPriorityAndNoPrivileges(t *testing.T) {
 	out := newOutput(t)
 	p := start(t, newMachine(t).program(out, "wait"))
-	status := fields(readSmall(procPath(out.pid(t), "status")))
+	status := string(procfs.Read(procfs.Path(out.pid(t), "status")))
 	own, its := must(unix.Getpriority(unix.PRIO_PROCESS, 0)), must(unix.Getpriority(unix.PRIO_PROCESS, p.Pid()))
-	if status.number("CapPrm") != 0 || status.number("NoNewPrivs") != 1 || its >= own && own > 1 {
+	if !strings.Contains(status, "\nCapPrm:\t0000000000000000\n") || !strings.Contains(status, "\nNoNewPrivs:\t1\n") || its >= own && own > 1 {
 		t.Errorf("priority %d beside %d, and\n%s", its, own, status)
 	}
 }
@@ -78,16 +81,12 @@ func TestNothingInheritsTheWorkersDescriptors(t *testing.T) {
 	expect(t, false, must(must(m.commands(t, true).Start(m.command(out, attempt))).Wait()), "command")
 }
 
-func TestLimitOfAWarmProgramChanges(t *testing.T) {
+func TestKernelLimitsWhatAProgramMaps(t *testing.T) {
 	for limit, permitted := range map[int64]bool{2 << 30: true, 256 << 20: false} {
 		out := newOutput(t)
-		r, w, err := os.Pipe()
-		check(err)
 		spec := newMachine(t).program(out, "map 512")
-		spec.Files, spec.Limits.Mapped = []*os.File{r}, 2<<30+256<<20-limit
-		p := start(t, spec)
-		check(errors.Join(p.SetLimits(Limits{Mapped: limit}), r.Close(), w.Close()))
-		expect(t, permitted, p.Wait(), out.rest(t))
+		spec.Limits.Mapped = limit
+		expect(t, permitted, start(t, spec).Wait(), out.rest(t))
 	}
 }
 
@@ -100,8 +99,8 @@ func TestProgramBeyondItsMemoryIsKilled(t *testing.T) {
 	if u := p.Usage(); u.Memory < 48<<20 || u.Peak < 48<<20 || u.CPU == 0 {
 		t.Errorf("%+v", u)
 	}
-	check(p.SetLimits(Limits{Memory: 32 << 20}))
-	if exit := p.Wait(); !errors.Is(exit.Exceeded, ErrMemory) || exit.Signal != syscall.SIGKILL || exit.Peak < 48<<20 {
+	spec.Limits.Memory = 32 << 20
+	if exit := start(t, spec).Wait(); !errors.Is(exit.Exceeded, ErrMemory) || exit.Signal != syscall.SIGKILL || exit.Peak < 24<<20 {
 		t.Errorf("%v, %v, %+v", exit, exit.Exceeded, exit.Usage)
 	}
 }

@@ -5,6 +5,8 @@ package sandbox
 import (
 	"errors"
 	"os"
+
+	"farm/internal/sandbox/procfs"
 )
 
 var errSystem = errors.New("the sandbox needs Linux on amd64 or arm64")
@@ -24,14 +26,11 @@ func StartProgram(Program) (*Process, error) { return nil, errSystem }
 // Pid does nothing on this system.
 func (*Process) Pid() int { return 0 }
 
-// SetLimits fails on this system.
-func (*Process) SetLimits(Limits) error { return errSystem }
+// Reader does nothing on this system.
+func (*Process) Reader() *procfs.Reader { return nil }
 
 // Usage does nothing on this system.
 func (*Process) Usage() Usage { return Usage{} }
-
-// ResetPeak does nothing on this system.
-func (*Process) ResetPeak() {}
 
 // HiddenBytes does nothing on this system.
 func (*Process) HiddenBytes() int64 { return 0 }

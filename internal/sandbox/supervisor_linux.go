@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/internal/sandbox/confine"
+	"farm/internal/sandbox/procfs"
 )
 
 // order is a message to a supervisor. It ignores Stop and Kill if no command runs.
@@ -192,7 +193,7 @@ func (s *supervisor) run(o order) (goOn bool) {
 func (s *supervisor) beyondOwnPeak(peak int64) int64 {
 	const margin = 1 << 20 // the kernel counts pages only approximately
 	if peak > s.ownPeak+margin {
-		s.ownPeak = fields(readSmall("/proc/self/status")).bytes("VmHWM")
+		s.ownPeak = procfs.StatusOf(os.Getpid()).Peak
 	}
 	if peak > s.ownPeak+margin {
 		return peak
@@ -206,17 +207,17 @@ func (s *supervisor) measure(r *running, n *news) {
 	cpu, memory := time.Duration(r.reapedCPU.Load()), int64(0)
 	each := make([]int64, len(members))
 	for i, pid := range members {
-		_, used := statOf(pid)
-		each[i] = fields(readSmall(procPath(pid, "status"))).memory()
+		_, used := procfs.Stat(pid)
+		each[i] = procfs.StatusOf(pid).Held
 		cpu, memory = cpu+used, memory+each[i]
 		deleted.addOpen(pid, r.Folders)
 	}
 	// The sum counts the pages that processes share several times. The exact figure costs much more.
 	if len(members) > 1 && (memory > n.Usage.Peak || r.Memory > 0 && memory > r.Memory) {
 		for i, pid := range members {
-			if shares := fields(readSmall(procPath(pid, "smaps_rollup"))); len(shares) > 0 {
-				memory += shares.bytes("Pss_Anon", "Pss_Shmem", "SwapPss") - each[i]
-			} else if fields(readSmall(procPath(pid, "status"))).memory() == 0 {
+			if share, ok := procfs.ShareOf(pid); ok {
+				memory += share - each[i]
+			} else if procfs.StatusOf(pid).Held == 0 {
 				memory -= each[i] // it has ended, and the others have its share
 			}
 		}

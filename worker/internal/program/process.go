@@ -77,7 +77,7 @@ func (x *execution) start(p *process) error {
 	if err := pipes.Started(err); err != nil {
 		return err
 	}
-	p.link, p.output, p.meter = pipes.Link, pipes.Output, subprocess.NewMeter(p.child.Pid())
+	p.link, p.output, p.meter = pipes.Link, pipes.Output, subprocess.NewMeter(p.child.Reader())
 	p.fileBytes, p.hiddenAt = x.cfg.FileBytes, time.Now()
 	return nil
 }
@@ -159,7 +159,6 @@ func (p *process) close() {
 		p.child.Wait()
 		p.link.Close()
 		p.output.Close()
-		p.meter.Close()
 	}
 	if p.folder != nil {
 		p.ownFolder().Release()

@@ -1,19 +1,14 @@
 package subprocess
 
 import (
-	"errors"
-	"os"
-	"os/exec"
-	"strconv"
-	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"farm/api"
+	"farm/internal/sandbox/procfs"
 )
 
-// This file measures what attempts use.
+// This file divides what a child uses among its attempts. Package procfs reads the figures.
 //
 // The kernel records the peak of a child's resident memory. That peak includes garbage of earlier attempts,
 // which the Go runtime keeps for reuse. An attempt therefore counts only with the memory of an unused child, its
@@ -47,12 +42,11 @@ type Size struct {
 func (s Size) exceeds(limit Size) bool { return s.Resident > limit.Resident || s.Mapped > limit.Mapped }
 
 // Meter is what the worker remembers about the memory of a child, in bytes. Size, CPU, Sample and Exceeded are safe
-// for concurrent use with the other methods, except Close.
+// for concurrent use with the other methods.
 type Meter struct {
 	Fresh Size // before the first attempt
 
-	pid       int
-	file      *os.File     // has the memory of the child; nil if the system has none
+	reader    *procfs.Reader
 	floor     int64        // the kernel's peak after the last reset
 	mapped    int64        // at that time
 	grown     int64        // by how much the attempt that has just ended has raised mapped
@@ -60,66 +54,30 @@ type Meter struct {
 	allocated int64        // allocated by the current attempt, as far as the child has reported it
 	sampled   atomic.Int64 // the most resident memory that Sample has seen during the current attempt
 	exceeded  atomic.Bool  // the child has been beyond the limit of the current attempt
-	inherited int64        // the worker's own peak, which the kernel includes in the last peak of a child
 }
 
-// NewMeter returns the meter of a child that has just started. It opens no file, so a confined thread can call it.
-func NewMeter(pid int) *Meter {
-	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // it fails only for invalid arguments
-	return &Meter{pid: pid, inherited: peakOf(&u)}
-}
+// NewMeter returns the meter of the child that a reader measures.
+func NewMeter(reader *procfs.Reader) *Meter { return &Meter{reader: reader} }
 
 // Ready records the size of a child that waits for its first attempt.
 func (m *Meter) Ready() {
-	m.file, _ = os.Open(m.procFile("statm"))
 	m.Fresh = m.Size()
 	m.mapped = m.Fresh.Mapped
 	m.resetPeak(m.Fresh.Resident)
 }
 
-// Close releases the meter.
-func (m *Meter) Close() { _ = m.file.Close() }
-
 // Size returns the present memory of the child.
 func (m *Meter) Size() Size {
-	if m.file == nil {
-		return Size{}
-	}
-	var b [128]byte
-	n, _ := readStart(int(m.file.Fd()), b[:])
-	var pages [6]int64
-	field := 0
-	for _, c := range b[:n] {
-		if c == ' ' {
-			field++
-			if field == len(pages) {
-				break
-			}
-			continue
-		}
-		pages[field] = pages[field]*10 + int64(c-'0')
-	}
-	return Size{pages[1] * int64(os.Getpagesize()), pages[5] * int64(os.Getpagesize())}
+	status := m.reader.Status()
+	return Size{status.Resident, status.Mapped}
 }
 
 // CPU returns the processor time of the child's whole life, or 0 if it has been reaped.
-func (m *Meter) CPU() time.Duration { return ProcessorTime(m.pid) }
-
-func (m *Meter) procFile(name string) string { return "/proc/" + strconv.Itoa(m.pid) + "/" + name }
-
-// Peak returns the kernel's peak of the child in bytes, or 0 if it is unknown or the child has died.
-func (m *Meter) Peak() int64 {
-	status, _ := os.ReadFile(m.procFile("status"))
-	_, rest, _ := strings.Cut(string(status), "\nVmHWM:")
-	number, _, _ := strings.Cut(rest, "kB")
-	n, _ := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-	return n << 10
-}
+func (m *Meter) CPU() time.Duration { return m.reader.CPU() }
 
 // resetPeak lowers the kernel's peak, which was high, to the present memory if the system permits that.
 func (m *Meter) resetPeak(high int64) {
-	if os.WriteFile(m.procFile("clear_refs"), []byte("5"), 0) == nil {
+	if m.reader.ResetPeak() {
 		high = m.Size().Resident
 	}
 	m.floor, m.unread = high, 0
@@ -173,25 +131,6 @@ func (m *Meter) Suits(memory int64) bool {
 // has added more than growth to that amount.
 func (m *Meter) Bloated(kernel, growth int64) bool { return m.mapped > kernel || m.grown > growth }
 
-// Reaped returns the death of a child, without its crash message. state and err are the results of waiting for it. high is
-// its Peak before the worker killed it.
-func (m *Meter) Reaped(state *os.ProcessState, err error, high int64) *Death {
-	d := &Death{}
-	if state == nil {
-		if _, exited := errors.AsType[*exec.ExitError](err); !exited {
-			d.StatusError = err
-		}
-		return d
-	}
-	d.Status, _ = state.Sys().(syscall.WaitStatus)
-	d.CPU, d.Peak = state.UserTime()+state.SystemTime(), high
-	// The kernel counts pages only approximately, so a peak near the inherited one may be the inherited one.
-	if u, ok := state.SysUsage().(*syscall.Rusage); ok && high == 0 && peakOf(u) > m.inherited/8*9 {
-		d.Peak = peakOf(u)
-	}
-	return d
-}
-
 // Measure returns the usage of the attempt that has just ended in the child, and notes whether it has exceeded its limit.
 // d is nil if the child lives. cpuBefore is its CPU before the attempt, and held the bytes that it had loaded for it.
 func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Size) *api.Usage {
@@ -211,9 +150,9 @@ func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Siz
 		m.unread += allocated
 		return &api.Usage{Cpu: int64(cpu), PeakMemory: min(m.Resident(), base+allocated)}
 	}
-	high := m.Peak()
+	status := m.reader.Status()
+	high, mapped := status.Peak, status.Mapped
 	peak := min(high, base+max(allocated, high-m.Resident()))
-	mapped := m.Size().Mapped
 	m.mapped, m.grown = mapped, mapped-m.mapped
 	if (Size{peak, mapped}).exceeds(limit) {
 		m.exceeded.Store(true)

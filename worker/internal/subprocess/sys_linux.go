@@ -25,15 +25,6 @@ func rawCall(call uintptr, fd int, b []byte) (int, syscall.Errno) {
 	return int(n), 0
 }
 
-// readStart reads the beginning of a file in /proc.
-func readStart(fd int, b []byte) (int, syscall.Errno) {
-	n, _, errno := unix.RawSyscall6(unix.SYS_PREAD64, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0)
-	if errno != 0 {
-		return 0, errno
-	}
-	return int(n), 0
-}
-
 // allEmpty reports whether none of the descriptors has data or has ended.
 func allEmpty(fds []unix.PollFd) bool {
 	var at unix.Timespec
@@ -55,15 +46,3 @@ func EndsWithin(pid int, within time.Duration) bool {
 		}
 	}
 }
-
-// ProcessorTime returns the processor time of a child, or 0 if it has been reaped. The kernel may not have added
-// the last milliseconds of a thread that still runs.
-func ProcessorTime(pid int) time.Duration {
-	const exactClock = 2 // as in clock_getcpuclockid
-	var t unix.Timespec
-	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, uintptr(^pid<<3|exactClock), uintptr(unsafe.Pointer(&t)), 0)
-	return time.Duration(t.Nano())
-}
-
-// peakOf returns the peak of resident memory in bytes.
-func peakOf(u *syscall.Rusage) int64 { return int64(u.Maxrss) << 10 } //nolint:unconvert // it has 32 bits on some systems

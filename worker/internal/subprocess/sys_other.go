@@ -15,9 +15,6 @@ func readNow(fd int, b []byte) (int, syscall.Errno) { return rawCall(syscall.Rea
 // writeNow writes to a non-blocking descriptor.
 func writeNow(fd int, b []byte) (int, syscall.Errno) { return rawCall(syscall.Write(fd, b)) }
 
-// readStart reads the beginning of a file.
-func readStart(fd int, b []byte) (int, syscall.Errno) { return rawCall(syscall.Pread(fd, b, 0)) }
-
 func rawCall(n int, err error) (int, syscall.Errno) {
 	errno, _ := err.(syscall.Errno)
 	return max(n, 0), errno
@@ -35,9 +32,3 @@ func EndsWithin(_ int, within time.Duration) bool {
 	time.Sleep(within)
 	return true
 }
-
-// ProcessorTime returns 0, because this system does not show the processor time of a running child.
-func ProcessorTime(int) time.Duration { return 0 }
-
-// peakOf returns 0, because the worker does not measure memory on this system.
-func peakOf(*syscall.Rusage) int64 { return 0 }

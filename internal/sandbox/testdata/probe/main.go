@@ -227,8 +227,7 @@ func misbehave(name, text string, n int) error {
 	switch name {
 	case "wait":
 		return ready()
-	case "map": // n MiB, when descriptor 3 has ended
-		_, _ = os.NewFile(3, "").Read(make([]byte, 1))
+	case "map": // n MiB
 		return second(unix.Mmap(-1, 0, n<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS))
 	case "hoard": // n MiB; memory that is no longer writable escapes RLIMIT_DATA
 		for range n {

@@ -1,0 +1,87 @@
+package procfs
+
+import (
+	"bytes"
+	"syscall"
+)
+
+// Status has the memory of a process in bytes, and its threads.
+type Status struct {
+	Resident int64 // in RAM, with the pages of its executable and of other files
+	Peak     int64 // the highest Resident since its start, or since Reader.ResetPeak
+	Held     int64 // in RAM or swap, without files that the kernel can read again
+	Mapped   int64 // the part of its address space that counts towards RLIMIT_DATA, and its stack
+	Threads  int64
+}
+
+// StatusOf returns the status of a process. A Reader is faster for repeated use.
+func StatusOf(pid int) Status { return parseStatus(Read(Path(pid, "status"))) }
+
+func parseStatus(text []byte) (s Status) {
+	for line := range bytes.Lines(text) {
+		name, value, _ := bytes.Cut(line, colon)
+		switch string(name) {
+		case "VmRSS":
+			s.Resident = size(value)
+		case "VmHWM":
+			s.Peak = size(value)
+		case "RssAnon", "RssShmem", "VmSwap", "VmPTE":
+			s.Held += size(value)
+		case "VmData", "VmStk":
+			s.Mapped += size(value)
+		case "Threads":
+			s.Threads = number(value)
+		}
+	}
+	return s
+}
+
+// ShareOf is like Status.Held, but divides each page among the processes that share it. It costs much more. ok is
+// false if the system does not show the share.
+func ShareOf(pid int) (share int64, ok bool) {
+	text := Read(Path(pid, "smaps_rollup"))
+	for line := range bytes.Lines(text) {
+		name, value, _ := bytes.Cut(line, colon)
+		switch string(name) {
+		case "Pss_Anon", "Pss_Shmem", "SwapPss":
+			share += size(value)
+		}
+	}
+	return share, len(text) > 0
+}
+
+var colon = []byte{':'}
+
+// size returns the bytes for a value such as "12 kB".
+func size(value []byte) int64 { return number(value) << 10 }
+
+// number returns the number at the beginning of a value.
+func number(value []byte) (n int64) {
+	for _, c := range bytes.TrimLeft(value, " \t") {
+		if c < '0' || c > '9' {
+			break
+		}
+		n = 10*n + int64(c-'0')
+	}
+	return n
+}
+
+// Inheritance is the peak of this process at the start of a child. The kernel includes it in the peak that it reports
+// at the end of the child.
+type Inheritance int64
+
+// Inherited returns the inheritance of a child that has just started. It opens no file, so a confined thread can call it.
+func Inherited() Inheritance {
+	var own syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &own) // it fails only for invalid arguments
+	return Inheritance(peakOf(&own))
+}
+
+// FinalPeak returns the peak of a child that has been reaped, in bytes. It returns 0 if the inheritance hides it.
+func (i Inheritance) FinalPeak(used *syscall.Rusage) int64 {
+	peak := peakOf(used)
+	if peak <= int64(i)/8*9 { // the kernel counts pages only approximately
+		return 0
+	}
+	return peak
+}

@@ -1,0 +1,17 @@
+//go:build !linux
+
+package procfs
+
+import (
+	"syscall"
+	"time"
+)
+
+// readStart returns 0, because this system has no status in the format of Linux.
+func readStart(int, []byte) int { return 0 }
+
+// processorTime returns 0, because this system does not show the processor time of a running child.
+func processorTime(int) time.Duration { return 0 }
+
+// peakOf returns 0, because farm does not measure memory on this system.
+func peakOf(*syscall.Rusage) int64 { return 0 }
