@@ -269,7 +269,7 @@ func failureResponse(ctx context.Context, req *request, err error) *response {
 		}
 	case errors.As(err, &limit):
 		f.Stack = limit.Stack
-		f.Kind, f.Permanent = outcome.Limit, limit.What == "source" || limit.What == "inputs"
+		f.Kind, f.Permanent = outcome.Limit, req.oversized()
 	case panicked != nil:
 		f.Kind, f.Message = outcome.Panic, panicked.Value
 	case errors.As(err, &exited):
@@ -285,6 +285,11 @@ func failureResponse(ctx context.Context, req *request, err error) *response {
 		f.Message, f.Permanent = submission.Error(), true
 	}
 	return resp
+}
+
+// oversized reports whether the source or the inputs of a request exceed their limits, as they will in each attempt.
+func (req *request) oversized() bool {
+	return len(req.source) > namespace.DefaultMaxSource || len(req.inputs) > namespace.DefaultMaxInputs
 }
 
 // setVariable sets a variable to a JSON value. If that is impossible without an engine, it

@@ -100,7 +100,7 @@ func (p *process) awaitReady(l Limits) error {
 	}
 	d := p.connectionLost(err)
 	p.close()
-	return fmt.Errorf("worker: the process is not ready: %w (%s)", err, d.Describe(cellSubject, l.MemoryBytes, l.StackBytes).Message)
+	return fmt.Errorf("worker: the process is not ready: %w (%s)", err, d.Describe(cellSubject, l.MemoryBytes, l.StackBytes).Text())
 }
 
 func (p *process) readReady(timeout time.Duration) error {

@@ -198,7 +198,7 @@ func (resp *response) append(b []byte) []byte {
 	b = wire.AppendBool(b, resp.failure != nil)
 	if f := resp.failure; f != nil {
 		b = wire.AppendString(b, f.Kind)
-		b = wire.AppendString(b, f.Message)
+		b = wire.AppendString(b, f.Text())
 		b = frame.AppendStrings(b, f.Stack)
 		b = wire.AppendBool(b, f.Permanent)
 		b = appendItemNames(frame.AppendStrings(b, resp.neededImports), resp.neededValues)

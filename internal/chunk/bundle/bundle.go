@@ -12,6 +12,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"farm/internal/text/advice"
 )
 
 // Limits of a bundle.
@@ -54,14 +56,14 @@ type Entry struct {
 // CheckName returns an error if a bundle cannot contain the name.
 func CheckName(name string) error {
 	if len(name) > MaxNameBytes {
-		return fmt.Errorf("the file name %.100q… has %d bytes; the limit is %d", name, len(name), MaxNameBytes)
+		return advice.Add(fmt.Errorf("the file name %.100q… has %d bytes", name, len(name)), fmt.Sprint("the limit is ", MaxNameBytes))
 	}
 	for part := range strings.SplitSeq(name, "/") {
 		switch {
 		case part == "" || part == "." || part == ".." || strings.IndexByte(part, 0) >= 0:
 			return fmt.Errorf(`invalid file name %q: it must be a relative path without NUL and without the parts "", "." and ".."`, name)
 		case len(part) > MaxPartBytes:
-			return fmt.Errorf("a part of the file name %q has %d bytes; the limit is %d", name, len(part), MaxPartBytes)
+			return advice.Add(fmt.Errorf("a part of the file name %q has %d bytes", name, len(part)), fmt.Sprint("the limit is ", MaxPartBytes))
 		}
 	}
 	return nil
@@ -147,7 +149,7 @@ func (x *Index) Add(e Entry) error {
 }
 
 func limitError(name string, limit int, unit string) error {
-	return fmt.Errorf("%w: with %q there are more than %d %s; keep such data in a granted folder", ErrLimit, name, limit, unit)
+	return advice.Add(fmt.Errorf("%w: with %q there are more than %d %s", ErrLimit, name, limit, unit), "keep such data in a granted folder")
 }
 
 // Entries returns the entries in the order of the bundle.
@@ -178,5 +180,6 @@ func CheckApart(input, shared []Entry) error {
 }
 
 func clashError(input, shared string) error {
-	return fmt.Errorf("the input file %q and the shared file %q need the same place in the task's folder; rename one, or leave one out", input, shared)
+	return advice.Add(fmt.Errorf("the input file %q and the shared file %q need the same place in the task's folder", input, shared),
+		"rename one, or leave one out")
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"farm/internal/text/advice"
 )
 
 // Limits of a command line and of its variables.
@@ -46,13 +48,14 @@ func checkAll(what string, texts []string, most int) error {
 		total += len(s) + 1
 		switch {
 		case len(s) > MaxArg:
-			return fmt.Errorf("the %s %.32q… is %w: it has %d bytes, and the limit is %d; pass large data in a file", what, s, ErrLimit, len(s), MaxArg)
+			return advice.Add(fmt.Errorf("the %s %.32q… is %w: it has %d bytes, and the limit is %d", what, s, ErrLimit, len(s), MaxArg),
+				"pass large data in a file")
 		case total > most:
-			return fmt.Errorf("the %ss are %w: the limit is %d bytes in total; pass large data in a file", what, ErrLimit, most)
+			return advice.Add(fmt.Errorf("the %ss are %w: the limit is %d bytes in total", what, ErrLimit, most), "pass large data in a file")
 		case strings.IndexByte(s, 0) >= 0:
-			return fmt.Errorf("the %s %.64q contains a NUL byte, which no program can receive; pass binary data in a file", what, s)
+			return advice.Add(fmt.Errorf("the %s %.64q contains a NUL byte, which no program can receive", what, s), "pass binary data in a file")
 		case !utf8.ValidString(s):
-			return fmt.Errorf("the %s %.64q is not valid UTF-8; convert it, or pass binary data in a file", what, s)
+			return advice.Add(fmt.Errorf("the %s %.64q is not valid UTF-8", what, s), "convert it, or pass binary data in a file")
 		}
 	}
 	return nil

@@ -58,7 +58,7 @@ type execution struct {
 // taskError is an error for which the attempt fails, instead of going back to the farm.
 type taskError struct{ *outcome.Failure }
 
-func (c taskError) Error() string { return c.Message }
+func (c taskError) Error() string { return c.Text() }
 
 // Start implements agent.Execution.
 func (x *execution) Start(a *attempts.Attempt) {
@@ -118,7 +118,7 @@ func (x *execution) run() {
 func (x *execution) runInFolder() (none attempts.Report, err error) {
 	a := x.attempt
 	if err := cmp.Or(argv.Check(a.Work.Argv), argv.CheckEnv(a.Work.Env)); err != nil {
-		return none, taskError{&outcome.Failure{Kind: outcome.Invalid, Message: err.Error(), Permanent: true}}
+		return none, taskError{outcome.FailureOf(outcome.Invalid, err, true)}
 	}
 	grants, err := x.cfg.Grants.Select(a.Assign.Grants)
 	if err != nil {
@@ -235,8 +235,8 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 	return tree, output, nil
 }
 
-var errTooMuchOutput = taskError{&outcome.Failure{Kind: outcome.Limit, Permanent: true, Message: "standard output is over the limit of " +
-	outcome.FormatSize(argv.MaxOutput) + "; let the command write a file, and get that with --out-dir"}}
+var errTooMuchOutput = taskError{&outcome.Failure{Kind: outcome.Limit, Permanent: true,
+	Message: "standard output is over the limit of " + outcome.FormatSize(argv.MaxOutput), Advice: "let the command write a file, and get that with --out-dir"}}
 
 // observe receives all output of the command.
 func (x *execution) observe(stderr bool, data []byte) {
@@ -256,7 +256,7 @@ func (x *execution) checkExit(exit sandbox.Exit) error {
 	case errors.Is(exit.Exceeded, sandbox.ErrMemory) && x.grant.Memory > 0:
 		return taskError{outcome.OutOfMemory(x.grant.Memory)}
 	case errors.Is(exit.Exceeded, sandbox.ErrMemory):
-		return taskError{&outcome.Failure{Kind: outcome.Memory, Message: "out of memory; state what the command needs with --memory"}}
+		return taskError{&outcome.Failure{Kind: outcome.Memory, Message: "out of memory", Advice: "state what the command needs with --memory"}}
 	case exit.Exceeded != nil:
 		return taskError{&outcome.Failure{Kind: outcome.Limit, Message: exit.Exceeded.Error()}}
 	case exit.Signal != 0:
@@ -298,26 +298,22 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 	default:
 		advice = e.Err.Error()
 	}
-	return taskError{&outcome.Failure{Kind: outcome.Exit, Message: fmt.Sprintf("cannot start %.200q; %s", name, advice)}}
+	return taskError{&outcome.Failure{Kind: outcome.Exit, Message: fmt.Sprintf("cannot start %.200q", name), Advice: advice}}
 }
 
 // failureOf returns the failure for an error, or nil if the task is not to blame.
 func (x *execution) failureOf(err error) *outcome.Failure {
 	var f outcome.Failure
 	if e, ok := errors.AsType[*workdir.TaskError](err); ok {
-		f = outcome.Failure{Kind: outcome.Limit, Message: e.Error(), Permanent: e.Permanent}
+		f = *outcome.FailureOf(outcome.Limit, e, e.Permanent)
 	} else if c, ok := errors.AsType[taskError](err); ok {
 		f = *c.Failure
 	} else {
 		return nil
 	}
 	if f.Kind != outcome.Cancelled {
-		cause, advice, hasAdvice := strings.Cut(f.Message, "; ")
-		f.Message = cause + " on worker " + x.cfg.Worker
-		if hasAdvice {
-			f.Message += "; " + advice
-		}
-		f.Message += x.lastErrors.Text()
+		f.Message += " on worker " + x.cfg.Worker
+		f.Message, f.Advice = f.Text()+x.lastErrors.Text(), ""
 	}
 	return &f
 }

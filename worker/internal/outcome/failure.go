@@ -10,6 +10,7 @@ import (
 	"farm/api"
 	"farm/internal/resources"
 	"farm/internal/text"
+	"farm/internal/text/advice"
 )
 
 // Causes of failures, as in api.TaskError.Kind.
@@ -49,9 +50,20 @@ const (
 type Failure struct {
 	Kind      string // one of the causes
 	Message   string
+	Advice    string // a remedy, which users read after the message
 	Stack     []string
 	Permanent bool // a retry would fail in the same way
 }
+
+// FailureOf returns the failure for an error, with the advice of that error.
+func FailureOf(kind string, err error, permanent bool) *Failure {
+	f := &Failure{Kind: kind, Permanent: permanent}
+	f.Message, f.Advice = advice.Split(err)
+	return f
+}
+
+// Text returns the message with the advice.
+func (f *Failure) Text() string { return advice.Join(f.Message, f.Advice) }
 
 // Stopped returns the failure of an attempt that the leader has stopped.
 func Stopped() *Failure { return &Failure{Kind: Cancelled, Message: "cancelled"} }
@@ -67,7 +79,7 @@ func OutOfMemory(limit int64) *Failure {
 	if limit%resources.MiB == 0 {
 		size = FormatSize(limit)
 	}
-	return &Failure{Kind: Memory, Message: "out of memory: limit " + size + "; ask for more with --memory"}
+	return &Failure{Kind: Memory, Message: "out of memory: limit " + size, Advice: "ask for more with --memory"}
 }
 
 // FormatSize formats a number of bytes for people.
@@ -90,12 +102,12 @@ func SetEnding(r *api.Complete, f *Failure) {
 		return
 	}
 	r.Ending = endingOf(f)
-	r.Cause = text.Clip(text.Valid(f.Kind+": "+f.Message), MaxCause)
+	r.Cause = text.Clip(text.Valid(f.Kind+": "+f.Text()), MaxCause)
 	if f.Kind == Wait || f.Kind == Incomplete { // only a leader that does not know these endings keeps the outcome
 		r.Outcome = &api.Outcome{Error: text.TaskError(Invalid, api.NoTransactions, nil)}
 		return
 	}
-	r.Outcome.Error = text.TaskError(f.Kind, text.Clip(f.Message, maxErrorLen), stackLines(f.Stack))
+	r.Outcome.Error = text.TaskError(f.Kind, text.Clip(f.Text(), maxErrorLen), stackLines(f.Stack))
 }
 
 // stackLines shortens a stack for a report.

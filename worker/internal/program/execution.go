@@ -154,7 +154,7 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 		return outcome.Stopped()
 	}
 	if e, ok := errors.AsType[*workdir.TaskError](err); ok {
-		return &outcome.Failure{Kind: outcome.Limit, Message: e.Error(), Permanent: e.Permanent}
+		return outcome.FailureOf(outcome.Limit, e, e.Permanent)
 	}
 	if e, ok := errors.AsType[*sandbox.StartError](err); ok && blamesProgram(e.Err) {
 		return &outcome.Failure{Kind: outcome.Crash, Message: fmt.Sprintf("the program cannot start on linux/%s: %v", runtime.GOARCH, e.Err), Permanent: true}

@@ -22,6 +22,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
+	"farm/internal/text/advice"
 )
 
 const (
@@ -136,7 +137,8 @@ func (d *Dir) Executable(ctx context.Context, m *api.Manifest) (*Cached, error) 
 // get returns the file of a value. Concurrent callers share one download.
 func (c *cache) get(ctx context.Context, m *api.Manifest) (*Cached, error) {
 	if m.GetSize() == 0 || m.Size > bundle.MaxSize {
-		return nil, &TaskError{fmt.Errorf("an attachment has %d bytes; it must have 1 to %d", m.GetSize(), bundle.MaxSize), true}
+		err := fmt.Errorf("an attachment has %d bytes", m.GetSize())
+		return nil, &TaskError{advice.Add(err, fmt.Sprint("it must have 1 to ", bundle.MaxSize)), true}
 	}
 	key, size := keyOf(m), int64(m.Size)
 	c.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -91,7 +92,7 @@ func (c *collector) find(folder openFolder, prefix string) (empty bool, err erro
 	err = folder.each(func(base string) error {
 		empty = false
 		if len(c.found) > bundle.MaxFiles {
-			return taskErrorf("cannot keep the created files: there are more than %d; keep such data in a granted folder", bundle.MaxFiles)
+			return advisedError(fmt.Errorf("cannot keep the created files: there are more than %d", bundle.MaxFiles), "keep such data in a granted folder")
 		}
 		if err := c.ctx.Err(); err != nil {
 			return err
@@ -141,8 +142,8 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 	case c.links[name] != "":
 		return nil
 	}
-	return taskErrorf("cannot keep %q, because it is %s; create only regular files and folders, and put other things into $TMPDIR",
-		name, bundle.Describe(s.fileType()))
+	return advisedError(fmt.Errorf("cannot keep %q, because it is %s", name, bundle.Describe(s.fileType())),
+		"create only regular files and folders, and put other things into $TMPDIR")
 }
 
 // changedWhileRead returns the error of the task for a file that is not as it was listed. It keeps an err that no
@@ -151,7 +152,7 @@ func changedWhileRead(name string, err error) error {
 	if errno, ok := errors.AsType[unix.Errno](err); ok && !slices.Contains([]unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.EACCES, unix.ENXIO}, errno) {
 		return err
 	}
-	return taskErrorf("%q changed after the end of the call; finish all writing before the call returns", name)
+	return advisedError(fmt.Errorf("%q changed after the end of the call", name), "finish all writing before the call returns")
 }
 
 // spool writes the bundle into a file without a name, which the report keeps open.

@@ -17,6 +17,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/bundle"
+	"farm/internal/text/advice"
 )
 
 // Contents lists the files and links that a call finds in its folder.
@@ -179,7 +180,7 @@ func (f *Folder) placeLinks(links map[string]string) error {
 	f.links = links
 	for _, name := range slices.Sorted(maps.Keys(links)) {
 		if f.placedAt(name) != nil {
-			return &TaskError{fmt.Errorf("the granted folder %q has the same name as a file or folder of the task; rename one", name), true}
+			return &TaskError{advice.Add(fmt.Errorf("the granted folder %q has the same name as a file or folder of the task", name), "rename one"), true}
 		}
 		if err := os.Symlink(links[name], f.path+"/"+name); err != nil {
 			return err

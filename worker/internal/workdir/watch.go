@@ -2,6 +2,7 @@ package workdir
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -106,8 +107,8 @@ func (w *watch) check(now time.Time) error {
 	case w.used > d.cfg.FolderBytes:
 		return taskErrorf("the task has written more than %d MiB into its folder, which is the limit of this worker (--folder-size)", d.cfg.FolderBytes>>20)
 	case disk.low() && largest && w.used >= blameBytes && w.used > before:
-		return taskErrorf("the task has written %d MiB into its folder, and the worker's disk has only %d MiB left; write less, or give the worker a larger --work-dir",
-			w.used>>20, disk.free>>20)
+		return advisedError(fmt.Errorf("the task has written %d MiB into its folder, and the worker's disk has only %d MiB left", w.used>>20, disk.free>>20),
+			"write less, or give the worker a larger --work-dir")
 	}
 	return nil
 }

@@ -28,6 +28,7 @@ import (
 
 	"farm/api"
 	"farm/internal/agent/attempts"
+	"farm/internal/text/advice"
 )
 
 // Defaults of Config, in bytes.
@@ -200,4 +201,9 @@ func (e *TaskError) Unwrap() error { return e.Err }
 
 func taskErrorf(format string, args ...any) error {
 	return &TaskError{Err: fmt.Errorf(format, args...)}
+}
+
+// advisedError returns an error of the task with a remedy.
+func advisedError(cause error, remedy string) error {
+	return &TaskError{Err: advice.Add(cause, remedy)}
 }
