@@ -105,14 +105,14 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 	log.Info("this worker runs more than cells", "allow", cfg.Allow.Kinds, "grants", cfg.Allow.Grants, "folder", dirConfig.Path)
 	l := cfg.Limits
 	if slices.Contains(allowed.kinds, kinds.Program) {
-		w.agent.Add(program.New(w.agent, program.Config{Log: log, Slots: cfg.Slots, Dir: w.dir, Grants: allowed.grants,
-			FileBytes: cmp.Or(cfg.Allow.FolderBytes, workdir.DefaultFolderBytes), Stored: w.cells.stored(), Budget: w.cells.responseMemory,
-			Limits: program.Limits{MemoryBytes: l.MemoryBytes, StackBytes: l.StackBytes, RecycleBytes: l.RecycleBytes, Timeout: l.Timeout, StartTimeout: l.StartTimeout}}))
+		w.agent.Add(program.New(w.cells.Shared, program.Config{Slots: cfg.Slots, Dir: w.dir, Grants: allowed.grants,
+			FileBytes: cmp.Or(cfg.Allow.FolderBytes, workdir.DefaultFolderBytes),
+			Limits:    program.Limits{MemoryBytes: l.MemoryBytes, StackBytes: l.StackBytes, RecycleBytes: l.RecycleBytes, Timeout: l.Timeout, StartTimeout: l.StartTimeout}}))
 	}
 	if slices.Contains(allowed.kinds, kinds.Command) {
 		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}})
-		w.agent.Add(command.New(w.agent, command.Config{Worker: cfg.ID, HasGPUs: len(cfg.offer().Units["gpu"]) > 0, Log: log, Dir: w.dir,
-			Grants: allowed.grants, Commands: w.commands, Stored: w.cells.stored(), Budget: w.cells.responseMemory}))
+		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, HasGPUs: len(cfg.offer().Units["gpu"]) > 0, Dir: w.dir,
+			Grants: allowed.grants, Commands: w.commands}))
 	}
 	return nil
 }
@@ -126,6 +126,6 @@ func (w *Worker) closeAllowed() {
 		return
 	}
 	if err := w.dir.Close(); err != nil {
-		w.cells.log.Warn("cannot remove the folders of tasks", "error", err)
+		w.cells.Log.Warn("cannot remove the folders of tasks", "error", err)
 	}
 }

@@ -102,7 +102,7 @@ func (e *cellExecutor) fetchResult(ctx context.Context, p *process, task string,
 		if reason := p.link.End(); reason != subprocess.NotInterrupted {
 			return nil, result{interruption: reason}
 		}
-		e.log.Warn("cannot fetch a large result that a task needs; retrying", "task", task, "error", err, "retry_in", delay)
+		e.Log.Warn("cannot fetch a large result that a task needs; retrying", "task", task, "error", err, "retry_in", delay)
 		if !agent.WaitAndDouble(ctx, &delay) {
 			return nil, result{interruption: subprocess.TimedOut}
 		}

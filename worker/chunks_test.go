@@ -296,7 +296,7 @@ func TestResponseMemory(t *testing.T) {
 	l.await("the other report", func() bool { return len(l.completes) == 2 })
 	l.send(settled(l.soFar().completes[1].Task, 1))
 	l.awaitStats("answers to all reports", func(s Stats) bool { return s.Unsettled == 0 })
-	if free := l.w.cells.responseMemory.Free(); free != 3<<20 {
+	if free := l.w.cells.Budget.Free(); free != 3<<20 {
 		t.Errorf("%d bytes of room are free", free)
 	}
 }

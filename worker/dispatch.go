@@ -3,12 +3,12 @@ package worker
 import (
 	"hash/maphash"
 	"maps"
-	"time"
 
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
 	"farm/internal/taskopts/batches"
 	"farm/internal/work/kinds"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
@@ -108,7 +108,8 @@ func declarationsHash(a *attempts.Attempt) uint64 {
 // Start implements agent.Execution. It sends an attempt to an idle child.
 func (c *child) Start(a *attempts.Attempt) {
 	e := c.executor
-	req := newRequest(a)
+	e.Begin(&c.attempt, a, c)
+	req := newRequest(&c.attempt)
 	if a.Namespace == nil {
 		c.namespace = nil
 		req.mode = loadAll
@@ -118,16 +119,13 @@ func (c *child) Start(a *attempts.Attempt) {
 	}
 	e.lastUse++
 	c.busy, c.lastUse = true, e.lastUse
-	grant := e.agent.Granted(a)
+	grant := c.attempt.Grant
 	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
 	c.limit = c.process.sizeLimit(req.allotment, e.cfg.Limits)
-	if grant.Memory > 0 {
-		e.withMemory++
-	}
 	e.freeBookedMemory()
 	c.process.meter.Begin()
-	c.countedCPU = c.process.meter.CPU()
-	cr := &childRequest{attempt: a, request: req, timeout: e.timeout(a), limit: c.limit, cpuBefore: c.countedCPU}
+	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), limit: c.limit, cpuBefore: c.process.meter.CPU()}
+	c.attempt.Watch(c, c.process.output, cr.cpuBefore)
 	if a.Namespace != nil {
 		cr.namespaceBytes = a.Namespace.ItemBytes
 	}
@@ -163,13 +161,6 @@ func (e *cellExecutor) loadInto(req *request, ns *attempts.CachedNamespace, c *c
 	c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
 }
 
-func (e *cellExecutor) timeout(a *attempts.Attempt) time.Duration {
-	if t := time.Duration(a.Assign.Timeout); t > 0 {
-		return t
-	}
-	return e.cfg.Limits.Timeout
-}
-
 // putItem adds an item to a map, which can be nil, and returns the map.
 func putItem[V any](m map[string]V, key string, value V) map[string]V {
 	if m == nil {
@@ -180,8 +171,8 @@ func putItem[V any](m map[string]V, key string, value V) map[string]V {
 }
 
 // newRequest returns the request that makes a child run the attempt, without the namespace.
-func newRequest(a *attempts.Attempt) *request {
-	req := &request{task: a.Task, attempt: a.Number, job: a.Assign.Job}
+func newRequest(a *runner.Attempt) *request {
+	req := &request{task: a.Task, attempt: a.NumberForCode(), job: a.Assign.Job}
 	if a.Namespace != nil {
 		req.namespace = a.Namespace.Name
 	}
@@ -190,7 +181,6 @@ func newRequest(a *attempts.Attempt) *request {
 	}
 	wk := a.Work
 	req.args, req.files, req.trial = wk.Args, wk.Files, batches.IsTrial(wk, a.Number)
-	req.attempt -= min(wk.DividedAfter, a.Number-1) // attempts with other inputs do not count for the code
 	for _, d := range a.Assign.After {
 		if d.ResultType != "" {
 			req.resultTypes = putItem(req.resultTypes, d.Task, d.ResultType)

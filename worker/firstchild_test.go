@@ -10,8 +10,8 @@ func TestChildThatIsNotReady(t *testing.T) {
 	l := start(t, func(c *Setup) { c.Command, c.Limits.StartTimeout = []string{"/bin/sleep", "3600"}, time.Hour })
 	cells, starting := l.w.cells, 0
 	l.awaitStats("the start of a child", func(Stats) bool {
-		cells.agent.Lock()
-		defer cells.agent.Unlock()
+		cells.Agent.Lock()
+		defer cells.Agent.Unlock()
 		starting = cells.starting
 		return starting > 0 && len(cells.startTokens) == 0
 	})

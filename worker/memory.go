@@ -108,7 +108,7 @@ func (e *cellExecutor) makeRoom() {
 // freeBookedMemory ends the largest idle children until the others fit into the memory that no attempt has
 // booked. It does nothing unless a running attempt has asked for memory. The caller must hold the lock.
 func (e *cellExecutor) freeBookedMemory() {
-	for e.withMemory > 0 {
+	for e.MemoryIsBooked() {
 		var largest *child
 		var held, most int64
 		for _, c := range e.children {
@@ -121,7 +121,7 @@ func (e *cellExecutor) freeBookedMemory() {
 				largest, most = c, n
 			}
 		}
-		if largest == nil || held <= e.agent.FreeMemory() {
+		if largest == nil || held <= e.Agent.FreeMemory() {
 			return
 		}
 		e.retire(largest)

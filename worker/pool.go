@@ -6,18 +6,19 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
 	"farm/internal/agent/attempts"
 	"farm/internal/sandbox/confine"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
 // child is a child process in the pool. The agent's lock guards all fields except executor,
-// process and requests.
+// process, requests and attempt.
 type child struct {
 	executor *cellExecutor
 	process  *process
 	requests chan *childRequest // contains at most one; closed when the child must end
+	attempt  runner.Attempt     // the running one; it is a part of the child, so that it needs no allocation
 
 	busy             bool
 	retired          bool
@@ -27,7 +28,6 @@ type child struct {
 	namespace        *attempts.CachedNamespace // the namespace that it holds, nil if none
 	contentID        uint64
 	limit            subprocess.Size // of its running attempt
-	countedCPU       time.Duration   // its processor time up to which the use of the worker has it
 }
 
 const (
@@ -43,7 +43,7 @@ const (
 
 // startSpares starts children until spareChildren are unused. The caller must hold the lock.
 func (e *cellExecutor) startSpares() {
-	if e.closing || time.Now().Before(e.retryAt) {
+	if e.Closing() || time.Now().Before(e.retryAt) {
 		return
 	}
 	unused := e.starting
@@ -70,7 +70,7 @@ func (e *cellExecutor) startChildren(ctx context.Context) {
 	runtime.LockOSThread()
 	thread, err := confine.EnterThread(e.cfg.Command[0])
 	if err != nil {
-		e.log.Warn("the system lacks a measure that confines the processes of cells", "error", err)
+		e.Log.Warn("the system lacks a measure that confines the processes of cells", "error", err)
 	}
 	defer thread.Close()
 	for {
@@ -85,7 +85,7 @@ func (e *cellExecutor) startChildren(ctx context.Context) {
 			e.startFailed(err)
 			continue
 		}
-		p.responseMemory = e.responseMemory
+		p.responseMemory = e.Budget
 		e.childLoops.Go(func() { e.serveChild(p) })
 	}
 }
@@ -101,7 +101,7 @@ func (e *cellExecutor) serveChild(p *process) {
 		return
 	}
 	c := &child{executor: e, process: p, requests: make(chan *childRequest, 1)}
-	e.agent.Lock()
+	e.Agent.Lock()
 	e.starting--
 	e.retryAt = time.Time{}
 	e.stats.Started++
@@ -109,13 +109,13 @@ func (e *cellExecutor) serveChild(p *process) {
 		e.setIsolation(p.denied)
 	}
 	e.children = append(e.children, c)
-	if e.closing {
+	if e.Closing() {
 		e.retire(c)
 	} else {
-		e.agent.Dispatch()
+		e.Agent.Dispatch()
 		e.startSpares()
 	}
-	e.agent.Unlock()
+	e.Agent.Unlock()
 	e.runAttempts(c)
 }
 
@@ -125,29 +125,29 @@ func (e *cellExecutor) serveChild(p *process) {
 func (e *cellExecutor) setIsolation(denied []string) {
 	e.isolation = confine.Level(denied)
 	if len(denied) == 0 {
-		e.log.Info("the processes of cells are confined", "isolation", e.isolation)
+		e.Log.Info("the processes of cells are confined", "isolation", e.isolation)
 	} else {
-		e.log.Warn("the processes of cells are not fully confined", "isolation", e.isolation, "denied", denied)
+		e.Log.Warn("the processes of cells are not fully confined", "isolation", e.isolation, "denied", denied)
 	}
-	e.agent.SetIsolation(e.isolation)
+	e.Agent.SetIsolation(e.isolation)
 }
 
 // startFailed delays the next start of a child. If no children are left, it returns the
 // waiting attempts.
 func (e *cellExecutor) startFailed(err error) {
-	e.agent.Lock()
-	defer e.agent.Unlock()
+	e.Agent.Lock()
+	defer e.Agent.Unlock()
 	e.starting--
 	e.retryAt = time.Now().Add(restartDelay)
 	if e.runContext.Err() != nil {
 		return
 	}
 	if len(e.children) > 0 || e.starting > 0 {
-		e.log.Warn("cannot start another process for cells; retrying", "error", err, "retry_in", restartDelay)
+		e.Log.Warn("cannot start another process for cells; retrying", "error", err, "retry_in", restartDelay)
 		return
 	}
-	e.log.Error("cannot start any process for cells, so this worker runs nothing; retrying", "error", err, "retry_in", restartDelay)
-	e.agent.ReturnWaiting()
+	e.Log.Error("cannot start any process for cells, so this worker runs nothing; retrying", "error", err, "retry_in", restartDelay)
+	e.Agent.ReturnWaiting()
 }
 
 // runAttempts runs the requested attempts in a child until the child is retired.
@@ -155,11 +155,10 @@ func (e *cellExecutor) runAttempts(c *child) {
 	p := c.process
 	for cr := range c.requests {
 		a := cr.attempt
-		p.output.Begin(subprocess.OutputOf(e.agent, a))
+		p.output.Begin(subprocess.OutputOf(e.Agent, a.Attempt))
 		res := e.runAttempt(p, cr)
-		var out attemptOutput
-		out.stdout, out.stderr = p.output.End(res.death != nil)
-		out.usage = p.measure(cr)
+		a.Stdout, a.Stderr = p.output.End(res.death != nil)
+		a.Usage = p.measure(cr)
 		res.exceeded = p.meter.Exceeded()
 		c.attempts++
 		switch {
@@ -170,7 +169,7 @@ func (e *cellExecutor) runAttempts(c *child) {
 		case c.attempts%memoryCheckInterval == 0 && p.meter.Size().Resident > e.cfg.Limits.RecycleBytes:
 			res.response.retireChild = true
 		}
-		e.finish(c, cr, res, out)
+		e.finish(c, cr, res)
 	}
 	p.kill()
 	p.close()
@@ -182,12 +181,8 @@ func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
 	if f := p.limit(p.kernelLimit(cr.request.allotment, e.cfg.Limits)); f != nil {
 		return result{response: &response{failure: f, retireChild: true}}
 	}
-	exchange := func() result {
-		return p.exchange(cr.request, cr.timeout, func(done, total int64) {
-			e.agent.Progress(&api.Progress{Task: a.Task, Attempt: a.Number, Done: done, Total: total})
-		})
-	}
-	p.checkpoints = subprocess.Relay{Agent: e.agent, Attempt: a}
+	exchange := func() result { return p.exchange(cr.request, cr.timeout, a.SendProgress) }
+	p.checkpoints = subprocess.Relay{Agent: e.Agent, Attempt: a.Attempt}
 	defer func() { p.checkpoints = subprocess.Relay{} }()
 	switch res, ready := e.fetchInputs(p, cr); {
 	case !ready:
@@ -213,11 +208,8 @@ func (e *cellExecutor) retire(c *child) {
 	close(c.requests)
 }
 
-// killChildren ends all children. The agent has discarded their attempts.
-func (e *cellExecutor) killChildren() {
-	e.agent.Lock()
-	defer e.agent.Unlock()
-	e.closing = true
+// retireAll ends all children, the busy ones after their discarded attempts. The caller must hold the lock.
+func (e *cellExecutor) retireAll() {
 	for _, c := range slices.Clone(e.children) {
 		e.retire(c)
 	}

@@ -130,9 +130,9 @@ type result struct {
 
 // exchange sends a request and waits for the response. If there is none within the timeout,
 // the child must stop within the grace period. Until then, exchange calls progress for each
-// report of progress. A child that received the request but did not respond is dead when
+// frame of progress. A child that received the request but did not respond is dead when
 // exchange returns.
-func (p *process) exchange(req *request, timeout time.Duration, progress func(done, total int64)) (res result) {
+func (p *process) exchange(req *request, timeout time.Duration, progress func(body []byte) error) (res result) {
 	b, err := frame.End(req.append(frame.Start(p.buf[:0], frameRequest)))
 	if err != nil {
 		return result{response: &response{failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
@@ -178,7 +178,7 @@ func (p *process) requestStop() {
 }
 
 // awaitResponse reads frames up to the response.
-func (p *process) awaitResponse(progress func(done, total int64)) (*response, error) {
+func (p *process) awaitResponse(progress func(body []byte) error) (*response, error) {
 	for {
 		t, body, reserved, err := p.link.Read(p.maxResponse, p.responseMemory)
 		if err != nil {
@@ -201,12 +201,9 @@ func (p *process) awaitResponse(progress func(done, total int64)) (*response, er
 				return nil, err
 			}
 		case frameProgress:
-			r := wire.NewReader(body)
-			done, total := r.Int(), r.Int()
-			if err := r.Done(); err != nil {
+			if err := progress(body); err != nil {
 				return nil, err
 			}
-			progress(done, total)
 		default:
 			return nil, frame.ErrInvalid
 		}

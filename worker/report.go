@@ -11,9 +11,9 @@ import (
 
 	"farm/api"
 	"farm/internal/agent/attempts"
-	"farm/internal/taskopts"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
@@ -26,45 +26,32 @@ const (
 // cellSubject names the code of a child in errors.
 const cellSubject = "the cell"
 
-// stored returns what the farm stores of an outcome.
-func (e *cellExecutor) stored() outcome.Limits {
-	return outcome.Limits{OutputBytes: e.cfg.Limits.OutputBytes, Chunks: e.cfg.Parts != nil, LargeResults: e.cfg.LargeResults}
-}
-
-// attemptOutput is the output of an attempt, and what it has used.
-type attemptOutput struct {
-	stdout, stderr subprocess.Capture
-	usage          *api.Usage
-}
-
 // finish handles the result of an attempt: it reports the attempt and makes the child
 // available again.
-func (e *cellExecutor) finish(c *child, cr *childRequest, res result, out attemptOutput) {
+func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	a := cr.attempt
-	report := e.buildReport(a, res, out)
-	e.agent.Lock()
-	defer e.agent.Unlock()
+	report := e.buildReport(a, res)
+	e.Agent.Lock()
+	defer e.Agent.Unlock()
 	c.process.link.Reset()
 	c.busy = false
-	c.countCPU(cr.cpuBefore + time.Duration(out.usage.Cpu))
-	if cr.request.allotment.memory > 0 {
-		e.withMemory--
-	}
+	a.Unwatch(cr.cpuBefore + time.Duration(a.Usage.Cpu))
 	if res.death != nil || res.response != nil && res.response.retireChild || c.process.meter.Exceeded() {
 		e.retire(c)
 	}
 	if res.unsent && res.interruption == subprocess.NotInterrupted && a.State == attempts.Running {
-		e.agent.Unstart(a) // the child had died while it was idle, and the attempt must not fail for that
+		a.Unstart() // the child had died while it was idle, and the attempt must not fail for that
 	} else {
 		e.report(c, a, report, res)
 	}
-	e.agent.Dispatch()
+	c.attempt = runner.Attempt{} // an idle child keeps no output
+	e.Agent.Dispatch()
 	e.startSpares()
 }
 
 // report passes the report of an attempt on, and records the namespace that the child then
 // holds.
-func (e *cellExecutor) report(c *child, a *attempts.Attempt, r attempts.Report, res result) {
+func (e *cellExecutor) report(c *child, a *runner.Attempt, r attempts.Report, res result) {
 	succeeded := r.Ending == api.Ending_SUCCESS
 	switch {
 	case a.State == attempts.Removed, r.Ending == api.Ending_BLOCKED, r.Ending == api.Ending_INCOMPLETE:
@@ -76,7 +63,7 @@ func (e *cellExecutor) report(c *child, a *attempts.Attempt, r attempts.Report, 
 	if a.State == attempts.Removed || succeededInChild(res) && !succeeded {
 		c.namespace = nil // the child holds changes that the namespace does not get
 	}
-	e.agent.Finish(a, r)
+	a.End(r)
 	if ns := a.Namespace; succeeded && ns != nil && c.namespace == ns {
 		c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
 	}
@@ -85,51 +72,48 @@ func (e *cellExecutor) report(c *child, a *attempts.Attempt, r attempts.Report, 
 func succeededInChild(res result) bool { return res.response != nil && res.response.failure == nil }
 
 // buildReport returns the report of an attempt. It must be called without the lock.
-func (e *cellExecutor) buildReport(a *attempts.Attempt, res result, out attemptOutput) attempts.Report {
-	r := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started)), Usage: out.usage}
-	r.Outcome = subprocess.OutcomeOf(out.stdout, out.stderr)
+func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Report {
+	r := a.NewReport()
 	f := e.failureOf(a, res)
 	switch {
 	case f == nil:
-		f = e.fillSuccess(r, a.Assign, res.response)
+		f = e.fillSuccess(r, a, res.response)
 	case res.response != nil && f == res.response.failure:
-		e.stored().FillPartial(r.Outcome, &res.response.results)
+		e.Stored.FillPartial(r.Outcome, &res.response.results)
 	}
-	chunks := e.stored().Seal(r, a.Assign, f)
-	chunks = append(chunks, e.addAccess(r, a.Shared, res.response)...)
+	if res.response != nil {
+		a.Reserved = res.response.reservedBytes
+	}
+	report := a.Seal(r, f)
+	report.Chunks = append(report.Chunks, e.addAccess(r, a.Shared, res.response)...)
 	addCondition(r, res.response)
-	report := attempts.Report{Complete: r, Chunks: chunks}
-	if res.response != nil && res.response.reservedBytes > 0 {
-		n := res.response.reservedBytes
-		report.Release = func() { e.responseMemory.Release(n) }
-	}
 	switch {
 	case a.Namespace == nil:
 		r.Put, r.Delete = nil, nil
 	case r.Ending == api.Ending_SUCCESS:
 		report.Changes = attempts.ItemDelta(res.response.delta)
 		if e.cfg.Parts != nil {
-			e.agent.Lock()
+			e.Agent.Lock()
 			smallBytes := a.Namespace.SmallBytes
-			e.agent.Unlock()
-			report.Chunks = append(chunks, chunkLargeItems(r.Put, smallBytes)...)
+			e.Agent.Unlock()
+			report.Chunks = append(report.Chunks, chunkLargeItems(r.Put, smallBytes)...)
 		}
 	}
 	return report
 }
 
 // failureOf returns the reason why the attempt failed, or nil if it succeeded.
-func (e *cellExecutor) failureOf(a *attempts.Attempt, res result) *outcome.Failure {
+func (e *cellExecutor) failureOf(a *runner.Attempt, res result) *outcome.Failure {
 	memory := cmp.Or(a.Assign.GetResources().GetMemory(), e.cfg.Limits.MemoryBytes)
 	switch {
 	case res.exceeded && res.interruption != subprocess.Stopped:
 		return outcome.OutOfMemory(memory)
 	case succeededInChild(res):
-		return e.checkLevel(a)
+		return e.checkLevel(a.Attempt)
 	case res.interruption == subprocess.Stopped:
 		return outcome.Stopped()
 	case res.interruption == subprocess.TimedOut:
-		return outcome.TimedOut(e.timeout(a))
+		return outcome.TimedOut(a.Timeout(e.cfg.Limits.Timeout))
 	case res.death != nil:
 		return res.death.Describe(cellSubject, memory, e.cfg.Limits.StackBytes)
 	case res.response == nil:
@@ -142,23 +126,22 @@ func (e *cellExecutor) failureOf(a *attempts.Attempt, res result) *outcome.Failu
 
 // fillSuccess adds the results of a successful attempt to its report. It returns a failure
 // if they exceed a limit.
-func (e *cellExecutor) fillSuccess(r *api.Complete, assign *api.Assign, resp *response) *outcome.Failure {
+func (e *cellExecutor) fillSuccess(r *api.Complete, a *runner.Attempt, resp *response) *outcome.Failure {
 	o := r.Outcome
 	o.Value, o.Type = resp.value, resp.valueType
 	o.ValueMissing, o.ValueShown = resp.valueMissing, resp.valueShown
-	if f := e.stored().FillResults(o, &resp.results); f != nil {
+	if f := e.Stored.FillResults(o, &resp.results); f != nil {
 		return f
 	}
-	if f := fillSubmits(r, resp.submitted); f != nil {
+	subtasks, f := decodeSubtasks(resp.submitted)
+	if f != nil {
 		return f
 	}
-	if slices.ContainsFunc(r.Submits, func(s *api.Submit) bool { return s.Work.IsMessage }) && (e.cfg.Messages == nil || !e.cfg.Messages()) {
-		r.Submits = nil
+	if slices.ContainsFunc(subtasks, func(s *api.Submit) bool { return s.Work.IsMessage }) && (e.cfg.Messages == nil || !e.cfg.Messages()) {
 		return &outcome.Failure{Kind: outcome.Invalid, Message: api.NoTransactions, Permanent: true}
 	}
-	if err := taskopts.CheckSubtasks(assign, r.Submits...); err != nil {
-		r.Submits = nil
-		return &outcome.Failure{Kind: outcome.Invalid, Message: err.Error(), Permanent: true}
+	if f := a.AddSubtasks(r, subtasks); f != nil {
+		return f
 	}
 	n := 0
 	for k, v := range resp.delta.Put {
@@ -181,30 +164,29 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, assign *api.Assign, resp *re
 // child that keeps the limits of package namespace stays below it.
 const maxSubmits = namespace.MaxSubmissionBytes + namespace.MaxSubmissions*256
 
-// fillSubmits adds the submitted tasks to the report. It checks the limits again, because
+// decodeSubtasks returns the tasks that a cell has submitted. It checks the limits again, because
 // the worker does not trust the child.
-func fillSubmits(r *api.Complete, submits [][]byte) *outcome.Failure {
+func decodeSubtasks(submits [][]byte) (subtasks []*api.Submit, f *outcome.Failure) {
 	size := 0
 	for _, b := range submits {
 		size += len(b)
 	}
 	if len(submits) > namespace.MaxSubmissions || size > maxSubmits {
-		return &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, namespace.MaxSubmissions, maxSubmits)}
+		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, namespace.MaxSubmissions, maxSubmits)}
 	}
 	for _, b := range submits {
 		s := &api.Submit{}
 		if err := proto.Unmarshal(b, s); err != nil || s.Work == nil {
-			r.Submits = nil
-			return &outcome.Failure{Kind: outcome.Internal, Message: "the worker cannot decode a task that the cell submits"}
+			return nil, &outcome.Failure{Kind: outcome.Internal, Message: "the worker cannot decode a task that the cell submits"}
 		}
-		r.Submits = append(r.Submits, s)
+		subtasks = append(subtasks, s)
 	}
-	return nil
+	return subtasks, nil
 }
 
 // childRequest is an attempt that a child must run.
 type childRequest struct {
-	attempt *attempts.Attempt
+	attempt *runner.Attempt
 	request *request
 	timeout time.Duration
 	limit   subprocess.Size

@@ -64,7 +64,7 @@ func (e *cellExecutor) runShared(p *process, cr *childRequest, exchange func() r
 		if needed != nil || res.interruption != subprocess.NotInterrupted || res.response == nil || len(res.response.neededValues) == 0 {
 			return res
 		}
-		e.responseMemory.Release(res.response.reservedBytes)
+		e.Budget.Release(res.response.reservedBytes)
 		needed = res.response.neededValues
 	}
 }

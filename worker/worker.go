@@ -8,6 +8,8 @@ import (
 	"farm/internal/agent"
 	"farm/internal/leaderstream"
 	"farm/internal/sandbox"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/workdir"
 )
 
@@ -48,7 +50,8 @@ func New(cfg Setup) (*Worker, error) {
 		c.Chunks = crashableParts{cfg.Parts}
 	}
 	w := &Worker{agent: agent.New(c)}
-	w.cells = newCellExecutor(w.agent, cfg, log)
+	stored := outcome.Limits{OutputBytes: l.OutputBytes, Chunks: cfg.Parts != nil, LargeResults: cfg.LargeResults}
+	w.cells = newCellExecutor(runner.Shared{Agent: w.agent, Log: log, Stored: stored, Budget: outcome.NewBudget(l.UnsettledBytes)}, cfg)
 	w.agent.Add(w.cells)
 	if err := w.addAllowed(cfg, allowed, log); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)

@@ -36,7 +36,7 @@ func commonVariables(cfg Config) []string {
 
 // environment returns the variables of the attempt. Those of the task replace farm's own.
 func (x *execution) environment(folder *workdir.Folder) []string {
-	a := x.attempt
+	a := &x.attempt
 	env := append(make([]string, 0, 32), x.common...)
 	env = append(env, "PWD="+folder.Path(), "HOME="+folder.Temp(), "TMPDIR="+folder.Temp(),
 		"FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
@@ -44,17 +44,17 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 		env = append(env, "FARM_JOB="+a.Assign.Job)
 	}
 	for _, name := range threadVariables {
-		env = append(env, name+"="+strconv.Itoa(max(int(x.grant.CPUs), 1)))
+		env = append(env, name+"="+strconv.Itoa(max(int(a.Grant.CPUs), 1)))
 	}
-	if x.grant.Memory > 0 {
-		env = append(env, "FARM_MEMORY="+strconv.FormatInt(x.grant.Memory, 10))
+	if a.Grant.Memory > 0 {
+		env = append(env, "FARM_MEMORY="+strconv.FormatInt(a.Grant.Memory, 10))
 	}
-	for _, name := range slices.Sorted(maps.Keys(x.grant.Units)) {
-		env = append(env, "FARM_RESOURCE_"+strings.Map(inVariable, strings.ToUpper(name))+"="+strings.Join(x.grant.Units[name], ","))
+	for _, name := range slices.Sorted(maps.Keys(a.Grant.Units)) {
+		env = append(env, "FARM_RESOURCE_"+strings.Map(inVariable, strings.ToUpper(name))+"="+strings.Join(a.Grant.Units[name], ","))
 	}
 	if x.cfg.HasGPUs { // an empty list hides the GPUs of other tasks
 		for _, name := range gpuVariables {
-			env = append(env, name+"="+strings.Join(x.grant.Units[gpuResource], ","))
+			env = append(env, name+"="+strings.Join(a.Grant.Units[gpuResource], ","))
 		}
 	}
 	own := len(env)

@@ -5,16 +5,12 @@ package command
 
 import (
 	"context"
-	"log/slog"
-	"sync"
-	"time"
 
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
 	"farm/internal/sandbox"
 	"farm/internal/work/kinds"
-	"farm/worker/internal/outcome"
-	"farm/worker/internal/subprocess"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/workdir"
 )
 
@@ -22,35 +18,22 @@ import (
 type Config struct {
 	Worker   string // ID of the worker, for messages
 	HasGPUs  bool   // the worker offers the resource "gpu"
-	Log      *slog.Logger
 	Dir      *workdir.Dir
 	Grants   sandbox.Grants // all that the worker offers
 	Commands *sandbox.Commands
-	Stored   outcome.Limits
-	Budget   *outcome.Budget // memory for large results, shared with the other executors
 }
 
 // Executor is the agent's executor for commands. It is an agent.Service.
 type Executor struct {
-	agent  *agent.Agent
+	*runner.Base
 	cfg    Config
-	common []string       // variables of all commands
-	busy   sync.WaitGroup // goroutines that run attempts
-
-	// The agent's lock guards the fields below.
-	running   map[*execution]struct{}
-	closing   bool
-	usedCPU   time.Duration // processor time of attempts since usedSince
-	usedSince time.Time
+	common []string // variables of all commands
 }
 
 // New returns an executor. The caller must add it to the agent.
-func New(g *agent.Agent, cfg Config) *Executor {
-	return &Executor{agent: g, cfg: cfg, common: commonVariables(cfg), running: map[*execution]struct{}{}}
+func New(shared runner.Shared, cfg Config) *Executor {
+	return &Executor{Base: runner.New(kinds.Command, shared), cfg: cfg, common: commonVariables(cfg)}
 }
-
-// Kind implements agent.Executor.
-func (e *Executor) Kind() kinds.Name { return kinds.Command }
 
 // Capabilities implements agent.Executor.
 func (e *Executor) Capabilities() []string {
@@ -59,7 +42,7 @@ func (e *Executor) Capabilities() []string {
 
 // Prepare implements agent.Executor.
 func (e *Executor) Prepare(*attempts.Attempt) agent.Execution {
-	if e.closing {
+	if e.Closing() {
 		return nil
 	}
 	return &execution{Executor: e}
@@ -68,34 +51,5 @@ func (e *Executor) Prepare(*attempts.Attempt) agent.Execution {
 // Run implements agent.Service. When ctx ends, it ends all commands.
 func (e *Executor) Run(ctx context.Context) {
 	<-ctx.Done()
-	e.agent.Lock()
-	e.closing = true
-	for x := range e.running {
-		x.Discard()
-	}
-	e.agent.Unlock()
-	e.busy.Wait()
-}
-
-// Tick implements agent.Service. It measures the running commands, and sends their new output.
-func (e *Executor) Tick(now time.Time) {
-	var outputs []*subprocess.Output
-	var memory int64
-	e.agent.Lock()
-	for x := range e.running {
-		if x.tree != nil {
-			used := x.tree.Usage()
-			memory += used.Memory
-			x.countCPU(used.CPU)
-			outputs = append(outputs, x.output)
-		}
-	}
-	if passed := now.Sub(e.usedSince); passed >= subprocess.UseInterval {
-		e.agent.SetUseOf(kinds.Command, uint32(1000*e.usedCPU/passed), memory)
-		e.usedCPU, e.usedSince = 0, now
-	}
-	e.agent.Unlock()
-	for _, o := range outputs {
-		o.SendPending()
-	}
+	e.Close(nil)
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"farm/api"
 	"farm/internal/program/protocol"
 	"farm/internal/resources"
 	"farm/internal/taskopts/batches"
@@ -55,7 +54,7 @@ func (r *refusal) Error() string { return "the worker has ended the exchange" }
 // exchange gives the remaining inputs to a process, and takes its results. It returns the reason why the task as a
 // whole has failed, or an error of the worker's own steps. spent reports whether the process must end.
 func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err error) {
-	c := &exchange{execution: x, process: p, checkpoints: subprocess.Relay{Agent: x.agent, Attempt: x.attempt}}
+	c := &exchange{execution: x, process: p, checkpoints: subprocess.Relay{Agent: x.Agent, Attempt: x.attempt.Attempt}}
 	c.watch()
 	spent, err = c.converse()
 	f, err = c.ending(err)
@@ -104,16 +103,16 @@ func (c *exchange) converse() (spent bool, err error) {
 		return true, err
 	}
 	for cleanings := len(c.request.Inputs) - 1; ; {
-		budget := c.cfg.Budget
-		if c.reserved > 0 {
+		budget := c.Budget
+		if c.attempt.Reserved > 0 {
 			budget = nil // attempts that hold memory and wait for more could block each other
 		}
 		t, body, reserved, err := c.link.Read(maxFrame, budget)
 		if t == protocol.FrameResponse {
-			c.reserved += reserved
+			c.attempt.Reserved += reserved
 			return c.takeResponse(body)
 		}
-		c.cfg.Budget.Release(reserved)
+		c.Budget.Release(reserved)
 		if t == protocol.FrameClean {
 			cleanings--
 			if cleanings < 0 {
@@ -156,13 +155,7 @@ func (c *exchange) awaitReady() error {
 func (c *exchange) handle(t byte, body []byte) error {
 	switch t {
 	case protocol.FrameProgress:
-		r := wire.NewReader(body)
-		progress := &api.Progress{Task: c.attempt.Task, Attempt: c.attempt.Number, Done: r.Int(), Total: r.Int()}
-		if err := r.Done(); err != nil {
-			return err
-		}
-		c.agent.Progress(progress)
-		return nil
+		return c.attempt.SendProgress(body)
 	case protocol.FrameNextInput:
 		c.link.NextInput()
 		return nil

@@ -15,17 +15,15 @@ import (
 	"farm/internal/sandbox"
 	"farm/internal/taskopts"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 	"farm/worker/internal/workdir"
 )
 
-// troubleDelay is the time for which a slot stays occupied after a fault of the worker, so that other workers get the task.
-const troubleDelay = time.Second
-
 // execution is one attempt. Its goroutine owns all fields that the agent's lock does not guard.
 type execution struct {
 	*Executor
-	attempt *attempts.Attempt
+	attempt runner.Attempt
 	ctx     context.Context // ends with an interruption
 	cancel  context.CancelFunc
 
@@ -36,13 +34,9 @@ type execution struct {
 	memory   int64
 	request  protocol.Request // with the inputs that have no result yet
 
-	results        outcome.Results
-	resultBytes    int
-	reserved       int64 // bytes of the budget that the results use
-	subtasks       subtasks
-	stdout, stderr subprocess.Capture
-	usage          api.Usage
-	lostFile       string // a file that a call has created, if the task keeps none
+	results     outcome.Results
+	resultBytes int
+	subtasks    subtasks
 
 	// The agent's lock guards these fields. The goroutine of the execution can read process without it.
 	process      *process // nil unless the attempt has one that has started
@@ -51,32 +45,47 @@ type execution struct {
 
 // Start implements agent.Execution.
 func (x *execution) Start(a *attempts.Attempt) {
-	in, work, grant := a.Assign, a.Work, x.agent.Granted(a)
+	x.Begin(&x.attempt, a, x)
+	in, work, grant := a.Assign, a.Work, x.attempt.Grant
 	own, job := in.GetAttached(), a.JobSpec.GetAttached()
-	x.attempt = a
+	x.attempt.Usage = &api.Usage{}
 	x.ctx, x.cancel = context.WithCancel(context.Background())
-	x.attached = &api.Attachments{Program: own.GetProgram(), Shared: cmp.Or(own.GetShared(), job.GetShared()), Input: own.GetInput()}
+	x.attached = &api.Attachments{Program: own.GetProgram(), Shared: x.attempt.SharedFiles(), Input: own.GetInput()}
 	if len(x.attached.Program) == 0 {
 		x.attached.Program = job.GetProgram()
 	}
 	x.identity = identity{token: in.By, executable: string(x.executable().GetHashes()), shared: string(x.attached.Shared.GetHashes()),
 		grants: strings.Join(in.Grants, "\n"), cpus: int(grant.CPUs), memory: grant.Memory}
-	x.timeout, x.memory = cmp.Or(time.Duration(max(in.Timeout, 0)), x.cfg.Limits.Timeout), cmp.Or(grant.Memory, x.cfg.Limits.MemoryBytes)
+	x.timeout, x.memory = x.attempt.Timeout(x.cfg.Limits.Timeout), cmp.Or(grant.Memory, x.cfg.Limits.MemoryBytes)
 	x.request = protocol.Request{Task: a.Task, Job: in.Job, Args: work.Args, CPUs: int(grant.CPUs), Memory: grant.Memory, Units: grant.Units,
-		Attempt: a.Number - min(work.DividedAfter, a.Number-1), // attempts with other inputs do not count for the code
+		Attempt: x.attempt.NumberForCode(),
 		Call:    cmp.Or(work.Call, a.JobSpec.GetCall()), Inputs: work.Inputs, ForFold: a.JobSpec.GetFoldCall() != "", Strict: a.JobSpec.GetStrict()}
 	if at := taskopts.ScheduledFor(a.Task); !at.IsZero() {
 		x.request.ScheduledFor = at.UnixNano()
 	}
 	if x.request.Call != "" {
-		x.process = x.takeIdle(x.identity)
-	}
-	x.running[x] = struct{}{}
-	if grant.Memory > 0 {
-		x.withMemory++
+		x.attach(x.takeIdle(x.identity))
 	}
 	x.freeBookedMemory()
-	x.busy.Go(x.run)
+	x.Go(x.run)
+}
+
+// attach makes p the process of the attempt, unless it is nil. The caller must hold the lock.
+func (x *execution) attach(p *process) {
+	if p != nil {
+		x.process = p
+		x.attempt.Watch(p, p.output, p.cpu)
+	}
+}
+
+// detach takes the process from the attempt, and returns it or nil. The caller must hold the lock.
+func (x *execution) detach() *process {
+	p := x.process
+	if p != nil {
+		x.process = nil
+		x.attempt.Unwatch(p.cpu)
+	}
+	return p
 }
 
 // executable returns the program for this machine, or nil.
@@ -113,39 +122,20 @@ func (x *execution) run() {
 	}
 	if err != nil {
 		x.dropProcess()
-		f = x.failureOf(err)
-		if f != nil {
-			report, _ = x.report(f) // only a success can cause an error
-		} else {
-			x.cfg.Log.Error("cannot run a program, so the task goes back to the farm", "task", x.attempt.Task, "error", err)
-			x.cfg.Budget.Release(x.reserved)
-			select {
-			case <-time.After(troubleDelay):
-			case <-x.ctx.Done():
-			}
-		}
+		report = x.attempt.ReportError(x.ctx, err, x.failureOf(err))
 	}
 	if p := x.process; p != nil && !p.rest() {
 		x.dropProcess()
 	}
-	x.agent.Lock()
-	defer x.agent.Unlock()
-	delete(x.running, x)
-	if x.identity.memory > 0 {
-		x.withMemory--
-	}
-	if report.Complete != nil {
-		x.agent.Finish(x.attempt, report)
-	} else {
-		x.agent.Return(x.attempt)
-	}
-	if p := x.process; p != nil {
-		x.process = nil
-		x.countCPU(p, p.cpu)
+	x.Agent.Lock()
+	defer x.Agent.Unlock()
+	p := x.detach()
+	x.attempt.End(report)
+	if p != nil {
 		p.link.Reset()
 		x.putIdle(p)
 	}
-	x.agent.Dispatch()
+	x.Agent.Dispatch()
 }
 
 // failureOf returns the failure for an error of the worker's own steps, or nil if the task is not to blame.
@@ -153,13 +143,10 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 	if x.ctx.Err() != nil {
 		return outcome.Stopped()
 	}
-	if e, ok := errors.AsType[*workdir.TaskError](err); ok {
-		return outcome.FailureOf(outcome.Limit, e, e.Permanent)
-	}
 	if e, ok := errors.AsType[*sandbox.StartError](err); ok && blamesProgram(e.Err) {
 		return &outcome.Failure{Kind: outcome.Crash, Message: fmt.Sprintf("the program cannot start on linux/%s: %v", runtime.GOARCH, e.Err), Permanent: true}
 	}
-	return nil
+	return runner.Blame(err)
 }
 
 // callAll runs the task in as many processes as its inputs need. It returns the reason why the task as a whole has
@@ -191,10 +178,10 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 	}
 }
 
-// findLostFile sets lostFile if the last call has created a file. It ends the watch of the folder.
+// findLostFile sets the LostFile of the attempt if the last call has created a file. It ends the watch of the folder.
 func (x *execution) findLostFile() {
-	if !x.attempt.Work.KeepFiles && x.lostFile == "" {
-		x.lostFile = x.process.ownFolder().Created(x.ctx)
+	if !x.attempt.Work.KeepFiles && x.attempt.LostFile == "" {
+		x.attempt.LostFile = x.process.ownFolder().Created(x.ctx)
 	}
 }
 
@@ -240,9 +227,9 @@ func (x *execution) prepare() (err error) {
 	if err = x.start(p); err != nil {
 		return err
 	}
-	x.agent.Lock()
-	defer x.agent.Unlock()
-	x.process = p
+	x.Agent.Lock()
+	defer x.Agent.Unlock()
+	x.attach(p)
 	p.link.Interrupt(x.interruption)
 	return nil
 }
@@ -253,18 +240,17 @@ func (x *execution) dropProcess() {
 	if p == nil {
 		return
 	}
-	x.agent.Lock()
-	x.process = nil
-	x.countCPU(p, p.cpu)
-	x.agent.Unlock()
+	x.Agent.Lock()
+	x.detach()
+	x.Agent.Unlock()
 	p.close()
 }
 
 // useProcess makes one exchange with the process, and adds its output and its usage to the attempt. It kills a
 // process that must not be used again.
 func (x *execution) useProcess() (*outcome.Failure, error) {
-	p := x.process
-	p.output.Resume(subprocess.OutputOf(x.agent, x.attempt), x.stdout, x.stderr)
+	a, p := &x.attempt, x.process
+	p.output.Resume(subprocess.OutputOf(x.Agent, a.Attempt), a.Stdout, a.Stderr)
 	p.meter.Begin()
 	f, spent, err := x.exchange(p)
 	if f != nil || err != nil {
@@ -272,7 +258,7 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	}
 	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit())
 	p.cpu += time.Duration(used.Cpu)
-	x.usage.Cpu, x.usage.PeakMemory = x.usage.Cpu+used.Cpu, max(x.usage.PeakMemory, used.PeakMemory)
+	a.Usage.Cpu, a.Usage.PeakMemory = a.Usage.Cpu+used.Cpu, max(a.Usage.PeakMemory, used.PeakMemory)
 	// The sandbox misses a short peak. A peak that the heap cannot explain consists of mapped files.
 	if f == nil && err == nil && p.meter.Exceeded() && p.meter.AllocatedBytes() > x.memory {
 		f = outcome.OutOfMemory(x.memory)
@@ -280,11 +266,11 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	if spent || f != nil || p.meter.Resident()-p.meter.Fresh.Resident > x.cfg.Limits.RecycleBytes || p.death == nil && !p.meter.Suits(x.identity.memory) {
 		p.kill()
 	}
-	x.stdout, x.stderr = p.output.End(false)
+	a.Stdout, a.Stderr = p.output.End(false)
 	// The reason for log.Fatal in a function is in standard error, which a job does not show. Its end is unknown after a cut.
-	if f != nil && f.Kind == outcome.Exit && x.request.Call != "" && x.stderr.Total == int64(len(x.stderr.Kept)) {
+	if f != nil && f.Kind == outcome.Exit && x.request.Call != "" && a.Stderr.Total == int64(len(a.Stderr.Kept)) {
 		var last subprocess.Tail
-		last.Add(x.stderr.Kept)
+		last.Add(a.Stderr.Kept)
 		f.Message += last.Text()
 	}
 	return f, err

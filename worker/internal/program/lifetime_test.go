@@ -27,6 +27,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/program"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/workdir"
 )
 
@@ -110,7 +111,8 @@ func startMachine(t *testing.T, drainTimeout time.Duration) *machine {
 	g := agent.New(agent.Config{ID: "w", Slots: 1, Log: log, Dial: m.dial, Chunks: m.sample, ReturnAfter: time.Hour, DrainTimeout: drainTimeout, Patience: time.Hour})
 	dir, err := workdir.Open(workdir.Config{Path: t.TempDir(), Download: g.Download})
 	m.must(err)
-	m.executor = program.New(g, program.Config{Log: log, Slots: 1, Dir: dir, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30),
+	common := runner.Shared{Agent: g, Log: log, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30)}
+	m.executor = program.New(common, program.Config{Slots: 1, Dir: dir,
 		Limits: program.Limits{MemoryBytes: 1 << 30, StackBytes: 1 << 20, RecycleBytes: 1 << 30, Timeout: time.Hour, StartTimeout: time.Hour}})
 	g.Add(m.executor)
 	ctx, drain := context.WithCancel(t.Context())

@@ -45,16 +45,16 @@ func (e *Executor) putIdle(p *process) {
 	p.idleSince = time.Now()
 	e.idle = append(e.idle, p)
 	oldest, full := e.idle[0], len(e.idle) > IdlePerSlot*e.cfg.Slots
-	e.dropIdle(func(p *process) bool { return e.closing || full && p == oldest })
+	e.dropIdle(func(p *process) bool { return e.Closing() || full && p == oldest })
 	e.freeBookedMemory()
 }
 
 // freeBookedMemory ends large waiting processes, unless they fit into the memory that no attempt has booked.
 func (e *Executor) freeBookedMemory() {
-	if e.withMemory == 0 {
+	if !e.MemoryIsBooked() {
 		return
 	}
-	free := e.agent.FreeMemory()
+	free := e.Agent.FreeMemory()
 	e.dropIdle(func(p *process) bool {
 		held := max(p.meter.Resident()-idleBytes, 0)
 		if held > max(free, 0) {
@@ -72,7 +72,7 @@ func (e *Executor) dropIdle(unwanted func(*process) bool) {
 			return false
 		}
 		p.child.Kill()
-		e.busy.Go(p.close)
+		e.Go(p.close)
 		return true
 	})
 }

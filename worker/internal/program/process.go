@@ -48,14 +48,12 @@ type process struct {
 	hiddenAt  time.Time             // when watch has last measured the deleted files
 	exceeded  atomic.Pointer[error] // the program has written too much, and was killed
 
-	// The agent's lock guards these fields.
-	idleSince  time.Time
-	countedCPU time.Duration // its processor time up to which the use of the worker has it
+	idleSince time.Time // the agent's lock guards it
 }
 
 // start starts the child of a process that has its executable and its folder.
 func (x *execution) start(p *process) error {
-	pipes, err := subprocess.NewPipes(x.cfg.Stored.KeptOutput())
+	pipes, err := subprocess.NewPipes(x.Stored.KeptOutput())
 	if err != nil {
 		return err
 	}
@@ -124,6 +122,12 @@ func (p *process) rest() bool {
 	}
 	p.watch()
 	return true
+}
+
+// Sample implements runner.Process.
+func (p *process) Sample() (cpu time.Duration, memory int64) {
+	used := p.child.Usage()
+	return used.CPU, used.Memory
 }
 
 // alive reports whether the child has not ended yet.

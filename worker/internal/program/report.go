@@ -3,7 +3,6 @@ package program
 import (
 	"fmt"
 	"io"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -11,27 +10,21 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/program/protocol"
 	"farm/worker/internal/outcome"
-	"farm/worker/internal/subprocess"
 )
 
 // report returns the report of the attempt. f is the reason why the task as a whole has failed, or nil. Only the files
 // of a success can cause an error.
 func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
-	a := x.attempt
-	r := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started)),
-		Usage: &x.usage, Outcome: subprocess.OutcomeOf(x.stdout, x.stderr)}
-	r.Outcome.Discarded = x.lostFile
+	a := &x.attempt
+	r := a.NewReport()
 	if f == nil {
 		f = x.fillResults(r.Outcome)
 	}
 	if f == nil {
-		r.Submits = x.subtasks.list
+		f = a.AddSubtasks(r, x.subtasks.list)
 	}
-	report := attempts.Report{Complete: r, Chunks: x.cfg.Stored.Seal(r, a.Assign, f)}
-	if budget, n := x.cfg.Budget, x.reserved; n > 0 {
-		report.Release = func() { budget.Release(n) }
-	}
-	if r.Ending == api.Ending_SUCCESS && a.Work.KeepFiles {
+	report := a.Seal(r, f)
+	if a.KeepsFiles(report) {
 		if err := x.process.ownFolder().Collect(x.ctx, &report); err != nil {
 			return attempts.Report{}, err
 		}
@@ -46,11 +39,11 @@ func (x *execution) fillResults(o *api.Outcome) *outcome.Failure {
 		results.FailMissing()
 	}
 	if len(results.Failed) == 0 {
-		return x.cfg.Stored.FillResults(o, results)
+		return x.Stored.FillResults(o, results)
 	}
 	// A failed task submits nothing, so an input that has submitted a task must not count as done.
 	if !inJob || !x.subtasks.fromOthersThan(results.Failed) {
-		x.cfg.Stored.FillPartial(o, results)
+		x.Stored.FillPartial(o, results)
 	}
 	first := results.Failed[0]
 	return results.Failure(fmt.Sprintf("input %d: %s", x.attempt.Work.First+uint64(first.Index), first.Message))
@@ -65,7 +58,7 @@ func (x *execution) dependencies() (map[string]protocol.Dependency, error) {
 	for _, d := range x.attempt.Assign.After {
 		o := &api.Outcome{Value: d.Value}
 		if d.LargeResult != nil {
-			value := x.agent.Download(x.ctx, d.LargeResult)
+			value := x.Agent.Download(x.ctx, d.LargeResult)
 			b, err := io.ReadAll(value)
 			_ = value.Close()
 			if err == nil {

@@ -19,8 +19,6 @@ const (
 	// if the attempt has used smallCPU. The answer costs as much as a part of a tiny cell.
 	smallBytes = 4 << 20
 	smallCPU   = 2 * time.Millisecond
-	// UseInterval is the time over which the worker averages its use of processors.
-	UseInterval = time.Second
 	// maxRemains is the most memory of earlier attempts that a child can have mapped for one that asks for memory, in bytes.
 	maxRemains = 256 << 20
 )

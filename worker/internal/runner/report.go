@@ -1,0 +1,87 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"farm/api"
+	"farm/internal/agent/attempts"
+	"farm/internal/taskopts"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
+	"farm/worker/internal/workdir"
+)
+
+// faultDelay is the time for which a slot stays occupied after a fault of the worker, so that other workers get the task.
+const faultDelay = time.Second
+
+// NewReport returns a report with the time, the usage and the output of the attempt. The executor adds its results,
+// and then calls Seal.
+func (r *Attempt) NewReport() *api.Complete {
+	c := &api.Complete{Task: r.Task, Attempt: r.Number, Epoch: r.Assign.Epoch, Base: r.Base, Took: int64(time.Since(r.Started)),
+		Usage: r.Usage, Outcome: subprocess.OutcomeOf(r.Stdout, r.Stderr)}
+	c.Outcome.Discarded = r.LostFile
+	return c
+}
+
+// AddSubtasks adds the tasks that a successful attempt has submitted to its report. It returns a failure instead if the
+// leader would ignore their options.
+func (r *Attempt) AddSubtasks(c *api.Complete, subtasks []*api.Submit) *outcome.Failure {
+	if err := taskopts.CheckSubtasks(r.Assign, subtasks...); err != nil {
+		return outcome.FailureOf(outcome.Invalid, err, true)
+	}
+	c.Submits = subtasks
+	return nil
+}
+
+// Seal sets the ending of a report from f, which is nil after a success, and fits the report into the limits of the
+// farm. The agent releases the reserved bytes when it no longer needs the report.
+func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
+	report := attempts.Report{Complete: c, Chunks: r.base.Stored.Seal(c, r.Assign, f)}
+	if budget, n := r.base.Budget, r.Reserved; n > 0 {
+		report.Release = func() { budget.Release(n) }
+	}
+	return report
+}
+
+// KeepsFiles reports whether the files that the code has created belong into a sealed report.
+func (r *Attempt) KeepsFiles(report attempts.Report) bool {
+	return report.Ending == api.Ending_SUCCESS && r.Work.KeepFiles
+}
+
+// TaskError is an error for which the task fails.
+type TaskError struct{ *outcome.Failure }
+
+// Error implements error.
+func (e TaskError) Error() string { return e.Text() }
+
+// Blame returns a new failure for an error that the task has caused. It returns nil for all other errors, which
+// are faults of the worker.
+func Blame(err error) *outcome.Failure {
+	if e, ok := errors.AsType[*workdir.TaskError](err); ok {
+		return outcome.FailureOf(outcome.Limit, e, e.Permanent)
+	}
+	if e, ok := errors.AsType[TaskError](err); ok {
+		f := *e.Failure
+		return &f
+	}
+	return nil
+}
+
+// ReportError returns the report of an attempt that an error has ended. It replaces any earlier result of Seal. f is
+// the failure for that error, or nil if the worker is at fault. The report is then empty, and ReportError first waits for
+// faultDelay or the end of ctx.
+func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure) attempts.Report {
+	r.base.Budget.Release(r.Reserved)
+	r.Reserved = 0
+	if f != nil {
+		return r.Seal(r.NewReport(), f)
+	}
+	r.base.Log.Error("cannot run a "+string(r.base.kind)+", so the task goes back to the farm", "task", r.Task, "error", err)
+	select {
+	case <-time.After(faultDelay):
+	case <-ctx.Done():
+	}
+	return attempts.Report{}
+}
