@@ -87,7 +87,7 @@ func coldRestoreOn(b *testing.B, engine string) {
 }
 
 func firstCell(p *process, items namespace.Items) error {
-	res := p.exchange(&request{mode: loadAll, items: items, namespace: "s", task: "t", attempt: 1, source: "f3() + x7[0].B"}, time.Minute, func(int64, int64) {})
+	res := p.exchange(&request{mode: loadAll, items: items, namespace: "s", task: "t", attempt: 1, source: "f3() + x7[0].B"}, time.Minute, func([]byte) error { return nil })
 	if res.response == nil || res.response.failure != nil || string(res.response.value) != "3" {
 		return fmt.Errorf("%+v", res.response)
 	}

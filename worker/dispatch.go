@@ -117,13 +117,11 @@ func (c *child) Start(a *attempts.Attempt) {
 	} else {
 		e.loadInto(req, a.Namespace, c)
 	}
-	e.lastUse++
-	c.busy, c.lastUse = true, e.lastUse
+	e.occupy(c)
 	grant := c.attempt.Grant
 	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
 	c.limit = c.process.sizeLimit(req.allotment, e.cfg.Limits)
 	e.freeBookedMemory()
-	c.process.meter.Begin()
 	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), limit: c.limit, cpuBefore: c.process.meter.CPU()}
 	c.attempt.Watch(c, c.process.output, cr.cpuBefore)
 	if a.Namespace != nil {

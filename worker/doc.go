@@ -4,13 +4,15 @@
 // # Worker and leader
 //
 // A worker is an agent with an executor for cells. Package agent has the session with the leader,
-// the slots, the reports and the namespaces in memory. The executor has one duty: a report must
+// the slots, the reports and the namespaces in memory. Package runner has what the executor shares
+// with those for programs and commands. The executor has one duty: a report must
 // name the version of the namespace on which the attempt really ran.
 //
 // # Limits of the package
 //
 // The worker never runs, parses or decodes code or values of a cell in its own process. It
-// treats them as opaque and hostile bytes, which only child processes interpret.
+// treats them as opaque and hostile bytes, which only child processes interpret. That includes the
+// source that a program submits (sourcecheck.go).
 //
 // # Child processes
 //

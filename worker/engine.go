@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
 	"farm/internal/text"
+	"farm/internal/work/subtask"
 	"farm/namespace"
 	"farm/namespace/live"
 	"farm/worker/internal/outcome"
@@ -31,6 +31,8 @@ type liveEngine struct {
 	// programs contains the analysed fold programs by source. An entry is nil if the
 	// program does not compile alone.
 	programs map[string]*foldProgram
+
+	sources subtask.Sources // checks the subtasks of programs
 }
 
 // maxPrograms is the number of analysed programs after which a child discards all of them.
@@ -68,6 +70,9 @@ func (e *liveEngine) update(d delta) error {
 
 func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	e.current.ctx, e.current.request = ctx, req
+	if req.check {
+		return e.checkSource(ctx, req)
+	}
 	if req.set != "" {
 		return e.setVariable(ctx, req)
 	}
@@ -160,7 +165,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 	}
 	for i := range res.Submissions {
 		x := &res.Submissions[i]
-		m, err := encodeSubmission(x)
+		m, err := subtask.Request(x)
 		var b []byte
 		if err == nil {
 			if err = text.Check(m); err == nil {
@@ -185,19 +190,6 @@ func partialFailure(req *request, resp *response, submitted bool) *response {
 		return &response{failure: f}
 	}
 	return &response{failure: f, results: resp.results}
-}
-
-// encodeSubmission converts a task that a cell submits into the message that clients also
-// use.
-func encodeSubmission(s *namespace.Submission) (*api.Submit, error) {
-	inputs := make([][]byte, len(s.Inputs))
-	for i, in := range s.Inputs {
-		inputs[i] = in
-	}
-	m := &api.Submit{Id: s.ID, Namespace: s.Namespace, Job: s.Job,
-		Work: &api.Work{Source: s.Source, Call: s.Call, Inputs: inputs, Args: s.Args, Files: s.Files, Engine: s.Engine, Handler: s.Handler, Input: s.Input,
-			IsMessage: s.Encoded != nil, Encoded: s.Encoded}}
-	return m, s.Options.FillRequest(m)
 }
 
 func inputMessage(req *request, i int, why string) string {

@@ -46,3 +46,15 @@ func (e *cellExecutor) Run(ctx context.Context) {
 	e.Close(e.retireAll)
 	starter.Wait()
 }
+
+// Tick implements agent.Service. It also limits the memory of the children that check source.
+func (e *cellExecutor) Tick(now time.Time) {
+	e.Agent.Lock()
+	for _, c := range e.children {
+		if c.checking {
+			c.Sample()
+		}
+	}
+	e.Agent.Unlock()
+	e.Base.Tick(now)
+}

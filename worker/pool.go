@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"farm/api"
 	"farm/internal/agent/attempts"
 	"farm/internal/sandbox/confine"
 	"farm/worker/internal/runner"
@@ -20,6 +21,7 @@ type child struct {
 	requests chan *childRequest // contains at most one; closed when the child must end
 	attempt  runner.Attempt     // the running one; it is a part of the child, so that it needs no allocation
 
+	checking         bool // it is busy with a check of source
 	busy             bool
 	retired          bool
 	lastUse          uint64 // position of its last attempt among all attempts of the worker; 0 if it is unused
@@ -116,7 +118,7 @@ func (e *cellExecutor) serveChild(p *process) {
 		e.startSpares()
 	}
 	e.Agent.Unlock()
-	e.runAttempts(c)
+	e.serveRequests(c)
 }
 
 // setIsolation stores, logs and reports the level of confinement when the first child
@@ -150,29 +152,57 @@ func (e *cellExecutor) startFailed(err error) {
 	e.Agent.ReturnWaiting()
 }
 
-// runAttempts runs the requested attempts in a child until the child is retired.
-func (e *cellExecutor) runAttempts(c *child) {
+// serveRequests runs the requests of a child until the child is retired.
+func (e *cellExecutor) serveRequests(c *child) {
 	p := c.process
 	for cr := range c.requests {
+		if cr.check != nil {
+			e.runCheck(c, cr)
+			continue
+		}
 		a := cr.attempt
 		p.output.Begin(subprocess.OutputOf(e.Agent, a.Attempt))
 		res := e.runAttempt(p, cr)
 		a.Stdout, a.Stderr = p.output.End(res.death != nil)
-		a.Usage = p.measure(cr)
-		res.exceeded = p.meter.Exceeded()
-		c.attempts++
-		switch {
-		case res.death != nil || res.response == nil:
-		case res.exceeded || p.bloated(cr):
-			res.response.retireChild = true
-			p.kill() // its memory must be free before the next attempt books it
-		case c.attempts%memoryCheckInterval == 0 && p.meter.Size().Resident > e.cfg.Limits.RecycleBytes:
-			res.response.retireChild = true
-		}
+		a.Usage = e.inspect(c, cr, &res)
 		e.finish(c, cr, res)
 	}
 	p.kill()
 	p.close()
+}
+
+// inspect returns the usage of the request that has just ended. It notes in res whether the child has exceeded its
+// memory, or has become too large for further requests.
+func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usage {
+	p := c.process
+	usage := p.measure(cr)
+	res.exceeded = p.meter.Exceeded()
+	c.attempts++
+	switch {
+	case res.death != nil || res.response == nil:
+	case res.exceeded || p.bloated(cr):
+		res.response.retireChild = true
+		p.kill() // its memory must be free before the next attempt books it
+	case c.attempts%memoryCheckInterval == 0 && p.meter.Size().Resident > e.cfg.Limits.RecycleBytes:
+		res.response.retireChild = true
+	}
+	return usage
+}
+
+// occupy makes an idle child busy. The caller must hold the lock.
+func (e *cellExecutor) occupy(c *child) {
+	e.lastUse++
+	c.busy, c.lastUse = true, e.lastUse
+	c.process.meter.Begin()
+}
+
+// release makes a child available after a request, or retires it. The caller must hold the lock.
+func (e *cellExecutor) release(c *child, res result) {
+	c.process.link.Reset()
+	c.busy, c.checking = false, false
+	if res.death != nil || res.response != nil && res.response.retireChild || c.process.meter.Exceeded() {
+		e.retire(c)
+	}
 }
 
 // runAttempt sets the limits of a child, fetches what the attempt lacks, and runs it.

@@ -33,12 +33,8 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	report := e.buildReport(a, res)
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
-	c.process.link.Reset()
-	c.busy = false
 	a.Unwatch(cr.cpuBefore + time.Duration(a.Usage.Cpu))
-	if res.death != nil || res.response != nil && res.response.retireChild || c.process.meter.Exceeded() {
-		e.retire(c)
-	}
+	e.release(c, res)
 	if res.unsent && res.interruption == subprocess.NotInterrupted && a.State == attempts.Running {
 		a.Unstart() // the child had died while it was idle, and the attempt must not fail for that
 	} else {
@@ -184,9 +180,10 @@ func decodeSubtasks(submits [][]byte) (subtasks []*api.Submit, f *outcome.Failur
 	return subtasks, nil
 }
 
-// childRequest is an attempt that a child must run.
+// childRequest is an attempt that a child must run, or a check of source.
 type childRequest struct {
-	attempt *runner.Attempt
+	attempt *runner.Attempt // nil for a check
+	check   *sourceCheck    // nil for an attempt
 	request *request
 	timeout time.Duration
 	limit   subprocess.Size

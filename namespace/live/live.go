@@ -30,6 +30,7 @@ import (
 	"farm/engine/cell"
 	"farm/engine/vm"
 	"farm/internal/nsimport"
+	"farm/internal/work/subtask"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )
@@ -80,7 +81,7 @@ type Loaded struct {
 	fingerprint fingerprint // identifies the declarations in items
 	env         *cell.Env
 	spent       bool               // see Spent
-	sources     sourceChecker      // checks the source of submitted tasks
+	sources     subtask.Sources    // checks the source of submitted tasks
 	guests      guestList          // namespaces that the current run imports
 	condition   nsimport.Condition // of the last run
 

@@ -119,15 +119,23 @@ func (t *Task) LoadCheckpoint(v any) (bool, error) {
 // Submit passes the description of a task to the worker, and returns the ID of the task. The worker ends the attempt
 // if the task is invalid.
 func (t *Task) Submit(description any) (string, error) {
-	if text, found := invalidText(reflect.ValueOf(description)); found {
-		return "", fmt.Errorf("the text %.40q is not valid UTF-8", text)
+	data, err := encodeTask(description)
+	if err != nil && worker != nil {
+		data, err = json.Marshal(protocol.Unsendable{Reason: err.Error()})
 	}
-	data, err := json.Marshal(description)
 	if err != nil {
 		return "", err
 	}
 	id, err := t.call(protocol.FrameSubmit, data)
 	return string(id), err
+}
+
+// encodeTask returns the JSON for the description of a task, or an error if that would not be exact.
+func encodeTask(description any) ([]byte, error) {
+	if text, found := invalidText(reflect.ValueOf(description)); found {
+		return nil, fmt.Errorf("the text %.40q is not valid UTF-8", text)
+	}
+	return json.Marshal(description)
 }
 
 // invalidText returns a string in the description of a task that JSON would change.

@@ -41,6 +41,12 @@ const (
 	FrameClean      = 7 // the next input needs its folder as it was at the start; the reply is empty
 )
 
+// Unsendable takes the place of a task in FrameSubmit if JSON cannot represent that task. It makes the attempt fail. A
+// worker that does not know it refuses it as an empty task.
+type Unsendable struct {
+	Reason string `json:"Unsendable"`
+}
+
 // Limits in bytes. They equal those of cells.
 const (
 	MaxResult  = 64 << 20  // the JSON of one result, and the same for its encoded form

@@ -12,7 +12,8 @@
 //
 // A program can write anything to its pipes. The executor bounds and checks all of it, and a violation fails only
 // that task: if a process from the pool breaks the protocol, the attempt begins again in a new one. The executor never
-// decodes a result, and it sets the kind, the attachments and the grants of subtasks itself.
+// decodes a result, and it sets the kind, the attachments and the grants of subtasks itself. Their source goes
+// to the process of a cell, because a compiler can crash or hang.
 //
 // # The other side
 //

@@ -9,6 +9,7 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/sandbox"
 	"farm/internal/work/kinds"
+	"farm/namespace"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/workdir"
 )
@@ -20,6 +21,9 @@ type Config struct {
 	Grants    sandbox.Grants // all that the worker offers
 	FileBytes int64          // greatest size of a file that a program writes; 0: no limit
 	Limits    Limits
+	// CheckSource checks the source of a subtask in another process, until ctx ends. It returns a runner.TaskError
+	// if the source is to blame.
+	CheckSource func(ctx context.Context, subtask *namespace.Submission) error
 }
 
 // Limits has the limits of worker.Limits that apply to programs.
@@ -28,7 +32,7 @@ type Limits struct {
 	StackBytes   int           // of one goroutine
 	RecycleBytes int64         // a process that has grown by more is not used again
 	Timeout      time.Duration // for a task without its own
-	StartTimeout time.Duration // for the init functions, unless the task's timeout is longer
+	StartTimeout time.Duration // for the init functions, and again for checks of source, unless the task's timeout is longer
 }
 
 // Executor is the agent's executor for programs. It is an agent.Service.

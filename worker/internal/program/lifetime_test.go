@@ -3,6 +3,7 @@ package program_test
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -25,6 +26,7 @@ import (
 	"farm/internal/program/gobuild"
 	"farm/internal/sys/openfiles"
 	"farm/internal/work/kinds"
+	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/program"
 	"farm/worker/internal/runner"
@@ -100,10 +102,11 @@ type machine struct {
 	dialled  chan *leader
 	leader   *leader
 	drain    func()
+	checks   chan error // results for the checks of source; a check waits for one
 }
 
 func startMachine(t *testing.T, drainTimeout time.Duration) *machine {
-	m := &machine{user: use(t, sample), dialled: make(chan *leader)}
+	m := &machine{user: use(t, sample), dialled: make(chan *leader), checks: make(chan error, 1)}
 	var err error
 	m.sample, err = sampleChunks()
 	m.must(err)
@@ -113,7 +116,7 @@ func startMachine(t *testing.T, drainTimeout time.Duration) *machine {
 	m.must(err)
 	common := runner.Shared{Agent: g, Log: log, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30)}
 	m.executor = program.New(common, program.Config{Slots: 1, Dir: dir,
-		Limits: program.Limits{MemoryBytes: 1 << 30, StackBytes: 1 << 20, RecycleBytes: 1 << 30, Timeout: time.Hour, StartTimeout: time.Hour}})
+		Limits: program.Limits{MemoryBytes: 1 << 30, StackBytes: 1 << 20, RecycleBytes: 1 << 30, Timeout: time.Hour, StartTimeout: time.Hour}, CheckSource: m.checkSource})
 	g.Add(m.executor)
 	ctx, drain := context.WithCancel(t.Context())
 	ended := make(chan error)
@@ -134,6 +137,15 @@ func (m *machine) dial(ctx context.Context) (leaderstream.Stream, error) {
 		return l, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
+	}
+}
+
+func (m *machine) checkSource(ctx context.Context, _ *namespace.Submission) error {
+	select {
+	case err := <-m.checks:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 
@@ -254,6 +266,42 @@ func TestIdleProcessExpires(t *testing.T) {
 	}
 	m.executor.Tick(time.Now().Add(program.IdleTime + time.Second))
 	m.awaitDeath(pid)
+}
+
+// Each token needs a process of its own. Nothing but the bound ends one that waits.
+func TestPoolIsBounded(t *testing.T) {
+	m := startMachine(t, 0)
+	var pids []int
+	for i := range program.IdlePerSlot + 1 {
+		pids = append(pids, m.warm(fmt.Sprint(i, "-first")))
+	}
+	for i := 1; i < len(pids); i++ {
+		if again := m.warm(fmt.Sprint(i, "-again")); again != pids[i] {
+			t.Errorf("process %d has replaced %d, for which the pool has room", again, pids[i])
+		}
+	}
+	if m.warm("0-again") == pids[0] {
+		t.Fatalf("the pool of one slot has kept %d processes", len(pids))
+	}
+	m.awaitDeath(pids[0])
+}
+
+func TestCheckOfSourceThatGivesNoAnswer(t *testing.T) {
+	m := startMachine(t, 0)
+	submit := &api.Work{Call: "Submit", Inputs: [][]byte{[]byte(`{"Source": "1"}`)}}
+	ended := func(in *api.FromWorker) bool { return len(in.Returns)+len(in.Completes) > 0 }
+	m.checks <- context.DeadlineExceeded
+	m.assign("slow", submit)
+	if r := m.await(ended).Completes; len(r) != 1 || r[0].Ending != api.Ending_FAILURE || r[0].Outcome.Error.Kind != outcome.Timeout {
+		t.Errorf("a check without an end: %v", r)
+	}
+	m.say(&api.Instruction{Do: &api.Instruction_Settled{Settled: &api.AttemptRef{Task: "slow", Attempt: 1}}})
+
+	m.checks <- syscall.EAGAIN
+	m.assign("fault", submit)
+	if in := m.await(ended); len(in.Returns) != 1 {
+		t.Errorf("a fault of the worker: %v", in)
+	}
 }
 
 func TestOpenFilesOfAProcessAreCounted(t *testing.T) {

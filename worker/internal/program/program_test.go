@@ -63,17 +63,6 @@ func TestProcessesAreSharedOnlyAmongEqualTasks(t *testing.T) {
 	}
 }
 
-func TestPoolIsBounded(t *testing.T) {
-	u := use(t, sample)
-	first := u.process(tasks.Task{})
-	for i := range program.IdlePerSlot {
-		u.process(tasks.Task{Files: map[string][]byte{"n": {byte(i)}}})
-	}
-	for syscall.Kill(pidOf(first), 0) == nil {
-		time.Sleep(time.Millisecond)
-	}
-}
-
 func TestProcessThatDiesInThePoolFailsNoTask(t *testing.T) {
 	u := use(t, sample)
 	first := u.process(tasks.Task{})
@@ -262,12 +251,12 @@ func TestSubtasks(t *testing.T) {
 		}
 	}
 	for task, want := range map[string]string{
-		`{}`: "set Call", `{"Call": "F", "InJob": true}`: "does not belong to a job", `{"Call": "F", "Inputs": ["{"]}`: "input 1 is not valid JSON",
+		`{}`: "set Source, Call or Handler", `{"Call": "F", "InJob": true}`: "does not belong to a job", `{"Call": "F", "Inputs": ["{"]}`: "input 1 is not valid JSON",
 		`{"Call": "F", "Retries": -1}`: "Retries", `{"Call": "F", "Files": {"a": ""}}`: "no Files",
 	} {
 		u.expectFailure(submit(task), "invalid", want)
 	}
-	u.expectFailure(u.run(tasks.Task{Call: "Split", Inputs: encode(501)}), "invalid", "can submit 500 tasks")
+	u.expectFailure(u.run(tasks.Task{Call: "Split", Inputs: encode(501)}), "limit", "501 is over the limit of 500")
 	run, _ := u.mapAll(tasks.Map{Call: "Split"}, encode(3))
 	if job, err := u.WaitJob(t.Context(), run.ID); err != nil || job.Succeeded != 8 {
 		t.Errorf("%+v, %v", job, err)

@@ -1,43 +1,43 @@
 package program
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/program/protocol"
 	"farm/internal/taskopts"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/internal/work/kinds"
+	"farm/internal/work/subtask"
+	"farm/namespace"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 )
 
 // maxSubmitFrame is the greatest size of the description of a subtask, in bytes. JSON needs up to six bytes for one.
 const maxSubmitFrame = 6*taskopts.MaxSubmissionBytes + 4<<10
 
-// storedVM is the name of the engine vm in messages, as in namespace.EngineVM.
-const storedVM = "ssa"
-
-// subtask is a farm.Task with its farm.Needs. It has no field for a kind, an attachment or a grant.
-type subtask struct {
-	ID, Namespace, Source, Call string
-	Inputs                      []string
-	Args                        map[string]string
-	InJob                       bool
-	Files                       map[string][]byte
-	Engine, Handler, Input      string
-	taskopts.Values
+// description is the content of a frame that submits a task.
+type description struct {
+	subtask.Task
+	protocol.Unsendable
 }
 
 // subtasks are the tasks that an attempt has submitted.
 type subtasks struct {
-	list   []*api.Submit
-	inputs []int // for each of them, the index of the input whose call has submitted it
-	bytes  int
+	list     []*api.Submit
+	inputs   []int // for each of them, the index of the input whose call has submitted it
+	bytes    int
+	checking time.Duration // that the checks of their source have taken
 }
 
 // fromOthersThan reports whether an input that has not failed has submitted a task.
@@ -50,100 +50,86 @@ func (s *subtasks) fromOthersThan(failed []outcome.InputError) bool {
 // submit adds the subtask in the body of a frame, and returns its ID. An invalid one fails the task.
 func (x *execution) submit(body []byte) (string, error) {
 	r, s := wire.NewReader(body), &x.subtasks
-	input, description := r.Uint(), r.Bytes()
-	number := len(s.list) + 1
-	refuse := func(id string, err error) (string, error) {
-		message := fmt.Sprintf("submission %d: %v", number, err)
-		if id != "" {
-			message = fmt.Sprintf("submission %d, task %.200s: %v", number, id, err)
-		}
-		return "", &refusal{failure: &outcome.Failure{Kind: outcome.Invalid, Message: message, Permanent: true}}
+	input, encoded := r.Uint(), r.Bytes()
+	refuse := func(err error) (string, error) {
+		return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
 	}
-	tooLarge := fmt.Errorf("the tasks that a task submits can have %d bytes together", taskopts.MaxSubmissionBytes)
-	var t subtask
+	var d description
 	switch {
 	case r.Done() != nil || input >= uint64(max(len(x.attempt.Work.Inputs), 1)):
 		return "", frame.ErrInvalid
-	case number > taskopts.MaxSubmissions:
-		return refuse("", fmt.Errorf("a task can submit %d tasks; submit some that submit the others", taskopts.MaxSubmissions))
-	case len(description) > maxSubmitFrame:
-		return refuse("", tooLarge)
-	case json.Unmarshal(description, &t) != nil:
+	case len(encoded) > maxSubmitFrame:
+		return refuse(subtask.TooLarge(0))
+	case json.Unmarshal(encoded, &d) != nil:
 		return "", frame.ErrInvalid
+	case d.Reason != "":
+		return refuse(errors.New(d.Reason))
 	}
-	m, err := x.requestFor(&t)
-	if err != nil {
-		return refuse(t.ID, err)
+	var request *api.Submit
+	var total int
+	submitter := subtask.Submitter{ID: x.attempt.Task, Job: x.request.Job, Program: true, Limits: namespace.Limits{}.WithDefaults(),
+		Submitted: len(s.list), CheckSource: x.checkSource}
+	submitter.SizeWith = func(next *namespace.Submission) (_ int, err error) {
+		request, err = subtask.Request(next)
+		if err != nil {
+			return 0, err
+		}
+		if submitter.CallsProgram(&d.Task) {
+			x.addProgram(request)
+		}
+		total = s.bytes + proto.Size(request)
+		return total, nil
 	}
-	s.bytes += proto.Size(m)
-	if s.bytes > taskopts.MaxSubmissionBytes {
-		return refuse(t.ID, tooLarge)
+	accepted, refused := submitter.Check(&d.Task)
+	if refused != nil {
+		return "", refusalOf(refused)
 	}
-	if m.Id == "" {
-		m.Id = taskopts.ChildID(x.attempt.Task, number)
-	}
-	s.list, s.inputs = append(s.list, m), append(s.inputs, int(input))
-	return m.Id, nil
+	request.Id = accepted.ID
+	s.list, s.inputs, s.bytes = append(s.list, request), append(s.inputs, int(input)), total
+	return request.Id, nil
 }
 
-// requestFor checks a subtask, and returns the message that clients also use.
-func (x *execution) requestFor(t *subtask) (*api.Submit, error) {
-	ownCall := t.Handler == "" && t.Source == "" && t.Namespace == ""
-	if err := t.check(ownCall, x.request.Job != ""); err != nil {
-		return nil, fmt.Errorf("invalid task: %w", err)
-	}
-	m := &api.Submit{Id: t.ID, Namespace: t.Namespace,
-		Work: &api.Work{Source: t.Source, Call: t.Call, Args: t.Args, Files: t.Files, Engine: t.Engine, Handler: t.Handler, Input: []byte(t.Input)}}
-	if t.Engine == "vm" {
-		m.Work.Engine = storedVM
-	}
-	for _, in := range t.Inputs {
-		m.Work.Inputs = append(m.Work.Inputs, []byte(in))
-	}
-	if err := t.FillRequest(m); err != nil {
-		return nil, fmt.Errorf("invalid task: %w", err)
-	}
-	if !ownCall {
-		return m, nil
-	}
+// addProgram makes a subtask a call of the attempt's program, with the same shared files and grants.
+func (x *execution) addProgram(m *api.Submit) {
 	m.Kind = string(kinds.Program)
 	m.Needs = slices.Sorted(slices.Values(slices.Concat(m.Needs, x.attempt.Assign.Grants)))
-	if t.InJob {
-		m.Job, m.Work.KeepFiles = x.request.Job, x.attempt.JobSpec.GetKeepFiles()
-		if t.Call == "" {
-			m.Work.Call = x.attempt.JobSpec.GetCall()
-		}
-	} else {
+	if m.Job == "" {
 		m.Attached = &api.Attachments{Program: x.attached.Program, Shared: x.attached.Shared}
+		return
 	}
-	return m, nil
+	m.Work.KeepFiles = x.attempt.JobSpec.GetKeepFiles()
+	m.Work.Call = cmp.Or(m.Work.Call, x.attempt.JobSpec.GetCall())
 }
 
-// check checks the fields that are no options. ownCall reports whether the task calls a function of the program, and
-// hasJob whether the task that submits it belongs to a job.
-func (t *subtask) check(ownCall, hasJob bool) error {
-	invalid := slices.IndexFunc(t.Inputs, func(in string) bool { return !json.Valid([]byte(in)) })
+// checkSource checks the source of a subtask. The program waits meanwhile, so the time does not count towards its
+// timeout. All checks of an attempt share a limit of their own.
+func (x *execution) checkSource(s *namespace.Submission) error {
+	limit, began := max(x.timeout, x.cfg.Limits.StartTimeout), time.Now()
+	ctx, cancel := context.WithTimeout(x.ctx, limit-x.subtasks.checking)
+	defer cancel()
+	err := x.cfg.CheckSource(ctx, s)
+	took := time.Since(began)
+	x.subtasks.checking += took
+	x.process.link.Extend(took)
 	switch {
-	case t.InJob && !hasJob:
-		return errors.New("InJob is set, but the task that submits it does not belong to a job")
-	case t.InJob && !ownCall:
-		return errors.New("a task with InJob calls a function of the program, so it has no Source, Namespace or Handler")
-	case t.Handler != "" && (t.Source != "" || t.Call != "" || len(t.Inputs) > 0 || len(t.Files) > 0 || t.Namespace != "" || t.Engine != ""):
-		return errors.New("a task with a Handler has an Input, but no Source, Call, Inputs, Files, Namespace or Engine")
-	case t.Input != "" && t.Handler == "":
-		return errors.New("a task with an Input needs a Handler; for a Call, use Inputs")
-	case t.Input != "" && !json.Valid([]byte(t.Input)):
-		return errors.New("the Input is not valid JSON: encode it with farm.Input")
-	case t.Handler == "" && t.Source == "" && t.Call == "" && !t.InJob:
-		return errors.New("set Call, Source or Handler")
-	case len(t.Inputs) > 0 && t.Call == "" && !t.InJob:
-		return errors.New("a task with Inputs needs a Call, the function that receives them")
-	case ownCall && (len(t.Files) > 0 || t.Engine != ""):
-		return errors.New("a call of the program has no Files and no Engine: it gets the shared files of this task, and other data as Inputs")
-	case t.Engine != "" && t.Engine != "vm" && t.Engine != "yaegi":
-		return fmt.Errorf("unknown Engine %.100q: use vm or yaegi", t.Engine)
-	case invalid >= 0:
-		return fmt.Errorf("input %d is not valid JSON: encode it with farm.Input", invalid+1)
+	case err == nil, runner.Blame(err) != nil:
+		return err
+	case errors.Is(err, context.DeadlineExceeded):
+		return runner.TaskError{Failure: &outcome.Failure{Kind: outcome.Timeout, Message: fmt.Sprintf("the check of the source has not ended after %v", limit)}}
 	}
-	return nil
+	return &refusal{err: err}
+}
+
+// refusalOf returns the end of the exchange for a subtask that was not accepted.
+func refusalOf(e *namespace.SubmitError) *refusal {
+	if r, ok := errors.AsType[*refusal](e); ok { // the worker could not check it
+		return r
+	}
+	f := &outcome.Failure{Kind: outcome.Invalid, Message: e.Error(), Permanent: true}
+	if cause := runner.Blame(e); cause != nil {
+		f.Kind, f.Permanent = cause.Kind, cause.Permanent
+	} else if _, ok := errors.AsType[*namespace.LimitError](e); ok {
+		f.Kind = outcome.Limit
+	}
+	return &refusal{failure: f}
 }

@@ -219,13 +219,18 @@ func (l *Link) reserve(budget *outcome.Budget, n int64) int64 {
 		defer l.mu.Unlock()
 		return l.interruption != NotInterrupted
 	})
+	l.Extend(time.Since(began))
+	return taken
+}
+
+// Extend adds a time for which the child has waited for the worker to the deadline of the exchange.
+func (l *Link) Extend(waited time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.interruption == NotInterrupted && l.exchanging {
-		l.deadline = l.deadline.Add(time.Since(began))
+		l.deadline = l.deadline.Add(waited)
 		l.SetDeadline(l.deadline)
 	}
-	return taken
 }
 
 // Close closes the worker's ends.

@@ -128,6 +128,29 @@ func Print(s string) {
 	farm.Logf("err %s", s)
 }
 
+// Submit submits a task several times, and ignores all panics. spoil names a change that JSON cannot express.
+func Submit(t farm.Task, n farm.Needs, times int, spoil string) (id string) {
+	defer func() { recover() }()
+	switch spoil {
+	case "text":
+		t.Args = map[string]string{"a": "\xff"}
+	case "date":
+		t.At = time.Unix(1<<40, 0)
+	case "source":
+		t.Source = strings.Repeat(" ", 300<<10)
+	case "inputs":
+		t.Inputs = strings.Split(strings.Repeat("1", 100_001), "")
+	case "input":
+		t.Inputs = []string{farm.Input(strings.Repeat("x", 250<<10))}
+	case "frame":
+		t.Inputs = []string{farm.Input(strings.Repeat("x", 7<<20))}
+	}
+	for range times {
+		id = farm.SubmitWith(t, n)
+	}
+	return id
+}
+
 // Stats has nothing that JSON represents exactly.
 type Stats struct {
 	n    int
