@@ -76,7 +76,9 @@ func (a Allowance) parse() (c allowance, err error) {
 			c.hidden = append(c.hidden, abs)
 		}
 	}
-	if usual := sandbox.WorkRoot(""); usual != c.root && sandbox.MakeWorkRoot(usual) == nil {
+	// Programs reach only their grants, so the usual folder is created only for commands.
+	usual := sandbox.WorkRoot("")
+	if usual != c.root && (!slices.Contains(c.kinds, kinds.Command) || sandbox.MakeWorkRoot(usual) == nil) {
 		c.hidden = append(c.hidden, usual) // other workers use it
 	}
 	c.hidden = slices.DeleteFunc(c.hidden, func(path string) bool { // a token can come from a pipe or a terminal
