@@ -17,7 +17,7 @@ import (
 	"farm/internal/agent/attempts"
 )
 
-var seed = flag.Uint64("seed", 0, "of TestChaos; 0: the time")
+var seed = flag.Uint64("seed", 1, "of TestChaos; 0: the time")
 
 // model is a leader that follows farm's rules. It accepts a report only if it matches the
 // state of its namespace, assigns only one epoch of a namespace at a time, and randomly

@@ -29,7 +29,7 @@ func TestCausesOfDeath(t *testing.T) {
 		{"memory", "memory", outcome.Memory, "out of memory: limit 512 MiB"},
 		{"threads", fmt.Sprint("threads ", maxThreads(runtime.GOMAXPROCS(0))), outcome.Crash, "thread exhaustion"},
 		{"timeout", "wait", outcome.Timeout, "timed out after 100ms"},
-		{"ignores-cancellation", "sleep 60s", outcome.Timeout, "timed out after 100ms"},
+		{"ignores-cancellation", "sleep 1h", outcome.Timeout, "timed out after 100ms"},
 		{"garbage", "garbage", outcome.Crash, "broke its connection"},
 		{"short", "short", outcome.Exit, "exit status 0"},
 		{"close", "close", outcome.Crash, "broke its connection"},

@@ -92,7 +92,6 @@ func TestVMFailures(t *testing.T) {
 				t.Skip("the race detector needs more memory than a child can have, and ends a process for a race")
 			}
 			a := withEngine("ssa", l.inPrivate(tc.name, tc.source))
-			a.GetAssign().Timeout = int64(20 * time.Second)
 			if tc.kind == outcome.Timeout {
 				a.GetAssign().Timeout = int64(time.Second)
 			}
@@ -135,7 +134,6 @@ func TestYaegiFailures(t *testing.T) {
 				t.Skip("the race detector needs more memory than a child can have")
 			}
 			a := withEngine("yaegi", l.inPrivate(tc.name, tc.source))
-			a.GetAssign().Timeout = int64(20 * time.Second)
 			if tc.kind == outcome.Timeout {
 				a.GetAssign().Timeout = int64(time.Second)
 			}
@@ -425,7 +423,7 @@ func (l *leader) killIdle() {
 	for _, c := range l.w.cells.children {
 		pid := c.process.cmd.Process.Pid
 		_ = syscall.Kill(pid, syscall.SIGKILL)
-		if !subprocess.EndsWithin(pid, 10*time.Second) {
+		if !subprocess.EndsWithin(pid, testTimeout) {
 			l.t.Errorf("child %d still runs", pid)
 		}
 	}

@@ -98,9 +98,11 @@ func runBombs(t *testing.T, engine string) {
 	}
 	for name, tc := range bombs {
 		a := withEngine(engine, l.inPrivate(name, tc.source))
-		a.GetAssign().Timeout = int64(30 * time.Second)
-		if strings.HasPrefix(tc.kinds, outcome.Timeout) {
+		switch {
+		case strings.HasPrefix(tc.kinds, outcome.Timeout):
 			a.GetAssign().Timeout = int64(200 * time.Millisecond)
+		case strings.Contains(tc.kinds, outcome.Timeout):
+			a.GetAssign().Timeout = int64(30 * time.Second)
 		}
 		l.send(a, withEngine(engine, l.inPrivate(name+"-next", "1 + 1")))
 	}
@@ -184,16 +186,16 @@ func TestLimitsOfAnAttempt(t *testing.T) {
 		return l.report(name, 1)
 	}
 	out := func(n int) string { return "print " + strings.Repeat("x", n) }
-	if o := run("output at", out(1000), time.Minute).Outcome; len(o.Stdout) != 1000 || o.StdoutCut {
+	if o := run("output at", out(1000), time.Hour).Outcome; len(o.Stdout) != 1000 || o.StdoutCut {
 		t.Errorf("%d bytes, cut %v", len(o.Stdout), o.StdoutCut)
 	}
-	if o := run("output past", out(1001), time.Minute).Outcome; len(o.Stdout) != 1000 || !o.StdoutCut {
+	if o := run("output past", out(1001), time.Hour).Outcome; len(o.Stdout) != 1000 || !o.StdoutCut {
 		t.Errorf("%d bytes, cut %v", len(o.Stdout), o.StdoutCut)
 	}
-	if c := run("time at", "sleep 50ms\nvalue 1", time.Minute); c.Ending != api.Ending_SUCCESS {
+	if c := run("time at", "sleep 50ms\nvalue 1", time.Hour); c.Ending != api.Ending_SUCCESS {
 		t.Errorf("in time: %v", c)
 	}
-	if c := run("time past", "sleep 60s", 50*time.Millisecond); c.Outcome.Error.GetKind() != outcome.Timeout {
+	if c := run("time past", "sleep 1h", 50*time.Millisecond); c.Outcome.Error.GetKind() != outcome.Timeout {
 		t.Errorf("out of time: %v", c)
 	}
 	// This comes before the test of threads, because each thread uses 8 MiB of the limit in
@@ -201,17 +203,17 @@ func TestLimitsOfAnAttempt(t *testing.T) {
 	if !raceDetector { // the race detector needs more memory than a child can have
 		memoryLimits(t, run, memory)
 	}
-	if c := run("threads", "threads 8", time.Minute); c.Ending != api.Ending_SUCCESS {
+	if c := run("threads", "threads 8", time.Hour); c.Ending != api.Ending_SUCCESS {
 		t.Errorf("few threads: %v", c)
 	}
 }
 
 func memoryLimits(t *testing.T, run func(name, source string, timeout time.Duration) *api.Complete, memory int) {
 	t.Helper()
-	if c := run("memory at", fmt.Sprint("use ", memory/2), time.Minute); c.Ending != api.Ending_SUCCESS {
+	if c := run("memory at", fmt.Sprint("use ", memory/2), time.Hour); c.Ending != api.Ending_SUCCESS {
 		t.Errorf("half of the memory: %v", c)
 	}
-	c := run("memory past", fmt.Sprint("use ", memory), time.Minute)
+	c := run("memory past", fmt.Sprint("use ", memory), time.Hour)
 	if c.Outcome.Error.GetKind() != outcome.Memory {
 		t.Errorf("all of the memory: %v", c)
 	}

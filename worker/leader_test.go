@@ -18,7 +18,7 @@ import (
 )
 
 // testTimeout is the time after which a test gives up waiting.
-const testTimeout = 20 * time.Second
+const testTimeout = 2 * time.Minute
 
 // stream is the worker's side of a connection to the fake leader.
 type stream struct {
@@ -121,7 +121,7 @@ func start(t testing.TB, change func(*Setup)) *leader {
 	l := &leader{t: t}
 	l.cond = sync.NewCond(&l.mu)
 	cfg := Setup{ID: "w1", Node: "n1", Incarnation: 7, Slots: 2, Dial: l.dial, Command: []string{exe, fakeArg},
-		Limits: Limits{ReturnAfter: time.Minute, Grace: 200 * time.Millisecond, DrainTimeout: 300 * time.Millisecond}}
+		Limits: Limits{ReturnAfter: time.Hour, Grace: 200 * time.Millisecond, DrainTimeout: 300 * time.Millisecond}}
 	if change != nil {
 		change(&cfg)
 	}

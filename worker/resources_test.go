@@ -191,7 +191,7 @@ func TestUsageOfAttempts(t *testing.T) {
 		{"value 1", 0, nil},
 		{use + "\nfail panic no", large, nil},
 		{fmt.Sprint("use ", large/3), large / 3, nil},
-		{"sleep 60s", 0, timeout},
+		{"sleep 1h", 0, timeout},
 	} {
 		r := l.ask(nil, c.source, inOneChild, func(a *api.Assign) {
 			if c.change != nil {
@@ -216,7 +216,7 @@ func TestUseOfAWorker(t *testing.T) {
 	}
 	l.mu.Unlock()
 	const large = 100 * mib
-	l.send(l.inPrivate("a", fmt.Sprint("use ", large, "\nprogress\nsleep 60s")))
+	l.send(l.inPrivate("a", fmt.Sprint("use ", large, "\nprogress\nsleep 1h")))
 	l.await("the memory to be used", func() bool { return len(l.progress) > 0 })
 	later := time.Now()
 	tick := func() {

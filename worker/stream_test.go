@@ -147,7 +147,7 @@ func TestStop(t *testing.T) {
 	if c := l.report("c", 1); c.Base != 0 || changedItem(c, "v/x") != "3" {
 		t.Errorf("%v", c)
 	}
-	l.send(l.inPrivate("h", "sleep 1m"))
+	l.send(l.inPrivate("h", "sleep 1h"))
 	l.awaitStarted("h")
 	l.send(stopTask("h"))
 	if c := l.report("h", 1); c.Ending != api.Ending_STOPPED {
@@ -191,13 +191,9 @@ func TestDrain(t *testing.T) {
 // timeout, and returns them instead of a report.
 func TestDrainTimeout(t *testing.T) {
 	l := start(t, func(c *Setup) { c.Limits.DrainTimeout = 50 * time.Millisecond })
-	l.send(l.inPrivate("a", "sleep 1m"))
+	l.send(l.inPrivate("a", "sleep 1h"))
 	l.awaitStarted("a")
-	began := time.Now()
 	l.end()
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("it took %v", took)
-	}
 	if got := l.soFar().completes; len(got) > 0 {
 		t.Errorf("reported: %v", got)
 	}

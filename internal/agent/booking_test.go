@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"farm/api"
@@ -39,41 +40,45 @@ func (r *rig) wantGPUs(task string, want ...string) {
 }
 
 func TestAttemptWaitsForARevokedOne(t *testing.T) {
-	r := newRig(t, func(c *Config) { withOffer(c); c.ReturnAfter = time.Millisecond })
-	s := r.run(r.manual(kinds.Cell))
-	if o := s.await("the Hello", func(*api.FromWorker) bool { return true }).Hello.Offers; resources.Of(o).String() != "4 CPUs, 8GiB, gpu=3" {
-		t.Errorf("the worker offers %v", o)
-	}
-	s.say(asking("old", 0, 0, 2))
-	r.expect("start old as cell")
-	r.wantGPUs("old", "7", "2")
-	// The small task with a GPU would delay the large one, but the task without resources cannot.
-	s.say(void("old"), asking("large", 0, 0, 3), assign("plain", ""), asking("small", 0, 0, 1))
-	r.expect("discard old", "start plain as cell")
-	r.tick(time.Now().Add(time.Second))
-	r.expectNothing()
-	r.finish("old")
-	r.expect("start large as cell")
-	r.wantGPUs("large", "7", "2", "5")
-	r.tick(time.Now().Add(ResourceWait + time.Second))
-	s.awaitReturns("small")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { withOffer(c); c.ReturnAfter = time.Millisecond })
+		s := r.run(r.manual(kinds.Cell))
+		if o := s.await("the Hello", func(*api.FromWorker) bool { return true }).Hello.Offers; resources.Of(o).String() != "4 CPUs, 8GiB, gpu=3" {
+			t.Errorf("the worker offers %v", o)
+		}
+		s.say(asking("old", 0, 0, 2))
+		r.expect("start old as cell")
+		r.wantGPUs("old", "7", "2")
+		// The small task with a GPU would delay the large one, but the task without resources cannot.
+		s.say(void("old"), asking("large", 0, 0, 3), assign("plain", ""), asking("small", 0, 0, 1))
+		r.expect("discard old", "start plain as cell")
+		r.tick(time.Now().Add(time.Second))
+		r.expectNothing()
+		r.finish("old")
+		r.expect("start large as cell")
+		r.wantGPUs("large", "7", "2", "5")
+		r.tick(time.Now().Add(ResourceWait + time.Second))
+		s.awaitReturns("small")
+	})
 }
 
 func TestRetainedResourcesStayBooked(t *testing.T) {
-	r := newRig(t, withOffer)
-	s := r.run(r.manual(kinds.Cell))
-	s.say(asking("stuck", 3, 0, 1))
-	r.expect("start stuck as cell")
-	var release func()
-	r.do(func() { release = r.Retain(r.started["stuck"]) })
-	r.finish("stuck")
-	s.say(settle("stuck"), asking("a", 0, 0, 1), asking("b", 3, 0, 1))
-	r.expect("start a as cell")
-	r.wantGPUs("a", "2")
-	r.expectNothing()
-	r.do(release)
-	r.expect("start b as cell")
-	r.wantGPUs("b", "7")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withOffer)
+		s := r.run(r.manual(kinds.Cell))
+		s.say(asking("stuck", 3, 0, 1))
+		r.expect("start stuck as cell")
+		var release func()
+		r.do(func() { release = r.Retain(r.started["stuck"]) })
+		r.finish("stuck")
+		s.say(settle("stuck"), asking("a", 0, 0, 1), asking("b", 3, 0, 1))
+		r.expect("start a as cell")
+		r.wantGPUs("a", "2")
+		r.expectNothing()
+		r.do(release)
+		r.expect("start b as cell")
+		r.wantGPUs("b", "7")
+	})
 }
 
 // TestBookingsNeverExceedTheOffer uses a leader that assigns too much, and revokes attempts at random.

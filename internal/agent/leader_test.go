@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -20,7 +21,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// testTimeout is the time after which a test gives up waiting.
+// testTimeout is the time after which a test gives up waiting. Tests that run an agent use the clock of
+// package synctest.
 const testTimeout = 30 * time.Second
 
 // stream is a connection to a fake leader.
@@ -203,6 +205,7 @@ func (r *rig) expect(events ...string) {
 func (r *rig) expectNothing() {
 	r.t.Helper()
 	r.do(func() {})
+	synctest.Wait()
 	if len(r.events) > 0 {
 		r.t.Fatalf("unexpected %q", <-r.events)
 	}

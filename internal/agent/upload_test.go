@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"farm/api"
@@ -86,120 +87,130 @@ func (r *uploadRig) expectPut(contents ...string) request {
 }
 
 func TestFilesAreUploadedBeforeTheReportAndAgainIfTheyAreLost(t *testing.T) {
-	r := newUploadRig(t, 0)
-	r.create("a", "files", 5)
-	r.expectPut("files").answer <- errors.New("no leader")
-	q := r.expectPut("files")
-	r.leader.awaitReports()
-	q.answer <- nil
-	want := chunk.HashOf([]byte("files"))
-	if m := r.leader.awaitReports("a")[0].Files; m.GetSize() != 5 || !bytes.Equal(m.Hashes, want[:]) {
-		t.Fatalf("the report names %v", m)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newUploadRig(t, 0)
+		r.create("a", "files", 5)
+		r.expectPut("files").answer <- errors.New("no leader")
+		q := r.expectPut("files")
+		r.leader.awaitReports()
+		q.answer <- nil
+		want := chunk.HashOf([]byte("files"))
+		if m := r.leader.awaitReports("a")[0].Files; m.GetSize() != 5 || !bytes.Equal(m.Hashes, want[:]) {
+			t.Fatalf("the report names %v", m)
+		}
 
-	r.leader.broken <- io.ErrUnexpectedEOF
-	next, _ := r.accept()
-	next.say(welcome())
-	next.awaitReports("a")
-	next.say(&api.Instruction{Do: &api.Instruction_Missing{Missing: &api.AttemptRef{Task: "a", Attempt: 1}}})
-	r.expectPut("files").answer <- nil
-	if m := next.awaitReports("a", "a")[1].Files; !bytes.Equal(m.GetHashes(), want[:]) || r.released.Load() != 0 {
-		t.Fatalf("the second report names %v, after %d releases", m, r.released.Load())
-	}
-	next.say(settle("a"))
-	eventually(t, "the release", func() bool { return r.released.Load() == 1 })
+		r.leader.broken <- io.ErrUnexpectedEOF
+		next, _ := r.accept()
+		next.say(welcome())
+		next.awaitReports("a")
+		next.say(&api.Instruction{Do: &api.Instruction_Missing{Missing: &api.AttemptRef{Task: "a", Attempt: 1}}})
+		r.expectPut("files").answer <- nil
+		if m := next.awaitReports("a", "a")[1].Files; !bytes.Equal(m.GetHashes(), want[:]) || r.released.Load() != 0 {
+			t.Fatalf("the second report names %v, after %d releases", m, r.released.Load())
+		}
+		next.say(settle("a"))
+		eventually(t, "the release", func() bool { return r.released.Load() == 1 })
+	})
 }
 
 func TestSmallUploadsShareRequestsAndPassALargeOne(t *testing.T) {
-	r := newUploadRig(t, 0)
-	r.create("large", strings.Repeat("x", attempts.SmallUploadBytes+1), attempts.SmallUploadBytes+1)
-	large := soon(t, r.store)
-	r.create("a", "A", 1)
-	a := r.expectPut("A")
-	r.create("b", "B", 1)
-	b := r.expectPut("B")
-	for _, task := range []string{"c", "d", "e"} {
-		r.create(task, task, 1)
-	}
-	r.leader.say(void("d"))
-	eventually(t, "the release", func() bool { return r.released.Load() == 1 })
-	a.answer <- nil
-	r.expectPut("c", "e").answer <- nil
-	r.leader.awaitReports("a", "c", "e")
-	b.answer <- nil
+	synctest.Test(t, func(t *testing.T) {
+		r := newUploadRig(t, 0)
+		r.create("large", strings.Repeat("x", attempts.SmallUploadBytes+1), attempts.SmallUploadBytes+1)
+		large := soon(t, r.store)
+		r.create("a", "A", 1)
+		a := r.expectPut("A")
+		r.create("b", "B", 1)
+		b := r.expectPut("B")
+		for _, task := range []string{"c", "d", "e"} {
+			r.create(task, task, 1)
+		}
+		r.leader.say(void("d"))
+		eventually(t, "the release", func() bool { return r.released.Load() == 1 })
+		a.answer <- nil
+		r.expectPut("c", "e").answer <- nil
+		r.leader.awaitReports("a", "c", "e")
+		b.answer <- nil
 
-	r.leader.say(void("large"))
-	eventually(t, "the release", func() bool { return r.released.Load() == 2 })
-	large.answer <- nil
-	r.create("next", strings.Repeat("y", attempts.SmallUploadBytes+1), attempts.SmallUploadBytes+1)
-	if q := soon(t, r.store); q.chunks[0].Bytes[0] != 'y' {
-		t.Error("the upload of a voided attempt has continued")
-	}
-	r.leader.say(void("next"), settle("a"), settle("c"), settle("e"))
-	r.leader.awaitReports("a", "c", "e", "b")
-	r.leader.say(settle("b"))
+		r.leader.say(void("large"))
+		eventually(t, "the release", func() bool { return r.released.Load() == 2 })
+		large.answer <- nil
+		r.create("next", strings.Repeat("y", attempts.SmallUploadBytes+1), attempts.SmallUploadBytes+1)
+		if q := soon(t, r.store); q.chunks[0].Bytes[0] != 'y' {
+			t.Error("the upload of a voided attempt has continued")
+		}
+		r.leader.say(void("next"), settle("a"), settle("c"), settle("e"))
+		r.leader.awaitReports("a", "c", "e", "b")
+		r.leader.say(settle("b"))
+	})
 }
 
 func TestAttemptWithUnreadableFilesIsReturned(t *testing.T) {
-	r := newUploadRig(t, 0)
-	r.create("a", "cut", 10)
-	r.leader.awaitReturns("a")
-	r.leader.awaitReports()
+	synctest.Test(t, func(t *testing.T) {
+		r := newUploadRig(t, 0)
+		r.create("a", "cut", 10)
+		r.leader.awaitReturns("a")
+		r.leader.awaitReports()
+	})
 }
 
 func TestDrainingWaitsForFiles(t *testing.T) {
-	r := newUploadRig(t, time.Hour)
-	r.create("a", "A", 1)
-	q := r.expectPut("A")
-	r.cancel()
-	r.leader.await("draining", func(m *api.FromWorker) bool { return m.Draining })
-	q.answer <- nil
-	r.leader.awaitReports("a")
-	r.leader.say(settle("a"))
-	if err := soon(t, r.ended); err != nil {
-		t.Fatal(err)
-	}
-	r.leader.awaitReturns()
+	synctest.Test(t, func(t *testing.T) {
+		r := newUploadRig(t, time.Hour)
+		r.create("a", "A", 1)
+		q := r.expectPut("A")
+		r.cancel()
+		r.leader.await("draining", func(m *api.FromWorker) bool { return m.Draining })
+		q.answer <- nil
+		r.leader.awaitReports("a")
+		r.leader.say(settle("a"))
+		if err := soon(t, r.ended); err != nil {
+			t.Fatal(err)
+		}
+		r.leader.awaitReturns()
+	})
 }
 
 func TestDownloadWaitsForTheFarm(t *testing.T) {
-	store := make(manualStore)
-	r := newRig(t, func(c *Config) { c.Chunks = store })
-	want := append(make([]byte, chunk.MaxBytes), "end"...)
-	m, chunks := chunk.Split(want)
-	download := func(ctx context.Context) <-chan error {
-		done := make(chan error, 1)
-		go func() {
-			value := r.Download(ctx, transfer.EncodeManifest(&m))
-			defer value.Close()
-			got, err := io.ReadAll(value)
-			if err == nil && !bytes.Equal(got, want) {
-				err = errors.New("other bytes")
-			}
-			done <- err
-		}()
-		return done
-	}
-	done := download(t.Context())
-	q := soon(t, store)
-	q.have(chunks[0].Hash, chunks[0].Bytes)
-	q.answer <- errors.New("the connection broke")
-	soon(t, store).answer <- nil // a new leader lacks the chunk
-	q = soon(t, store)
-	if !slices.Equal(q.hashes, m.Chunks[1:]) {
-		t.Fatalf("a request for %d chunks", len(q.hashes))
-	}
-	q.have(chunks[1].Hash, chunks[1].Bytes)
-	q.answer <- nil
-	if err := soon(t, done); err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		store := make(manualStore)
+		r := newRig(t, func(c *Config) { c.Chunks = store })
+		want := append(make([]byte, chunk.MaxBytes), "end"...)
+		m, chunks := chunk.Split(want)
+		download := func(ctx context.Context) <-chan error {
+			done := make(chan error, 1)
+			go func() {
+				value := r.Download(ctx, transfer.EncodeManifest(&m))
+				defer value.Close()
+				got, err := io.ReadAll(value)
+				if err == nil && !bytes.Equal(got, want) {
+					err = errors.New("other bytes")
+				}
+				done <- err
+			}()
+			return done
+		}
+		done := download(t.Context())
+		q := soon(t, store)
+		q.have(chunks[0].Hash, chunks[0].Bytes)
+		q.answer <- errors.New("the connection broke")
+		soon(t, store).answer <- nil // a new leader lacks the chunk
+		q = soon(t, store)
+		if !slices.Equal(q.hashes, m.Chunks[1:]) {
+			t.Fatalf("a request for %d chunks", len(q.hashes))
+		}
+		q.have(chunks[1].Hash, chunks[1].Bytes)
+		q.answer <- nil
+		if err := soon(t, done); err != nil {
+			t.Fatal(err)
+		}
 
-	ctx, cancel := context.WithCancel(t.Context())
-	done = download(ctx)
-	soon(t, store).answer <- errors.New("no leader")
-	cancel()
-	if err := soon(t, done); !errors.Is(err, context.Canceled) {
-		t.Errorf("after cancel: %v", err)
-	}
+		ctx, cancel := context.WithCancel(t.Context())
+		done = download(ctx)
+		soon(t, store).answer <- errors.New("no leader")
+		cancel()
+		if err := soon(t, done); !errors.Is(err, context.Canceled) {
+			t.Errorf("after cancel: %v", err)
+		}
+	})
 }

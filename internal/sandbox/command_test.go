@@ -58,17 +58,13 @@ func TestWhatCommandsReach(t *testing.T) {
 // TestMountsLeaveTheSurroundingsUsable also shows that mounts protect by themselves: no folder of tasks is near.
 func TestMountsLeaveTheSurroundingsUsable(t *testing.T) {
 	m := newMachine(t)
-	if !usable(DefaultWorkDir) || strings.HasPrefix(m.root, realPath(DefaultWorkDir)) {
-		t.Skip("the system has no second temporary folder")
-	}
-	work := must(os.MkdirTemp(DefaultWorkDir, "farm-test"))
-	defer os.RemoveAll(work)
+	work := realPath(t.TempDir())
 	c := m.commands(t, true)
 	c.work = []string{work}
 	try := func(attempt string, permitted bool) {
 		out := newOutput(t)
 		cmd := m.command(out, attempt)
-		cmd.Folders = []string{must(os.MkdirTemp(realPath(work), ""))}
+		cmd.Folders = []string{must(os.MkdirTemp(work, ""))}
 		exit := must(must(c.Start(cmd)).Wait())
 		if c.noMounts.Load() {
 			t.Skip("the system refuses namespaces")

@@ -67,7 +67,7 @@ func TestConformanceOfValues(t *testing.T) {
 
 func TestConformanceOfLimits(t *testing.T) {
 	conform(t, []conformance{
-		{tasks.Map{Call: "Act", Timeout: time.Second}, `"a" "hang"`, 1, ""},
+		{tasks.Map{Call: "Act", Timeout: time.Second}, `"hang"`, 1, ""},
 		{call("Act"), `"stack" "a"`, 1, "stack"},
 		{call("Act"), `"memory" "a"`, 1, ""},
 		{call("Large"), `1 67108864`, 1, "67108864 bytes"},

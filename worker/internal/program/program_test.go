@@ -14,7 +14,6 @@ import (
 	"farm/internal/program/protocol"
 	"farm/internal/wire"
 	"farm/tasks"
-	"farm/worker/internal/program"
 )
 
 // process returns the name of the process that runs a task.
@@ -78,12 +77,14 @@ func TestProcessThatDiesInThePoolFailsNoTask(t *testing.T) {
 func TestProcessThatComputesInThePoolEnds(t *testing.T) {
 	u := use(t, sample)
 	own := map[string][]byte{"computes": nil}
+	resting := u.process(tasks.Task{})
 	first := u.process(tasks.Task{Files: own})
 	u.must(u.run(tasks.Task{Call: "Conceal", Files: own, Inputs: encode(response(2, one))}).Err())
-	for began := time.Now(); syscall.Kill(pidOf(first), 0) == nil; time.Sleep(time.Millisecond) {
-		if time.Since(began) > program.IdleTime-time.Second {
-			t.Fatal("the process still runs")
-		}
+	for syscall.Kill(pidOf(first), 0) == nil {
+		time.Sleep(time.Millisecond)
+	}
+	if u.process(tasks.Task{}) != resting {
+		t.Error("the process has lived as long as one that rests")
 	}
 }
 
