@@ -107,6 +107,9 @@ func (p *Process) live(started chan<- error) {
 	}
 	inherited := procfs.Inherited()
 	p.reader, err = procfs.Open(p.Pid())
+	if err == nil {
+		err = p.reader.KeepStatus()
+	}
 	if err != nil {
 		p.Kill()
 	}

@@ -20,13 +20,16 @@ func Path(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "
 
 // Read returns the content of a small file in /proc.
 func Read(path string) []byte {
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	fd, err := open(path)
 	if err != nil {
 		return nil
 	}
 	defer func() { _ = unix.Close(fd) }()
 	return readAll(fd)
 }
+
+// open returns the descriptor of a file, or -1 and an error.
+func open(path string) (int, error) { return unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0) }
 
 // usualBytes is enough for a status, unless its user has very many groups.
 const usualBytes = 2 << 10

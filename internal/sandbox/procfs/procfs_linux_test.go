@@ -22,7 +22,7 @@ func TestStatusOfAUserWithManyGroups(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &Reader{pid: os.Getpid(), status: fd}
+		r := &Reader{pid: os.Getpid(), statm: -1, status: fd}
 		want := Status{Resident: 8000 << 10, Peak: 9000 << 10, Held: 4321 << 10, Mapped: 50132 << 10, Threads: 7}
 		if got := r.Status(); got != want {
 			t.Errorf("%d groups: %+v, want %+v", groups, got, want)
@@ -46,6 +46,9 @@ func TestReaderFollowsTheMemory(t *testing.T) {
 	during := r.Status()
 	if min(during.Resident-before.Resident, during.Held-before.Held, during.Mapped-before.Mapped) < large/2 || r.CPU() <= 0 {
 		t.Errorf("%+v, then %+v after %v", before, during, r.CPU())
+	}
+	if resident, mapped := r.Size(); max(resident-during.Resident, during.Resident-resident, mapped-during.Mapped, during.Mapped-mapped) > large/2 {
+		t.Errorf("the size is %d and %d, but the status %+v", resident, mapped, during)
 	}
 	if err := unix.Munmap(b); err != nil {
 		t.Fatal(err)
@@ -85,7 +88,7 @@ func TestInheritanceHidesASmallPeak(t *testing.T) {
 	}
 }
 
-func BenchmarkStatus(b *testing.B) {
+func BenchmarkSize(b *testing.B) {
 	r, err := Open(os.Getpid())
 	if err != nil {
 		b.Fatal(err)
@@ -93,6 +96,6 @@ func BenchmarkStatus(b *testing.B) {
 	defer r.Close()
 	b.ReportAllocs()
 	for b.Loop() {
-		r.Status()
+		r.Size()
 	}
 }

@@ -1,6 +1,7 @@
 package procfs
 
 import (
+	"bytes"
 	"os"
 	"sync"
 	"time"
@@ -13,16 +14,24 @@ import (
 type Reader struct {
 	mu     sync.Mutex
 	pid    int // 0 after Close, because another process can get the ID
-	status int // descriptor of its status, or -1
+	statm  int // descriptor of that file, or -1
+	status int // likewise; only KeepStatus opens it
+	buf    [usualBytes]byte
 }
 
-// Open returns the reader of a child that has not been reaped. After an error, the reader shows only processor time.
+// Open returns the reader of a child that has not been reaped. After an error, the reader can lack the memory.
 func Open(pid int) (*Reader, error) {
-	fd, err := unix.Open(Path(pid, "status"), unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return &Reader{pid: pid, status: -1}, err
-	}
-	return &Reader{pid: pid, status: fd}, nil
+	r := &Reader{pid: pid, status: -1}
+	var err error
+	r.statm, err = open(Path(pid, "statm"))
+	return r, err
+}
+
+// KeepStatus spends a second descriptor, so that Status is faster and works when this process can open no more files.
+// Call it directly after Open.
+func (r *Reader) KeepStatus() (err error) {
+	r.status, err = open(Path(r.pid, "status"))
+	return err
 }
 
 // lock takes the lock and returns true, unless the reader is nil or closed.
@@ -38,18 +47,36 @@ func (r *Reader) lock() bool {
 	return true
 }
 
+// Size returns Status.Resident and Status.Mapped. It is several times faster than Status.
+func (r *Reader) Size() (resident, mapped int64) {
+	if !r.lock() {
+		return 0, 0
+	}
+	defer r.mu.Unlock()
+	var pages [6]int64 // all, resident, shared, code, 0, data with the stack
+	rest := r.buf[:readStart(r.statm, r.buf[:])]
+	for i := range pages {
+		pages[i] = number(rest)
+		_, rest, _ = bytes.Cut(rest, []byte{' '})
+	}
+	pageBytes := int64(os.Getpagesize())
+	return pages[1] * pageBytes, pages[5] * pageBytes
+}
+
 // Status returns the present status of the child.
 func (r *Reader) Status() Status {
 	if !r.lock() {
 		return Status{}
 	}
 	defer r.mu.Unlock()
-	var b [usualBytes]byte
-	n := readStart(r.status, b[:])
-	if n == len(b) {
+	if r.status < 0 {
+		return StatusOf(r.pid)
+	}
+	n := readStart(r.status, r.buf[:])
+	if n == len(r.buf) {
 		return parseStatus(readAll(r.status))
 	}
-	return parseStatus(b[:n])
+	return parseStatus(r.buf[:n])
 }
 
 // CPU returns the processor time of the child's whole life. The kernel may not have added the last milliseconds of a
@@ -77,6 +104,7 @@ func (r *Reader) Close() {
 		return
 	}
 	defer r.mu.Unlock()
-	_ = unix.Close(r.status) // it was only read
-	r.pid, r.status = 0, -1
+	_ = unix.Close(r.statm) // both were only read, and -1 is harmless
+	_ = unix.Close(r.status)
+	r.pid = 0
 }

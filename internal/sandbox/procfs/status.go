@@ -14,7 +14,7 @@ type Status struct {
 	Threads  int64
 }
 
-// StatusOf returns the status of a process. A Reader is faster for repeated use.
+// StatusOf returns the status of a process.
 func StatusOf(pid int) Status { return parseStatus(Read(Path(pid, "status"))) }
 
 func parseStatus(text []byte) (s Status) {

@@ -30,8 +30,8 @@ const (
 
 // Files of a slot that also runs programs or commands.
 const (
-	// PerProgram counts the four pipes of a program's process, its handle, its file in /proc, the notifications
-	// of its seccomp filter, and the file that resets its peak. A running command has fewer.
+	// PerProgram counts the four pipes of a program's process, its handle, its two files in /proc and the
+	// notifications of its seccomp filter. A running command has fewer.
 	PerProgram = 8
 	// IdlePrograms is the number of processes that can wait for a task.
 	IdlePrograms = 2

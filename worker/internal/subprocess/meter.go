@@ -66,8 +66,8 @@ func (m *Meter) Ready() {
 
 // Size returns the present memory of the child.
 func (m *Meter) Size() Size {
-	status := m.reader.Status()
-	return Size{status.Resident, status.Mapped}
+	resident, mapped := m.reader.Size()
+	return Size{resident, mapped}
 }
 
 // CPU returns the processor time of the child's whole life, or 0 if it has been reaped.
