@@ -223,11 +223,11 @@ func (c *chunkStore) uploadFits(u *Upload, limit uint64) Result {
 	n := uint64(len(u.Bytes))
 	switch {
 	case len(c.leases) >= MaxUploads:
-		return refuse(Limit, "%d uploaded chunks are not used yet, which is the limit: try again later", len(c.leases))
+		return noRoom("%d uploaded chunks are not used yet, which is the limit: try again later", len(c.leases))
 	case c.leasedBytes+n > limit:
-		return refuse(Limit, "uploaded chunks with %d bytes are not used yet, the limit is %d: try again later", c.leasedBytes, limit)
+		return noRoom("uploaded chunks with %d bytes are not used yet, the limit is %d: try again later", c.leasedBytes, limit)
 	case c.uploaders[u.Owner]+n > MaxUploaderBytes:
-		return refuse(Limit, "chunks with %d bytes from %q are not used yet, the limit is %d: try again later", c.uploaders[u.Owner], u.Owner, MaxUploaderBytes)
+		return noRoom("chunks with %d bytes from %q are not used yet, the limit is %d: try again later", c.uploaders[u.Owner], u.Owner, MaxUploaderBytes)
 	}
 	return Result{Code: OK}
 }

@@ -181,7 +181,8 @@ func TestUploadLimits(t *testing.T) {
 	}
 	refused := func(r Result, what string) {
 		t.Helper()
-		if r.Code != Limit || !strings.Contains(r.Detail, what) {
+		tooLarge := what == fmt.Sprint(chunk.MaxBytes) // the only limit for which no wait helps
+		if r.Code != Limit || !strings.Contains(r.Detail, what) || r.Full == tooLarge {
 			t.Errorf("%v, want a limit that says %s", r, what)
 		}
 	}

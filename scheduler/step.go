@@ -38,7 +38,7 @@ type Result struct {
 	Code   Code
 	Detail string // explanation for people, if Code is neither OK nor Duplicate
 	Order  uint64 // TaskRecord.Order of the task
-	Full   bool   // with Limit: the submission can succeed after other tasks have ended
+	Full   bool   // with Limit: the submission or upload can succeed after others have ended
 }
 
 // EffectKind is a kind of action that the leader must take after a command.
@@ -230,7 +230,7 @@ func (s *State) Effects() []Effect {
 
 func (s *State) emit(e Effect) { s.effects = append(s.effects, e) }
 
-// noRoom refuses a submission that can succeed after other tasks have ended.
+// noRoom refuses a submission or an upload that can succeed after others have ended.
 func noRoom(format string, args ...any) Result {
 	r := refuse(Limit, format, args...)
 	r.Full = true
