@@ -97,6 +97,62 @@ func (Code) EnumDescriptor() ([]byte, []int) {
 	return file_farm_proto_rawDescGZIP(), []int{0}
 }
 
+// Reason distinguishes errors with the same code, if a client must treat them differently.
+type Reason int32
+
+const (
+	Reason_REASON_UNSPECIFIED Reason = 0 // the code says it all, or the node is too old to state reasons
+	// With CONFLICT: the farm lacks chunks of the request's attachments, usually because their upload
+	// has expired. Upload them, and repeat the request.
+	Reason_MISSING_CHUNKS Reason = 1
+	// With LIMIT: chunks that nothing uses yet fill the room for uploads. Repeat the upload later.
+	Reason_UPLOADS_FULL Reason = 2
+	Reason_UNKNOWN_CALL Reason = 3 // with INVALID: the node does not know the operation, so it is older than the client
+)
+
+// Enum value maps for Reason.
+var (
+	Reason_name = map[int32]string{
+		0: "REASON_UNSPECIFIED",
+		1: "MISSING_CHUNKS",
+		2: "UPLOADS_FULL",
+		3: "UNKNOWN_CALL",
+	}
+	Reason_value = map[string]int32{
+		"REASON_UNSPECIFIED": 0,
+		"MISSING_CHUNKS":     1,
+		"UPLOADS_FULL":       2,
+		"UNKNOWN_CALL":       3,
+	}
+)
+
+func (x Reason) Enum() *Reason {
+	p := new(Reason)
+	*p = x
+	return p
+}
+
+func (x Reason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Reason) Descriptor() protoreflect.EnumDescriptor {
+	return file_farm_proto_enumTypes[1].Descriptor()
+}
+
+func (Reason) Type() protoreflect.EnumType {
+	return &file_farm_proto_enumTypes[1]
+}
+
+func (x Reason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Reason.Descriptor instead.
+func (Reason) EnumDescriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{1}
+}
+
 type Ending int32
 
 const (
@@ -145,11 +201,11 @@ func (x Ending) String() string {
 }
 
 func (Ending) Descriptor() protoreflect.EnumDescriptor {
-	return file_farm_proto_enumTypes[1].Descriptor()
+	return file_farm_proto_enumTypes[2].Descriptor()
 }
 
 func (Ending) Type() protoreflect.EnumType {
-	return &file_farm_proto_enumTypes[1]
+	return &file_farm_proto_enumTypes[2]
 }
 
 func (x Ending) Number() protoreflect.EnumNumber {
@@ -158,7 +214,7 @@ func (x Ending) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Ending.Descriptor instead.
 func (Ending) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{1}
+	return file_farm_proto_rawDescGZIP(), []int{2}
 }
 
 type Calls struct {
@@ -1585,10 +1641,12 @@ func (*Reply_Tokens) isReply_Result() {}
 
 func (*Reply_Audit) isReply_Result() {}
 
+// Error is the refusal of a request. Programs decide by code and reason.
 type Error struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Code          Code                   `protobuf:"varint,1,opt,name=code,proto3,enum=farm.v1.Code" json:"code,omitempty"`
-	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"` // for people
+	Reason        Reason                 `protobuf:"varint,3,opt,name=reason,proto3,enum=farm.v1.Reason" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1635,6 +1693,13 @@ func (x *Error) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *Error) GetReason() Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return Reason_REASON_UNSPECIFIED
 }
 
 // Work describes what a worker executes for a task.
@@ -13502,10 +13567,11 @@ const file_farm_proto_rawDesc = "" +
 	"\bsecurity\x18\xb4\x01 \x01(\v2\x11.farm.v1.SecurityH\x00R\bsecurity\x12-\n" +
 	"\x06tokens\x18\xb5\x01 \x01(\v2\x12.farm.v1.TokenListH\x00R\x06tokens\x12+\n" +
 	"\x05audit\x18\xb7\x01 \x01(\v2\x12.farm.v1.AuditListH\x00R\x05auditB\b\n" +
-	"\x06result\"D\n" +
+	"\x06result\"m\n" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xfd\x04\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xfd\x04\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -14548,7 +14614,12 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"NOT_LEADER\x10\a\x12\n" +
 	"\n" +
-	"\x06DENIED\x10\b*\x80\x01\n" +
+	"\x06DENIED\x10\b*X\n" +
+	"\x06Reason\x12\x16\n" +
+	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +
+	"\fUPLOADS_FULL\x10\x02\x12\x10\n" +
+	"\fUNKNOWN_CALL\x10\x03*\x80\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
@@ -14592,431 +14663,433 @@ func file_farm_proto_rawDescGZIP() []byte {
 	return file_farm_proto_rawDescData
 }
 
-var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 161)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
-	(Ending)(0),               // 1: farm.v1.Ending
-	(*Calls)(nil),             // 2: farm.v1.Calls
-	(*Replies)(nil),           // 3: farm.v1.Replies
-	(*Call)(nil),              // 4: farm.v1.Call
-	(*Reply)(nil),             // 5: farm.v1.Reply
-	(*Error)(nil),             // 6: farm.v1.Error
-	(*Work)(nil),              // 7: farm.v1.Work
-	(*Submit)(nil),            // 8: farm.v1.Submit
-	(*RetryTask)(nil),         // 9: farm.v1.RetryTask
-	(*DropTask)(nil),          // 10: farm.v1.DropTask
-	(*ChangeTasks)(nil),       // 11: farm.v1.ChangeTasks
-	(*Refusals)(nil),          // 12: farm.v1.Refusals
-	(*Refusal)(nil),           // 13: farm.v1.Refusal
-	(*Schedule)(nil),          // 14: farm.v1.Schedule
-	(*ScheduleList)(nil),      // 15: farm.v1.ScheduleList
-	(*PutSchedule)(nil),       // 16: farm.v1.PutSchedule
-	(*GetSchedule)(nil),       // 17: farm.v1.GetSchedule
-	(*ListSchedules)(nil),     // 18: farm.v1.ListSchedules
-	(*ChangeSchedule)(nil),    // 19: farm.v1.ChangeSchedule
-	(*Unique)(nil),            // 20: farm.v1.Unique
-	(*ListQueues)(nil),        // 21: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 22: farm.v1.SetQueue
-	(*Rate)(nil),              // 23: farm.v1.Rate
-	(*QueueList)(nil),         // 24: farm.v1.QueueList
-	(*Queue)(nil),             // 25: farm.v1.Queue
-	(*QueueKey)(nil),          // 26: farm.v1.QueueKey
-	(*Wait)(nil),              // 27: farm.v1.Wait
-	(*Cancel)(nil),            // 28: farm.v1.Cancel
-	(*GetTask)(nil),           // 29: farm.v1.GetTask
-	(*ListTasks)(nil),         // 30: farm.v1.ListTasks
-	(*GetKey)(nil),            // 31: farm.v1.GetKey
-	(*SetKey)(nil),            // 32: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 33: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 34: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 35: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 36: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 37: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 38: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 39: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 40: farm.v1.ImportNamespace
-	(*OpenJob)(nil),           // 41: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 42: farm.v1.JobSpec
-	(*SealJob)(nil),           // 43: farm.v1.SealJob
-	(*GetJob)(nil),            // 44: farm.v1.GetJob
-	(*CancelJob)(nil),         // 45: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 46: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 47: farm.v1.RetryJob
-	(*ListJobs)(nil),          // 48: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 49: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 50: farm.v1.DrainWorker
-	(*Task)(nil),              // 51: farm.v1.Task
-	(*AttemptLog)(nil),        // 52: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 53: farm.v1.TaskError
-	(*Outcome)(nil),           // 54: farm.v1.Outcome
-	(*InputError)(nil),        // 55: farm.v1.InputError
-	(*FailureList)(nil),       // 56: farm.v1.FailureList
-	(*Failure)(nil),           // 57: farm.v1.Failure
-	(*TaskList)(nil),          // 58: farm.v1.TaskList
-	(*SearchTasks)(nil),       // 59: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 60: farm.v1.GetOverview
-	(*Overview)(nil),          // 61: farm.v1.Overview
-	(*QueueActivity)(nil),     // 62: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 63: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 64: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 65: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 66: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 67: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 68: farm.v1.GetWork
-	(*TaskWork)(nil),          // 69: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 70: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 71: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 72: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 73: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 74: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 75: farm.v1.Variable
-	(*NamespaceList)(nil),     // 76: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 77: farm.v1.Namespace
-	(*History)(nil),           // 78: farm.v1.History
-	(*Version)(nil),           // 79: farm.v1.Version
-	(*VariableInfo)(nil),      // 80: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 81: farm.v1.Declaration
-	(*Job)(nil),               // 82: farm.v1.Job
-	(*JobList)(nil),           // 83: farm.v1.JobList
-	(*Status)(nil),            // 84: farm.v1.Status
-	(*Problem)(nil),           // 85: farm.v1.Problem
-	(*LimitUsage)(nil),        // 86: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 87: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 88: farm.v1.NodeInfo
-	(*Mark)(nil),              // 89: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 90: farm.v1.WorkerInfo
-	(*WatchRequest)(nil),      // 91: farm.v1.WatchRequest
-	(*Event)(nil),             // 92: farm.v1.Event
-	(*Output)(nil),            // 93: farm.v1.Output
-	(*Progress)(nil),          // 94: farm.v1.Progress
-	(*FromWorker)(nil),        // 95: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 96: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 97: farm.v1.CheckpointReply
-	(*Use)(nil),               // 98: farm.v1.Use
-	(*Slots)(nil),             // 99: farm.v1.Slots
-	(*Hello)(nil),             // 100: farm.v1.Hello
-	(*Resources)(nil),         // 101: farm.v1.Resources
-	(*Usage)(nil),             // 102: farm.v1.Usage
-	(*LocateRequest)(nil),     // 103: farm.v1.LocateRequest
-	(*Location)(nil),          // 104: farm.v1.Location
-	(*AttemptRef)(nil),        // 105: farm.v1.AttemptRef
-	(*Complete)(nil),          // 106: farm.v1.Complete
-	(*Condition)(nil),         // 107: farm.v1.Condition
-	(*Item)(nil),              // 108: farm.v1.Item
-	(*Manifest)(nil),          // 109: farm.v1.Manifest
-	(*Attachments)(nil),       // 110: farm.v1.Attachments
-	(*Executable)(nil),        // 111: farm.v1.Executable
-	(*OfferParts)(nil),        // 112: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 113: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 114: farm.v1.PutParts
-	(*PartsKept)(nil),         // 115: farm.v1.PartsKept
-	(*GetParts)(nil),          // 116: farm.v1.GetParts
-	(*PartsFound)(nil),        // 117: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 118: farm.v1.ToWorker
-	(*Instruction)(nil),       // 119: farm.v1.Instruction
-	(*Welcome)(nil),           // 120: farm.v1.Welcome
-	(*Assign)(nil),            // 121: farm.v1.Assign
-	(*Dependency)(nil),        // 122: farm.v1.Dependency
-	(*Load)(nil),              // 123: farm.v1.Load
-	(*Shared)(nil),            // 124: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 125: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 126: farm.v1.Stamp
-	(*Access)(nil),            // 127: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 128: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 129: farm.v1.Commit
-	(*ReadVariables)(nil),     // 130: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 131: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 132: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 133: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 134: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 135: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 136: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 137: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 138: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 139: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 140: farm.v1.TrustReply
-	(*Security)(nil),          // 141: farm.v1.Security
-	(*Token)(nil),             // 142: farm.v1.Token
-	(*CreateToken)(nil),       // 143: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 144: farm.v1.ListTokens
-	(*TokenList)(nil),         // 145: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 146: farm.v1.RemoveToken
-	(*ReadAudit)(nil),         // 147: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 148: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 149: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 150: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 151: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 152: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 153: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 154: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 155: farm.v1.BackupData
-	nil,                       // 156: farm.v1.Work.ArgsEntry
-	nil,                       // 157: farm.v1.Work.FilesEntry
-	nil,                       // 158: farm.v1.Submit.ResourcesEntry
-	nil,                       // 159: farm.v1.JobSpec.FilesEntry
-	nil,                       // 160: farm.v1.Overview.TasksEntry
-	nil,                       // 161: farm.v1.TaskWork.FilesEntry
-	nil,                       // 162: farm.v1.Resources.CountedEntry
+	(Reason)(0),               // 1: farm.v1.Reason
+	(Ending)(0),               // 2: farm.v1.Ending
+	(*Calls)(nil),             // 3: farm.v1.Calls
+	(*Replies)(nil),           // 4: farm.v1.Replies
+	(*Call)(nil),              // 5: farm.v1.Call
+	(*Reply)(nil),             // 6: farm.v1.Reply
+	(*Error)(nil),             // 7: farm.v1.Error
+	(*Work)(nil),              // 8: farm.v1.Work
+	(*Submit)(nil),            // 9: farm.v1.Submit
+	(*RetryTask)(nil),         // 10: farm.v1.RetryTask
+	(*DropTask)(nil),          // 11: farm.v1.DropTask
+	(*ChangeTasks)(nil),       // 12: farm.v1.ChangeTasks
+	(*Refusals)(nil),          // 13: farm.v1.Refusals
+	(*Refusal)(nil),           // 14: farm.v1.Refusal
+	(*Schedule)(nil),          // 15: farm.v1.Schedule
+	(*ScheduleList)(nil),      // 16: farm.v1.ScheduleList
+	(*PutSchedule)(nil),       // 17: farm.v1.PutSchedule
+	(*GetSchedule)(nil),       // 18: farm.v1.GetSchedule
+	(*ListSchedules)(nil),     // 19: farm.v1.ListSchedules
+	(*ChangeSchedule)(nil),    // 20: farm.v1.ChangeSchedule
+	(*Unique)(nil),            // 21: farm.v1.Unique
+	(*ListQueues)(nil),        // 22: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 23: farm.v1.SetQueue
+	(*Rate)(nil),              // 24: farm.v1.Rate
+	(*QueueList)(nil),         // 25: farm.v1.QueueList
+	(*Queue)(nil),             // 26: farm.v1.Queue
+	(*QueueKey)(nil),          // 27: farm.v1.QueueKey
+	(*Wait)(nil),              // 28: farm.v1.Wait
+	(*Cancel)(nil),            // 29: farm.v1.Cancel
+	(*GetTask)(nil),           // 30: farm.v1.GetTask
+	(*ListTasks)(nil),         // 31: farm.v1.ListTasks
+	(*GetKey)(nil),            // 32: farm.v1.GetKey
+	(*SetKey)(nil),            // 33: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 34: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 35: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 36: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 37: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 38: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 39: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 40: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 41: farm.v1.ImportNamespace
+	(*OpenJob)(nil),           // 42: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 43: farm.v1.JobSpec
+	(*SealJob)(nil),           // 44: farm.v1.SealJob
+	(*GetJob)(nil),            // 45: farm.v1.GetJob
+	(*CancelJob)(nil),         // 46: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 47: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 48: farm.v1.RetryJob
+	(*ListJobs)(nil),          // 49: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 50: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 51: farm.v1.DrainWorker
+	(*Task)(nil),              // 52: farm.v1.Task
+	(*AttemptLog)(nil),        // 53: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 54: farm.v1.TaskError
+	(*Outcome)(nil),           // 55: farm.v1.Outcome
+	(*InputError)(nil),        // 56: farm.v1.InputError
+	(*FailureList)(nil),       // 57: farm.v1.FailureList
+	(*Failure)(nil),           // 58: farm.v1.Failure
+	(*TaskList)(nil),          // 59: farm.v1.TaskList
+	(*SearchTasks)(nil),       // 60: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 61: farm.v1.GetOverview
+	(*Overview)(nil),          // 62: farm.v1.Overview
+	(*QueueActivity)(nil),     // 63: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 64: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 65: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 66: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 67: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 68: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 69: farm.v1.GetWork
+	(*TaskWork)(nil),          // 70: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 71: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 72: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 73: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 74: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 75: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 76: farm.v1.Variable
+	(*NamespaceList)(nil),     // 77: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 78: farm.v1.Namespace
+	(*History)(nil),           // 79: farm.v1.History
+	(*Version)(nil),           // 80: farm.v1.Version
+	(*VariableInfo)(nil),      // 81: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 82: farm.v1.Declaration
+	(*Job)(nil),               // 83: farm.v1.Job
+	(*JobList)(nil),           // 84: farm.v1.JobList
+	(*Status)(nil),            // 85: farm.v1.Status
+	(*Problem)(nil),           // 86: farm.v1.Problem
+	(*LimitUsage)(nil),        // 87: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 88: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 89: farm.v1.NodeInfo
+	(*Mark)(nil),              // 90: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 91: farm.v1.WorkerInfo
+	(*WatchRequest)(nil),      // 92: farm.v1.WatchRequest
+	(*Event)(nil),             // 93: farm.v1.Event
+	(*Output)(nil),            // 94: farm.v1.Output
+	(*Progress)(nil),          // 95: farm.v1.Progress
+	(*FromWorker)(nil),        // 96: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 97: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 98: farm.v1.CheckpointReply
+	(*Use)(nil),               // 99: farm.v1.Use
+	(*Slots)(nil),             // 100: farm.v1.Slots
+	(*Hello)(nil),             // 101: farm.v1.Hello
+	(*Resources)(nil),         // 102: farm.v1.Resources
+	(*Usage)(nil),             // 103: farm.v1.Usage
+	(*LocateRequest)(nil),     // 104: farm.v1.LocateRequest
+	(*Location)(nil),          // 105: farm.v1.Location
+	(*AttemptRef)(nil),        // 106: farm.v1.AttemptRef
+	(*Complete)(nil),          // 107: farm.v1.Complete
+	(*Condition)(nil),         // 108: farm.v1.Condition
+	(*Item)(nil),              // 109: farm.v1.Item
+	(*Manifest)(nil),          // 110: farm.v1.Manifest
+	(*Attachments)(nil),       // 111: farm.v1.Attachments
+	(*Executable)(nil),        // 112: farm.v1.Executable
+	(*OfferParts)(nil),        // 113: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 114: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 115: farm.v1.PutParts
+	(*PartsKept)(nil),         // 116: farm.v1.PartsKept
+	(*GetParts)(nil),          // 117: farm.v1.GetParts
+	(*PartsFound)(nil),        // 118: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 119: farm.v1.ToWorker
+	(*Instruction)(nil),       // 120: farm.v1.Instruction
+	(*Welcome)(nil),           // 121: farm.v1.Welcome
+	(*Assign)(nil),            // 122: farm.v1.Assign
+	(*Dependency)(nil),        // 123: farm.v1.Dependency
+	(*Load)(nil),              // 124: farm.v1.Load
+	(*Shared)(nil),            // 125: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 126: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 127: farm.v1.Stamp
+	(*Access)(nil),            // 128: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 129: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 130: farm.v1.Commit
+	(*ReadVariables)(nil),     // 131: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 132: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 133: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 134: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 135: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 136: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 137: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 138: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 139: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 140: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 141: farm.v1.TrustReply
+	(*Security)(nil),          // 142: farm.v1.Security
+	(*Token)(nil),             // 143: farm.v1.Token
+	(*CreateToken)(nil),       // 144: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 145: farm.v1.ListTokens
+	(*TokenList)(nil),         // 146: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 147: farm.v1.RemoveToken
+	(*ReadAudit)(nil),         // 148: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 149: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 150: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 151: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 152: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 153: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 154: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 155: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 156: farm.v1.BackupData
+	nil,                       // 157: farm.v1.Work.ArgsEntry
+	nil,                       // 158: farm.v1.Work.FilesEntry
+	nil,                       // 159: farm.v1.Submit.ResourcesEntry
+	nil,                       // 160: farm.v1.JobSpec.FilesEntry
+	nil,                       // 161: farm.v1.Overview.TasksEntry
+	nil,                       // 162: farm.v1.TaskWork.FilesEntry
+	nil,                       // 163: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
-	4,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
-	5,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
-	8,   // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	27,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	28,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	29,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	30,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	59,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	60,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	65,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	68,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	70,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	74,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	31,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	32,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	33,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	34,  // 16: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	35,  // 17: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	36,  // 18: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	37,  // 19: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	38,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	39,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	40,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	130, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	129, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	41,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	43,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	44,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	45,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	48,  // 29: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	46,  // 30: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	47,  // 31: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	49,  // 32: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	21,  // 33: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	22,  // 34: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	9,   // 35: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	10,  // 36: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	16,  // 37: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	17,  // 38: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	18,  // 39: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	19,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	50,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	11,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	143, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	144, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	146, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	147, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	150, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	151, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	152, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	153, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	87,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	6,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
-	51,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
-	58,  // 54: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	61,  // 55: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	66,  // 56: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	69,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	71,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	75,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	131, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	76,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	77,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	78,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
-	82,  // 64: farm.v1.Reply.job:type_name -> farm.v1.Job
-	83,  // 65: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	56,  // 66: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	84,  // 67: farm.v1.Reply.status:type_name -> farm.v1.Status
-	24,  // 68: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	14,  // 69: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	15,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	90,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	12,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	141, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
-	145, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	148, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
+	6,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
+	9,   // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
+	28,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	29,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	30,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	31,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	60,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	61,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	66,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	69,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	71,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	75,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	32,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	33,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	34,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	35,  // 16: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	36,  // 17: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	37,  // 18: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	38,  // 19: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	131, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	130, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	44,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	45,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	46,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	49,  // 29: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	47,  // 30: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	48,  // 31: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	50,  // 32: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	22,  // 33: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	23,  // 34: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	10,  // 35: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	11,  // 36: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	17,  // 37: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	18,  // 38: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	19,  // 39: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	20,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	51,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	12,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	144, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	145, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	147, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	148, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	151, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	152, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	153, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	154, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	88,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	7,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
+	52,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
+	59,  // 54: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	62,  // 55: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	67,  // 56: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	70,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	72,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	76,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	132, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	77,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	78,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	79,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
+	83,  // 64: farm.v1.Reply.job:type_name -> farm.v1.Job
+	84,  // 65: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	57,  // 66: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	85,  // 67: farm.v1.Reply.status:type_name -> farm.v1.Status
+	25,  // 68: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	15,  // 69: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	16,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	91,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	13,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	142, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
+	146, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	149, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 76: farm.v1.Error.code:type_name -> farm.v1.Code
-	156, // 77: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	32,  // 78: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	157, // 79: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	7,   // 80: farm.v1.Submit.work:type_name -> farm.v1.Work
-	20,  // 81: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	158, // 82: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	110, // 83: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	13,  // 84: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	6,   // 85: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	8,   // 86: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	14,  // 87: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	14,  // 88: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	23,  // 89: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	23,  // 90: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	25,  // 91: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	23,  // 92: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	23,  // 93: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	26,  // 94: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	109, // 95: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	108, // 96: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	42,  // 97: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	159, // 98: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	110, // 99: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	53,  // 100: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	55,  // 101: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	55,  // 102: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	109, // 103: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	109, // 104: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	94,  // 105: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	52,  // 106: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	8,   // 107: farm.v1.Task.options:type_name -> farm.v1.Submit
-	109, // 108: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	53,  // 109: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	102, // 110: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	53,  // 111: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	55,  // 112: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	55,  // 113: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	109, // 114: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	53,  // 115: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	57,  // 116: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	53,  // 117: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	51,  // 118: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	30,  // 119: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	160, // 120: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	62,  // 121: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	63,  // 122: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	64,  // 123: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	63,  // 124: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	67,  // 125: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	102, // 126: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	7,   // 127: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	161, // 128: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	110, // 129: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	72,  // 130: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	73,  // 131: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	109, // 132: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	77,  // 133: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	80,  // 134: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	81,  // 135: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	108, // 136: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	79,  // 137: farm.v1.History.versions:type_name -> farm.v1.Version
-	42,  // 138: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	82,  // 139: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	88,  // 140: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	90,  // 141: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	25,  // 142: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	141, // 143: farm.v1.Status.security:type_name -> farm.v1.Security
-	85,  // 144: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	89,  // 145: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	133, // 146: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	86,  // 147: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	101, // 148: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	101, // 149: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	93,  // 150: farm.v1.Event.output:type_name -> farm.v1.Output
-	94,  // 151: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	51,  // 152: farm.v1.Event.task:type_name -> farm.v1.Task
-	100, // 153: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	106, // 154: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	105, // 155: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	105, // 156: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	93,  // 157: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	94,  // 158: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	99,  // 159: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	96,  // 160: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	98,  // 161: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	6,   // 162: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	105, // 163: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	105, // 164: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	101, // 165: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	162, // 166: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	1,   // 167: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	108, // 168: farm.v1.Complete.put:type_name -> farm.v1.Item
-	54,  // 169: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	8,   // 170: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	127, // 171: farm.v1.Complete.access:type_name -> farm.v1.Access
-	107, // 172: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	109, // 173: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	102, // 174: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	109, // 175: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	109, // 176: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	111, // 177: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	109, // 178: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	109, // 179: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	109, // 180: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	6,   // 181: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	6,   // 182: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	6,   // 183: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	119, // 184: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	120, // 185: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	121, // 186: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	105, // 187: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	105, // 188: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	105, // 189: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	105, // 190: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	97,  // 191: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	120, // 192: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	42,  // 193: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	123, // 194: farm.v1.Assign.load:type_name -> farm.v1.Load
-	124, // 195: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	109, // 196: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	122, // 197: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	101, // 198: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	110, // 199: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	109, // 200: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	108, // 201: farm.v1.Load.items:type_name -> farm.v1.Item
-	125, // 202: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	105, // 203: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	126, // 204: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	108, // 205: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	126, // 206: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	128, // 207: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	32,  // 208: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	108, // 209: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	127, // 210: farm.v1.Commit.access:type_name -> farm.v1.Access
-	31,  // 211: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	126, // 212: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	126, // 213: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	132, // 214: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	75,  // 215: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	6,   // 216: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	133, // 217: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	133, // 218: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	6,   // 219: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	142, // 220: farm.v1.Security.token:type_name -> farm.v1.Token
-	142, // 221: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	142, // 222: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	149, // 223: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	2,   // 224: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	4,   // 225: farm.v1.Farm.One:input_type -> farm.v1.Call
-	91,  // 226: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	154, // 227: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	95,  // 228: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	103, // 229: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	112, // 230: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	114, // 231: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	116, // 232: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	134, // 233: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	135, // 234: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	137, // 235: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	136, // 236: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	139, // 237: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	3,   // 238: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	5,   // 239: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	92,  // 240: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	155, // 241: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	118, // 242: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	104, // 243: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	113, // 244: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	115, // 245: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	117, // 246: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	88,  // 247: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	138, // 248: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	138, // 249: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	138, // 250: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	140, // 251: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	238, // [238:252] is the sub-list for method output_type
-	224, // [224:238] is the sub-list for method input_type
-	224, // [224:224] is the sub-list for extension type_name
-	224, // [224:224] is the sub-list for extension extendee
-	0,   // [0:224] is the sub-list for field type_name
+	1,   // 77: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	157, // 78: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	33,  // 79: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	158, // 80: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	8,   // 81: farm.v1.Submit.work:type_name -> farm.v1.Work
+	21,  // 82: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	159, // 83: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	111, // 84: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	14,  // 85: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	7,   // 86: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	9,   // 87: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	15,  // 88: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	15,  // 89: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	24,  // 90: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	24,  // 91: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	26,  // 92: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	24,  // 93: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	24,  // 94: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	27,  // 95: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	110, // 96: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	109, // 97: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	43,  // 98: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	160, // 99: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	111, // 100: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	54,  // 101: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	56,  // 102: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	56,  // 103: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	110, // 104: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	110, // 105: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	95,  // 106: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	53,  // 107: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 108: farm.v1.Task.options:type_name -> farm.v1.Submit
+	110, // 109: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	54,  // 110: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	103, // 111: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	54,  // 112: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	56,  // 113: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	56,  // 114: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	110, // 115: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	54,  // 116: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	58,  // 117: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	54,  // 118: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	52,  // 119: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	31,  // 120: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	161, // 121: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	63,  // 122: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	64,  // 123: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	65,  // 124: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	64,  // 125: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	68,  // 126: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	103, // 127: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 128: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	162, // 129: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	111, // 130: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	73,  // 131: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	74,  // 132: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	110, // 133: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	78,  // 134: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	81,  // 135: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	82,  // 136: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	109, // 137: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	80,  // 138: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 139: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	83,  // 140: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	89,  // 141: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	91,  // 142: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 143: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	142, // 144: farm.v1.Status.security:type_name -> farm.v1.Security
+	86,  // 145: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	90,  // 146: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	134, // 147: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	87,  // 148: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	102, // 149: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	102, // 150: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	94,  // 151: farm.v1.Event.output:type_name -> farm.v1.Output
+	95,  // 152: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	52,  // 153: farm.v1.Event.task:type_name -> farm.v1.Task
+	101, // 154: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	107, // 155: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	106, // 156: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	106, // 157: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	94,  // 158: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	95,  // 159: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	100, // 160: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	97,  // 161: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	99,  // 162: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	7,   // 163: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	106, // 164: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	106, // 165: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	102, // 166: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	163, // 167: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 168: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	109, // 169: farm.v1.Complete.put:type_name -> farm.v1.Item
+	55,  // 170: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 171: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	128, // 172: farm.v1.Complete.access:type_name -> farm.v1.Access
+	108, // 173: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	110, // 174: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	103, // 175: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	110, // 176: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	110, // 177: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	112, // 178: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	110, // 179: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	110, // 180: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	110, // 181: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 182: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 183: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 184: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	120, // 185: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	121, // 186: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	122, // 187: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	106, // 188: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	106, // 189: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	106, // 190: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	106, // 191: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	98,  // 192: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	121, // 193: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 194: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	124, // 195: farm.v1.Assign.load:type_name -> farm.v1.Load
+	125, // 196: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	110, // 197: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	123, // 198: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	102, // 199: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	111, // 200: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	110, // 201: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	109, // 202: farm.v1.Load.items:type_name -> farm.v1.Item
+	126, // 203: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	106, // 204: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	127, // 205: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	109, // 206: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	127, // 207: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	129, // 208: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 209: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	109, // 210: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	128, // 211: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 212: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	127, // 213: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	127, // 214: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	133, // 215: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	76,  // 216: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 217: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	134, // 218: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	134, // 219: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 220: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	143, // 221: farm.v1.Security.token:type_name -> farm.v1.Token
+	143, // 222: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	143, // 223: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	150, // 224: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 225: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 226: farm.v1.Farm.One:input_type -> farm.v1.Call
+	92,  // 227: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	155, // 228: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	96,  // 229: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	104, // 230: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	113, // 231: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	115, // 232: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	117, // 233: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	135, // 234: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	136, // 235: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	138, // 236: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	137, // 237: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	140, // 238: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 239: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 240: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	93,  // 241: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	156, // 242: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	119, // 243: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	105, // 244: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	114, // 245: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	116, // 246: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	118, // 247: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	89,  // 248: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	139, // 249: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	139, // 250: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	139, // 251: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	141, // 252: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	239, // [239:253] is the sub-list for method output_type
+	225, // [225:239] is the sub-list for method input_type
+	225, // [225:225] is the sub-list for extension type_name
+	225, // [225:225] is the sub-list for extension extendee
+	0,   // [0:225] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15127,7 +15200,7 @@ func file_farm_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   161,
 			NumExtensions: 0,
 			NumServices:   5,

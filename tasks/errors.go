@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"farm/api"
+	"farm/internal/work/wording"
 )
 
 // Errors of calls. Compare them with errors.Is.
@@ -76,6 +77,18 @@ func (e *InputError) Error() string {
 // Unwrap returns the reason as a *TaskError.
 func (e *InputError) Unwrap() error { return e.Err }
 
+// MapError is an error that ends a whole map. MapRun.Results, ResultsWith, Submit and Check return it.
+type MapError struct {
+	Job string // ID of the map's job
+	Err error
+}
+
+// Error returns the ID of the job and the reason.
+func (e *MapError) Error() string { return fmt.Sprintf("map %s: %v", e.Job, e.Err) }
+
+// Unwrap returns the reason.
+func (e *MapError) Unwrap() error { return e.Err }
+
 // kindErrors maps a TaskError.Kind to the corresponding error of this package.
 var kindErrors = map[string]error{"cancelled": ErrCancelled, "conflict": ErrConflict, "limit": ErrLimit, "not-found": ErrNotFound, "invalid": ErrInvalid, "denied": ErrDenied}
 
@@ -99,10 +112,28 @@ func replyError(e *api.Error) error {
 	case api.Code_UNAVAILABLE, api.Code_NOT_LEADER:
 		sentinel = ErrUnavailable
 	}
-	if e.Message == "" {
+	reason := wording.Reason(e)
+	if e.Message == "" && reason == api.Reason_REASON_UNSPECIFIED {
 		return sentinel
 	}
-	return fmt.Errorf("%w: %s", sentinel, e.Message)
+	return &refusalError{sentinel: sentinel, reason: reason, message: e.Message}
+}
+
+// refusalError is the error of a reply.
+type refusalError struct {
+	sentinel error // stands for the code
+	reason   api.Reason
+	message  string
+}
+
+func (e *refusalError) Error() string { return e.sentinel.Error() + ": " + e.message }
+
+func (e *refusalError) Unwrap() error { return e.sentinel }
+
+// refusedFor reports whether err is the refusal of a node with this reason.
+func refusedFor(err error, reason api.Reason) bool {
+	e, ok := errors.AsType[*refusalError](err)
+	return ok && e.reason == reason
 }
 
 // contextError returns the error of a call whose context has ended.

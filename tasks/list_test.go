@@ -61,6 +61,19 @@ func TestListWithOlderLeader(t *testing.T) {
 	}
 }
 
+func TestUnknownCallIsUnsupported(t *testing.T) {
+	for refusal, want := range map[*api.Error]error{
+		{Code: api.Code_INVALID, Reason: api.Reason_UNKNOWN_CALL, Message: "any words"}:                errors.ErrUnsupported,
+		{Code: api.Code_INVALID, Message: "unknown operation: the client may be newer than this farm"}: errors.ErrUnsupported,
+		{Code: api.Code_INVALID, Message: "any words"}:                                                 ErrInvalid,
+	} {
+		c := dialSearchable(t, func(*api.SearchTasks) *api.Reply { return &api.Reply{Error: refusal} })
+		if _, err := c.Search(testContext(t), Filter{}, ""); !errors.Is(err, want) {
+			t.Errorf("%v: got %v, want %v", refusal, err, want)
+		}
+	}
+}
+
 func TestListWhileIndexing(t *testing.T) {
 	var calls atomic.Int32
 	c := dialSearchable(t, func(*api.SearchTasks) *api.Reply {

@@ -205,7 +205,8 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 }
 
 // Results executes the map and yields one result for each input, in the order of the inputs. For an
-// input that failed, it yields an *InputError and continues. Any other error is the last element.
+// input that failed, it yields an *InputError and continues. Any other error is a *MapError,
+// and the last element.
 //
 // Results submits inputs ahead of the results that the loop has taken, but keeps few results in
 // memory. If the loop ends early, because of an error, the context or a break, Results cancels the
@@ -214,7 +215,7 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		if err := newMapper(r).execute(ctx, func(x inputEnd) bool { return yield(x.Value, x.Err()) }); err != nil {
-			yield(nil, fmt.Errorf("map %s: %w", r.ID, err))
+			yield(nil, &MapError{Job: r.ID, Err: err})
 		}
 	}
 }
@@ -226,7 +227,7 @@ func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[Inp
 		m := newMapper(r)
 		m.keepInputs = true
 		if err := r.c.deliver(ctx, o, r.spec.KeepFiles, yield, m.execute); err != nil {
-			yield(InputResult{}, fmt.Errorf("map %s: %w", r.ID, err))
+			yield(InputResult{}, &MapError{Job: r.ID, Err: err})
 		}
 	}
 }
@@ -763,7 +764,7 @@ func (r *MapRun) Check(ctx context.Context) error {
 		err = newMapper(r.c.Map(r.spec, r.inputs)).compareWithJob(ctx) // a copy, so that Progress stays at 0
 	}
 	if err != nil {
-		return fmt.Errorf("map %s: %w", r.ID, err)
+		return &MapError{Job: r.ID, Err: err}
 	}
 	return nil
 }
@@ -1071,7 +1072,7 @@ func (r *MapRun) Submit(ctx context.Context) (*Job, error) {
 	job, err := m.handOver(ctx)
 	if err != nil {
 		m.cancel(err)
-		return nil, fmt.Errorf("map %s: %w", r.ID, err)
+		return nil, &MapError{Job: r.ID, Err: err}
 	}
 	return job, nil
 }

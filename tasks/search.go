@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"time"
 
 	"farm/api"
@@ -102,13 +101,10 @@ func wireBound(t time.Time) int64 {
 // errOlderFarm is the error for a call that the answering node does not know.
 var errOlderFarm = fmt.Errorf("%w: %w: the leader runs an older version of farm; upgrade all nodes", ErrConflict, errors.ErrUnsupported)
 
-// unknownCall matches the answers of all versions to such a call. They have no code for it.
-var unknownCall = regexp.MustCompile("unknown operation|no operation this farm knows")
-
 // inspect makes a read that nodes of older versions do not know.
 func (c *Client) inspect(ctx context.Context, msg *api.Call) (*api.Reply, error) {
 	r, err := c.conn.do(ctx, msg, false)
-	if errors.Is(err, ErrInvalid) && unknownCall.MatchString(err.Error()) {
+	if refusedFor(err, api.Reason_UNKNOWN_CALL) {
 		return nil, errOlderFarm
 	}
 	return r, err

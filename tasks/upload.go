@@ -2,12 +2,10 @@ package tasks
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,7 +16,6 @@ import (
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
 	"farm/internal/resources"
-	"farm/internal/text"
 )
 
 // Limits of uploads.
@@ -148,7 +145,7 @@ func (c *Client) withParcels(ctx context.Context, parcels []*parcel, request fun
 	for uploads := 0; ; uploads++ {
 		err := request()
 		switch {
-		case len(parcels) == 0 || !lacksChunks(err):
+		case len(parcels) == 0 || !refusedFor(err, api.Reason_MISSING_CHUNKS):
 			return err
 		case uploads == maxUploads:
 			return fmt.Errorf("%w: the farm has lost the uploaded files %d times before they were used, probably because the connection is too slow; %s",
@@ -161,11 +158,6 @@ func (c *Client) withParcels(ctx context.Context, parcels []*parcel, request fun
 			return err
 		}
 	}
-}
-
-// lacksChunks reports whether the farm has refused a request because it lacks chunks of the attachments.
-func lacksChunks(err error) bool {
-	return errors.Is(err, ErrConflict) && strings.Contains(err.Error(), ErrConflict.Error()+": "+text.MissingChunks)
 }
 
 func sizeOf(parcels []*parcel) (bytes int64) {
@@ -285,7 +277,7 @@ func (c *Client) putChunks(ctx context.Context, chunks []chunk.Chunk) error {
 		err := c.conn.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error {
 			return transfer.Upload(ctx, pc, c.transfers.owner, chunks)
 		})
-		if !errors.Is(err, ErrLimit) || !strings.HasSuffix(err.Error(), "try again later") || time.Since(begun) > maxUploadWait {
+		if !refusedFor(err, api.Reason_UPLOADS_FULL) || time.Since(begun) > maxUploadWait {
 			return err
 		}
 		c.transfers.change(func(now *Transfers) { now.Waiting = err.Error() })

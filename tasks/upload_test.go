@@ -19,7 +19,6 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
-	"farm/internal/text"
 )
 
 // fakeStore is a node that stores chunks, and accepts each task whose chunks it has.
@@ -29,6 +28,7 @@ type fakeStore struct {
 
 	mu         sync.Mutex
 	used       map[chunk.Hash]bool // has each chunk that the store has
+	missing    *api.Error          // for a request whose chunks the store lacks
 	refusals   []*api.Error        // for the next calls of Put
 	losses     int                 // number of times that the leases end just before a request uses them
 	received   int                 // bytes of all chunks that have arrived
@@ -44,6 +44,7 @@ func startStore(t *testing.T) (*fakeStore, *Client) {
 		t.Fatal(err)
 	}
 	s := &fakeStore{level: 3, room: 1 << 30, used: map[chunk.Hash]bool{}, accepted: map[string]*api.Submit{}}
+	s.missing = &api.Error{Code: api.Code_CONFLICT, Reason: api.Reason_MISSING_CHUNKS, Message: "any words"}
 	n := &fakeNode{addr: l.Addr().String(), answer: s.answer, server: newServer()}
 	api.RegisterFarmServer(n.server, n)
 	api.RegisterPartsServer(n.server, s)
@@ -126,13 +127,13 @@ func (s *fakeStore) answer(_ *fakeNode, _ *fakeStream, c *api.Call) *api.Reply {
 		return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{State: "running"}}}
 	case *api.Call_OpenJob:
 		if !s.use(op.OpenJob.Spec.Attached) {
-			return failure(api.Code_CONFLICT, text.MissingChunks)
+			return &api.Reply{Error: s.missing}
 		}
 		s.opened = true
 		return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{State: "open"}}}
 	case *api.Call_Submit:
 		if !s.use(op.Submit.Attached) {
-			return failure(api.Code_CONFLICT, text.MissingChunks)
+			return &api.Reply{Error: s.missing}
 		}
 		s.accepted[op.Submit.Id] = op.Submit
 		return commandDone(op.Submit.Id)
@@ -162,7 +163,7 @@ func randomFile(t *testing.T, path string, size, seed int) string {
 func TestUploadsSurviveRefusalsAndEndedLeases(t *testing.T) {
 	const size = 2 << 20
 	task := Task{Command: []string{"cat", "data"}, Shared: map[string]string{"data": randomFile(t, filepath.Join(t.TempDir(), "a"), size, 1)}}
-	later := &api.Error{Code: api.Code_LIMIT, Message: "too many chunks are not used yet: try again later"}
+	later := &api.Error{Code: api.Code_LIMIT, Reason: api.Reason_UPLOADS_FULL, Message: "any words"}
 	for _, c := range []struct {
 		name    string
 		prepare func(*fakeStore)
@@ -172,6 +173,12 @@ func TestUploadsSurviveRefusalsAndEndedLeases(t *testing.T) {
 	}{
 		{"no fault", func(*fakeStore) {}, 1, nil, ""},
 		{"other uploads", func(s *fakeStore) { s.refusals = []*api.Error{later, later, later} }, 1, nil, ""},
+		{"a released node, which states no reasons", func(s *fakeStore) {
+			s.missing = &api.Error{Code: api.Code_CONFLICT, Message: "the farm lacks some of the attached data: a chunk is missing"}
+			s.refusals = []*api.Error{{Code: api.Code_LIMIT, Message: "9 uploaded chunks are not used yet, which is the limit: try again later"}}
+		}, 1, nil, ""},
+		{"another conflict", func(s *fakeStore) { s.missing.Reason = api.Reason_REASON_UNSPECIFIED }, 0, ErrConflict, "any words"},
+		{"another limit", func(s *fakeStore) { s.refusals = []*api.Error{{Code: api.Code_LIMIT, Message: "any words"}} }, 0, ErrLimit, "any words"},
 		{"a new leader", func(s *fakeStore) {
 			s.refusals = []*api.Error{{Code: api.Code_NOT_LEADER}, {Code: api.Code_UNAVAILABLE}}
 		}, 1, nil, ""},

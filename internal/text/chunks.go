@@ -1,5 +1,5 @@
 package text
 
-// MissingChunks begins the message of the error CONFLICT for a request whose attachments the farm does not
-// have, usually because their upload has expired. The client can upload them and repeat the request.
+// MissingChunks begins the message of a refusal with the reason api.Reason_MISSING_CHUNKS. Released clients
+// look for these words.
 const MissingChunks = "the farm lacks some of the attached data"

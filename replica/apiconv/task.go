@@ -10,6 +10,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/resources"
 	"farm/internal/work/kinds"
+	"farm/internal/work/wording"
 	"farm/scheduler"
 )
 
@@ -63,10 +64,7 @@ func causes(t *scheduler.TaskRecord) []string {
 
 // impliedError returns the error of a task that ended without an error from its worker.
 func impliedError(t *scheduler.TaskRecord) *api.TaskError {
-	last := ""
-	if len(t.Causes) > 0 {
-		_, last, _ = strings.Cut(t.Causes[len(t.Causes)-1], ": ")
-	}
+	last := wording.LastCause(t.Causes)
 	switch {
 	case t.State == scheduler.Cancelled:
 		return &api.TaskError{Kind: "cancelled", Message: "cancelled"}

@@ -11,6 +11,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/work/kinds"
+	"farm/internal/work/wording"
 	"farm/scheduler"
 )
 
@@ -176,12 +177,9 @@ func causeOf(t *scheduler.TaskRecord) string {
 	if t.Losses > scheduler.MaxLosses {
 		return lost
 	}
-	if len(t.Causes) > 0 {
-		_, text, _ := strings.Cut(t.Causes[len(t.Causes)-1], ": ") // without "attempt N"
-		kind, _, _ := strings.Cut(text, ":")
-		if i := slices.Index(causes, strings.Replace(kind, " ", "-", 1)); i >= 0 {
-			return causes[i]
-		}
+	kind := wording.KindOf(wording.LastCause(t.Causes))
+	if i := slices.Index(causes, strings.Replace(kind, " ", "-", 1)); i >= 0 {
+		return causes[i]
 	}
 	return otherCause
 }

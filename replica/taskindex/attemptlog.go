@@ -3,6 +3,7 @@ package taskindex
 import (
 	"time"
 
+	"farm/internal/work/wording"
 	"farm/scheduler"
 )
 
@@ -43,9 +44,9 @@ func (a *span) findCause(t *scheduler.TaskRecord) {
 	for _, stored := range t.Causes {
 		if number, cause := splitCause(stored); number == a.number {
 			a.outcome, a.cause = scheduler.Failed.String(), cause
-			if m := lossCause.FindStringSubmatch(cause); m != nil {
-				a.outcome, a.worker = lost, m[1]
-			} else if kindOf(cause) == returned {
+			if worker, ok := wording.LostWorker(cause); ok {
+				a.outcome, a.worker = lost, worker
+			} else if wording.KindOf(cause) == returned {
 				a.outcome = returned
 			}
 			return

@@ -1,26 +1,23 @@
 package taskindex
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
 
+	"farm/internal/work/wording"
 	"farm/scheduler"
 )
 
 // maxGeneralBytes is the greatest length of the cause of a group.
 const maxGeneralBytes = 120
 
-// splitCause splits an element of TaskRecord.Causes into the number of the attempt and the text.
+// splitCause splits an element of TaskRecord.Causes into the number of the attempt and the text. The
+// scheduler may have cut the text in the middle of a character.
 func splitCause(stored string) (attempt uint32, cause string) {
-	head, cause, _ := strings.Cut(stored, ": ")
-	n, _ := strconv.ParseUint(strings.TrimPrefix(head, "attempt "), 10, 32) // the scheduler wrote it
-	return uint32(n), strings.ToValidUTF8(cause, "")
+	attempt, cause = wording.SplitCause(stored)
+	return attempt, strings.ToValidUTF8(cause, "")
 }
-
-// lossCause matches the beginning of the cause of an attempt that was lost with its worker.
-var lossCause = regexp.MustCompile(`^worker (\S+) was lost`)
 
 // lastCause returns the reason why a task failed, in the form "kind: message".
 func lastCause(t *scheduler.TaskRecord) string {
@@ -32,11 +29,6 @@ func lastCause(t *scheduler.TaskRecord) string {
 		return "lost: " + cause
 	}
 	return cause
-}
-
-func kindOf(cause string) string {
-	kind, _, _ := strings.Cut(cause, ":")
-	return kind
 }
 
 // generalize removes the details from a cause that usually differ between tasks with the same

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"farm/internal/wire"
+	"farm/internal/work/wording"
 	"farm/scheduler"
 )
 
@@ -157,7 +158,7 @@ func appendNames(names []name, t *scheduler.TaskRecord, cause string) []name {
 		names = appendName(names, workerName, t.Worker)
 	}
 	if cause != "" {
-		names = appendName(appendName(names, causeName, cause), causeName, kindOf(cause))
+		names = appendName(appendName(names, causeName, cause), causeName, wording.KindOf(cause))
 	}
 	return names
 }

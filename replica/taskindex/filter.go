@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"farm/api"
+	"farm/internal/work/wording"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -75,7 +76,7 @@ func (f *filter) hasTraits(x *traits) bool {
 	switch {
 	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text), f.retrying && !x.retrying:
 		return false
-	case f.cause != "" && (x.state != scheduler.Failed && !f.retrying || x.cause != "" && f.cause != x.cause && f.cause != kindOf(x.cause)):
+	case f.cause != "" && (x.state != scheduler.Failed && !f.retrying || x.cause != "" && f.cause != x.cause && f.cause != wording.KindOf(x.cause)):
 		return false
 	}
 	return accepts(f.scope.Queue, x.scope.Queue) && accepts(f.scope.Namespace, x.scope.Namespace) && accepts(f.scope.By, x.scope.By) &&

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/work/wording"
 )
 
 // tasksThat returns a number of tasks with the fitting form of a verb.
@@ -55,7 +56,7 @@ func (f *finder) schedules() {
 			f.add(Schedule, s.Name, handOver, "schedule %s submits nothing, because token %s has expired", s.Name, s.By)
 		case f.Now-s.Next > int64(MaxOverdue):
 			f.add(Schedule, s.Name, "search the leader's log for its name", "schedule %s was due at %s, and has not run", s.Name, date(s.Next))
-		case s.Problem != "" && !strings.HasSuffix(s.Problem, " has the unique key"): // a unique key skips times on purpose
+		case s.Problem != "" && !wording.UniqueKeyHeld(s.Problem): // a unique key skips times on purpose
 			f.add(Schedule, s.Name, `remove the cause, and catch up with "farm cron run-now `+s.Name+`"`, "schedule %s could not submit %s", s.Name, s.Problem)
 		case f.soon(expires):
 			f.add(Token, "schedule "+s.Name, handOver, "schedule %s stops at %s, when token %s expires", s.Name, date(expires), s.By)
@@ -93,7 +94,7 @@ func (f *finder) jobs() {
 func (f *finder) failures() {
 	o := f.Overview
 	n, groups := o.GetRetryingTasks(), o.GetRetrying()
-	if i := slices.IndexFunc(groups, func(g *api.FailureGroup) bool { return strings.HasPrefix(g.Cause, "returned: workers keep") }); i >= 0 {
+	if i := slices.IndexFunc(groups, func(g *api.FailureGroup) bool { return wording.Circling(g.Cause) }); i >= 0 {
 		f.add(Stuck, "returned tasks", "start a worker that lives longer, and give such tasks a --duration or checkpoints",
 			"%s again and again, because workers stop too early", tasksThat(groups[i].Count, "starts", "start")).Task = groups[i].Task
 		n, groups = n-groups[i].Count, slices.Concat(groups[:i], groups[i+1:])

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/work/wording"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
@@ -172,7 +173,7 @@ func CheckCall(s *scheduler.State, c *api.Call) (limited *scheduler.Token, refus
 	r, stage := ruleOf(c), s.Trust().Stage
 	switch {
 	case r.right == 0:
-		return nil, errs.API(api.Code_INVALID, "unknown operation: the client may be newer than this farm")
+		return nil, wording.UnknownCall()
 	case r.needsKey && stage < scheduler.StageTokens:
 		return nil, errs.API(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
 	case c.By == "" && r.needsKey:

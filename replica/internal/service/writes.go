@@ -2,7 +2,7 @@ package service
 
 import (
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/work/wording"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
@@ -81,7 +81,8 @@ func (n *Service) answerOperation(c *route.Call, o *apiconv.Operation, r schedul
 // refuse answers a call that can have attachments with the refusal of its command.
 func refuse(c *route.Call, r scheduler.Result) {
 	if r.Code == scheduler.Missing {
-		r.Code, r.Detail = scheduler.Conflict, text.MissingChunks+": "+r.Detail
+		c.FailWith(wording.MissingChunks(r.Detail))
+		return
 	}
 	c.Refuse(r)
 }

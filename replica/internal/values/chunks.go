@@ -9,6 +9,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/sys/failpoint"
+	"farm/internal/work/wording"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
@@ -29,15 +30,10 @@ func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.C
 			defer n.uploadWindow.Release(int64(len(p.Bytes)))
 			failpoint.Here("upload.before-propose")
 			r, err := n.store.ProposeWhileOverloaded(each, &scheduler.Upload{Owner: owner, Hash: p.Hash, Bytes: p.Bytes})
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case r.Code == scheduler.Limit:
-				return errs.Final(api.Code_LIMIT, "%s", r.Detail)
-			case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
-				return errs.Final(api.Code_INVALID, "%s", r.Detail)
 			}
-			return nil
+			return uploadError(r)
 		})
 	}
 	if err := g.Wait(); err != nil {
@@ -45,6 +41,19 @@ func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.C
 	}
 	failpoint.Here("upload.kept")
 	return ctx.Err()
+}
+
+// uploadError returns the error for the result of an upload, or nil if the farm has the chunk.
+func uploadError(r scheduler.Result) error {
+	switch {
+	case r.Code == scheduler.OK, r.Code == scheduler.Duplicate:
+		return nil
+	case r.Full:
+		return &transfer.RefusedError{Err: wording.UploadsFull(r.Detail)}
+	case r.Code == scheduler.Limit:
+		return errs.Final(api.Code_LIMIT, "%s", r.Detail)
+	}
+	return errs.Final(api.Code_INVALID, "%s", r.Detail)
 }
 
 // ReadChunks passes chunks of this node's state to have, or nil for a missing chunk. It reads

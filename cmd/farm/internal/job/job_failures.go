@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -14,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -64,7 +64,7 @@ func (a *actions) failureRow(f *tasks.InputError) failureRow {
 	if f.Fold {
 		input = "fold"
 	}
-	cause, lastLine := splitStandardError(f.Err.Error())
+	cause, lastLine := wording.SplitStandardError(f.Err.Error())
 	if a.io.Width == 0 {
 		cause = shortenText(cause)
 	}
@@ -93,14 +93,4 @@ func (a *actions) printFailures(failed, cancelled []failureRow) {
 	if n := len(cancelled); n > 0 && a.io.OutTerm {
 		a.io.Message("not shown: %d cancelled %s; --json lists all", n, console.Plural(n, "input"))
 	}
-}
-
-// splitStandardError divides the failure of a program or command into its cause and the last line of its
-// standard error, which is "" if the failure has none.
-func splitStandardError(failure string) (cause, lastLine string) {
-	cause, lines, ok := strings.Cut(failure, " standard error:\n")
-	if !ok {
-		return failure, ""
-	}
-	return strings.TrimSuffix(strings.TrimSuffix(cause, " the end of"), ";"), strings.TrimSpace(lines[strings.LastIndexByte(lines, '\n')+1:])
 }

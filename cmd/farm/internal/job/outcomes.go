@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"strings"
 
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/view"
-	"farm/cmd/farm/internal/work"
 	"farm/internal/text/plainjson"
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -36,7 +35,7 @@ type display struct {
 func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most int) (failed int, err error) {
 	defer func() { err = cmp.Or(err, r.lines.flush()) }()
 	for o, err := range outcomes {
-		r.missedFile = r.missedFile || o.Error != nil && work.MissesFile(o.Error.Message)
+		r.missedFile = r.missedFile || o.Error != nil && wording.MissesFile(o.Error.Message)
 		switch {
 		case err != nil:
 			return failed, err
@@ -110,10 +109,7 @@ func failureText(e *tasks.TaskError) string {
 	if e == nil {
 		return ""
 	}
-	if e.Message == e.Kind {
-		return e.Kind
-	}
-	return strings.TrimSuffix(e.Kind+": "+strings.TrimPrefix(e.Message, e.Kind+": "), ": ")
+	return wording.Failure(e.Kind, e.Message)
 }
 
 // maxReportedInputs is the largest number of failed inputs that the command reports one by one.

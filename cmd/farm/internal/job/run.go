@@ -89,17 +89,11 @@ func (a *actions) runCommand() *cli.Command {
 
 // asJobError returns an error of package tasks with "job ID" in place of "map ID", because the user has typed no map.
 func asJobError(err error) error {
-	if err != nil && strings.HasPrefix(err.Error(), "map ") {
-		return jobError{err}
+	if e, ok := err.(*tasks.MapError); ok { //nolint:errorlint // an error that wraps it has words of its own, which must stay
+		return fmt.Errorf("job %s: %w", e.Job, e.Err)
 	}
 	return err
 }
-
-type jobError struct{ error }
-
-func (e jobError) Error() string { return "job" + strings.TrimPrefix(e.error.Error(), "map") }
-
-func (e jobError) Unwrap() error { return e.error }
 
 // validate checks the options without a farm, and parses the command.
 func (o *runOptions) validate() (err error) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/console"
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -56,9 +57,8 @@ func (r *run) mapList(s step) error {
 // panic is at the end of its message.
 func (r *run) explainCall(failure *tasks.TaskError) *cellError {
 	e := *failure
-	if i := strings.LastIndex(e.Message, " (at "); i >= 0 && strings.HasPrefix(e.Message, "panic: ") {
-		e.Stack = strings.Split(strings.TrimSuffix(e.Message[i+len(" (at "):], ")"), ", ")
-		e.Kind, e.Message = "panic", e.Message[len("panic: "):i]
+	if value, stack, ok := wording.SplitPanic(e.Message); ok {
+		e.Kind, e.Message, e.Stack = "panic", value, stack
 	}
 	e.Stack = slices.DeleteFunc(slices.Clone(e.Stack), func(frame string) bool { return strings.HasPrefix(frame, mapCall+":") })
 	return describe(r.explain(&e, r.name, ""))

@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/work/kinds"
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -191,7 +192,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		return err
 	}
 	if err := work.ShowOutcome(a.io, src, info, json, ""); err != nil {
-		if info.Error != nil && work.MissesFile(info.Error.Message+"\n"+info.Stderr) {
+		if info.Error != nil && wording.MissesFile(info.Error.Message+"\n"+info.Stderr) {
 			work.TellOfPrivateFolder(a.io, kinds.Name(info.Kind))
 		}
 		return err

@@ -25,13 +25,6 @@ func TellDiscarded(streams *console.Streams, task, file string) {
 	streams.Message("warning: farm has discarded the created files, such as %q of task %s; to get them, run the work again with --out-dir FOLDER or --keep-files", file, task)
 }
 
-// MissesFile reports whether an error message is about a missing or forbidden file.
-func MissesFile(text string) bool {
-	text = strings.ToLower(text)
-	return !strings.HasPrefix(text, "cannot start ") && // the worker gives its own advice
-		(strings.Contains(text, "no such file") || strings.Contains(text, "permission denied"))
-}
-
 // TellOfPrivateFolder explains to the user of a program or command why it lacks a file. It does nothing for other kinds.
 func TellOfPrivateFolder(streams *console.Streams, kind kinds.Name) {
 	if kind == kinds.Program || kind == kinds.Command {

@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/view"
 	"farm/internal/work/kinds"
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -182,12 +183,8 @@ func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, 
 // terminals can open.
 func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, prefix string) {
 	msg := src.addName(err.Message)
-	if msg == err.Kind {
-		msg = ""
-	}
 	if err.Kind != "compile" && err.Kind != "not-allowed" || msg == "" {
-		msg = strings.TrimSuffix(err.Kind+": "+strings.TrimPrefix(msg, err.Kind+": "), ": ")
-		msg = strings.ReplaceAll(msg, "panic: panic: ", "panic: ")
+		msg = wording.SinglePanic(wording.Failure(err.Kind, msg))
 	}
 	var b strings.Builder
 	fmt.Fprintln(&b, msg)

@@ -1,0 +1,50 @@
+package wording
+
+import (
+	"strings"
+
+	"farm/api"
+	"farm/internal/text"
+)
+
+// Words by which released nodes and clients tell the reason of a refusal.
+const (
+	missingChunksPrefix = text.MissingChunks
+	uploadsFullSuffix   = "try again later"
+	unknownCallWords    = "unknown operation"
+	earlyUnknownCall    = "no operation this farm knows" // of the earliest nodes
+)
+
+// MissingChunks returns the refusal of a request whose attachments the farm does not have.
+func MissingChunks(detail string) *api.Error {
+	return &api.Error{Code: api.Code_CONFLICT, Reason: api.Reason_MISSING_CHUNKS, Message: missingChunksPrefix + ": " + detail}
+}
+
+// UploadsFull returns the refusal of an upload that can succeed when other chunks are used or have expired.
+func UploadsFull(detail string) *api.Error {
+	if !strings.HasSuffix(detail, uploadsFullSuffix) {
+		detail += ": " + uploadsFullSuffix
+	}
+	return &api.Error{Code: api.Code_LIMIT, Reason: api.Reason_UPLOADS_FULL, Message: detail}
+}
+
+// UnknownCall returns the refusal of a call whose operation the node does not know.
+func UnknownCall() *api.Error {
+	return &api.Error{Code: api.Code_INVALID, Reason: api.Reason_UNKNOWN_CALL, Message: unknownCallWords + ": the client may be newer than this farm"}
+}
+
+// Reason returns the reason of a refusal. It reads the message only if the node has stated none.
+func Reason(e *api.Error) api.Reason {
+	if e.GetReason() != api.Reason_REASON_UNSPECIFIED {
+		return e.Reason
+	}
+	switch code, message := e.GetCode(), e.GetMessage(); {
+	case code == api.Code_CONFLICT && strings.HasPrefix(message, missingChunksPrefix):
+		return api.Reason_MISSING_CHUNKS
+	case code == api.Code_LIMIT && strings.HasSuffix(message, uploadsFullSuffix):
+		return api.Reason_UPLOADS_FULL
+	case code == api.Code_INVALID && (strings.Contains(message, unknownCallWords) || strings.Contains(message, earlyUnknownCall)):
+		return api.Reason_UNKNOWN_CALL
+	}
+	return api.Reason_REASON_UNSPECIFIED
+}

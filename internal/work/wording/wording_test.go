@@ -1,0 +1,160 @@
+package wording
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/api"
+)
+
+// The messages in these tests are those of releases. Never change them.
+
+func TestReasonsOfReleasedNodes(t *testing.T) {
+	const none = api.Reason_REASON_UNSPECIFIED
+	for _, c := range []struct {
+		code    api.Code
+		message string
+		want    api.Reason
+	}{
+		{api.Code_CONFLICT, "the farm lacks some of the attached data: a chunk is missing", api.Reason_MISSING_CHUNKS},
+		{api.Code_LIMIT, "9 uploaded chunks are not used yet, which is the limit: try again later", api.Reason_UPLOADS_FULL},
+		{api.Code_LIMIT, "uploaded chunks with 9 bytes are not used yet, the limit is 9: try again later", api.Reason_UPLOADS_FULL},
+		{api.Code_LIMIT, `chunks with 9 bytes from "w" are not used yet, the limit is 9: try again later`, api.Reason_UPLOADS_FULL},
+		{api.Code_INVALID, "unknown operation: the client may be newer than this farm", api.Reason_UNKNOWN_CALL},
+		{api.Code_INVALID, "the call has no operation this farm knows", api.Reason_UNKNOWN_CALL},
+		{api.Code_LIMIT, "a chunk has 10 bytes, the limit is 9", none},
+		{api.Code_CONFLICT, "try again later", none},
+		{api.Code_INVALID, "the farm lacks some of the attached data", none},
+		{api.Code_DENIED, "unknown operation", none},
+	} {
+		if got := Reason(&api.Error{Code: c.code, Message: c.message}); got != c.want {
+			t.Errorf("%v %q has the reason %v, want %v", c.code, c.message, got, c.want)
+		}
+	}
+	if got := Reason(nil); got != none {
+		t.Errorf("no error has the reason %v", got)
+	}
+}
+
+func TestStatedReasonNeedsNoWords(t *testing.T) {
+	for _, e := range []*api.Error{MissingChunks("x"), UploadsFull("x"), UnknownCall(), {Code: api.Code_LIMIT, Reason: 99}} {
+		for _, e.Message = range []string{"", "other words", "try again later", "unknown operation"} {
+			if got := Reason(e); got != e.Reason || got == api.Reason_REASON_UNSPECIFIED {
+				t.Errorf("%v has the reason %v", e, got)
+			}
+		}
+	}
+}
+
+// Released clients ignore the reason, and match these patterns instead.
+func TestReleasedClientsUnderstandRefusals(t *testing.T) {
+	for _, c := range []struct {
+		refusal *api.Error
+		code    api.Code
+		pattern string
+	}{
+		{MissingChunks("any detail"), api.Code_CONFLICT, "^the farm lacks some of the attached data"},
+		{UploadsFull("any detail"), api.Code_LIMIT, "^any detail: try again later$"},
+		{UploadsFull("any detail: try again later"), api.Code_LIMIT, "^any detail: try again later$"},
+		{UnknownCall(), api.Code_INVALID, "unknown operation|no operation this farm knows"},
+	} {
+		if c.refusal.Code != c.code || !regexp.MustCompile(c.pattern).MatchString(c.refusal.Message) {
+			t.Errorf("a released client needs %v and %q, but gets %v", c.code, c.pattern, c.refusal)
+		}
+	}
+}
+
+func TestStoredCauses(t *testing.T) {
+	for _, c := range []struct {
+		stored       string
+		attempt      uint32
+		kind, worker string
+		circling     bool
+	}{
+		{"attempt 1: panic: a: b", 1, "panic", "", false},
+		{"attempt 12: worker n1.a was lost: its lease has ended", 12, "worker n1.a was lost", "n1.a", false},
+		{"attempt 2: error: worker w was lost", 2, "error", "", false},
+		{"attempt 2: worker w is slow", 2, "worker w is slow", "", false},
+		{"attempt 3: returned: workers keep stopping before the task ends, this time after 5 s", 3, "returned", "", true},
+		{"attempt 2: returned: its worker stopped when it had run for 5 s", 2, "returned", "", false},
+	} {
+		attempt, cause := SplitCause(c.stored)
+		worker, lost := LostWorker(cause)
+		if attempt != c.attempt || KindOf(cause) != c.kind || worker != c.worker || lost != (c.worker != "") || Circling(cause) != c.circling {
+			t.Errorf("%q: attempt %d, kind %q, worker %q, circling %v", c.stored, attempt, KindOf(cause), worker, Circling(cause))
+		}
+		if last := LastCause([]string{"attempt 0: first", c.stored}); last != cause || !strings.HasSuffix(c.stored, ": "+last) {
+			t.Errorf("%q: the last cause is %q", c.stored, last)
+		}
+	}
+	if last := LastCause(nil); last != "" {
+		t.Errorf("the last of no causes is %q", last)
+	}
+}
+
+func TestStoredProblemsOfSchedules(t *testing.T) {
+	for problem, want := range map[string]bool{
+		"tick.20261127T023000Z: task a has the unique key":           true,
+		"tick.20261127T023000Z: a task of another token has this ID": false,
+		"": false,
+	} {
+		if UniqueKeyHeld(problem) != want {
+			t.Errorf("%q: want %v", problem, want)
+		}
+	}
+}
+
+func TestSplitStandardError(t *testing.T) {
+	for failure, want := range map[string][2]string{
+		"exit: exit code 1 on worker n3":                                           {"exit: exit code 1 on worker n3", ""},
+		"exit: exit code 1 on worker n3; standard error:\n    a\n    b":            {"exit: exit code 1 on worker n3", "b"},
+		"exit: exit status 2; the end of standard error:\n    x\n    the end of x": {"exit: exit status 2", "the end of x"},
+	} {
+		if cause, line := SplitStandardError(failure); cause != want[0] || line != want[1] {
+			t.Errorf("%q has the cause %q and the line %q", failure, cause, line)
+		}
+	}
+}
+
+func TestSplitPanic(t *testing.T) {
+	for message, want := range map[string][]string{
+		"panic: never (at Picky:6:8)":           {"never", "Picky:6:8"},
+		"panic: a (at b) (at f:1:28, cell:2:2)": {"a (at b)", "f:1:28", "cell:2:2"},
+		"panic: no stack":                       nil,
+		"the file is cut (at 7)":                nil,
+	} {
+		value, stack, ok := SplitPanic(message)
+		if ok != (want != nil) || ok && (value != want[0] || !slices.Equal(stack, want[1:])) {
+			t.Errorf("%q: %q, %q, %v", message, value, stack, ok)
+		}
+	}
+}
+
+func TestFailureNamesItsKindOnce(t *testing.T) {
+	for _, c := range [][3]string{
+		{"cancelled", "cancelled", "cancelled"},
+		{"timeout", "", "timeout"},
+		{"panic", "panic: boom", "panic: boom"},
+		{"call", "panic: boom", "call: panic: boom"},
+		{"call", "panic: panic: boom", "call: panic: boom"},
+	} {
+		if got := SinglePanic(Failure(c[0], c[1])); got != c[2] {
+			t.Errorf("%q: got %q", c, got)
+		}
+	}
+}
+
+func TestMissesFile(t *testing.T) {
+	for failure, want := range map[string]bool{
+		"exit code 1 on worker n3; standard error:\n    cat: a: No such file or directory": true,
+		"open /etc/shadow: permission denied":                                              true,
+		`cannot start "./a" on worker n3; permission denied`:                               false,
+		"exit code 1 on worker n3":                                                         false,
+	} {
+		if MissesFile(failure) != want {
+			t.Errorf("%q: want %v", failure, want)
+		}
+	}
+}

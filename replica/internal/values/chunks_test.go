@@ -1,0 +1,20 @@
+package values
+
+import (
+	"errors"
+	"testing"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/scheduler"
+)
+
+func TestOnlyFullUploadsAreWorthAWait(t *testing.T) {
+	for full, want := range map[bool]api.Reason{true: api.Reason_UPLOADS_FULL, false: api.Reason_REASON_UNSPECIFIED} {
+		err := uploadError(scheduler.Result{Code: scheduler.Limit, Full: full, Detail: "any words"})
+		refused, ok := errors.AsType[*transfer.RefusedError](err)
+		if !ok || refused.Err.Code != api.Code_LIMIT || refused.Err.Reason != want {
+			t.Errorf("full is %v: got %v, want the reason %v", full, err, want)
+		}
+	}
+}
