@@ -26,7 +26,7 @@ type finding struct {
 // rule returns the violations in a file. The path has slashes, and is relative to the checked folder.
 type rule func(path string, file *ast.File) []finding
 
-var rules = []rule{plainHeaders}
+var rules = []rule{plainHeaders, noErrorText}
 
 func main() {
 	root := "."
