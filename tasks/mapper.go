@@ -1,0 +1,306 @@
+package tasks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/argv"
+	"farm/internal/work/kinds"
+)
+
+// mapper is the state of one execution of a map.
+//
+// A map is a job whose tasks each have a batch of consecutive inputs. The ID of a task follows from the
+// position of its first input (mapTaskID). So the farm recognises a repeated submission, and a later map
+// finds the tasks of an earlier one. The client stores nothing.
+//
+// For MapRun.Results, run opens the job and then connects three goroutines:
+//
+//		reader ── inputs ─▶ submitter ── sent ─▶ receiver ── yield ─▶ consumer
+//		                        ▲                    │
+//		                        └─ flow, batchSize ──┘
+//
+//	  - The reader (feed) ranges over the inputs, because that can block.
+//	  - The submitter (mapsubmit.go) first takes the batches that the job already has (mapcontinue.go). It then
+//	    cuts the other inputs into batches of batchSize, and submits them while flow has room. After the last
+//	    one it seals the job, which then needs no client.
+//	  - The receiver (mapresults.go) is the caller's goroutine. It awaits the oldest maxAwaited tasks, and
+//	    yields the results of the oldest one. It then makes room in flow, and adjusts batchSize (mapgrowth.go).
+//
+// A fourth goroutine widens flow when workers join (mapslots.go). These rules always hold:
+//
+//   - The tasks in awaited and sent are in the order of their inputs, and have no gaps. If farm divides a
+//     task, its rest becomes the first element of awaited.
+//   - flow limits the tasks that are submitted and not consumed. sent has room for all of them, so the
+//     submitter never waits for the receiver anywhere else.
+//   - The results of at most maxAwaited tasks are requested at once. The others stay in the farm, so a slow
+//     consumer costs the client little memory.
+//   - A map that ends early cancels its job, unless the job belongs to another map.
+//
+// MapRun.Submit has no receiver and no flow (handOver). MapRun.Check only compares the inputs with those
+// of the job (compareWithJob). Inputs with files have a submitter of their own (mapfiles.go).
+type mapper struct {
+	*MapRun
+	job        *Job         // the job when it was opened, nil before; it has tasks if this map continues an earlier one
+	resumed    bool         // the job was cancelled, and this map has resumed it
+	slots      atomic.Int64 // of the farm, see countSlots
+	chunk      int          // fixed number of inputs in a batch, or 0
+	maxAwaited int          // number of tasks whose results may be awaited at once
+	keepInputs bool         // each result has its input
+
+	// check and load set these fields.
+	source      string         // cell of the job, or of its fold
+	template    *argv.Template // of a command
+	attachments attachments    // of the job
+	files       *inputFiles    // nil without Map.InputFiles
+
+	batchSize atomic.Int64 // intended number of inputs in a batch
+
+	// Only the goroutine that submits uses these fields.
+	batch       []json.RawMessage // current batch, not yet submitted
+	timer       *time.Timer       // fires maxBatchWait after the batch's first input; can be nil
+	batchBytes  int
+	maxBytes    int             // size of a batch that has several inputs
+	leftOver    json.RawMessage // input that did not fit into the current batch
+	first       uint64
+	inputsEnded bool // there are no more inputs
+	tasks       int
+	foundTasks  uint64    // number of these tasks that the job already had
+	foundInputs uint64    // number of their inputs
+	found       bool      // the job already has the task of the current batch
+	pages       *mapPages // finds these tasks if there are many; can be nil
+
+	// Only the goroutine that yields results uses these fields.
+	awaited        []*mapTask
+	trials         bool // the map can choose large batches, see package batches
+	adaptedAt      time.Time
+	adaptedCount   int64         // completed inputs at the time adaptedAt
+	consumerTime   time.Duration // time that the consumer has used since adaptedAt
+	roundTasks     int           // tasks whose results were yielded since adaptedAt
+	roundInputs    int           // number of inputs that roundTook covers
+	roundTook      time.Duration // time that workers have reported for the tasks since adaptedAt
+	rightRounds    int           // how often in a row the batch size was right
+	yieldedResults int64         // number of yielded results, and in yieldedBytes their size
+	yieldedBytes   int64
+
+	flow     *flow
+	sent     chan *mapTask // submitted tasks in the order of their inputs
+	allTaken chan struct{} // closed when all results have been taken
+}
+
+func newMapper(r *MapRun) *mapper {
+	m := &mapper{MapRun: r, source: r.spec.Source, sent: make(chan *mapTask, maxAhead), allTaken: make(chan struct{})}
+	m.chunk = r.spec.Chunk
+	if r.spec.singleInputs() {
+		m.chunk = 1
+	}
+	if m.chunk == 1 && r.spec.kind().Has(kinds.Bundles) {
+		m.pages = &mapPages{c: r.c, job: r.ID}
+	}
+	m.batchSize.Store(int64(max(m.chunk, 1)))
+	m.maxBytes = maxTaskBytes
+	for name, value := range r.spec.Args {
+		m.maxBytes -= len(name) + len(value)
+	}
+	m.maxBytes = max(min(m.maxBytes, MaxChunkBytes), 1)
+	return m
+}
+
+// mapTask is one submitted task of a map, with one batch of inputs.
+type mapTask struct {
+	id      string
+	first   uint64
+	n       int
+	size    int
+	inputs  []json.RawMessage // only with keepInputs
+	counted bool              // its inputs count as done: they are the rest of a divided task
+	acked   chan error        // receives the answer to a submission that did not ask for the result; nil otherwise
+	done    chan mapTaskEnd
+	call    *pendingCall // call that waits for the result; nil before it is made
+}
+
+// mapTaskID returns the ID of the job's task that begins with input first. JobResults finds the
+// tasks by these IDs.
+func mapTaskID(job string, first uint64) string { return fmt.Sprintf("%s.%d", job, first) }
+
+// execute runs the map, and cancels its job if that does not end on its own.
+func (m *mapper) execute(ctx context.Context, yield func(inputEnd) bool) error {
+	finished, err := m.run(ctx, yield)
+	if !finished {
+		m.cancel(err)
+	}
+	return err
+}
+
+// run executes the map. One goroutine submits tasks while this one yields their results. run
+// reports whether the job has ended on its own; otherwise the caller cancels it.
+func (m *mapper) run(ctx context.Context, yield func(inputEnd) bool) (finished bool, err error) {
+	if err := m.prepare(ctx); err != nil {
+		return true, err // the job does not exist yet
+	}
+	if err := m.openOrResume(ctx); err != nil {
+		return false, err
+	}
+	m.flow, m.trials = newFlow(m.maxAwaited), m.suitsTrials(ctx)
+	ctx, cancel := context.WithCancel(ctx)
+	var sender sync.WaitGroup
+	var sendErr error
+	var counter sync.WaitGroup
+	counter.Go(func() { m.followSlots(ctx) })
+	sender.Go(func() {
+		sendErr = m.submitAll(ctx)
+		close(m.sent)
+		if sendErr == nil {
+			sendErr = m.seal(ctx)
+		}
+	})
+	defer func() {
+		cancel()
+		counter.Wait()
+		for _, task := range m.awaited {
+			if task.call != nil {
+				m.c.conn.abandon(task.call)
+			}
+		}
+		sender.Wait()
+		for task := range m.sent {
+			if task.call != nil {
+				m.c.conn.abandon(task.call)
+			}
+		}
+	}()
+	more, err := m.receive(ctx, yield)
+	if err != nil || !more {
+		return false, err
+	}
+	close(m.allTaken)
+	sender.Wait()
+	return sendErr == nil, sendErr
+}
+
+// handOver submits all inputs without a look at results, and seals the job.
+func (m *mapper) handOver(ctx context.Context) (*Job, error) {
+	if err := m.prepare(ctx); err != nil {
+		return nil, err
+	}
+	if err := m.openOrResume(ctx); err != nil {
+		return nil, err
+	}
+	if err := m.handOverAll(ctx); err != nil {
+		return nil, err
+	}
+	return m.sealJob(ctx)
+}
+
+// initFold executes the program in the fold's namespace, so that its variables have their initial
+// values. If the map continues an earlier one with the same ID, initFold changes nothing.
+func (m *mapper) initFold(ctx context.Context) error {
+	if m.spec.FoldNamespace == "" || m.spec.Continue || m.source == "" && m.template != nil {
+		return nil
+	}
+	switch job, err := m.c.Job(ctx, m.ID); {
+	case err == nil && job.Total > 0: // the ID of the task below protects the variables only as long as farm keeps that task
+		return m.c.checkFoldAlone(ctx, job, job.Incomplete != "" || job.resumable())
+	case err != nil && !errors.Is(err, ErrNotFound):
+		return err
+	}
+	engine := m.spec.Engine
+	if engine != "" { // a namespace with content keeps its own engine
+		info, err := m.c.Namespace(m.spec.FoldNamespace).Show(ctx)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return err
+		}
+		if err == nil && info.Items > 0 {
+			engine = ""
+		}
+	}
+	begin := beginID(m.ID)
+	_, err := m.c.Run(ctx, Task{ID: begin, Namespace: m.spec.FoldNamespace, Source: m.source, Engine: engine, Args: m.spec.Args, Files: m.spec.cellFiles(), Timeout: m.spec.Timeout})
+	if failed := (*TaskError)(nil); errors.As(err, &failed) {
+		_ = m.c.Drop(ctx, begin) // so that a map with the same ID can start with corrected code
+	}
+	return err
+}
+
+// openJob creates the job, or finds the existing one to continue.
+func (m *mapper) openJob(ctx context.Context) error {
+	job, err := m.c.openJob(ctx, m.ID, m.jobSpec(), m.attachments.parcels)
+	if err != nil {
+		return err
+	}
+	m.job = job
+	if _, err := m.countSlots(ctx); err != nil {
+		return err
+	}
+	m.maxAwaited = min(max(windowPerSlot*int(m.slots.Load()), minWindow), maxWindow)
+	m.adaptedAt = time.Now()
+	return nil
+}
+
+// openOrResume is like openJob, but it also resumes a cancelled job, if the farm can do that.
+func (m *mapper) openOrResume(ctx context.Context) error {
+	if err := m.openJob(ctx); err != nil || !m.job.resumable() {
+		return err
+	}
+	known, err := m.c.conn.atLevel(ctx, resumeLevel)
+	if !known {
+		return err
+	}
+	m.resumed = true
+	job, err := m.c.resumeJob(ctx, m.ID, RetryOptions{m.spec.CPUs, m.spec.Memory})
+	if err == nil {
+		m.job = job
+	}
+	return err
+}
+
+// sealInterval is the pause between attempts to seal a job while the farm may not have received all
+// of its tasks.
+const sealInterval = 100 * time.Millisecond
+
+// seal seals the job as soon as all tasks are submitted. From then on the job needs no client. The
+// farm refuses while it has not received all tasks; when all results have arrived, it has.
+func (m *mapper) seal(ctx context.Context) error {
+	for last := false; ; {
+		_, err := m.sealJob(ctx)
+		if last || !errors.Is(err, ErrConflict) {
+			return err
+		}
+		select {
+		case <-m.allTaken:
+			last = true
+		case <-time.After(sealInterval):
+		case <-ctx.Done():
+			return contextError(ctx)
+		}
+	}
+}
+
+// sealJob tells the farm that the job has all its inputs. It fails if the job was cancelled before.
+func (m *mapper) sealJob(ctx context.Context) (*Job, error) {
+	job, err := m.c.sealJob(ctx, &api.SealJob{Id: m.ID, Total: uint64(m.tasks), Inputs: m.first})
+	if err == nil && job.Incomplete != "" {
+		return nil, job.explain(ErrCancelled)
+	}
+	return job, err
+}
+
+// cancelTimeout limits the attempt to cancel the job of an abandoned map.
+const cancelTimeout = 5 * time.Second
+
+// cancel cancels the job, also if the caller's context has ended. After a conflict an existing job
+// keeps its state, because it belongs to another map.
+func (m *mapper) cancel(cause error) {
+	if m.job == nil || m.job.Total > 0 && !m.resumed && errors.Is(cause, ErrConflict) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), cancelTimeout)
+	defer cancel()
+	_, _ = m.c.CancelJob(ctx, m.ID) // the farm may be the part that failed
+}
