@@ -150,7 +150,7 @@ func isMajority(servers []raft.Server, counts func(raft.ServerID) bool) bool {
 
 // newTransport listens on bind for raft's TCP connections to this instance.
 func newTransport(bind, instance string, guard Guard, moved *moved, log hclog.Logger) (*raft.NetworkTransport, error) {
-	l, err := net.Listen("tcp", bind)
+	l, err := hosts.Listen(bind)
 	if err != nil {
 		return nil, err
 	}

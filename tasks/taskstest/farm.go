@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
+	"farm/internal/net/hosts"
 	"farm/internal/text"
 	"farm/tasks"
 )
@@ -49,7 +49,7 @@ func New(t testing.TB) *Farm {
 
 // Start starts a farm outside a test, for example in a testable example. Close it after use.
 func Start() (*Farm, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := hosts.Listen("127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("taskstest: %w", err)
 	}

@@ -29,7 +29,12 @@ const (
 )
 
 // Dial opens a TCP connection to host:port.
-func Dial(ctx context.Context, address string) (net.Conn, error) { return system.dial(ctx, address) }
+func Dial(ctx context.Context, address string) (net.Conn, error) {
+	if n := replacement.Load(); n != nil {
+		return (*n).Dial(ctx, address)
+	}
+	return system.dial(ctx, address)
+}
 
 // Await waits until the process has looked up the host of an address once, or until ctx ends. Call
 // it before a timeout begins whose end would mean that the host is down.

@@ -6,6 +6,6 @@ import "time"
 
 var started = time.Now()
 
-// Elapsed returns the nanoseconds since the process started. No test and no user can shift
-// it. On some systems it stands still while the machine sleeps.
-func Elapsed() int64 { return int64(time.Since(started)) }
+// elapsed returns the nanoseconds since the process started. On some systems it stands still
+// while the machine sleeps.
+func elapsed() int64 { return int64(time.Since(started)) }

@@ -1,7 +1,7 @@
 package slowlinktest
 
 import (
-	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -10,8 +10,8 @@ import (
 type Cable struct {
 	Addr string // loopback address that leads to the target
 
-	whole sync.RWMutex // locked while the cable is cut
-	cut   bool
+	// mended is nil while the cable is whole. A lock would stop the clock of testing/synctest.
+	mended atomic.Pointer[chan struct{}]
 }
 
 // NewCable returns a cable to target that exists until the test ends.
@@ -19,23 +19,23 @@ func NewCable(t testing.TB, target string) *Cable {
 	t.Helper()
 	c := &Cable{}
 	c.Addr = proxy(t, target, func(int) {
-		c.whole.RLock()
-		defer c.whole.RUnlock()
+		if mended := c.mended.Load(); mended != nil {
+			<-*mended
+		}
 	})
 	t.Cleanup(c.Mend)
 	return c
 }
 
-// Cut interrupts the cable. Only the goroutine of the test may call it, and Mend.
+// Cut interrupts the cable.
 func (c *Cable) Cut() {
-	c.whole.Lock()
-	c.cut = true
+	mended := make(chan struct{})
+	c.mended.CompareAndSwap(nil, &mended)
 }
 
 // Mend ends the interruption, if there is one.
 func (c *Cable) Mend() {
-	if c.cut {
-		c.cut = false
-		c.whole.Unlock()
+	if mended := c.mended.Swap(nil); mended != nil {
+		close(*mended)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"farm/internal/net/hosts"
 )
 
 // pieceBytes is the greatest number of bytes that a proxy forwards at once.
@@ -22,7 +24,7 @@ func Proxy(t testing.TB, target string, rate int) string {
 // proxy calls delay before it passes on a connection, bytes, or the end of a connection.
 func proxy(t testing.TB, target string, delay func(bytes int)) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := hosts.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +38,7 @@ func proxy(t testing.TB, target string, delay func(bytes int)) string {
 				return
 			}
 			delay(0)
-			out, err := net.Dial("tcp", target)
+			out, err := hosts.Dial(ctx, target)
 			if err != nil {
 				in.Close()
 				continue

@@ -1,0 +1,24 @@
+package clock
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+var fakeTime atomic.Bool
+
+// Elapsed returns the nanoseconds since a fixed moment. On Linux it includes the time in which the
+// machine slept. Neither FARM_CLOCK nor a change of the wall clock shifts it.
+func Elapsed() int64 {
+	if fakeTime.Load() {
+		return time.Now().UnixNano()
+	}
+	return elapsed()
+}
+
+// FollowFakeTime makes Elapsed follow the clock of testing/synctest in the whole process, until
+// restore is called. Only tests call it, through package faketime.
+func FollowFakeTime() (restore func()) {
+	previous := fakeTime.Swap(true)
+	return func() { fakeTime.Store(previous) }
+}
