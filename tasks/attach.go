@@ -147,7 +147,7 @@ func (f folderContent) same(g folderContent) bool {
 
 // attach adds the attachments of a program or command to its submission.
 func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (attachments, error) {
-	if err := c.conn.checkLevel(ctx, msg); err != nil {
+	if err := c.conn.CheckLevel(ctx, msg); err != nil {
 		return attachments{}, err
 	}
 	if err := t.Program.checkCall(ctx, t.Call); err != nil {
@@ -168,7 +168,7 @@ func (a attachments) addTo(msg *api.Submit) {
 // doTask makes a call that contains msg, the submission of t.
 func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api.Call) (*api.Reply, error) {
 	if msg.Kind == "" {
-		return c.conn.do(ctx, call, msg.Wait)
+		return c.conn.Do(ctx, call, msg.Wait)
 	}
 	a, err := c.attach(ctx, t, msg)
 	if err != nil {
@@ -180,20 +180,20 @@ func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api
 // doAttached makes a call that refers to parcels.
 func (c *Client) doAttached(ctx context.Context, call *api.Call, parcels []*parcel) (r *api.Reply, err error) {
 	err = c.withParcels(ctx, parcels, func() (err error) {
-		r, err = c.conn.do(ctx, proto.CloneOf(call), call.GetSubmit().GetWait())
+		r, err = c.conn.Do(ctx, proto.CloneOf(call), call.GetSubmit().GetWait())
 		return err
 	})
 	return r, err
 }
 
-// doAllAttached is like conn.doAll for calls that refer to parcels. It can call each repeatedly for a call.
+// doAllAttached is like Conn.DoAll for calls that refer to parcels. It can call each repeatedly for a call.
 func (c *Client) doAllAttached(ctx context.Context, calls []*api.Call, parcels []*parcel, each func(i int, r *api.Reply)) error {
 	return c.withParcels(ctx, parcels, func() error {
 		copies := make([]*api.Call, len(calls)) // the connection changes a call, and may still read an earlier one
 		for i, call := range calls {
 			copies[i] = proto.CloneOf(call)
 		}
-		return c.conn.doAll(ctx, copies, each)
+		return c.conn.DoAll(ctx, copies, each)
 	})
 }
 
@@ -209,7 +209,7 @@ func (c *Client) doTasks(ctx context.Context, list []Task, calls []*api.Call, ea
 		if attached(from) {
 			err = c.doNeighbours(ctx, &list[from], run, answered)
 		} else {
-			err = c.conn.doAll(ctx, run, answered)
+			err = c.conn.DoAll(ctx, run, answered)
 		}
 		switch {
 		case err != nil && len(run) < len(calls):

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/tasks/internal/conn"
 )
 
 // OpenBackup returns the whole state of the farm, with all changes that were acknowledged before the
@@ -23,12 +24,12 @@ import (
 func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
 	begun := time.Now()
 	for try := 0; ; try++ {
-		addrs, err := c.conn.backupSources(ctx)
+		addrs, err := c.backupSources(ctx)
 		if err != nil {
 			return nil, err
 		}
 		for _, addr := range addrs {
-			r, failure := c.conn.openBackup(ctx, addr)
+			r, failure := c.openBackup(ctx, addr)
 			switch {
 			case failure == nil:
 				return r, nil
@@ -38,10 +39,10 @@ func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
 				err = failure
 			}
 		}
-		if !errors.Is(err, ErrUnavailable) || time.Since(begun) > c.conn.timeout {
+		if !errors.Is(err, ErrUnavailable) || time.Since(begun) > c.conn.Timeout() {
 			return nil, err
 		}
-		c.conn.pause(ctx, backoffFor(try))
+		c.conn.BackOff(ctx, try)
 	}
 }
 
@@ -49,7 +50,7 @@ func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
 // farm_backup_age_seconds counts from that time. Package backup makes this call itself. The error is
 // ErrInvalid below feature level 3.
 func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
-	if _, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ConfirmBackup{ConfirmBackup: &api.ConfirmBackup{Taken: taken.UnixNano()}}}, false); err != nil {
+	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ConfirmBackup{ConfirmBackup: &api.ConfirmBackup{Taken: taken.UnixNano()}}}, false); err != nil {
 		return fmt.Errorf("confirm a backup: %w", err)
 	}
 	return nil
@@ -57,12 +58,12 @@ func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
 
 // backupSources returns the addresses at which to ask for a backup. Followers come first, because
 // they have less work than the leader.
-func (c *conn) backupSources(ctx context.Context) (addrs []string, err error) {
-	r, err := c.do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
+func (c *Client) backupSources(ctx context.Context) (addrs []string, err error) {
+	r, err := c.conn.Do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
 	if err != nil {
 		return nil, err
 	}
-	s, err := c.current(ctx)
+	node, err := c.conn.Current(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -73,8 +74,8 @@ func (c *conn) backupSources(ctx context.Context) (addrs []string, err error) {
 			addrs = slices.Insert(addrs, 0, n.Api)
 		}
 	}
-	if !slices.Contains(addrs, s.addr) { // the client may reach the farm only through a proxy
-		addrs = append(addrs, s.addr)
+	if !slices.Contains(addrs, node.Addr) { // the client may reach the farm only through a proxy
+		addrs = append(addrs, node.Addr)
 	}
 	return addrs, nil
 }
@@ -91,12 +92,12 @@ type backupReader struct {
 }
 
 // openBackup returns when a node has sent the first piece of a backup.
-func (c *conn) openBackup(ctx context.Context, addr string) (*backupReader, error) {
-	r := &backupReader{addr: addr, timeout: c.timeout}
-	r.ctx, r.cancel = context.WithCancelCause(c.withCluster(ctx))
-	channel, err := c.dialer.dial(addr)
+func (c *Client) openBackup(ctx context.Context, addr string) (*backupReader, error) {
+	r := &backupReader{addr: addr, timeout: c.conn.Timeout()}
+	r.ctx, r.cancel = context.WithCancelCause(c.conn.WithCluster(ctx))
+	channel, err := c.conn.Dial(addr)
 	if err == nil {
-		detach := context.AfterFunc(c.ctx, func() { r.cancel(ErrClosed) })
+		detach := context.AfterFunc(c.conn.Context(), func() { r.cancel(ErrClosed) })
 		context.AfterFunc(r.ctx, func() {
 			detach()
 			channel.Close()
@@ -115,7 +116,7 @@ func (c *conn) openBackup(ctx context.Context, addr string) (*backupReader, erro
 }
 
 func (r *backupReader) receive() {
-	silence := time.AfterFunc(r.timeout, func() { r.cancel(errStalled) })
+	silence := time.AfterFunc(r.timeout, func() { r.cancel(conn.ErrStalled) })
 	defer silence.Stop()
 	m, err := r.stream.Recv()
 	r.unread, r.err = m.GetData(), r.explain(err)
@@ -128,12 +129,12 @@ func (r *backupReader) explain(err error) error {
 		return err
 	case errors.Is(cause, ErrClosed):
 		return ErrClosed
-	case errors.Is(cause, errStalled):
+	case errors.Is(cause, conn.ErrStalled):
 		err = cause
 	case cause != nil:
-		return contextError(r.ctx)
-	case denial(err) != nil:
-		return denial(err)
+		return conn.ContextError(r.ctx)
+	case conn.Denial(err) != nil:
+		return conn.Denial(err)
 	case status.Code(err) == codes.Unimplemented:
 		return fmt.Errorf("%w: the nodes run a version of farm without backups: upgrade one of them", ErrConflict)
 	case status.Code(err) == codes.ResourceExhausted:

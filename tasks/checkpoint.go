@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/internal/agent"
 	"farm/internal/work/checkpoint"
+	"farm/tasks/internal/conn"
 )
 
 // MaxCheckpoint is the greatest size of an encoded checkpoint, in bytes.
@@ -100,10 +101,10 @@ func (l *liveAttempt) checkRepeatable() error {
 func checkpointError(ctx context.Context, err error) error {
 	switch e, refused := errors.AsType[*agent.CheckpointError](err); {
 	case !refused:
-		return contextError(ctx)
+		return conn.ContextError(ctx)
 	case e.Code == api.Code_CONFLICT:
 		return fmt.Errorf("%w: %s", ErrLost, e.Message)
 	default:
-		return replyError(&api.Error{Code: e.Code, Message: e.Message})
+		return conn.ReplyError(&api.Error{Code: e.Code, Message: e.Message})
 	}
 }

@@ -10,6 +10,16 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/credential"
+	"farm/tasks/internal/conn"
+)
+
+// Limits of a client.
+const (
+	// DefaultTimeout is how long a call keeps trying while no node answers.
+	DefaultTimeout = 30 * time.Second
+	// MaxCall is the size of the largest request, in bytes: 64 KiB less than 8 MiB.
+	MaxCall = conn.MaxCall
 )
 
 // waitRound is the longest time for which one Wait request may stay open at a node. Client.Wait
@@ -33,7 +43,7 @@ type Options struct {
 
 // Client makes calls to a farm. It is safe for concurrent use. Close it after use.
 type Client struct {
-	conn      *conn
+	conn      *conn.Conn
 	transfers transfers
 }
 
@@ -49,8 +59,8 @@ func Dial(ctx context.Context, addrs ...string) (*Client, error) {
 
 // Dial is like the function Dial, with these options.
 func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
-	if len(addrs) == 0 || len(addrs) > maxNodes {
-		return nil, fmt.Errorf("%w: %d addresses; give 1 to %d", ErrInvalid, len(addrs), maxNodes)
+	if len(addrs) == 0 || len(addrs) > conn.MaxNodes {
+		return nil, fmt.Errorf("%w: %d addresses; give 1 to %d", ErrInvalid, len(addrs), conn.MaxNodes)
 	}
 	addrs, err := validAddresses(addrs)
 	if err != nil {
@@ -66,13 +76,34 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{conn: newConn(o.Timeout, addrs, d)}
-	c.transfers.init()
-	if _, err := c.conn.current(ctx); err != nil {
-		c.conn.close()
+	opened, err := conn.Open(ctx, addrs, o.Timeout, d)
+	if err != nil {
 		return nil, err
 	}
+	c := &Client{conn: opened}
+	c.transfers.init()
 	return c, nil
+}
+
+// newDialer returns a dialer with the token of the options.
+func (o Options) newDialer(addrs []string) (*conn.Dialer, error) {
+	return conn.NewDialer(func() (*credential.Token, error) {
+		var t credential.Token
+		var err error
+		switch {
+		case o.Token != "" && o.TokenFile != "":
+			err = errors.New("set either Token or TokenFile")
+		case o.Token != "":
+			t, err = credential.Parse(o.Token)
+		case o.TokenFile != "":
+			t, err = credential.ReadFile(o.TokenFile)
+		case o.NoToken:
+			return nil, nil
+		default:
+			return credential.Find(addrs)
+		}
+		return &t, err
+	})
 }
 
 // validAddresses returns the addresses that are a valid host:port. If there are none, it returns
@@ -108,7 +139,7 @@ func checkAddress(addr string) error {
 
 // Close ends all calls with ErrClosed. Submitted tasks continue. Further calls of Close do nothing.
 func (c *Client) Close() error {
-	c.conn.close()
+	c.conn.Close()
 	return nil
 }
 
@@ -205,7 +236,7 @@ func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) 
 	if msg.Kind != "" {
 		return c.runAttachedAsync(ctx, &t, msg, done)
 	}
-	_, err = c.conn.start(ctx, submitCall(ctx, msg), true, func(r *api.Reply, err error) {
+	_, err = c.conn.Start(ctx, submitCall(ctx, msg), true, func(r *api.Reply, err error) {
 		if err != nil {
 			done(nil, fmt.Errorf("run %s: %w", msg.Id, err))
 			return
@@ -238,12 +269,12 @@ func (c *Client) Wait(ctx context.Context, id string) (*Info, error) {
 		if d, ok := ctx.Deadline(); ok {
 			round = min(round, max(time.Until(d), time.Millisecond))
 		}
-		r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_Wait{Wait: &api.Wait{Id: id, Timeout: int64(round)}}}, true)
+		r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Wait{Wait: &api.Wait{Id: id, Timeout: int64(round)}}}, true)
 		switch {
 		case err == nil:
 			return c.finalResult(ctx, r.GetTask())
 		case ctx.Err() != nil:
-			return nil, fmt.Errorf("wait for %s: %w", id, contextError(ctx))
+			return nil, fmt.Errorf("wait for %s: %w", id, conn.ContextError(ctx))
 		case !errors.Is(err, ErrTimeout):
 			return nil, fmt.Errorf("wait for %s: %w", id, err)
 		}
@@ -266,7 +297,7 @@ func (c *Client) Get(ctx context.Context, id string) (*Info, error) {
 }
 
 func (c *Client) getWithOptions(ctx context.Context, id string) (*api.Task, error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id, Options: true}}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id, Options: true}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("task %s: %w", id, err)
 	}
@@ -277,7 +308,7 @@ func (c *Client) getWithOptions(ctx context.Context, id string) (*api.Task, erro
 // can still succeed before that; use Wait for its end. A finished task does not change. Cancel
 // returns the task's description after the request.
 func (c *Client) Cancel(ctx context.Context, id string) (*Info, error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: id}}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: id}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("cancel %s: %w", id, err)
 	}
@@ -303,7 +334,7 @@ func (c *Client) List(ctx context.Context, f Filter) ([]*Info, error) {
 
 // Status returns a description of the cluster.
 func (c *Client) Status(ctx context.Context) (*Status, error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("status: %w", err)
 	}

@@ -4,13 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net"
 	"path"
 	"slices"
 	"strings"
 	"sync"
 
 	"farm/api"
+	"farm/tasks/internal/fake"
 )
 
 // dictFarm is a fake farm whose namespaces hold JSON. It can execute one kind of cell: len(x).
@@ -32,13 +32,13 @@ func (d *dictFarm) locked(fn func()) {
 	fn()
 }
 
-func (d *dictFarm) answer(n *fakeNode, st *fakeStream, c *api.Call) *api.Reply {
+func (d *dictFarm) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, ns := range []string{c.GetSet().GetNamespace(), c.GetGet().GetNamespace(), c.GetSubmit().GetNamespace()} {
 		if left := d.refuse[ns]; left != 0 {
 			d.refuse[ns] = left - 1
-			return failure(api.Code_LIMIT, "no more of "+ns)
+			return fake.Failure(api.Code_LIMIT, "no more of "+ns)
 		}
 	}
 	switch op := c.Op.(type) {
@@ -48,11 +48,11 @@ func (d *dictFarm) answer(n *fakeNode, st *fakeStream, c *api.Call) *api.Reply {
 		}
 		d.vars[op.Set.Namespace][op.Set.Key] = string(op.Set.Json)
 		d.sets = append(d.sets, fmt.Sprintf("%s.%s = %s", op.Set.Namespace, op.Set.Key, op.Set.Json))
-		return done(op.Set.Id)
+		return fake.Done(op.Set.Id)
 	case *api.Call_Get:
 		v, ok := d.vars[op.Get.Namespace][op.Get.Key]
 		if !ok {
-			return failure(api.Code_NOT_FOUND, "no variable")
+			return fake.Failure(api.Code_NOT_FOUND, "no variable")
 		}
 		return &api.Reply{Result: &api.Reply_Variable{Variable: &api.Variable{Json: []byte(v), Type: "T"}}}
 	case *api.Call_GetNamespace:
@@ -65,7 +65,7 @@ func (d *dictFarm) answer(n *fakeNode, st *fakeStream, c *api.Call) *api.Reply {
 		return &api.Reply{Result: &api.Reply_Namespace{Namespace: &api.Namespace{Name: op.GetNamespace.Name, Version: version}}}
 	case *api.Call_Delete:
 		delete(d.vars[op.Delete.Namespace], op.Delete.Key)
-		return done(op.Delete.Id)
+		return fake.Done(op.Delete.Id)
 	case *api.Call_ListNamespaces:
 		list := &api.NamespaceList{}
 		for _, name := range slices.Sorted(maps.Keys(d.vars)) {
@@ -85,17 +85,14 @@ func (d *dictFarm) answer(n *fakeNode, st *fakeStream, c *api.Call) *api.Reply {
 		}
 		return &api.Reply{Result: &api.Reply_Task{Task: task}}
 	}
-	return defaultAnswer(n, st, c)
+	return fake.Default(n, st, c)
 }
 
 // DictFarm starts a dictFarm for the examples, which are in another package.
 func DictFarm() (addr string, stop func()) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
+	n := fake.New(newDictFarm().answer)
+	if err := n.Listen(fake.AnyPort); err != nil {
 		panic(err)
 	}
-	n := &fakeNode{addr: l.Addr().String(), answer: newDictFarm().answer, server: newServer()}
-	api.RegisterFarmServer(n.server, n)
-	go n.server.Serve(l)
-	return n.addr, n.stop
+	return n.Addr, n.Stop
 }

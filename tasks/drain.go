@@ -12,7 +12,7 @@ import (
 // DrainWorker returns the worker's new status. The worker is idle when Assigned is 0. Errors
 // include ErrNotFound.
 func (c *Client) DrainWorker(ctx context.Context, id string, undo bool) (*WorkerStatus, error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_DrainWorker{DrainWorker: &api.DrainWorker{Worker: id, Undo: undo}}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_DrainWorker{DrainWorker: &api.DrainWorker{Worker: id, Undo: undo}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("drain worker %s: %w", id, err)
 	}

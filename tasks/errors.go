@@ -1,42 +1,40 @@
 package tasks
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 
-	"farm/api"
-	"farm/internal/work/wording"
+	"farm/tasks/internal/conn"
 )
 
 // Errors of calls. Compare them with errors.Is.
 var (
 	// ErrNotFound is returned if the task, job, namespace or variable does not exist, or farm no
 	// longer keeps it.
-	ErrNotFound = errors.New("not found")
+	ErrNotFound = conn.ErrNotFound
 	// ErrConflict is returned if the request contradicts the present state. For example, a task
 	// with the same ID and other code exists.
-	ErrConflict = errors.New("conflict")
+	ErrConflict = conn.ErrConflict
 	// ErrIncomplete is returned if a job has not received the end of its input, see Job.Incomplete.
 	ErrIncomplete = errors.New("incomplete job")
 	// ErrLimit is returned if the request is larger than a limit, or would exceed one.
-	ErrLimit = errors.New("limit reached")
+	ErrLimit = conn.ErrLimit
 	// ErrInvalid is returned if the request is wrong, so that it would fail at any time.
-	ErrInvalid = errors.New("invalid")
+	ErrInvalid = conn.ErrInvalid
 	// ErrUnavailable is returned if no node answered within Options.Timeout. The farm may have
 	// executed the request or not.
-	ErrUnavailable = errors.New("farm is unavailable")
+	ErrUnavailable = conn.ErrUnavailable
 	// ErrTimeout is returned if the context's deadline passed before the answer arrived. The error
 	// also wraps context.DeadlineExceeded. The farm may have executed the request or not.
-	ErrTimeout = errors.New("timed out")
+	ErrTimeout = conn.ErrTimeout
 	// ErrCancelled matches the error of a cancelled task.
 	ErrCancelled = errors.New("cancelled")
 	// ErrDenied is returned if the token is missing, expired, revoked or for another farm, or if it
 	// lacks a right. If a token becomes invalid during a request, the farm may have executed that one.
-	ErrDenied = errors.New("permission denied")
+	ErrDenied = conn.ErrDenied
 	// ErrClosed is returned if the client was closed.
-	ErrClosed = errors.New("client is closed")
+	ErrClosed = conn.ErrClosed
 )
 
 // TaskError is the reason why a task failed or was cancelled. errors.Is matches it with
@@ -94,52 +92,3 @@ var kindErrors = map[string]error{"cancelled": ErrCancelled, "conflict": ErrConf
 
 // Is reports whether target is the error that corresponds to the kind.
 func (e *TaskError) Is(target error) bool { return target == kindErrors[e.Kind] }
-
-// replyError returns the Go error for the error of a reply.
-func replyError(e *api.Error) error {
-	sentinel := ErrInvalid
-	switch e.Code {
-	case api.Code_NOT_FOUND:
-		sentinel = ErrNotFound
-	case api.Code_CONFLICT:
-		sentinel = ErrConflict
-	case api.Code_DENIED:
-		sentinel = ErrDenied
-	case api.Code_LIMIT:
-		sentinel = ErrLimit
-	case api.Code_TIMEOUT:
-		sentinel = ErrTimeout
-	case api.Code_UNAVAILABLE, api.Code_NOT_LEADER:
-		sentinel = ErrUnavailable
-	}
-	reason := wording.Reason(e)
-	if e.Message == "" && reason == api.Reason_REASON_UNSPECIFIED {
-		return sentinel
-	}
-	return &refusalError{sentinel: sentinel, reason: reason, message: e.Message}
-}
-
-// refusalError is the error of a reply.
-type refusalError struct {
-	sentinel error // stands for the code
-	reason   api.Reason
-	message  string
-}
-
-func (e *refusalError) Error() string { return e.sentinel.Error() + ": " + e.message }
-
-func (e *refusalError) Unwrap() error { return e.sentinel }
-
-// refusedFor reports whether err is the refusal of a node with this reason.
-func refusedFor(err error, reason api.Reason) bool {
-	e, ok := errors.AsType[*refusalError](err)
-	return ok && e.reason == reason
-}
-
-// contextError returns the error of a call whose context has ended.
-func contextError(ctx context.Context) error {
-	if err := ctx.Err(); errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w: %w", ErrTimeout, err)
-	}
-	return context.Cause(ctx)
-}

@@ -3,6 +3,8 @@ package tasks
 import (
 	"context"
 	"sync"
+
+	"farm/tasks/internal/conn"
 )
 
 // flow limits how far a map runs ahead of its consumer. It counts the tasks that were submitted and
@@ -30,7 +32,7 @@ func (f *flow) wait(ctx context.Context) error {
 		select {
 		case <-f.wake:
 		case <-ctx.Done():
-			return contextError(ctx)
+			return conn.ContextError(ctx)
 		}
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"farm/internal/work/argv"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
+	"farm/tasks/internal/conn"
 )
 
 // State is the state of a task. Succeeded, Failed and Cancelled are final.
@@ -237,7 +238,7 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 		s.Timeout = int64(t.Timeout)
 	}
 	if t.WaitForRoom {
-		s.RoomWait = int64(roomRound)
+		s.RoomWait = int64(conn.RoomRound)
 	}
 	if k.Has(kinds.Bundles) {
 		if err := t.addProcess(s, k); err != nil {

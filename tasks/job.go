@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/internal/taskopts"
 	"farm/internal/text"
+	"farm/tasks/internal/conn"
 )
 
 // JobSpec describes a job for OpenJob. Most programs use Client.Map instead.
@@ -131,7 +132,7 @@ const firstSealPause = 5 * time.Millisecond
 func (c *Client) waitUntilSealed(ctx context.Context, id string) error {
 	last := &Job{}
 	for pause := firstSealPause; ; pause = min(pause+pause/4, watchJobEvery) {
-		r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}}, false)
+		r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}}, false)
 		if err != nil {
 			return last.explain(err)
 		}
@@ -142,7 +143,7 @@ func (c *Client) waitUntilSealed(ctx context.Context, id string) error {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return last.explain(contextError(ctx))
+			return last.explain(conn.ContextError(ctx))
 		}
 	}
 }
@@ -169,7 +170,7 @@ func (c *Client) CancelJob(ctx context.Context, id string) (*Job, error) {
 }
 
 func (c *Client) job(ctx context.Context, verb, id string, long bool, msg *api.Call) (*Job, error) {
-	r, err := c.conn.do(ctx, msg, long)
+	r, err := c.conn.Do(ctx, msg, long)
 	if err != nil {
 		return nil, fmt.Errorf("%s job %s: %w", verb, id, err)
 	}
@@ -185,7 +186,7 @@ type JobFilter struct {
 // Jobs returns the jobs that match the filter, the newest first. Finished jobs are among them as
 // long as farm keeps them.
 func (c *Client) Jobs(ctx context.Context, f JobFilter) ([]*Job, error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: &api.ListJobs{State: f.State, Limit: uint32(max(f.Limit, 0))}}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: &api.ListJobs{State: f.State, Limit: uint32(max(f.Limit, 0))}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
@@ -207,7 +208,7 @@ func (c *Client) Failures(ctx context.Context, id string) iter.Seq2[*InputError,
 	return func(yield func(*InputError, error) bool) {
 		lost := uint64(0)
 		for from := uint64(0); ; {
-			r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListFailures{ListFailures: &api.ListFailures{Job: id, From: from}}}, false)
+			r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListFailures{ListFailures: &api.ListFailures{Job: id, From: from}}}, false)
 			if err != nil {
 				yield(nil, fmt.Errorf("failures of job %s: %w", id, err))
 				return
@@ -268,7 +269,7 @@ func (c *Client) RetryJobWith(ctx context.Context, id string, o RetryOptions) (*
 		if err := (&taskopts.Values{CPUs: o.CPUs, Memory: o.Memory}).Check(); err != nil {
 			return nil, fmt.Errorf("retry job %s: %w: %w", id, ErrInvalid, err)
 		}
-		if err := c.conn.checkResources(ctx); err != nil {
+		if err := c.conn.CheckResources(ctx); err != nil {
 			return nil, fmt.Errorf("retry job %s: %w", id, err)
 		}
 	}
@@ -308,7 +309,7 @@ const resumeLevel = 3
 
 func (c *Client) retryJob(ctx context.Context, job *Job, resume bool, o RetryOptions) (*Job, error) {
 	if job.State == "cancelled" {
-		known, err := c.conn.atLevel(ctx, resumeLevel)
+		known, err := c.conn.AtLevel(ctx, resumeLevel)
 		if err == nil && !known {
 			err = incompleteError(text.JobNeedsLevel(job.ID))
 		}
@@ -349,7 +350,7 @@ func (c *Client) WatchJob(ctx context.Context, id string) iter.Seq2[*Job, error]
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
-				yield(nil, fmt.Errorf("watch job %s: %w", id, last.explain(contextError(ctx))))
+				yield(nil, fmt.Errorf("watch job %s: %w", id, last.explain(conn.ContextError(ctx))))
 				return
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -26,51 +25,16 @@ const (
 	maxExportTries = 5
 )
 
-// withChunkClient calls do with a client for the transfer of chunks. If no node can serve it,
-// withChunkClient calls do again, until that has lasted for the client's timeout. So do must be
-// repeatable.
-func (c *conn) withChunkClient(ctx context.Context, do func(ctx context.Context, pc api.PartsClient) error) error {
-	var failing time.Time
-	for try := 0; ; try++ {
-		s, err := c.current(ctx)
-		if err != nil {
-			return err
-		}
-		begun := time.Now()
-		err = do(ctx, api.NewPartsClient(s.client))
-		var r *transfer.RefusedError
-		switch {
-		case err == nil:
-			return nil
-		case ctx.Err() != nil:
-			return contextError(ctx)
-		case denial(err) != nil:
-			return denial(err)
-		case errors.Is(err, chunk.ErrMismatch):
-			return err
-		case errors.As(err, &r) && r.Err.Code != api.Code_UNAVAILABLE && r.Err.Code != api.Code_NOT_LEADER:
-			return replyError(r.Err)
-		}
-		if failing.IsZero() || time.Since(begun) > c.timeout {
-			failing = time.Now()
-		}
-		if time.Since(failing) > c.timeout {
-			return fmt.Errorf("%w: transfer of a large value: %w", ErrUnavailable, err)
-		}
-		c.pause(ctx, backoffFor(try))
-	}
-}
-
 // uploadChunks uploads all chunks of a request. The farm keeps the first ones until the last have arrived.
-func (c *conn) uploadChunks(ctx context.Context, chunks []chunk.Chunk) error {
+func (c *Client) uploadChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	if len(chunks) == 0 {
 		return nil
 	}
-	return c.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Upload(ctx, pc, "", chunks) })
+	return c.conn.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Upload(ctx, pc, "", chunks) })
 }
 
 // downloadValue downloads a large value. It returns chunk.ErrMismatch if the farm no longer has it.
-func (c *conn) downloadValue(ctx context.Context, m *api.Manifest) (b []byte, err error) {
+func (c *Client) downloadValue(ctx context.Context, m *api.Manifest) (b []byte, err error) {
 	x, err := transfer.DecodeManifest(m)
 	if err != nil {
 		return nil, err
@@ -78,7 +42,7 @@ func (c *conn) downloadValue(ctx context.Context, m *api.Manifest) (b []byte, er
 	if x.Size > MaxItemBytes {
 		return nil, fmt.Errorf("%w: a value of %d bytes, the limit is %d", ErrLimit, x.Size, MaxItemBytes)
 	}
-	err = c.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) (err error) {
+	err = c.conn.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) (err error) {
 		b, err = transfer.DownloadValue(ctx, pc, *x, MaxItemBytes)
 		return err
 	})
@@ -86,8 +50,8 @@ func (c *conn) downloadValue(ctx context.Context, m *api.Manifest) (b []byte, er
 }
 
 // getChunks is a transfer.Get.
-func (c *conn) getChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-	return c.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Download(ctx, pc, hashes, have) })
+func (c *Client) getChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	return c.conn.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Download(ctx, pc, hashes, have) })
 }
 
 // setCall completes the request that sets a variable. q has its options. setCall uploads a large
@@ -104,7 +68,7 @@ func (n *Namespace) setCall(ctx context.Context, key string, value []byte, q *ap
 		q.Json = value
 	default:
 		m, chunks := transfer.Split(value)
-		if err := n.c.conn.uploadChunks(ctx, chunks); err != nil {
+		if err := n.c.uploadChunks(ctx, chunks); err != nil {
 			return nil, err
 		}
 		q.Parts = transfer.EncodeManifest(&m)
@@ -132,7 +96,7 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 		m, chunks := transfer.Split(items[keys[i]])
 		out[i].Parts, all = transfer.EncodeManifest(&m), append(all, chunks...)
 	}
-	return out, n.c.conn.uploadChunks(ctx, all)
+	return out, n.c.uploadChunks(ctx, all)
 }
 
 // selectImportChunks reports which items of an import travel in chunks. A namespace can have more small
@@ -183,7 +147,7 @@ func (n *Namespace) readContents(ctx context.Context) (*Contents, error) {
 			if it.Parts == nil {
 				continue
 			}
-			if c.Items[it.Key], err = n.c.conn.downloadValue(ctx, it.Parts); err != nil {
+			if c.Items[it.Key], err = n.c.downloadValue(ctx, it.Parts); err != nil {
 				break
 			}
 		}

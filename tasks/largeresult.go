@@ -33,7 +33,7 @@ func (c *Client) finalResult(ctx context.Context, t *api.Task) (*Info, error) {
 
 // readWholeOutput adds the complete output to a task, if the farm still has it.
 func (c *Client) readWholeOutput(ctx context.Context, t *api.Task) {
-	b, err := c.conn.downloadValue(ctx, t.Whole)
+	b, err := c.downloadValue(ctx, t.Whole)
 	var o api.Outcome
 	if err != nil || proto.Unmarshal(b, &o) != nil {
 		return
@@ -49,7 +49,7 @@ func (c *Client) readResult(ctx context.Context, t *api.Task) error {
 	if t.GetLargeResult() == nil {
 		return nil
 	}
-	b, err := c.conn.downloadValue(ctx, t.LargeResult)
+	b, err := c.downloadValue(ctx, t.LargeResult)
 	if errors.Is(err, chunk.ErrMismatch) {
 		err = fmt.Errorf("%w: farm no longer keeps the task", ErrNotFound)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/tasks/internal/conn"
 )
 
 // maxPage is the greatest number of tasks in one answer.
@@ -72,7 +73,7 @@ func (c *Client) listIndexed(ctx context.Context, f Filter, brief bool, fn func(
 			case <-time.After(indexPoll):
 				continue
 			case <-ctx.Done():
-				return fmt.Errorf("%w: %w", contextError(ctx), errIndexing)
+				return fmt.Errorf("%w: %w", conn.ContextError(ctx), errIndexing)
 			}
 		}
 		for _, t := range page.GetTasks() {
@@ -110,7 +111,7 @@ func (c *Client) recordPage(ctx context.Context, f Filter, brief bool, from stri
 		return nil, "", err
 	}
 	q.From, q.Limit, q.Brief = from, wireLimit(f.Limit), brief
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: q}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: q}}, false)
 	if err != nil {
 		return nil, "", err
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
+	"farm/tasks/internal/fake"
 )
 
 func listReply(list *api.TaskList, ids ...string) *api.Reply {
@@ -20,7 +22,7 @@ func listReply(list *api.TaskList, ids ...string) *api.Reply {
 // dialSearchable returns a client of a node that lists the tasks a and b without its index, one
 // in each answer.
 func dialSearchable(t *testing.T, search func(*api.SearchTasks) *api.Reply) *Client {
-	return dialFake(t, Options{}, startFake(t, func(n *fakeNode, s *fakeStream, c *api.Call) *api.Reply {
+	return dialFake(t, Options{}, fake.Start(t, func(n *fake.Node, s *fake.Stream, c *api.Call) *api.Reply {
 		switch {
 		case c.GetSearchTasks() != nil:
 			return search(c.GetSearchTasks())
@@ -29,65 +31,73 @@ func dialSearchable(t *testing.T, search func(*api.SearchTasks) *api.Reply) *Cli
 		case c.GetListTasks() != nil:
 			return listReply(&api.TaskList{Next: "b"}, "a")
 		}
-		return defaultAnswer(n, s, c)
+		return fake.Default(n, s, c)
 	}))
 }
 
 func TestListSearchesOnlyIfOneAnswerIsNotEnough(t *testing.T) {
-	c := dialSearchable(t, func(*api.SearchTasks) *api.Reply { return listReply(&api.TaskList{}, "searched") })
-	for want, f := range map[string]Filter{"a": {Limit: 1}, "b": {Key: "b"}, "searched": {Limit: 2}} {
-		if list, err := c.List(testContext(t), f); err != nil || len(list) != 1 || list[0].ID != want {
-			t.Errorf("%v, %v; want task %s", list, err, want)
+	faketime.Test(t, func(t *testing.T) {
+		c := dialSearchable(t, func(*api.SearchTasks) *api.Reply { return listReply(&api.TaskList{}, "searched") })
+		for want, f := range map[string]Filter{"a": {Limit: 1}, "b": {Key: "b"}, "searched": {Limit: 2}} {
+			if list, err := c.List(testContext(t), f); err != nil || len(list) != 1 || list[0].ID != want {
+				t.Errorf("%v, %v; want task %s", list, err, want)
+			}
 		}
-	}
+	})
 }
 
 // An older node takes over after the first page. It would ignore new conditions, and so select too
 // many tasks.
 func TestListWithOlderLeader(t *testing.T) {
-	c := dialSearchable(t, func(q *api.SearchTasks) *api.Reply {
-		if q.List.From == "" {
-			return listReply(&api.TaskList{Next: "more"}, "a")
+	faketime.Test(t, func(t *testing.T) {
+		c := dialSearchable(t, func(q *api.SearchTasks) *api.Reply {
+			if q.List.From == "" {
+				return listReply(&api.TaskList{Next: "more"}, "a")
+			}
+			return fake.Failure(api.Code_INVALID, "the call has no operation this farm knows")
+		})
+		if list, err := c.List(testContext(t), Filter{Queue: "q"}); err != nil || len(list) != 2 {
+			t.Errorf("%d tasks, %v", len(list), err)
 		}
-		return failure(api.Code_INVALID, "the call has no operation this farm knows")
+		for _, f := range []Filter{{Worker: "x"}, {Cause: "x"}, {ErrorText: "x"}, {Waiting: "x"}, {Since: time.Now()}, {Until: time.Now()}} {
+			if _, err := c.List(testContext(t), f); !errors.Is(err, errors.ErrUnsupported) {
+				t.Errorf("%+v: %v", f, err)
+			}
+		}
 	})
-	if list, err := c.List(testContext(t), Filter{Queue: "q"}); err != nil || len(list) != 2 {
-		t.Errorf("%d tasks, %v", len(list), err)
-	}
-	for _, f := range []Filter{{Worker: "x"}, {Cause: "x"}, {ErrorText: "x"}, {Waiting: "x"}, {Since: time.Now()}, {Until: time.Now()}} {
-		if _, err := c.List(testContext(t), f); !errors.Is(err, errors.ErrUnsupported) {
-			t.Errorf("%+v: %v", f, err)
-		}
-	}
 }
 
 func TestUnknownCallIsUnsupported(t *testing.T) {
-	for refusal, want := range map[*api.Error]error{
-		{Code: api.Code_INVALID, Reason: api.Reason_UNKNOWN_CALL, Message: "any words"}:                errors.ErrUnsupported,
-		{Code: api.Code_INVALID, Message: "unknown operation: the client may be newer than this farm"}: errors.ErrUnsupported,
-		{Code: api.Code_INVALID, Message: "any words"}:                                                 ErrInvalid,
-	} {
-		c := dialSearchable(t, func(*api.SearchTasks) *api.Reply { return &api.Reply{Error: refusal} })
-		if _, err := c.Search(testContext(t), Filter{}, ""); !errors.Is(err, want) {
-			t.Errorf("%v: got %v, want %v", refusal, err, want)
+	faketime.Test(t, func(t *testing.T) {
+		for refusal, want := range map[*api.Error]error{
+			{Code: api.Code_INVALID, Reason: api.Reason_UNKNOWN_CALL, Message: "any words"}:                errors.ErrUnsupported,
+			{Code: api.Code_INVALID, Message: "unknown operation: the client may be newer than this farm"}: errors.ErrUnsupported,
+			{Code: api.Code_INVALID, Message: "any words"}:                                                 ErrInvalid,
+		} {
+			c := dialSearchable(t, func(*api.SearchTasks) *api.Reply { return &api.Reply{Error: refusal} })
+			if _, err := c.Search(testContext(t), Filter{}, ""); !errors.Is(err, want) {
+				t.Errorf("%v: got %v, want %v", refusal, err, want)
+			}
 		}
-	}
+	})
 }
 
 func TestListWhileIndexing(t *testing.T) {
-	var calls atomic.Int32
-	c := dialSearchable(t, func(*api.SearchTasks) *api.Reply {
-		if calls.Add(1) <= 2 {
-			return listReply(&api.TaskList{Indexing: true})
+	faketime.Test(t, func(t *testing.T) {
+		var calls atomic.Int32
+		c := dialSearchable(t, func(*api.SearchTasks) *api.Reply {
+			if calls.Add(1) <= 2 {
+				return listReply(&api.TaskList{Indexing: true})
+			}
+			return listReply(&api.TaskList{}, "b")
+		})
+		if list, err := c.List(testContext(t), Filter{}); err != nil || len(list) != 2 {
+			t.Errorf("without a need for the index: %d tasks, %v", len(list), err)
 		}
-		return listReply(&api.TaskList{}, "b")
+		if list, err := c.List(testContext(t), Filter{Cause: "panic"}); err != nil || len(list) != 1 {
+			t.Errorf("with a need for the index: %d tasks, %v", len(list), err)
+		}
 	})
-	if list, err := c.List(testContext(t), Filter{}); err != nil || len(list) != 2 {
-		t.Errorf("without a need for the index: %d tasks, %v", len(list), err)
-	}
-	if list, err := c.List(testContext(t), Filter{Cause: "panic"}); err != nil || len(list) != 1 {
-		t.Errorf("with a need for the index: %d tasks, %v", len(list), err)
-	}
 }
 
 func TestDependenciesFirst(t *testing.T) {

@@ -78,12 +78,12 @@ func (m *mapper) check(ctx context.Context) error {
 		if err := taskopts.CheckLimits(s); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
-		if err := m.c.conn.checkResources(ctx); err != nil {
+		if err := m.c.conn.CheckResources(ctx); err != nil {
 			return err
 		}
 	}
 	if k := m.spec.kind(); k.Name != kinds.Cell {
-		return m.c.conn.checkKind(ctx, k)
+		return m.c.conn.CheckKind(ctx, k)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"farm/api"
 	"farm/internal/taskopts/batches"
 	"farm/internal/text"
+	"farm/tasks/internal/conn"
 )
 
 // A map with the ID of an existing job continues that job. It walks through the job's tasks, whose IDs follow
@@ -88,7 +89,7 @@ func (m *mapper) refuseExtraInputs(ctx context.Context, inputs <-chan mapInput) 
 	known := true
 	if m.job.resumable() {
 		var err error
-		if known, err = m.c.conn.atLevel(ctx, resumeLevel); err != nil || known && m.job.Incomplete != "" {
+		if known, err = m.c.conn.AtLevel(ctx, resumeLevel); err != nil || known && m.job.Incomplete != "" {
 			return err // Check: the map will resume the job
 		}
 	}
@@ -160,7 +161,7 @@ func (m *mapper) takeInputs(ctx context.Context, inputs <-chan mapInput, n int) 
 				return err
 			}
 		case <-ctx.Done():
-			return contextError(ctx)
+			return conn.ContextError(ctx)
 		}
 	}
 	return nil

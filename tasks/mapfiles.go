@@ -12,6 +12,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/text"
+	"farm/tasks/internal/conn"
 )
 
 // Limits of a map with input files.
@@ -69,7 +70,7 @@ func (m *mapper) listFiles(ctx context.Context) (*inputFiles, error) {
 		f.inputs, f.stored = append(f.inputs, in.json), append(f.stored, stored)
 	}
 	if ctx.Err() != nil {
-		return nil, contextError(ctx)
+		return nil, conn.ContextError(ctx)
 	}
 	return f, nil
 }
@@ -280,10 +281,10 @@ func (s *fileSender) read(ctx context.Context, parcels []*parcel) error {
 
 // explain names the input whose task the farm has refused.
 func (s *fileSender) explain(err error) error {
-	var failed *callError
+	var failed *conn.CallError
 	if !errors.As(err, &failed) {
 		return err
 	}
-	position := s.group[failed.index].first
-	return fmt.Errorf("input %d (%.100s): %w", position, s.files.inputs[position], failed.err)
+	position := s.group[failed.Index].first
+	return fmt.Errorf("input %d (%.100s): %w", position, s.files.inputs[position], failed.Err)
 }

@@ -61,6 +61,6 @@ func (p *mapPages) wait(ctx context.Context, first uint64) (*Info, []json.RawMes
 
 // taskWithInputs returns a task with its inputs, and with the position of the first one.
 func (c *Client) taskWithInputs(ctx context.Context, id string) (*api.Task, error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id, Inputs: true}}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id, Inputs: true}}}, false)
 	return r.GetTask(), err
 }

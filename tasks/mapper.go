@@ -12,6 +12,7 @@ import (
 	"farm/api"
 	"farm/internal/work/argv"
 	"farm/internal/work/kinds"
+	"farm/tasks/internal/conn"
 )
 
 // mapper is the state of one execution of a map.
@@ -122,7 +123,7 @@ type mapTask struct {
 	counted bool              // its inputs count as done: they are the rest of a divided task
 	acked   chan error        // receives the answer to a submission that did not ask for the result; nil otherwise
 	done    chan mapTaskEnd
-	call    *pendingCall // call that waits for the result; nil before it is made
+	call    *conn.Call // call that waits for the result; nil before it is made
 }
 
 // mapTaskID returns the ID of the job's task that begins with input first. JobResults finds the
@@ -165,13 +166,13 @@ func (m *mapper) run(ctx context.Context, yield func(inputEnd) bool) (finished b
 		counter.Wait()
 		for _, task := range m.awaited {
 			if task.call != nil {
-				m.c.conn.abandon(task.call)
+				m.c.conn.Abandon(task.call)
 			}
 		}
 		sender.Wait()
 		for task := range m.sent {
 			if task.call != nil {
-				m.c.conn.abandon(task.call)
+				m.c.conn.Abandon(task.call)
 			}
 		}
 	}()
@@ -248,7 +249,7 @@ func (m *mapper) openOrResume(ctx context.Context) error {
 	if err := m.openJob(ctx); err != nil || !m.job.resumable() {
 		return err
 	}
-	known, err := m.c.conn.atLevel(ctx, resumeLevel)
+	known, err := m.c.conn.AtLevel(ctx, resumeLevel)
 	if !known {
 		return err
 	}
@@ -277,7 +278,7 @@ func (m *mapper) seal(ctx context.Context) error {
 			last = true
 		case <-time.After(sealInterval):
 		case <-ctx.Done():
-			return contextError(ctx)
+			return conn.ContextError(ctx)
 		}
 	}
 }

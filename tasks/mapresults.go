@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/tasks/internal/conn"
 )
 
 // The receiving side of a map: it awaits the oldest tasks, and yields their results in the order of the inputs.
@@ -46,7 +47,7 @@ func (m *mapper) receive(ctx context.Context, yield func(inputEnd) bool) (more b
 				return false, err
 			}
 		case <-ctx.Done():
-			return false, contextError(ctx)
+			return false, conn.ContextError(ctx)
 		}
 	}
 	return true, nil
@@ -65,12 +66,12 @@ func (m *mapper) requestResult(ctx context.Context, task *mapTask) error {
 			}
 			task.acked = nil
 		case <-ctx.Done():
-			return contextError(ctx)
+			return conn.ContextError(ctx)
 		}
 	}
 	var err error
 	wait := &api.Wait{Id: task.id, Timeout: int64(waitRound)}
-	task.call, err = m.c.conn.start(ctx, &api.Call{Op: &api.Call_Wait{Wait: wait}}, true, m.onResult(task))
+	task.call, err = m.c.conn.Start(ctx, &api.Call{Op: &api.Call_Wait{Wait: wait}}, true, m.onResult(task))
 	return err
 }
 

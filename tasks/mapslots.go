@@ -24,7 +24,7 @@ const (
 
 // countSlots updates the number of slots in the farm, and returns that of the workers.
 func (m *mapper) countSlots(ctx context.Context) (workers int, err error) {
-	r, err := m.c.conn.do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
+	r, err := m.c.conn.Do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
 	if err != nil {
 		return 0, err
 	}
@@ -40,7 +40,7 @@ func (m *mapper) countSlots(ctx context.Context) (workers int, err error) {
 func (m *mapper) followSlots(ctx context.Context) {
 	for workers := 0; ctx.Err() == nil; {
 		m.flow.widen(tasksPerSlot * int(m.slots.Load()))
-		m.c.conn.pause(ctx, recountEvery*time.Duration(pace.Factor(workers)))
+		m.c.conn.Pause(ctx, recountEvery*time.Duration(pace.Factor(workers)))
 		if ctx.Err() != nil {
 			return
 		}
@@ -71,6 +71,6 @@ func (m *mapper) suitsTrials(ctx context.Context) bool {
 	if m.chunk > 0 || m.spec.FoldCall != "" || len(m.spec.Grants) > 0 {
 		return false
 	}
-	ok, _ := m.c.conn.atLevel(ctx, batches.Level) // other calls of the map report the errors
+	ok, _ := m.c.conn.AtLevel(ctx, batches.Level) // other calls of the map report the errors
 	return ok
 }

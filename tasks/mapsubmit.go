@@ -13,6 +13,7 @@ import (
 	"farm/api"
 	"farm/internal/text/plainjson"
 	"farm/internal/work/kinds"
+	"farm/tasks/internal/conn"
 )
 
 // The submitting side of a map: it reads inputs, gathers them into batches, and submits a task for each.
@@ -117,7 +118,7 @@ func (m *mapper) fillBatch(ctx context.Context, inputs <-chan mapInput) error {
 		case <-late:
 			return nil
 		case <-ctx.Done():
-			return contextError(ctx)
+			return conn.ContextError(ctx)
 		}
 	}
 	return nil
@@ -171,7 +172,7 @@ func (m *mapper) submitBatch(ctx context.Context) error {
 		task.acked = make(chan error, 1)
 		then = func(_ *api.Reply, err error) { task.acked <- err }
 	}
-	call, err := m.c.conn.start(ctx, submitCall(ctx, msg), now, then)
+	call, err := m.c.conn.Start(ctx, submitCall(ctx, msg), now, then)
 	if err != nil {
 		return err
 	}
@@ -275,7 +276,7 @@ func takeToken(ctx context.Context, tokens <-chan error) error {
 	case err := <-tokens:
 		return err
 	case <-ctx.Done():
-		return contextError(ctx)
+		return conn.ContextError(ctx)
 	}
 }
 
@@ -292,7 +293,7 @@ func (m *mapper) handOverBatch(ctx context.Context, tokens chan error) error {
 		return err
 	}
 	n := int64(len(m.batch))
-	_, err = m.c.conn.start(ctx, submitCall(ctx, msg), false, func(_ *api.Reply, err error) {
+	_, err = m.c.conn.Start(ctx, submitCall(ctx, msg), false, func(_ *api.Reply, err error) {
 		if err == nil {
 			m.completed.Add(n)
 		}

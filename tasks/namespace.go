@@ -282,7 +282,7 @@ func (c *Client) Namespaces(ctx context.Context, pattern string) ([]*NamespaceIn
 	var out []*NamespaceInfo
 	from := ""
 	for {
-		r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{From: from, Pattern: pattern}}}, false)
+		r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{From: from, Pattern: pattern}}}, false)
 		if err != nil {
 			return nil, fmt.Errorf("list namespaces: %w", err)
 		}
@@ -304,14 +304,14 @@ func (n *Namespace) read(ctx context.Context, msg *api.Call) (*api.Reply, error)
 		return nil, err
 	}
 	msg.Stale = n.stale
-	return n.c.conn.do(ctx, msg, false)
+	return n.c.conn.Do(ctx, msg, false)
 }
 
 func (n *Namespace) async(ctx context.Context, msg *api.Call, long bool, done func(*api.Reply, error)) error {
 	if err := n.check(); err != nil {
 		return err
 	}
-	_, err := n.c.conn.start(ctx, msg, long, done)
+	_, err := n.c.conn.Start(ctx, msg, long, done)
 	return err
 }
 
@@ -319,7 +319,7 @@ func (n *Namespace) write(ctx context.Context, verb string, msg *api.Call) error
 	if err := n.check(); err != nil {
 		return err
 	}
-	r, err := n.c.conn.do(ctx, msg, true)
+	r, err := n.c.conn.Do(ctx, msg, true)
 	if err == nil {
 		_, err = n.c.awaitFinal(ctx, r.GetTask())
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/tasks/internal/conn"
 )
 
 // RemoveNode removes a node from the cluster. The node no longer counts for a majority, and its
@@ -26,22 +27,22 @@ func (c *Client) RemoveNode(ctx context.Context, id string) error {
 	if leader < 0 {
 		return fmt.Errorf("remove node %s: %w: there is no leader", id, ErrUnavailable)
 	}
-	client, err := c.conn.dialer.dial(st.Nodes[leader].API)
+	client, err := c.conn.Dial(st.Nodes[leader].API)
 	if err != nil {
 		return fmt.Errorf("remove node %s: %w", id, err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, c.conn.timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.conn.Timeout())
 	defer cancel()
-	r, err := api.NewPeersClient(client).Remove(c.conn.withCluster(ctx), &api.RemoveRequest{Id: id})
-	if denied := denial(err); denied != nil {
+	r, err := api.NewPeersClient(client).Remove(c.conn.WithCluster(ctx), &api.RemoveRequest{Id: id})
+	if denied := conn.Denial(err); denied != nil {
 		return fmt.Errorf("remove node %s: %w", id, denied)
 	}
 	if err != nil {
 		return fmt.Errorf("remove node %s: %w: %w", id, ErrUnavailable, err)
 	}
 	if e := r.GetError(); e != nil {
-		return fmt.Errorf("remove node %s: %w", id, replyError(e))
+		return fmt.Errorf("remove node %s: %w", id, conn.ReplyError(e))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"farm/api"
 	"farm/internal/net/hosts"
+	"farm/tasks/internal/conn"
 )
 
 // NodeView is the cluster as one node sees it. The node answers without a leader or a majority, so
@@ -40,7 +41,7 @@ func (o Options) Views(ctx context.Context, addrs ...string) []NodeView {
 	asked := map[string]bool{}
 	var ask func(addr string)
 	ask = func(addr string) { // must hold mu
-		if addr == "" || asked[addr] || len(asked) >= maxNodes {
+		if addr == "" || asked[addr] || len(asked) >= conn.MaxNodes {
 			return
 		}
 		asked[addr] = true
@@ -67,10 +68,10 @@ func (o Options) Views(ctx context.Context, addrs ...string) []NodeView {
 	return out
 }
 
-func askNode(ctx context.Context, d *dialer, addr string) NodeView {
+func askNode(ctx context.Context, d *conn.Dialer, addr string) NodeView {
 	v := NodeView{Address: addr}
 	hosts.Await(ctx, addr)
-	client, err := d.dial(addr)
+	client, err := d.Dial(addr)
 	if err != nil {
 		v.Err = err
 		return v
@@ -79,7 +80,7 @@ func askNode(ctx context.Context, d *dialer, addr string) NodeView {
 	r, err := api.NewFarmClient(client).One(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}})
 	switch {
 	case ctx.Err() != nil:
-		v.Err = errStalled
+		v.Err = conn.ErrStalled
 	case err != nil:
 		v.Err = errors.New(status.Convert(client.Explain(err)).Message())
 	case r.GetStatus() == nil:
@@ -91,27 +92,4 @@ func askNode(ctx context.Context, d *dialer, addr string) NodeView {
 }
 
 // Addrs returns the addresses of the nodes that the client knows.
-func (c *Client) Addrs() []string {
-	c.conn.mu.Lock()
-	defer c.conn.mu.Unlock()
-	return slices.Clone(c.conn.addrs)
-}
-
-// awaitedAnswer returns a description of the answer to a call, for errors.
-func awaitedAnswer(c *api.Call) string {
-	switch op := c.Op.(type) {
-	case *api.Call_Wait:
-		return "the end of task " + op.Wait.GetId()
-	case *api.Call_Submit:
-		if op.Submit.GetWait() {
-			return "the end of task " + op.Submit.GetId()
-		}
-		return "the submission of task " + op.Submit.GetId()
-	case *api.Call_GetJob:
-		if op.GetJob.GetWait() {
-			return "the end of job " + op.GetJob.GetId()
-		}
-	}
-	name := strings.TrimPrefix(fmt.Sprintf("%T", c.Op), "*api.Call_")
-	return "the farm's answer to " + name
-}
+func (c *Client) Addrs() []string { return c.conn.Addrs() }

@@ -11,6 +11,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
+	"farm/tasks/internal/conn"
 )
 
 // Limits of the results whose files are on their way into a folder.
@@ -78,7 +79,7 @@ func (c *Client) deliver(ctx context.Context, o ResultOptions, keeps bool, yield
 	more, err := s.run(ctx, yield)
 	interrupted := ctx.Err() != nil
 	if interrupted && err == nil { // the source takes a refused offer for the consumer's wish
-		err = contextError(ctx)
+		err = conn.ContextError(ctx)
 	}
 	cancel()
 	if sourceErr := <-sourceEnded; err == nil {
@@ -150,7 +151,7 @@ func (s *saver) save(ctx context.Context, batch []inputEnd) (int, error) {
 			manifests = append(manifests, x.created)
 		}
 	}
-	r := transfer.NewReader(ctx, s.c.conn.getChunks, manifests...)
+	r := transfer.NewReader(ctx, s.c.getChunks, manifests...)
 	defer r.Close()
 	for n, x := range batch {
 		if x.created == nil {

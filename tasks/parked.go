@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/tasks/internal/conn"
 )
 
 // Retry runs a failed or cancelled task again, under the same ID. Its attempts keep counting, and
@@ -18,7 +19,7 @@ import (
 // Errors include ErrNotFound, and ErrConflict if the task succeeded, if a task in After failed, or
 // if farm no longer keeps something that the task needs.
 func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_RetryTask{RetryTask: &api.RetryTask{Id: id, Request: NewID()}}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RetryTask{RetryTask: &api.RetryTask{Id: id, Request: NewID()}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", id, err)
 	}
@@ -29,7 +30,7 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 // task that has kept files, once its job has ended, which makes room for other files. Dropping a task that
 // does not exist has no effect. Errors include ErrConflict for any other task.
 func (c *Client) Drop(ctx context.Context, id string) error {
-	if _, err := c.conn.do(ctx, &api.Call{Op: &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}}, false); err != nil {
+	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}}, false); err != nil {
 		return fmt.Errorf("remove %s: %w", id, err)
 	}
 	return nil
@@ -162,7 +163,7 @@ func (c *Client) changeTasks(ctx context.Context, change string, ids []string, y
 // changeBatch makes one request. For each task that the farm has processed, it returns the reason
 // of the refusal, or nil.
 func (c *Client) changeBatch(ctx context.Context, q *api.ChangeTasks) (refused []error, err error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ChangeTasks{ChangeTasks: q}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ChangeTasks{ChangeTasks: q}}, false)
 	switch {
 	case errors.Is(err, ErrInvalid): // older nodes accept only requests for one task
 		return c.changeEach(ctx, q)
@@ -171,7 +172,7 @@ func (c *Client) changeBatch(ctx context.Context, q *api.ChangeTasks) (refused [
 	}
 	refused = make([]error, len(q.Ids))
 	for _, x := range r.GetRefusals().GetRefusals() {
-		refused[x.Index] = replyError(x.Error)
+		refused[x.Index] = conn.ReplyError(x.Error)
 	}
 	return refused, nil
 }
@@ -188,7 +189,7 @@ func (c *Client) changeEach(ctx context.Context, q *api.ChangeTasks) (refused []
 		default:
 			one.Op = &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}
 		}
-		_, err := c.conn.do(ctx, one, false)
+		_, err := c.conn.Do(ctx, one, false)
 		if err != nil && !errors.Is(err, ErrConflict) && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrLimit) && !errors.Is(err, ErrInvalid) {
 			return refused, err
 		}

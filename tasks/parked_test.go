@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
+	"farm/tasks/internal/fake"
 )
 
 // failedTasksFarm is a fake farm with failed tasks. It lists a few of them in each answer, and
@@ -20,7 +22,7 @@ type failedTasksFarm struct {
 	done  []string
 }
 
-func (f *failedTasksFarm) answer(_ *fakeNode, _ *fakeStream, c *api.Call) *api.Reply {
+func (f *failedTasksFarm) answer(_ *fake.Node, _ *fake.Stream, c *api.Call) *api.Reply {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch op := c.Op.(type) {
@@ -46,16 +48,16 @@ func (f *failedTasksFarm) answer(_ *fakeNode, _ *fakeStream, c *api.Call) *api.R
 	case *api.Call_DropTask:
 		return f.did(op.DropTask.Id)
 	}
-	return failure(api.Code_INVALID, "unknown")
+	return fake.Failure(api.Code_INVALID, "unknown")
 }
 
 func (f *failedTasksFarm) did(id string) *api.Reply {
 	f.done = append(f.done, id)
 	switch {
 	case strings.HasPrefix(id, "bad"):
-		return failure(api.Code_CONFLICT, id)
+		return fake.Failure(api.Code_CONFLICT, id)
 	case strings.HasPrefix(id, "broken"):
-		return failure(api.Code_UNAVAILABLE, id)
+		return fake.Failure(api.Code_UNAVAILABLE, id)
 	}
 	return &api.Reply{Result: &api.Reply_Task{Task: &api.Task{Id: id, State: "queued"}}}
 }
@@ -72,58 +74,62 @@ func newParkedFarm(t *testing.T) (*failedTasksFarm, *Client) {
 		}
 		f.tasks = append(f.tasks, x)
 	}
-	return f, dialFake(t, Options{Timeout: 300 * time.Millisecond}, startFake(t, f.answer))
+	return f, dialFake(t, Options{Timeout: 300 * time.Millisecond}, fake.Start(t, f.answer))
 }
 
 // TestListRequestsAllPages checks that List requests further pages until it has enough tasks.
 func TestListRequestsAllPages(t *testing.T) {
-	_, c := newParkedFarm(t)
-	for limit, want := range map[int]string{2: "t9 t7", 5: "t9 t7 t6 t5 t3", 0: "t9 t7 t6 t5 t3 t2 t1", 99: "t9 t7 t6 t5 t3 t2 t1"} {
-		list, err := c.List(testContext(t), Filter{State: Failed, Limit: limit})
-		var got []string
-		for _, i := range list {
-			got = append(got, i.ID)
+	faketime.Test(t, func(t *testing.T) {
+		_, c := newParkedFarm(t)
+		for limit, want := range map[int]string{2: "t9 t7", 5: "t9 t7 t6 t5 t3", 0: "t9 t7 t6 t5 t3 t2 t1", 99: "t9 t7 t6 t5 t3 t2 t1"} {
+			list, err := c.List(testContext(t), Filter{State: Failed, Limit: limit})
+			var got []string
+			for _, i := range list {
+				got = append(got, i.ID)
+			}
+			if err != nil || strings.Join(got, " ") != want {
+				t.Errorf("%d: %q, %v; want %q", limit, got, err, want)
+			}
 		}
-		if err != nil || strings.Join(got, " ") != want {
-			t.Errorf("%d: %q, %v; want %q", limit, got, err, want)
-		}
-	}
+	})
 }
 
 // TestRetryAll checks that RetryAll retries each parked task once, and dependent tasks last, in the
 // order in which they ended.
 func TestRetryAll(t *testing.T) {
-	f, c := newParkedFarm(t)
-	var got []string
-	for id, err := range c.RetryAll(testContext(t), Filter{}) {
-		if err != nil {
-			t.Error(id, err)
+	faketime.Test(t, func(t *testing.T) {
+		f, c := newParkedFarm(t)
+		var got []string
+		for id, err := range c.RetryAll(testContext(t), Filter{}) {
+			if err != nil {
+				t.Error(id, err)
+			}
+			got = append(got, id)
 		}
-		got = append(got, id)
-	}
-	if want := []string{"t1", "t2", "t5", "t7", "t3", "t6", "t9"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
-	}
-	f.done = nil
-	for range c.DropAll(testContext(t), Filter{}) {
-		break
-	}
-	if n := len(f.done); n == 0 || n > 4 {
-		t.Errorf("%d were dropped after the consumer stopped", n)
-	}
-	f.tasks = []*api.Task{{Id: "a", State: "failed"}, {Id: "broken", State: "failed", After: []string{"a"}}, {Id: "bad", State: "failed", After: []string{"a"}}}
-	got = nil
-	for id, err := range c.RetryAll(testContext(t), Filter{}) {
-		got = append(got, fmt.Sprint(id, " ", errors.Is(err, ErrConflict), errors.Is(err, ErrUnavailable)))
-	}
-	if want := []string{"a false false", "bad true false", " false true"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
-	}
-	for id, err := range c.RetryAll(testContext(t), Filter{State: Succeeded}) {
-		if id != "" || !errors.Is(err, ErrInvalid) {
-			t.Error(id, err)
+		if want := []string{"t1", "t2", "t5", "t7", "t3", "t6", "t9"}; !slices.Equal(got, want) {
+			t.Errorf("%q, want %q", got, want)
 		}
-	}
+		f.done = nil
+		for range c.DropAll(testContext(t), Filter{}) {
+			break
+		}
+		if n := len(f.done); n == 0 || n > 4 {
+			t.Errorf("%d were dropped after the consumer stopped", n)
+		}
+		f.tasks = []*api.Task{{Id: "a", State: "failed"}, {Id: "broken", State: "failed", After: []string{"a"}}, {Id: "bad", State: "failed", After: []string{"a"}}}
+		got = nil
+		for id, err := range c.RetryAll(testContext(t), Filter{}) {
+			got = append(got, fmt.Sprint(id, " ", errors.Is(err, ErrConflict), errors.Is(err, ErrUnavailable)))
+		}
+		if want := []string{"a false false", "bad true false", " false true"}; !slices.Equal(got, want) {
+			t.Errorf("%q, want %q", got, want)
+		}
+		for id, err := range c.RetryAll(testContext(t), Filter{State: Succeeded}) {
+			if id != "" || !errors.Is(err, ErrInvalid) {
+				t.Error(id, err)
+			}
+		}
+	})
 }
 
 // TestTimesOfTask checks that the times of a Task reach the farm, with their defaults.

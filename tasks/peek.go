@@ -45,7 +45,7 @@ func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Vari
 // With stale, the node to which the client is connected answers, even without a leader. Only the
 // leader knows the State and Busy of workers.
 func (c *Client) PeekStatus(ctx context.Context, stale bool) (*Status, error) {
-	r, err := c.conn.do(ctx, &api.Call{Stale: stale, Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Stale: stale, Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("status: %w", err)
 	}

@@ -132,7 +132,7 @@ type QueueChange struct {
 
 // Queues returns the queues with unfinished tasks, parked tasks or settings, sorted by name.
 func (c *Client) Queues(ctx context.Context) ([]*Queue, error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListQueues{ListQueues: &api.ListQueues{}}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListQueues{ListQueues: &api.ListQueues{}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("list queues: %w", err)
 	}
@@ -188,7 +188,7 @@ func (c *Client) ResumeQueue(ctx context.Context, name string) error {
 }
 
 func (c *Client) queue(ctx context.Context, what string, msg *api.Call) (*Queue, error) {
-	r, err := c.conn.do(ctx, msg, false)
+	r, err := c.conn.Do(ctx, msg, false)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}

@@ -37,7 +37,7 @@ type reservation struct {
 // reserve waits until the client holds the namespaces, and keeps them for at most limit. It returns nil
 // if the farm has no reservations, or if the reservation has ended while it waited.
 func (c *Client) reserve(ctx context.Context, namespaces []string, limit time.Duration) (*reservation, error) {
-	if ok, err := c.conn.atLevel(ctx, reservationLevel); !ok {
+	if ok, err := c.conn.AtLevel(ctx, reservationLevel); !ok {
 		return nil, err
 	}
 	r := &reservation{c: c, request: &api.Commit{Id: NewID(), Reserve: namespaces}, ended: make(chan struct{})}
@@ -58,7 +58,7 @@ func (c *Client) reserve(ctx context.Context, namespaces []string, limit time.Du
 }
 
 func (r *reservation) renew(ctx context.Context) (State, error) {
-	reply, err := r.c.conn.do(ctx, &api.Call{Op: &api.Call_Commit{Commit: r.request}}, true)
+	reply, err := r.c.conn.Do(ctx, &api.Call{Op: &api.Call_Commit{Commit: r.request}}, true)
 	return State(reply.GetTask().GetState()), err
 }
 
@@ -83,7 +83,7 @@ func (r *reservation) keep() {
 func (r *reservation) cancel(ctx context.Context) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), renewEvery)
 	defer stop()
-	_, _ = r.c.conn.do(ctx, &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: r.request.Id}}}, false)
+	_, _ = r.c.conn.Do(ctx, &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: r.request.Id}}}, false)
 }
 
 // commitID returns the ID for the commit.

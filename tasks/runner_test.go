@@ -16,7 +16,9 @@ import (
 
 	"farm/api"
 	"farm/internal/agent"
+	"farm/internal/dev/faketime"
 	"farm/internal/leaderstream"
+	"farm/tasks/internal/fake"
 )
 
 // fakeLeader is the leader's end of a worker's stream.
@@ -144,149 +146,161 @@ func soon[T any](t *testing.T, c <-chan T) (v T) {
 // TestRevokedAttemptEnds checks that an attempt ends when the leader revokes it, and that the
 // worker sends no report.
 func TestRevokedAttemptEnds(t *testing.T) {
-	mux := NewMux()
-	began, causes := handleWait(mux)
-	Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
-	l := leadRunner(t, mux, WorkerOptions{Slots: 1})
-	l.assign("a", "wait")
-	soon(t, began)
-	l.say(voided("a"))
-	if cause := soon(t, causes); !errors.Is(cause, ErrLost) {
-		t.Errorf("the cause is %v", cause)
-	}
-	l.assign("b", "quick") // the slot is free again
-	eventually(t, "the next one is reported", func() bool { _, reported := l.returnedAndReported(); return slices.Contains(reported, "b") })
-	if returned, reported := l.returnedAndReported(); len(returned) != 0 || slices.Contains(reported, "a") {
-		t.Errorf("given back %v, reported %v", returned, reported)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		mux := NewMux()
+		began, causes := handleWait(mux)
+		Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
+		l := leadRunner(t, mux, WorkerOptions{Slots: 1})
+		l.assign("a", "wait")
+		soon(t, began)
+		l.say(voided("a"))
+		if cause := soon(t, causes); !errors.Is(cause, ErrLost) {
+			t.Errorf("the cause is %v", cause)
+		}
+		l.assign("b", "quick") // the slot is free again
+		fake.Eventually(t, "the next one is reported", func() bool { _, reported := l.returnedAndReported(); return slices.Contains(reported, "b") })
+		if returned, reported := l.returnedAndReported(); len(returned) != 0 || slices.Contains(reported, "a") {
+			t.Errorf("given back %v, reported %v", returned, reported)
+		}
+	})
 }
 
 // TestLostLease checks that a worker without a leader for two leases ends its attempts, and does not
 // report them to the next leader.
 func TestLostLease(t *testing.T) {
-	mux := NewMux()
-	began, causes := handleWait(mux)
-	first, second := &fakeLeader{down: make(chan *api.ToWorker, 100)}, &fakeLeader{down: make(chan *api.ToWorker, 100)}
-	leaders := []*fakeLeader{first, second}
-	r, _ := runRunner(t, mux, WorkerOptions{Slots: 1}, agent.Config{Dial: func(context.Context) (leaderstream.Stream, error) {
-		if len(leaders) == 0 {
-			return nil, io.EOF
+	faketime.Test(t, func(t *testing.T) {
+		mux := NewMux()
+		began, causes := handleWait(mux)
+		first, second := &fakeLeader{down: make(chan *api.ToWorker, 100)}, &fakeLeader{down: make(chan *api.ToWorker, 100)}
+		leaders := []*fakeLeader{first, second}
+		r, _ := runRunner(t, mux, WorkerOptions{Slots: 1}, agent.Config{Dial: func(context.Context) (leaderstream.Stream, error) {
+			if len(leaders) == 0 {
+				return nil, io.EOF
+			}
+			l := leaders[0]
+			leaders = leaders[1:]
+			return l, nil
+		}})
+		defer close(second.down)
+		short := welcome()
+		short.GetWelcome().Lease = int64(time.Millisecond)
+		first.say(short)
+		first.assign("a", "wait")
+		soon(t, began)
+		close(first.down)
+		if cause := soon(t, causes); !errors.Is(cause, ErrLost) {
+			t.Errorf("the cause is %v", cause)
 		}
-		l := leaders[0]
-		leaders = leaders[1:]
-		return l, nil
-	}})
-	defer close(second.down)
-	short := welcome()
-	short.GetWelcome().Lease = int64(time.Millisecond)
-	first.say(short)
-	first.assign("a", "wait")
-	soon(t, began)
-	close(first.down)
-	if cause := soon(t, causes); !errors.Is(cause, ErrLost) {
-		t.Errorf("the cause is %v", cause)
-	}
-	eventually(t, "the slot is free", func() bool {
-		r.agent.Lock()
-		defer r.agent.Unlock()
-		return r.agent.Stats().Running == 0
+		fake.Eventually(t, "the slot is free", func() bool {
+			r.agent.Lock()
+			defer r.agent.Unlock()
+			return r.agent.Stats().Running == 0
+		})
+		second.say(welcome())
+		second.assign("b", "unknown")
+		fake.Eventually(t, "the next one is reported", func() bool { _, reported := second.returnedAndReported(); return slices.Contains(reported, "b") })
+		if _, reported := second.returnedAndReported(); len(reported) != 1 {
+			t.Errorf("reported %v", reported)
+		}
 	})
-	second.say(welcome())
-	second.assign("b", "unknown")
-	eventually(t, "the next one is reported", func() bool { _, reported := second.returnedAndReported(); return slices.Contains(reported, "b") })
-	if _, reported := second.returnedAndReported(); len(reported) != 1 {
-		t.Errorf("reported %v", reported)
-	}
 }
 
 // TestDrainTimeoutReturnsAttempts checks that a worker ends the handlers that still run after
 // DrainTimeout, and returns their attempts.
 func TestDrainTimeoutReturnsAttempts(t *testing.T) {
-	mux := NewMux()
-	began, causes := handleWait(mux)
-	l := &fakeLeader{down: make(chan *api.ToWorker, 100)}
-	_, stop := runRunner(t, mux, WorkerOptions{DrainTimeout: time.Millisecond}, agent.Config{Dial: func(context.Context) (leaderstream.Stream, error) { return l, nil }})
-	defer close(l.down)
-	l.say(welcome())
-	l.assign("a", "wait")
-	soon(t, began)
-	go stop()
-	if cause := soon(t, causes); !errors.Is(cause, ErrDraining) {
-		t.Errorf("the cause is %v", cause)
-	}
-	eventually(t, "it is given back", func() bool { returned, _ := l.returnedAndReported(); return slices.Equal(returned, []string{"a"}) })
+	faketime.Test(t, func(t *testing.T) {
+		mux := NewMux()
+		began, causes := handleWait(mux)
+		l := &fakeLeader{down: make(chan *api.ToWorker, 100)}
+		_, stop := runRunner(t, mux, WorkerOptions{DrainTimeout: time.Millisecond}, agent.Config{Dial: func(context.Context) (leaderstream.Stream, error) { return l, nil }})
+		defer close(l.down)
+		l.say(welcome())
+		l.assign("a", "wait")
+		soon(t, began)
+		go stop()
+		if cause := soon(t, causes); !errors.Is(cause, ErrDraining) {
+			t.Errorf("the cause is %v", cause)
+		}
+		fake.Eventually(t, "it is given back", func() bool { returned, _ := l.returnedAndReported(); return slices.Equal(returned, []string{"a"}) })
+	})
 }
 
 // TestRoutinesAreLimited checks that a worker uses at most one goroutine for each slot, and none
 // when it is idle.
 func TestRoutinesAreLimited(t *testing.T) {
-	const slots, attempts = 3, 200
-	mux := NewMux()
-	Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
-	l := leadRunner(t, mux, WorkerOptions{Slots: slots})
-	for i := range attempts {
-		l.assign(fmt.Sprint(i), "quick")
-		l.r.agent.Lock()
-		if n := len(l.r.routines); n > slots {
-			t.Errorf("%d hands for %d slots", n, slots)
+	faketime.Test(t, func(t *testing.T) {
+		const slots, attempts = 3, 200
+		mux := NewMux()
+		Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
+		l := leadRunner(t, mux, WorkerOptions{Slots: slots})
+		for i := range attempts {
+			l.assign(fmt.Sprint(i), "quick")
+			l.r.agent.Lock()
+			if n := len(l.r.routines); n > slots {
+				t.Errorf("%d hands for %d slots", n, slots)
+			}
+			l.r.agent.Unlock()
 		}
-		l.r.agent.Unlock()
-	}
-	eventually(t, "all come to an end", func() bool {
-		returned, reported := l.returnedAndReported()
-		return len(returned)+len(reported) == attempts
+		fake.Eventually(t, "all come to an end", func() bool {
+			returned, reported := l.returnedAndReported()
+			return len(returned)+len(reported) == attempts
+		})
+		l.r.Tick(time.Now().Add(2 * routineIdleTime))
+		l.r.agent.Lock()
+		defer l.r.agent.Unlock()
+		if len(l.r.routines) != 0 || len(l.r.idleRoutines) != 0 {
+			t.Errorf("%d hands are kept, %d idle", len(l.r.routines), len(l.r.idleRoutines))
+		}
 	})
-	l.r.Tick(time.Now().Add(2 * routineIdleTime))
-	l.r.agent.Lock()
-	defer l.r.agent.Unlock()
-	if len(l.r.routines) != 0 || len(l.r.idleRoutines) != 0 {
-		t.Errorf("%d hands are kept, %d idle", len(l.r.routines), len(l.r.idleRoutines))
-	}
 }
 
 // TestHandlerEndsItsGoroutine checks that an attempt fails if its handler ends the goroutine, as
 // FailNow in package testing does, and that the slot is free afterwards.
 func TestHandlerEndsItsGoroutine(t *testing.T) {
-	mux := NewMux()
-	Handle(mux, "exit", func(context.Context, int) (int, error) { runtime.Goexit(); return 0, nil })
-	Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
-	l := leadRunner(t, mux, WorkerOptions{Slots: 1})
-	for _, task := range []string{"a", "c", "e"} {
-		l.assign(task, "exit")
-		l.assign(task+"-next", "quick")
-	}
-	eventually(t, "all are reported", func() bool { _, reported := l.returnedAndReported(); return len(reported) == 6 })
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, m := range l.heard {
-		for _, c := range m.Completes {
-			if failed := c.Ending == api.Ending_FAILURE && c.Outcome.Error.GetKind() == "panic"; failed == strings.HasSuffix(c.Task, "-next") {
-				t.Errorf("%s ended with %v, %v", c.Task, c.Ending, c.Outcome.Error)
+	faketime.Test(t, func(t *testing.T) {
+		mux := NewMux()
+		Handle(mux, "exit", func(context.Context, int) (int, error) { runtime.Goexit(); return 0, nil })
+		Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
+		l := leadRunner(t, mux, WorkerOptions{Slots: 1})
+		for _, task := range []string{"a", "c", "e"} {
+			l.assign(task, "exit")
+			l.assign(task+"-next", "quick")
+		}
+		fake.Eventually(t, "all are reported", func() bool { _, reported := l.returnedAndReported(); return len(reported) == 6 })
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for _, m := range l.heard {
+			for _, c := range m.Completes {
+				if failed := c.Ending == api.Ending_FAILURE && c.Outcome.Error.GetKind() == "panic"; failed == strings.HasSuffix(c.Task, "-next") {
+					t.Errorf("%s ended with %v, %v", c.Task, c.Ending, c.Outcome.Error)
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestTimeoutsOfOneRoutine checks that the timeout of an attempt does not affect the next one on
 // the same goroutine.
 func TestTimeoutsOfOneRoutine(t *testing.T) {
-	mux := NewMux()
-	began, causes := handleWait(mux)
-	Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
-	l := leadRunner(t, mux, WorkerOptions{Slots: 1, Timeout: time.Hour})
-	l.assignFor("a", "quick", time.Millisecond)
-	l.assignFor("b", "wait", 0)
-	soon(t, began)
-	select {
-	case cause := <-causes:
-		t.Fatalf("b ended with the time of a: %v", cause)
-	case <-time.After(20 * time.Millisecond):
-	}
-	l.say(voided("b"))
-	soon(t, causes)
-	l.assignFor("c", "wait", time.Millisecond)
-	soon(t, began)
-	if cause := soon(t, causes); !errors.Is(cause, ErrTimeout) {
-		t.Errorf("the cause is %v", cause)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		mux := NewMux()
+		began, causes := handleWait(mux)
+		Handle(mux, "quick", func(context.Context, int) (int, error) { return 1, nil })
+		l := leadRunner(t, mux, WorkerOptions{Slots: 1, Timeout: time.Hour})
+		l.assignFor("a", "quick", time.Millisecond)
+		l.assignFor("b", "wait", 0)
+		soon(t, began)
+		select {
+		case cause := <-causes:
+			t.Fatalf("b ended with the time of a: %v", cause)
+		case <-time.After(20 * time.Millisecond):
+		}
+		l.say(voided("b"))
+		soon(t, causes)
+		l.assignFor("c", "wait", time.Millisecond)
+		soon(t, began)
+		if cause := soon(t, causes); !errors.Is(cause, ErrTimeout) {
+			t.Errorf("the cause is %v", cause)
+		}
+	})
 }

@@ -100,7 +100,7 @@ func (c *Client) GetSchedule(ctx context.Context, name string) (*ScheduleInfo, e
 
 // Schedules returns all schedules, sorted by name.
 func (c *Client) Schedules(ctx context.Context) ([]*ScheduleInfo, error) {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListSchedules{ListSchedules: &api.ListSchedules{}}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListSchedules{ListSchedules: &api.ListSchedules{}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("schedules: %w", err)
 	}
@@ -143,7 +143,7 @@ func (c *Client) RemoveSchedule(ctx context.Context, name string) error {
 
 // RunSchedule submits the task of a schedule once, now, even if the schedule is paused.
 func (c *Client) RunSchedule(ctx context.Context, name string) (*Info, error) {
-	r, err := c.conn.do(ctx, scheduleChange(name, "run", NewID()), false)
+	r, err := c.conn.Do(ctx, scheduleChange(name, "run", NewID()), false)
 	if err != nil {
 		return nil, fmt.Errorf("schedule %s: %w", name, err)
 	}
@@ -155,7 +155,7 @@ func scheduleChange(name, what, id string) *api.Call {
 }
 
 func (c *Client) schedule(ctx context.Context, name string, msg *api.Call) (*ScheduleInfo, error) {
-	r, err := c.conn.do(ctx, msg, false)
+	r, err := c.conn.Do(ctx, msg, false)
 	if err != nil {
 		return nil, fmt.Errorf("schedule %s: %w", name, err)
 	}

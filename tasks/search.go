@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/tasks/internal/conn"
 )
 
 // TaskPage is one page of a search.
@@ -103,8 +104,8 @@ var errOlderFarm = fmt.Errorf("%w: %w: the leader runs an older version of farm;
 
 // inspect makes a read that nodes of older versions do not know.
 func (c *Client) inspect(ctx context.Context, msg *api.Call) (*api.Reply, error) {
-	r, err := c.conn.do(ctx, msg, false)
-	if refusedFor(err, api.Reason_UNKNOWN_CALL) {
+	r, err := c.conn.Do(ctx, msg, false)
+	if conn.RefusedFor(err, api.Reason_UNKNOWN_CALL) {
 		return nil, errOlderFarm
 	}
 	return r, err

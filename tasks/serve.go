@@ -22,6 +22,7 @@ import (
 	"farm/internal/text"
 	"farm/internal/work/label"
 	"farm/internal/work/names"
+	"farm/tasks/internal/conn"
 )
 
 // Defaults and limits of WorkerOptions.
@@ -166,7 +167,7 @@ func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 		return fmt.Errorf("serve: %w", err)
 	}
 	r := newRunner(context.WithoutCancel(ctx), m, o, agent.Config{Dial: (&leaderDialer{conn: c.conn}).dial, Echo: true,
-		Fatal: func(err error) bool { return fatalError(err) != nil }, Quit: c.conn.ctx.Done()})
+		Fatal: func(err error) bool { return fatalError(err) != nil }, Quit: c.conn.Context().Done()})
 	r.client = c
 	if n := len(r.handlers); n == 0 || n > MaxHandlers {
 		return fmt.Errorf("serve: %w: there are %d handlers; a worker has 1 to %d", ErrInvalid, n, MaxHandlers)
@@ -197,12 +198,12 @@ func fatalError(err error) error {
 	case status.Code(err) == codes.InvalidArgument:
 		return fmt.Errorf("%w: %s", ErrInvalid, status.Convert(err).Message())
 	}
-	return denial(err)
+	return conn.Denial(err)
 }
 
 // leaderDialer opens streams to the leader. Only one goroutine uses it.
 type leaderDialer struct {
-	conn *conn
+	conn *conn.Conn
 	next string // address of the leader from a node's answer; empty: start with the client's node
 }
 
@@ -211,17 +212,17 @@ func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
 	d.next = ""
 	if addr == "" {
 		var err error
-		if addr, err = d.conn.workerAddress(ctx); err != nil {
+		if addr, err = d.conn.WorkerAddress(ctx); err != nil {
 			return nil, err
 		}
 	}
-	defer awaitDialTurn(ctx, addr)()
-	client, err := d.conn.dialer.dial(addr, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage)))
+	defer conn.AwaitDialTurn(ctx, addr)()
+	client, err := d.conn.Dial(addr, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage)))
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { client.Close() })
-	g, err := api.NewWorkersClient(client).Attach(d.conn.withCluster(ctx), grpc.ForceCodecV2(text.NewCodec(text.Repair)))
+	g, err := api.NewWorkersClient(client).Attach(d.conn.WithCluster(ctx), grpc.ForceCodecV2(text.NewCodec(text.Repair)))
 	if err != nil {
 		return nil, err
 	}

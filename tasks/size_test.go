@@ -7,66 +7,68 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/faketime"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )
 
 func TestLimitsCountTheUsersBytes(t *testing.T) {
-	farm, err := taskstest.Start()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer farm.Close()
-	page := func(n int) string { return strings.Repeat("<td class=\"a\">b &amp; c</td>\n", n)[:n] }
-	mux := tasks.NewMux()
-	tasks.Handle(mux, "mail", func(_ context.Context, in string) (string, error) { return in[:400<<10], nil })
-	ctx, cancel := context.WithCancel(t.Context())
-	served := make(chan error)
-	go func() { served <- farm.Client().Serve(ctx, mux, tasks.WorkerOptions{}) }()
-	defer func() { cancel(); <-served }()
-	const largest = tasks.MaxInput - len(`""`)
-	if out, err := tasks.Call[string](t.Context(), farm.Client(), "mail", page(largest), tasks.Task{}); err != nil || out != page(400<<10) {
-		t.Errorf("the largest input: %v", err)
-	}
-	if _, err := tasks.Submit(t.Context(), farm.Client(), "mail", page(largest+1), tasks.Task{}); !errors.Is(err, tasks.ErrLimit) {
-		t.Errorf("one more byte: %v", err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		farm, err := taskstest.Start()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer farm.Close()
+		page := func(n int) string { return strings.Repeat("<td class=\"a\">b &amp; c</td>\n", n)[:n] }
+		mux := tasks.NewMux()
+		tasks.Handle(mux, "mail", func(_ context.Context, in string) (string, error) { return in[:400<<10], nil })
+		ctx, cancel := context.WithCancel(t.Context())
+		served := make(chan error)
+		go func() { served <- farm.Client().Serve(ctx, mux, tasks.WorkerOptions{}) }()
+		defer func() { cancel(); <-served }()
+		const largest = tasks.MaxInput - len(`""`)
+		if out, err := tasks.Call[string](t.Context(), farm.Client(), "mail", page(largest), tasks.Task{}); err != nil || out != page(400<<10) {
+			t.Errorf("the largest input: %v", err)
+		}
+		if _, err := tasks.Submit(t.Context(), farm.Client(), "mail", page(largest+1), tasks.Task{}); !errors.Is(err, tasks.ErrLimit) {
+			t.Errorf("one more byte: %v", err)
+		}
+	})
 }
 
 // A job that a program builds itself is continued with ResumeJob.
 func TestResumeJob(t *testing.T) {
-	farm, err := taskstest.Start()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer farm.Close()
-	c, ctx := farm.Client(), t.Context()
-	_, opened := c.OpenJob(ctx, tasks.JobSpec{ID: "j"})
-	_, submitted := tasks.Submit(ctx, c, "later", 1, tasks.Task{Job: "j"})
-	if err := errors.Join(opened, submitted); err != nil {
-		t.Fatal(err)
-	}
-	for wait := 10 * time.Millisecond; !errors.Is(err, tasks.ErrIncomplete); wait *= 2 { // the first answer must arrive in time
-		short, cancel := context.WithTimeout(ctx, wait)
-		_, err = c.WaitJob(short, "j")
-		cancel()
-		if !errors.Is(err, tasks.ErrTimeout) || wait > 5*time.Second {
+	faketime.Test(t, func(t *testing.T) {
+		farm, err := taskstest.Start()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer farm.Close()
+		c, ctx := farm.Client(), t.Context()
+		_, opened := c.OpenJob(ctx, tasks.JobSpec{ID: "j"})
+		_, submitted := tasks.Submit(ctx, c, "later", 1, tasks.Task{Job: "j"})
+		if err := errors.Join(opened, submitted); err != nil {
+			t.Fatal(err)
+		}
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if _, err := c.WaitJob(short, "j"); !errors.Is(err, tasks.ErrTimeout) || !errors.Is(err, tasks.ErrIncomplete) {
 			t.Fatalf("WaitJob: %v", err)
 		}
-	}
-	if j, err := c.CancelJob(ctx, "j"); err != nil || j.Incomplete == "" {
-		t.Fatalf("CancelJob: %+v, %v", j, err)
-	}
-	for _, err = range c.Failures(ctx, "j") {
-	}
-	if !errors.Is(err, tasks.ErrIncomplete) {
-		t.Errorf("the end of Failures: %v", err)
-	}
-	if j, err := c.ResumeJob(ctx, "j"); err != nil || j.State != "open" || j.Failed != 0 {
-		t.Fatalf("ResumeJob: %+v, %v", j, err)
-	}
-	_, submitted = tasks.Submit(ctx, c, "later", 2, tasks.Task{Job: "j"})
-	if j, err := c.SealJob(ctx, "j", 2); errors.Join(submitted, err) != nil || j.State != "running" || j.Incomplete != "" {
-		t.Errorf("SealJob: %+v, %v, %v", j, submitted, err)
-	}
+		if j, err := c.CancelJob(ctx, "j"); err != nil || j.Incomplete == "" {
+			t.Fatalf("CancelJob: %+v, %v", j, err)
+		}
+		for _, err = range c.Failures(ctx, "j") {
+		}
+		if !errors.Is(err, tasks.ErrIncomplete) {
+			t.Errorf("the end of Failures: %v", err)
+		}
+		if j, err := c.ResumeJob(ctx, "j"); err != nil || j.State != "open" || j.Failed != 0 {
+			t.Fatalf("ResumeJob: %+v, %v", j, err)
+		}
+		_, submitted = tasks.Submit(ctx, c, "later", 2, tasks.Task{Job: "j"})
+		if j, err := c.SealJob(ctx, "j", 2); errors.Join(submitted, err) != nil || j.State != "running" || j.Incomplete != "" {
+			t.Errorf("SealJob: %+v, %v, %v", j, submitted, err)
+		}
+	})
 }

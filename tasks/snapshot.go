@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/nsimport"
+	"farm/tasks/internal/conn"
 )
 
 // variableName identifies a variable.
@@ -90,7 +91,7 @@ func (s *snapshot) request(ctx context.Context, q *api.ReadVariables) (*api.Repl
 	if s.pinned {
 		q.At = s.index
 	}
-	r, err := s.c.conn.do(ctx, &api.Call{Stale: s.stale, Op: &api.Call_ReadVariables{ReadVariables: q}}, false)
+	r, err := s.c.conn.Do(ctx, &api.Call{Stale: s.stale, Op: &api.Call_ReadVariables{ReadVariables: q}}, false)
 	if errors.Is(err, ErrConflict) {
 		s.outdated.Store(true)
 		return nil, errOutdated
@@ -102,7 +103,7 @@ func (s *snapshot) request(ctx context.Context, q *api.ReadVariables) (*api.Repl
 func (s *snapshot) use(name variableName, fn func(*api.Reply) error) error {
 	r := s.values[name]
 	if r.Error != nil {
-		return replyError(r.Error)
+		return conn.ReplyError(r.Error)
 	}
 	if err := fn(r); !errors.Is(err, chunk.ErrMismatch) {
 		return err
@@ -125,7 +126,7 @@ func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 	if s.pinned {
 		q.Work.ReadAt = s.index
 	}
-	r, err := s.c.conn.do(ctx, submitCall(ctx, q), true)
+	r, err := s.c.conn.Do(ctx, submitCall(ctx, q), true)
 	if err != nil {
 		return nil, err
 	}

@@ -99,12 +99,12 @@ func (c *Client) CreateToken(ctx context.Context, o TokenOptions) (token string,
 	secret := credential.NewSecret()
 	for _, kind := range o.Allow { // older nodes would ignore it
 		if k := kinds.Of(kind, ""); k.Known() {
-			if err := c.conn.checkKind(ctx, k); err != nil {
+			if err := c.conn.CheckKind(ctx, k); err != nil {
 				return "", nil, fmt.Errorf("create a token: %w", err)
 			}
 		}
 	}
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_CreateToken{CreateToken: o.request(secret.Fingerprint())}}, false)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_CreateToken{CreateToken: o.request(secret.Fingerprint())}}, false)
 	if err != nil {
 		return "", nil, fmt.Errorf("create a token: %w", err)
 	}
@@ -124,7 +124,7 @@ func tokenText(role Role, secret credential.Secret, farm *api.Security) string {
 // Tokens returns all tokens, sorted by ID. Expired tokens stay for at least 30 days.
 func (c *Client) Tokens(ctx context.Context) (list []*TokenInfo, err error) {
 	for after := ""; ; after = list[len(list)-1].ID {
-		r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_ListTokens{ListTokens: &api.ListTokens{After: after}}}, false)
+		r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListTokens{ListTokens: &api.ListTokens{After: after}}}, false)
 		if err != nil {
 			return nil, fmt.Errorf("list tokens: %w", err)
 		}
@@ -142,7 +142,7 @@ func (c *Client) Tokens(ctx context.Context) (list []*TokenInfo, err error) {
 // cannot submit others. A token cannot remove itself.
 func (c *Client) RemoveToken(ctx context.Context, idOrName string) (id string, err error) {
 	if id, err = c.findToken(ctx, idOrName); err == nil {
-		_, err = c.conn.do(ctx, &api.Call{Op: &api.Call_RemoveToken{RemoveToken: &api.RemoveToken{Id: id}}}, false)
+		_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_RemoveToken{RemoveToken: &api.RemoveToken{Id: id}}}, false)
 	}
 	if err != nil {
 		return "", fmt.Errorf("remove a token: %w", err)

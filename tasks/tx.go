@@ -14,6 +14,7 @@ import (
 	"farm/api"
 	"farm/internal/text"
 	"farm/namespace/value"
+	"farm/tasks/internal/conn"
 )
 
 const (
@@ -69,7 +70,7 @@ func (c *Client) transact(ctx context.Context, readOnly bool, fn func(*Tx) error
 		select {
 		case <-time.After(rand.N(pause)):
 		case <-ctx.Done():
-			return fmt.Errorf("the namespaces kept changing: %w", contextError(ctx))
+			return fmt.Errorf("the namespaces kept changing: %w", conn.ContextError(ctx))
 		}
 	}
 }
@@ -126,7 +127,7 @@ func (x *transaction) noteUsed(a *api.Access) {
 }
 
 func (c *Client) commit(ctx context.Context, id string, a *api.Access) error {
-	r, err := c.conn.do(ctx, &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: id, Access: a}}}, true)
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: id, Access: a}}}, true)
 	if err == nil {
 		_, err = c.awaitFinal(ctx, r.GetTask())
 	}
@@ -151,7 +152,7 @@ func (tx *Tx) do(fn func() error) error {
 	if tx.closed {
 		return fmt.Errorf("%w: the transaction is over", ErrClosed)
 	}
-	switch ok, err := tx.snapshot.c.conn.atLevel(tx.ctx, transactionLevel); {
+	switch ok, err := tx.snapshot.c.conn.AtLevel(tx.ctx, transactionLevel); {
 	case err != nil:
 		return err
 	case !ok:

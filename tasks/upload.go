@@ -16,6 +16,7 @@ import (
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
 	"farm/internal/resources"
+	"farm/tasks/internal/conn"
 )
 
 // Limits of uploads.
@@ -112,7 +113,7 @@ func scanParcel(what string, sources []bundle.Source) (*parcel, error) {
 func (p *parcel) describe(ctx context.Context) (err error) {
 	p.manifest, err = transfer.Describe(interruptible{ctx, p.content})
 	if ctx.Err() != nil {
-		return contextError(ctx)
+		return conn.ContextError(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("read %s: %w", p.what, err)
@@ -145,7 +146,7 @@ func (c *Client) withParcels(ctx context.Context, parcels []*parcel, request fun
 	for uploads := 0; ; uploads++ {
 		err := request()
 		switch {
-		case len(parcels) == 0 || !refusedFor(err, api.Reason_MISSING_CHUNKS):
+		case len(parcels) == 0 || !conn.RefusedFor(err, api.Reason_MISSING_CHUNKS):
 			return err
 		case uploads == maxUploads:
 			return fmt.Errorf("%w: the farm has lost the uploaded files %d times before they were used, probably because the connection is too slow; %s",
@@ -173,7 +174,7 @@ func (c *Client) upload(ctx context.Context, parcels []*parcel, progress *meter)
 	case c.transfers.turn <- struct{}{}:
 		defer func() { <-c.transfers.turn }()
 	case <-ctx.Done():
-		return contextError(ctx)
+		return conn.ContextError(ctx)
 	}
 	lacking, err := c.selectLacking(ctx, parcels, progress)
 	if err != nil {
@@ -230,7 +231,7 @@ func (c *Client) selectLacking(ctx context.Context, parcels []*parcel, progress 
 func (c *Client) lackingBytes(ctx context.Context, m *api.Manifest) (int64, error) {
 	lacking := 0
 	for hashes := range slices.Chunk(m.Hashes, transfer.MaxHashes*chunk.HashBytes) {
-		err := c.conn.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error {
+		err := c.conn.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error {
 			r, err := pc.Offer(ctx, &api.OfferParts{Hashes: hashes})
 			if r.GetError() != nil {
 				return &transfer.RefusedError{Err: r.Error}
@@ -274,13 +275,13 @@ func (c *Client) putChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	defer c.transfers.change(func(now *Transfers) { now.Waiting = "" })
 	begun := time.Now()
 	for try := 0; ; try++ {
-		err := c.conn.withChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error {
+		err := c.conn.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error {
 			return transfer.Upload(ctx, pc, c.transfers.owner, chunks)
 		})
-		if !refusedFor(err, api.Reason_UPLOADS_FULL) || time.Since(begun) > maxUploadWait {
+		if !conn.RefusedFor(err, api.Reason_UPLOADS_FULL) || time.Since(begun) > maxUploadWait {
 			return err
 		}
 		c.transfers.change(func(now *Transfers) { now.Waiting = err.Error() })
-		c.conn.pause(ctx, backoffFor(try))
+		c.conn.BackOff(ctx, try)
 	}
 }

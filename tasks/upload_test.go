@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +18,8 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
+	"farm/internal/dev/faketime"
+	"farm/tasks/internal/fake"
 )
 
 // fakeStore is a node that stores chunks, and accepts each task whose chunks it has.
@@ -39,17 +40,11 @@ type fakeStore struct {
 
 func startStore(t *testing.T) (*fakeStore, *Client) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	s := &fakeStore{level: 3, room: 1 << 30, used: map[chunk.Hash]bool{}, accepted: map[string]*api.Submit{}}
 	s.missing = &api.Error{Code: api.Code_CONFLICT, Reason: api.Reason_MISSING_CHUNKS, Message: "any words"}
-	n := &fakeNode{addr: l.Addr().String(), answer: s.answer, server: newServer()}
-	api.RegisterFarmServer(n.server, n)
-	api.RegisterPartsServer(n.server, s)
-	go n.server.Serve(l)
-	t.Cleanup(n.stop)
+	n := fake.New(s.answer)
+	api.RegisterPartsServer(n.Server, s)
+	n.StartAt(t, fake.AnyPort)
 	return s, dialFake(t, Options{}, n)
 }
 
@@ -117,7 +112,7 @@ func (s *fakeStore) use(a *api.Attachments) bool {
 	return true
 }
 
-func (s *fakeStore) answer(_ *fakeNode, _ *fakeStream, c *api.Call) *api.Reply {
+func (s *fakeStore) answer(_ *fake.Node, _ *fake.Stream, c *api.Call) *api.Reply {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch op := c.Op.(type) {
@@ -140,11 +135,11 @@ func (s *fakeStore) answer(_ *fakeNode, _ *fakeStream, c *api.Call) *api.Reply {
 	case *api.Call_Wait:
 		return commandDone(op.Wait.Id)
 	}
-	return failure(api.Code_NOT_FOUND, "unknown")
+	return fake.Failure(api.Code_NOT_FOUND, "unknown")
 }
 
 func commandDone(id string) *api.Reply {
-	r := done(id)
+	r := fake.Done(id)
 	r.GetTask().Kind, r.GetTask().Queue = "command", DefaultQueue
 	return r
 }
@@ -188,25 +183,27 @@ func TestUploadsSurviveRefusalsAndEndedLeases(t *testing.T) {
 		{"an older farm", func(s *fakeStore) { s.level = 2 }, 0, ErrInvalid, "feature level 3"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s, cl := startStore(t)
-			s.with(func() { c.prepare(s) })
-			_, err := cl.Run(testContext(t), task)
-			if !errors.Is(err, c.want) || !strings.Contains(fmt.Sprint(err), c.says) {
-				t.Fatalf("got %v, want %v with %q", err, c.want, c.says)
-			}
-			if err == nil { // further tasks need no upload
-				if _, err := cl.SubmitMany(testContext(t), []Task{task, task, {Source: "1"}, task}); err != nil {
-					t.Fatal(err)
+			faketime.Test(t, func(t *testing.T) {
+				s, cl := startStore(t)
+				s.with(func() { c.prepare(s) })
+				_, err := cl.Run(testContext(t), task)
+				if !errors.Is(err, c.want) || !strings.Contains(fmt.Sprint(err), c.says) {
+					t.Fatalf("got %v, want %v with %q", err, c.want, c.says)
 				}
-			}
-			s.with(func() {
-				if s.received/size != c.uploads {
-					t.Errorf("the farm has received %d bytes, want %d uploads", s.received, c.uploads)
+				if err == nil { // further tasks need no upload
+					if _, err := cl.SubmitMany(testContext(t), []Task{task, task, {Source: "1"}, task}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				s.with(func() {
+					if s.received/size != c.uploads {
+						t.Errorf("the farm has received %d bytes, want %d uploads", s.received, c.uploads)
+					}
+				})
+				if n := cl.Transfers(); n.Sent != n.ToSend || int(n.Sent/size) != c.uploads || n.Waiting != "" {
+					t.Errorf("transfers: %+v", n)
 				}
 			})
-			if n := cl.Transfers(); n.Sent != n.ToSend || int(n.Sent/size) != c.uploads || n.Waiting != "" {
-				t.Errorf("transfers: %+v", n)
-			}
 		})
 	}
 }
@@ -219,40 +216,42 @@ func TestInputFilesTravelInGroups(t *testing.T) {
 		names = append(names, filepath.Base(randomFile(t, filepath.Join(dir, fmt.Sprint("f", i)), 100, i)))
 	}
 	spec := Map{ID: "j", Command: []string{"cat"}, InputFiles: InputIsPath, InputDir: dir}
-	for name, execute := range map[string]func(*MapRun) error{
-		"Submit": func(r *MapRun) error { _, err := r.Submit(testContext(t)); return err },
-		"Results": func(r *MapRun) (err error) {
-			for _, err = range r.Results(testContext(t)) {
+	for name, execute := range map[string]func(context.Context, *MapRun) error{
+		"Submit": func(ctx context.Context, r *MapRun) error { _, err := r.Submit(ctx); return err },
+		"Results": func(ctx context.Context, r *MapRun) (err error) {
+			for _, err = range r.Results(ctx) {
 			}
 			return err
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, c := startStore(t)
-			s.with(func() { s.room = inputs * 100 })
-			if err := execute(c.Map(spec, Values(names))); !errors.Is(err, ErrLimit) || !strings.Contains(err.Error(), "--grant") {
-				t.Errorf("without room: %v", err)
-			}
-			s.with(func() {
-				if s.opened || s.received > 0 {
-					t.Errorf("the job was not refused at its start")
+			faketime.Test(t, func(t *testing.T) {
+				s, c := startStore(t)
+				s.with(func() { s.room = inputs * 100 })
+				if err := execute(testContext(t), c.Map(spec, Values(names))); !errors.Is(err, ErrLimit) || !strings.Contains(err.Error(), "--grant") {
+					t.Errorf("without room: %v", err)
 				}
-				s.room, s.losses = 1<<20, 2
+				s.with(func() {
+					if s.opened || s.received > 0 {
+						t.Errorf("the job was not refused at its start")
+					}
+					s.room, s.losses = 1<<20, 2
+				})
+				if err := execute(testContext(t), c.Map(spec, Values(names))); err != nil {
+					t.Fatal(err)
+				}
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				if len(s.accepted) != inputs || len(s.used) != inputs || len(s.unused()) > 0 || s.mostUnused > groupTasks {
+					t.Errorf("%d tasks, %d chunks, %d of them unused, at most %d", len(s.accepted), len(s.used), len(s.unused()), s.mostUnused)
+				}
+				if got := s.accepted["j.7"].Work.Argv; !slices.Equal(got, []string{"cat", "f7"}) {
+					t.Errorf("the command of input 7 is %q", got)
+				}
+				if n := c.Transfers(); n.Sent != n.ToSend || n.Sent < inputs*100 {
+					t.Errorf("transfers: %+v", n)
+				}
 			})
-			if err := execute(c.Map(spec, Values(names))); err != nil {
-				t.Fatal(err)
-			}
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			if len(s.accepted) != inputs || len(s.used) != inputs || len(s.unused()) > 0 || s.mostUnused > groupTasks {
-				t.Errorf("%d tasks, %d chunks, %d of them unused, at most %d", len(s.accepted), len(s.used), len(s.unused()), s.mostUnused)
-			}
-			if got := s.accepted["j.7"].Work.Argv; !slices.Equal(got, []string{"cat", "f7"}) {
-				t.Errorf("the command of input 7 is %q", got)
-			}
-			if n := c.Transfers(); n.Sent != n.ToSend || n.Sent < inputs*100 {
-				t.Errorf("transfers: %+v", n)
-			}
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/names"
+	"farm/tasks/internal/conn"
 )
 
 // Event is an event of a task. Exactly one field is set.
@@ -54,7 +55,7 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[Event, error] {
 			yield(Event{}, fmt.Errorf("watch: %w", err))
 			return
 		}
-		w := watch{client: c, c: c.conn, id: id, lastMessage: time.Now(), seen: map[outputKey][]byte{}, nextPosition: map[outputKey]uint64{}}
+		w := watch{client: c, id: id, lastMessage: time.Now(), seen: map[outputKey][]byte{}, nextPosition: map[outputKey]uint64{}}
 		for try := 0; ; try++ {
 			before := w.lastMessage
 			err := w.stream(ctx, func(e Event) bool { return yield(e, nil) })
@@ -68,7 +69,7 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[Event, error] {
 				yield(Event{}, fmt.Errorf("watch %s: %w", id, final))
 				return
 			}
-			c.conn.pause(ctx, backoffFor(try))
+			c.conn.BackOff(ctx, try)
 		}
 	}
 }
@@ -88,7 +89,6 @@ func checkID(id string) error {
 // watch is the state of one Watch across several streams.
 type watch struct {
 	client       *Client
-	c            *conn
 	id           string
 	state        State // last state that was yielded
 	lastMessage  time.Time
@@ -114,13 +114,13 @@ const maxSeen = 64 << 10
 // stream watches the task on one stream. It returns nil after the last event, or if the consumer
 // wants no more.
 func (w *watch) stream(ctx context.Context, tell func(Event) bool) error {
-	s, err := w.c.current(ctx)
+	node, err := w.client.conn.Current(ctx)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	in, err := api.NewFarmClient(s.client).Watch(w.c.withCluster(ctx), &api.WatchRequest{Id: w.id, LargeResults: true})
+	in, err := api.NewFarmClient(node.Channel).Watch(w.client.conn.WithCluster(ctx), &api.WatchRequest{Id: w.id, LargeResults: true})
 	if err != nil {
 		return err
 	}
@@ -221,18 +221,18 @@ func (w *watch) outputAfter(p outputKey, at uint64, data []byte) []byte {
 func (w *watch) finalError(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
-		return contextError(ctx)
+		return conn.ContextError(ctx)
 	case errors.Is(err, ErrClosed), errors.Is(err, ErrUnavailable):
 		return err
-	case denial(err) != nil:
-		return denial(err)
+	case conn.Denial(err) != nil:
+		return conn.Denial(err)
 	case status.Code(err) == codes.NotFound:
 		return fmt.Errorf("%w: %s", ErrNotFound, status.Convert(err).Message())
 	case status.Code(err) == codes.ResourceExhausted:
 		return fmt.Errorf("%w: %s", ErrLimit, status.Convert(err).Message())
 	case status.Code(err) == codes.InvalidArgument:
 		return fmt.Errorf("%w: %s", ErrInvalid, status.Convert(err).Message())
-	case time.Since(w.lastMessage) > w.c.timeout:
+	case time.Since(w.lastMessage) > w.client.conn.Timeout():
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return nil

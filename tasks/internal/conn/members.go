@@ -1,4 +1,4 @@
-package tasks
+package conn
 
 import (
 	"context"
@@ -15,11 +15,11 @@ func membersQuestion() *api.Call {
 }
 
 // askMembers requests the list of members. The caller must hold mu.
-func (c *conn) askMembers(s *session) {
+func (c *Conn) askMembers(s *session) {
 	if c.closed {
 		return
 	}
-	cl := &pendingCall{internal: true, started: time.Now(), msg: membersQuestion()}
+	cl := &Call{internal: true, started: time.Now(), msg: membersQuestion()}
 	cl.done = func(r *api.Reply, err error) {
 		if err == nil && r.GetStatus() != nil {
 			c.updateMembers(s, r.GetStatus())
@@ -31,7 +31,7 @@ func (c *conn) askMembers(s *session) {
 
 // refreshMembers requests the members again if the last request is old and has an answer. The
 // caller must hold mu.
-func (c *conn) refreshMembers(now time.Time) {
+func (c *Conn) refreshMembers(now time.Time) {
 	last := c.membersCall
 	if c.session != nil && last != nil && now.Sub(last.started) > c.askInterval() && c.pending[last.msg.Seq] != last {
 		c.askMembers(c.session)
@@ -39,16 +39,16 @@ func (c *conn) refreshMembers(now time.Time) {
 }
 
 // idle reports whether no call of the user is pending. The caller must hold mu.
-func (c *conn) idle() bool {
+func (c *Conn) idle() bool {
 	return len(c.pending) == 0 || len(c.pending) == 1 && c.membersCall != nil && c.pending[c.membersCall.msg.Seq] == c.membersCall
 }
 
 // crowded reports whether the farm has so many workers that each handshake counts. The caller must hold mu.
-func (c *conn) crowded() bool { return c.askAfter > memberInterval }
+func (c *Conn) crowded() bool { return c.askAfter > memberInterval }
 
 // askInterval returns the time between two questions for the members. A farm with many workers makes
 // it longer for idle clients. The caller must hold mu.
-func (c *conn) askInterval() time.Duration {
+func (c *Conn) askInterval() time.Duration {
 	if c.idle() {
 		return max(c.askAfter, memberInterval)
 	}
@@ -56,12 +56,12 @@ func (c *conn) askInterval() time.Duration {
 }
 
 // slowness returns the factor by which askInterval is longer than usual. The caller must hold mu.
-func (c *conn) slowness() int { return int(c.askInterval() / memberInterval) }
+func (c *Conn) slowness() int { return int(c.askInterval() / memberInterval) }
 
 // answerTimeout returns the time that a node has to answer that question. It grows with the interval,
 // so that many idle clients do not leave a busy node together. For an idle client it also doubles with each
 // node that was too slow, because further handshakes would make a busy farm slower. The caller must hold mu.
-func (c *conn) answerTimeout() time.Duration {
+func (c *Conn) answerTimeout() time.Duration {
 	if !c.idle() {
 		return memberTimeout
 	}
@@ -71,7 +71,7 @@ func (c *conn) answerTimeout() time.Duration {
 // updateMembers stores the addresses of the members. After the first answer of a session it changes to
 // the leader, at most once in a term, because the leader need not forward calls. In a farm with many workers,
 // a client does that only when it has calls, so that their idle clients spread over all nodes.
-func (c *conn) updateMembers(s *session, st *api.Status) {
+func (c *Conn) updateMembers(s *session, st *api.Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cluster == "" {
@@ -91,7 +91,7 @@ func (c *conn) updateMembers(s *session, st *api.Status) {
 		if n.Api == "" {
 			continue
 		}
-		if !slices.Contains(addrs, n.Api) && len(addrs) < maxNodes {
+		if !slices.Contains(addrs, n.Api) && len(addrs) < MaxNodes {
 			addrs = append(addrs, n.Api)
 		}
 		if move && n.Id == st.Leader && n.Api != s.addr && st.Term > c.movedTerm && c.session == s {
@@ -102,10 +102,10 @@ func (c *conn) updateMembers(s *session, st *api.Status) {
 	c.addrs = addrs
 }
 
-// workerAddress returns the address at which a worker should look for the leader. In a farm with many workers
+// WorkerAddress returns the address at which a worker should look for the leader. In a farm with many workers
 // it asks for the leader first, which costs the nodes less than a connection that they refuse.
-func (c *conn) workerAddress(ctx context.Context) (string, error) {
-	s, err := c.current(ctx)
+func (c *Conn) WorkerAddress(ctx context.Context) (string, error) {
+	node, err := c.Current(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -113,9 +113,9 @@ func (c *conn) workerAddress(ctx context.Context) (string, error) {
 	crowded := c.crowded()
 	c.mu.Unlock()
 	if !crowded {
-		return s.addr, nil
+		return node.Addr, nil
 	}
-	r, err := c.do(ctx, membersQuestion(), false)
+	r, err := c.Do(ctx, membersQuestion(), false)
 	if err != nil {
 		return "", err
 	}

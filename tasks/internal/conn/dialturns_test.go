@@ -1,4 +1,4 @@
-package tasks
+package conn
 
 import (
 	"context"
@@ -18,10 +18,10 @@ func TestDialsTakeTurnsByAddress(t *testing.T) {
 			}
 		}
 		for range maxDials + 2 {
-			go func() { turns <- awaitDialTurn(ctx, "crowded") }()
+			go func() { turns <- AwaitDialTurn(ctx, "crowded") }()
 		}
 		want(maxDials)
-		awaitDialTurn(ctx, "other")()
+		AwaitDialTurn(ctx, "other")()
 		(<-turns)()
 		want(maxDials)
 		cancel()

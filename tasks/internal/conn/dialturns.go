@@ -1,4 +1,4 @@
-package tasks
+package conn
 
 import (
 	"context"
@@ -20,9 +20,9 @@ type dialLine struct {
 	users int           // running and waiting dials
 }
 
-// awaitDialTurn waits until the caller may connect to an address, or until ctx ends. The caller must then
+// AwaitDialTurn waits until the caller may connect to an address, or until ctx ends. The caller must then
 // call done.
-func awaitDialTurn(ctx context.Context, addr string) (done func()) {
+func AwaitDialTurn(ctx context.Context, addr string) (done func()) {
 	dialLines.Lock()
 	line := dialLines.byAddress[addr]
 	if line == nil {

@@ -1,4 +1,4 @@
-package tasks
+package conn
 
 import (
 	"cmp"
@@ -34,7 +34,7 @@ type session struct {
 	probe       *slowlink.Probe
 	acknowledge chan struct{} // holds a token when an empty message is due
 
-	// conn.mu guards the fields below.
+	// Conn.mu guards the fields below.
 	lastReply  time.Time // when the newest reply arrived, not counting replies to the client's own calls
 	lastServed time.Time // when a node last served a user's call
 
@@ -43,7 +43,7 @@ type session struct {
 }
 
 // run keeps a stream open until the client is closed.
-func (c *conn) run() {
+func (c *Conn) run() {
 	failures := 0 // failures in a row
 	for c.ctx.Err() == nil {
 		s, round, err := c.openAny()
@@ -71,13 +71,13 @@ func (c *conn) run() {
 		// Try each address once before the first pause.
 		failures++
 		if failures >= round && !errors.Is(err, errMove) {
-			c.pause(c.ctx, time.Duration(slower)*backoffFor(failures-round))
+			c.Pause(c.ctx, time.Duration(slower)*backoffFor(failures-round))
 		}
 	}
 }
 
 // nextAddress returns the address to try next and the number of known addresses.
-func (c *conn) nextAddress() (addr string, round int) {
+func (c *Conn) nextAddress() (addr string, round int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	addr = c.preferredAddr
@@ -97,7 +97,11 @@ func backoffFor(n int) time.Duration {
 	return d/2 + rand.N(d/2+1)
 }
 
-func (c *conn) pause(ctx context.Context, d time.Duration) {
+// BackOff pauses before another attempt. try is 0 after the first failure in a row.
+func (c *Conn) BackOff(ctx context.Context, try int) { c.Pause(ctx, backoffFor(try)) }
+
+// Pause waits for the time d, or until ctx ends or the connection is closed.
+func (c *Conn) Pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -120,21 +124,21 @@ var dialOptions = []grpc.DialOption{
 // openAny opens a stream to the next node. If that node neither accepts nor refuses for a while,
 // openAny tries the other nodes at the same time, and returns the first stream that opens. It also
 // returns the number of known nodes. An error means that no node accepted.
-func (c *conn) openAny() (s *session, round int, err error) {
+func (c *Conn) openAny() (s *session, round int, err error) {
 	type opened struct {
 		s   *session
 		err error
 	}
-	answers := make(chan opened, maxNodes)
+	answers := make(chan opened, MaxNodes)
 	var tried []*session
 	next := func(addr string, n int) {
 		ctx, fail := context.WithCancelCause(c.ctx)
 		x := &session{addr: addr, ctx: ctx, fail: fail}
-		tried, round = append(tried, x), min(n, maxNodes)
+		tried, round = append(tried, x), min(n, MaxNodes)
 		c.stopped.Go(func() { answers <- opened{x, c.open(x)} })
 	}
 	first, known := c.nextAddress()
-	defer awaitDialTurn(c.ctx, first)()
+	defer AwaitDialTurn(c.ctx, first)()
 	next(first, known)
 	c.mu.Lock()
 	patience := time.NewTicker(parallelDialDelay * time.Duration(c.slowness()))
@@ -176,7 +180,7 @@ func (c *conn) openAny() (s *session, round int, err error) {
 }
 
 // open opens the stream of a session.
-func (c *conn) open(s *session) error {
+func (c *Conn) open(s *session) error {
 	c.mu.Lock()
 	first := c.cluster == ""
 	c.mu.Unlock()
@@ -185,7 +189,7 @@ func (c *conn) open(s *session) error {
 			return err
 		}
 	}
-	client, err := c.dialer.dial(s.addr)
+	client, err := c.Dial(s.addr)
 	if err != nil {
 		return err
 	}
@@ -193,7 +197,7 @@ func (c *conn) open(s *session) error {
 		client.Close()
 		return err
 	}
-	stream, err := api.NewFarmClient(client).Do(c.withCluster(s.ctx), grpc.ForceCodecV2(text.NewCodec(c.refuseInvalid)))
+	stream, err := api.NewFarmClient(client).Do(c.WithCluster(s.ctx), grpc.ForceCodecV2(text.NewCodec(c.refuseInvalid)))
 	if err != nil {
 		client.Close()
 		return err
@@ -203,7 +207,7 @@ func (c *conn) open(s *session) error {
 }
 
 // runSession uses an open stream until it breaks, and returns the reason.
-func (c *conn) runSession(s *session) error {
+func (c *Conn) runSession(s *session) error {
 	defer s.client.Close()
 	s.lastReply = time.Now()
 	s.lastServed = s.lastReply
@@ -225,9 +229,9 @@ func (c *conn) runSession(s *session) error {
 	return err
 }
 
-// withCluster adds the cluster's ID to the context of a call, if the client knows it. Another farm
+// WithCluster adds the cluster's ID to the context of a call, if the client knows it. Another farm
 // may have taken over a node's port meanwhile, and must refuse the call.
-func (c *conn) withCluster(ctx context.Context) context.Context {
+func (c *Conn) WithCluster(ctx context.Context) context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cluster == "" {
@@ -237,7 +241,7 @@ func (c *conn) withCluster(ctx context.Context) context.Context {
 }
 
 // setSession makes s the current session. The caller must hold mu.
-func (c *conn) setSession(s *session) {
+func (c *Conn) setSession(s *session) {
 	c.session = s
 	close(c.changed)
 	c.changed = make(chan struct{})
@@ -245,7 +249,7 @@ func (c *conn) setSession(s *session) {
 
 // beginSession makes s the current session and enqueues all calls without an answer, in the order
 // in which they were made.
-func (c *conn) beginSession(s *session) {
+func (c *Conn) beginSession(s *session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.queue = c.queue[:0]
@@ -256,14 +260,14 @@ func (c *conn) beginSession(s *session) {
 			cl.queued = true
 		}
 	}
-	slices.SortFunc(c.queue, func(a, b *pendingCall) int { return cmp.Compare(a.msg.Seq, b.msg.Seq) })
-	c.removeAllPending(func(cl *pendingCall) bool { return cl.internal })
+	slices.SortFunc(c.queue, func(a, b *Call) int { return cmp.Compare(a.msg.Seq, b.msg.Seq) })
+	c.removeAllPending(func(cl *Call) bool { return cl.internal })
 	c.setSession(s)
 	c.askMembers(s)
 }
 
 // write sends the queued calls, as many in one message as fit.
-func (c *conn) write(s *session) {
+func (c *Conn) write(s *session) {
 	for {
 		batch := c.nextBatch()
 		if len(batch) == 0 {
@@ -283,7 +287,7 @@ func (c *conn) write(s *session) {
 
 // refuseInvalid ends the calls of a message that cannot be encoded with ErrInvalid, and returns a
 // message with the others.
-func (c *conn) refuseInvalid(m proto.Message) proto.Message {
+func (c *Conn) refuseInvalid(m proto.Message) proto.Message {
 	rest := &api.Calls{}
 	for _, msg := range m.(*api.Calls).Calls {
 		_, err := proto.Marshal(msg)
@@ -303,7 +307,7 @@ func (c *conn) refuseInvalid(m proto.Message) proto.Message {
 }
 
 // nextBatch takes calls from the queue for one message.
-func (c *conn) nextBatch() []*api.Call {
+func (c *Conn) nextBatch() []*api.Call {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.queue) == 0 {
@@ -330,9 +334,9 @@ func (c *conn) nextBatch() []*api.Call {
 }
 
 // read passes replies to their calls until the stream breaks.
-func (c *conn) read(s *session) error {
+func (c *Conn) read(s *session) error {
 	type end struct {
-		cl    *pendingCall
+		cl    *Call
 		reply *api.Reply
 	}
 	var ends []end
@@ -359,7 +363,7 @@ func (c *conn) read(s *session) error {
 				continue
 			}
 			if r.GetError().GetCode() == api.Code_TIMEOUT && cl.msg.GetSubmit().GetRoomWait() > 0 {
-				cl.noRoom, cl.sent = replyError(&api.Error{Code: api.Code_LIMIT, Message: r.Error.Message}), time.Time{}
+				cl.noRoom, cl.sent = ReplyError(&api.Error{Code: api.Code_LIMIT, Message: r.Error.Message}), time.Time{}
 				cl.msg = proto.CloneOf(cl.msg) // gRPC may still read the old message
 				cl.waitForRoom(now)
 				c.enqueue(cl)
@@ -374,7 +378,7 @@ func (c *conn) read(s *session) error {
 		c.mu.Unlock()
 		for _, e := range ends {
 			if e.reply.Error != nil {
-				e.cl.done(nil, replyError(e.reply.Error))
+				e.cl.done(nil, ReplyError(e.reply.Error))
 			} else {
 				e.cl.done(e.reply, nil)
 			}
@@ -386,7 +390,7 @@ func (c *conn) read(s *session) error {
 // retryLater repeats a call after a pause, because the node could not serve it. If the node has
 // served no call for a while, retryLater ends the session, and the client tries another node. The
 // caller must hold mu.
-func (c *conn) retryLater(s *session, cl *pendingCall, why *api.Error, now time.Time) {
+func (c *Conn) retryLater(s *session, cl *Call, why *api.Error, now time.Time) {
 	if cl.internal {
 		c.removePending(cl)
 		return

@@ -1,4 +1,4 @@
-package tasks
+package conn
 
 import "time"
 
@@ -11,7 +11,7 @@ import "time"
 const congestedAfter = 2 * checkInterval
 
 // observeTransfer records the progress of a transfer that delays answers. The caller must hold mu.
-func (c *conn) observeTransfer(s *session, now time.Time) {
+func (c *Conn) observeTransfer(s *session, now time.Time) {
 	receiving, sending := s.probe.Progressed(), s.nodeReceives
 	s.nodeReceives = false
 	question := c.membersCall

@@ -1,4 +1,4 @@
-package tasks
+package conn
 
 import (
 	"context"
@@ -16,45 +16,31 @@ import (
 	"farm/internal/credential"
 )
 
-// dialer opens the connections of a client with its token.
-type dialer struct {
+// Dialer opens the connections of a client with its token.
+type Dialer struct {
 	// find returns the current token, or nil. Each connection asks again, so that a running program
 	// notices a replaced token file and a farm that starts later.
 	find func() (*credential.Token, error)
 	last atomic.Pointer[credential.Token] // a client that has had a token never returns to plain text
 }
 
-func (o Options) newDialer(addrs []string) (*dialer, error) {
-	d := &dialer{find: func() (*credential.Token, error) {
-		var t credential.Token
-		var err error
-		switch {
-		case o.Token != "" && o.TokenFile != "":
-			err = errors.New("set either Token or TokenFile")
-		case o.Token != "":
-			t, err = credential.Parse(o.Token)
-		case o.TokenFile != "":
-			t, err = credential.ReadFile(o.TokenFile)
-		case o.NoToken:
-			return nil, nil
-		default:
-			return credential.Find(addrs)
-		}
-		return &t, err
-	}}
-	t, err := d.find()
+// NewDialer returns a dialer whose token comes from find. That function returns nil if there is no token.
+func NewDialer(find func() (*credential.Token, error)) (*Dialer, error) {
+	t, err := find()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
+	d := &Dialer{find: find}
 	d.last.Store(t)
 	return d, nil
 }
 
-func (d *dialer) dial(addr string, options ...grpc.DialOption) (*credential.Channel, error) {
+// Dial returns a channel to a node. The caller must close it.
+func (d *Dialer) Dial(addr string, options ...grpc.DialOption) (*credential.Channel, error) {
 	return credential.Dial(addr, d.handshake, slices.Concat(dialOptions, options)...)
 }
 
-func (d *dialer) handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
+func (d *Dialer) handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	if t, err := d.find(); t != nil && err == nil {
 		d.last.Store(t)
 	}
@@ -63,8 +49,8 @@ func (d *dialer) handshake(ctx context.Context, raw net.Conn) (net.Conn, error) 
 
 // checkAdmitted returns an error unless a node has accepted a new connection. The error is ErrDenied
 // if further attempts with the same token are pointless.
-func (c *conn) checkAdmitted(ctx context.Context, channel *credential.Channel) error {
-	ctx, cancel := context.WithTimeout(c.withCluster(ctx), connectTimeout)
+func (c *Conn) checkAdmitted(ctx context.Context, channel *credential.Channel) error {
+	ctx, cancel := context.WithTimeout(c.WithCluster(ctx), connectTimeout)
 	defer cancel()
 	_, err := healthpb.NewHealthClient(channel).Check(ctx, &healthpb.HealthCheckRequest{})
 	c.mu.Lock()
@@ -77,35 +63,23 @@ func (c *conn) checkAdmitted(ctx context.Context, channel *credential.Channel) e
 		return fmt.Errorf("%w: %w", ErrDenied, err)
 	case first && credential.Untrusted(err):
 		return fmt.Errorf(`%w: the token is not for this farm: %w. Check the address, FARM_TOKEN and FARM_TOKEN_FILE, or run "farm logout ADDRESS"`, ErrDenied, err)
-	case denial(err) != nil:
-		return denial(err)
+	case Denial(err) != nil:
+		return Denial(err)
 	}
 	return err
 }
 
-// denial returns an error that wraps ErrDenied if err means that the farm refuses the client, and
-// nil otherwise.
-func denial(err error) error {
-	switch code := status.Code(err); {
-	case errors.Is(err, ErrDenied):
-		return err
-	case code == codes.Unauthenticated, code == codes.PermissionDenied:
-		return fmt.Errorf("%w: %s", ErrDenied, status.Convert(err).Message())
-	}
-	return nil
-}
-
 // setDenied records the result of an attempt to connect. If the farm has refused the client, all
 // waiting calls end.
-func (c *conn) setDenied(err error) {
-	err = denial(err)
-	var refused []*pendingCall
+func (c *Conn) setDenied(err error) {
+	err = Denial(err)
+	var refused []*Call
 	c.mu.Lock()
 	c.denied = err
 	if err != nil {
-		refused = c.removeAllPending(func(*pendingCall) bool { return true })
+		refused = c.removeAllPending(func(*Call) bool { return true })
 		c.queue = nil
-		c.setSession(nil) // wakes up the callers of current
+		c.setSession(nil) // wakes up the callers of Current
 	}
 	c.mu.Unlock()
 	for _, cl := range refused {

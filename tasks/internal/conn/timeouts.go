@@ -1,7 +1,6 @@
-package tasks
+package conn
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -9,7 +8,7 @@ import (
 )
 
 // checkTimeouts ends calls that have timed out and streams that have gone silent.
-func (c *conn) checkTimeouts() {
+func (c *Conn) checkTimeouts() {
 	tick := time.NewTimer(checkInterval)
 	defer tick.Stop()
 	for {
@@ -27,7 +26,7 @@ func (c *conn) checkTimeouts() {
 		now := time.Now()
 		c.checkSession(now)
 		c.refreshMembers(now)
-		late := c.removeAllPending(func(cl *pendingCall) bool { return !cl.internal && c.timedOut(cl, now) })
+		late := c.removeAllPending(func(cl *Call) bool { return !cl.internal && c.timedOut(cl, now) })
 		tick.Reset(c.nextCheck(now))
 		c.mu.Unlock()
 		for _, cl := range late {
@@ -38,7 +37,7 @@ func (c *conn) checkTimeouts() {
 
 // nextCheck returns the time until checkTimeouts has work. Without pending calls, that is the next
 // question for the members. The caller must hold mu.
-func (c *conn) nextCheck(now time.Time) time.Duration {
+func (c *Conn) nextCheck(now time.Time) time.Duration {
 	c.resting = c.idle()
 	switch {
 	case len(c.pending) > 0:
@@ -52,7 +51,7 @@ func (c *conn) nextCheck(now time.Time) time.Duration {
 // timedOut reports whether a call has timed out. A short call may take c.timeout from its start.
 // For a long call, only the time without a usable node counts. A call that waits behind a slow
 // transfer has more time. The caller must hold mu.
-func (c *conn) timedOut(cl *pendingCall, now time.Time) bool {
+func (c *Conn) timedOut(cl *Call, now time.Time) bool {
 	since := cl.started
 	if cl.refusedSince.IsZero() && now.Sub(c.lastTransfer) <= c.timeout && now.Sub(since) < slowlink.Allowance(maxPending) {
 		return false
@@ -75,7 +74,7 @@ func (c *conn) timedOut(cl *pendingCall, now time.Time) bool {
 
 // checkSession ends the session if the node does not answer the client's own question in time, or
 // if it is silent although a short call waits. The caller must hold mu.
-func (c *conn) checkSession(now time.Time) {
+func (c *Conn) checkSession(now time.Time) {
 	s := c.session
 	if s == nil {
 		return
@@ -84,10 +83,10 @@ func (c *conn) checkSession(now time.Time) {
 	if now.Sub(c.lastTransfer) <= memberTimeout {
 		return
 	}
-	owed := func(cl *pendingCall, limit time.Duration) bool { return !cl.sent.IsZero() && now.Sub(cl.sent) > limit }
+	owed := func(cl *Call, limit time.Duration) bool { return !cl.sent.IsZero() && now.Sub(cl.sent) > limit }
 	if a := c.membersCall; a != nil && c.pending[a.msg.Seq] == a && owed(a, c.answerTimeout()) {
 		c.stalls = min(c.stalls+1, maxStalls)
-		s.fail(errStalled)
+		s.fail(ErrStalled)
 		return
 	}
 	if now.Sub(s.lastReply) <= stallTimeout || now.Sub(c.lastTransfer) <= stallTimeout {
@@ -95,40 +94,14 @@ func (c *conn) checkSession(now time.Time) {
 	}
 	for _, cl := range c.pending {
 		if !cl.long && owed(cl, stallTimeout+slowlink.Allowance(cl.size)) { // the links between nodes can be slow too
-			s.fail(errStalled)
+			s.fail(ErrStalled)
 			return
 		}
 	}
 }
 
-// current returns the current session, and waits for one if necessary. It returns ErrUnavailable if
-// there is none within the client's timeout.
-func (c *conn) current(ctx context.Context) (*session, error) {
-	timeout := time.NewTimer(c.timeout)
-	defer timeout.Stop()
-	for {
-		c.mu.Lock()
-		s, changed, closed, denied := c.session, c.changed, c.closed, c.denied
-		c.mu.Unlock()
-		if closed {
-			return nil, ErrClosed
-		}
-		if s != nil || denied != nil {
-			return s, denied
-		}
-		select {
-		case <-changed:
-		case <-c.ctx.Done():
-		case <-ctx.Done():
-			return nil, c.withLastError(contextError(ctx))
-		case <-timeout.C:
-			return nil, c.withLastError(fmt.Errorf("%w: no node answered within %v", ErrUnavailable, c.timeout))
-		}
-	}
-}
-
 // withLastError adds the last error of a stream or call to err, because it is the likely reason.
-func (c *conn) withLastError(err error) error {
+func (c *Conn) withLastError(err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.lastErr == nil {

@@ -1,4 +1,4 @@
-package tasks
+package conn
 
 import (
 	"errors"
@@ -11,8 +11,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
 	"farm/internal/taskopts"
 	"farm/internal/text"
+	"farm/tasks/internal/fake"
 )
 
 const invalidText = "M\xfcller"
@@ -56,50 +58,54 @@ func withInvalidText(root proto.Message, m protoreflect.Message, depth int, fn f
 // TestInvalidTextInCalls sends a call with invalid text in each possible field. The client refuses
 // each one, and the stream continues.
 func TestInvalidTextInCalls(t *testing.T) {
-	n := startFake(t, defaultAnswer)
-	c := dialFake(t, Options{}, n)
-	if _, err := c.Run(testContext(t), Task{Source: "1"}); err != nil {
-		t.Fatal(err)
-	}
-	c.conn.level.Store(taskopts.ResourcesLevel) // otherwise the client refuses resources before it looks at their names
-	calls := 0
-	root := &api.Call{}
-	withInvalidText(root, root.ProtoReflect(), 5, func(field string, m proto.Message) {
-		calls++
-		_, err := c.conn.do(testContext(t), m.(*api.Call), false)
-		if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), `M\xfcller`) {
-			t.Errorf("%s: %v", field, err)
+	faketime.Test(t, func(t *testing.T) {
+		n := fake.Start(t, fake.Default)
+		c := open(t, n)
+		if err := run(t, c); err != nil {
+			t.Fatal(err)
+		}
+		c.level.Store(taskopts.ResourcesLevel) // otherwise the client refuses resources before it looks at their names
+		calls := 0
+		root := &api.Call{}
+		withInvalidText(root, root.ProtoReflect(), 5, func(field string, m proto.Message) {
+			calls++
+			_, err := c.Do(testContext(t), m.(*api.Call), false)
+			if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), `M\xfcller`) {
+				t.Errorf("%s: %v", field, err)
+			}
+		})
+		if err := run(t, c); err != nil || calls < 50 {
+			t.Errorf("after %d refused calls: %v", calls, err)
+		}
+		if streams := len(n.Clusters()); streams != 1 {
+			t.Errorf("the client needed %d streams", streams)
 		}
 	})
-	if _, err := c.Run(testContext(t), Task{Source: "1"}); err != nil || calls < 50 {
-		t.Errorf("after %d refused calls: %v", calls, err)
-	}
-	if streams := len(n.named()); streams != 1 {
-		t.Errorf("the client needed %d streams", streams)
-	}
 }
 
 // TestInvalidTextInReplies lets a node answer with invalid text in each possible field. Each answer
 // arrives, and the stream continues.
 func TestInvalidTextInReplies(t *testing.T) {
-	var replies []*api.Reply
-	root := &api.Reply{}
-	withInvalidText(root, root.ProtoReflect(), 5, func(_ string, m proto.Message) { replies = append(replies, m.(*api.Reply)) })
-	var next atomic.Int64
-	n := startFake(t, func(n *fakeNode, st *fakeStream, c *api.Call) *api.Reply {
-		if c.GetGetTask() != nil {
-			return replies[next.Add(1)-1]
+	faketime.Test(t, func(t *testing.T) {
+		var replies []*api.Reply
+		root := &api.Reply{}
+		withInvalidText(root, root.ProtoReflect(), 5, func(_ string, m proto.Message) { replies = append(replies, m.(*api.Reply)) })
+		var next atomic.Int64
+		n := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+			if c.GetGetTask() != nil {
+				return replies[next.Add(1)-1]
+			}
+			return fake.Default(n, st, c)
+		}, grpc.ForceServerCodecV2(text.NewCodec(text.Repair)))
+		c := open(t, n)
+		for i := range replies {
+			r, err := c.Do(testContext(t), &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{}}}, false)
+			if err != nil && !strings.Contains(err.Error(), "M\uFFFDller") || err == nil && text.Check(r) != nil {
+				t.Errorf("%v arrived as %v, %v", replies[i], r, err)
+			}
 		}
-		return defaultAnswer(n, st, c)
-	}, grpc.ForceServerCodecV2(text.NewCodec(text.Repair)))
-	c := dialFake(t, Options{}, n)
-	for i := range replies {
-		r, err := c.conn.do(testContext(t), &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{}}}, false)
-		if err != nil && !strings.Contains(err.Error(), "M\uFFFDller") || err == nil && text.Check(r) != nil {
-			t.Errorf("%v arrived as %v, %v", replies[i], r, err)
+		if streams := len(n.Clusters()); streams != 1 || len(replies) < 50 {
+			t.Errorf("the client needed %d streams for %d replies", streams, len(replies))
 		}
-	}
-	if streams := len(n.named()); streams != 1 || len(replies) < 50 {
-		t.Errorf("the client needed %d streams for %d replies", streams, len(replies))
-	}
+	})
 }

@@ -1,0 +1,202 @@
+// Package conn is the connection of a client to a farm. It carries calls over one stream to one node, and
+// hides that nodes fail.
+//
+// A call is pending from Start until it has an answer, times out or is abandoned. When the stream breaks,
+// the connection opens one to another node, and sends all pending calls again in their order. That is safe,
+// because each call has an ID that the client chose. The connection asks its node for the members each
+// second. So it learns their addresses, moves to the leader, and notices a node that has stalled.
+//
+// Do, DoAll and Start make calls. Watches, backups, chunks and workers have streams of their own, for which
+// Current, Dial, WithCluster and WithChunkClient provide the nodes and the token.
+//
+// The package knows the messages of package api, but never the types of package tasks.
+package conn
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc"
+
+	"farm/api"
+	"farm/internal/credential"
+)
+
+// Limits of a client.
+const (
+	// MaxCall is the size of the largest request, in bytes.
+	MaxCall = api.MaxMessage - 64<<10
+	// maxPending is the greatest total size of the calls that wait for answers, in bytes. A further
+	// call waits until there is room.
+	maxPending = 64 << 20
+	// callOverhead is added to the size of each call in that total, and so limits the number of
+	// calls to 8,192. That is half of the number that a node accepts from one stream. The other
+	// half is room for calls that the client has abandoned and the node still processes.
+	callOverhead = 8 << 10
+	// maxBatchCalls and maxBatchBytes limit one message with several calls. A larger call travels
+	// alone.
+	maxBatchCalls = 512
+	maxBatchBytes = 1 << 20
+
+	// connectTimeout is how long a node may take to accept a connection.
+	connectTimeout = 3 * time.Second
+	// parallelDialDelay is how long the client waits for one node to accept a connection before it
+	// tries the next node as well.
+	parallelDialDelay = 250 * time.Millisecond
+	// stallTimeout is the longest silence of a node that owes an answer to a short call. Then the
+	// client tries another node.
+	stallTimeout = 5 * time.Second
+	// keepaliveTime is the silence after which gRPC checks whether the node is alive, and
+	// keepaliveTimeout is how long the node may take to answer that check.
+	keepaliveTime    = 10 * time.Second
+	keepaliveTimeout = 5 * time.Second
+	// refusedTimeout is how long a node may answer only that there is no leader. Then the client
+	// tries another node.
+	refusedTimeout = time.Second
+	// checkInterval is the interval at which checkTimeouts compares the clock with these timeouts.
+	checkInterval = 100 * time.Millisecond
+	// minBackoff and maxBackoff are the shortest and longest pause between two attempts.
+	minBackoff = 25 * time.Millisecond
+	maxBackoff = time.Second
+	// memberInterval is the interval at which a client asks for the members of the cluster, because
+	// all nodes that it knows may be replaced while it is connected. memberTimeout is how long the
+	// node may take to answer. The question costs a node nothing, so a late answer means that the
+	// node has stalled, and the client tries another one.
+	memberInterval = time.Second
+	memberTimeout  = 1500 * time.Millisecond
+	// maxStalls is the greatest number of times that memberTimeout doubles.
+	maxStalls = 2
+	// MaxNodes is the greatest number of addresses that a client keeps.
+	MaxNodes = 64
+)
+
+// Conn keeps one stream to one node open and repeats the calls that a broken stream left without an
+// answer. It has four goroutines: run opens one stream after the other, write and read serve the
+// Current stream, and checkTimeouts enforces the timeouts of all calls.
+type Conn struct {
+	timeout     time.Duration
+	dialer      *Dialer
+	ctx         context.Context // cancelled by Close
+	cancel      context.CancelFunc
+	stopped     sync.WaitGroup
+	pendingRoom *semaphore.Weighted
+	wake        chan struct{} // holds a token when queue has grown
+	active      chan struct{} // holds a token when a call has ended the rest of checkTimeouts
+	level       atomic.Uint64 // feature level of the farm, from the newest answer that AtLevel received
+
+	mu            sync.Mutex
+	closed        bool
+	seq           uint64
+	pending       map[uint64]*Call
+	queue         []*Call
+	session       *session      // current session; nil while there is no stream
+	changed       chan struct{} // closed and replaced when session changes
+	downSince     time.Time     // when the client last lost its connection; zero when a node answers
+	lastTransfer  time.Time     // when a transfer that delays answers last made progress
+	lastErr       error
+	denied        error         // reason why the farm has refused the last attempt to connect, or nil
+	givenAddrs    []string      // addresses from the caller of Open
+	addrs         []string      // givenAddrs, and the members' addresses from the newest answer
+	nextAddr      int           // index in addrs of the next address to try
+	membersCall   *Call         // newest call that asks for the members
+	askAfter      time.Duration // see askInterval
+	stalls        int           // see answerTimeout
+	resting       bool          // checkTimeouts waits for the next question, or for a token in active
+	preferredAddr string        // address to try first, or empty
+	movedTerm     uint64        // Raft term in which the client last moved to the leader
+	cluster       string        // ID of the cluster, from the first node that answered; the client accepts no other cluster
+}
+
+// Open connects to the farm that has a node at one of the addresses, and returns when a node has accepted
+// the connection. timeout is how long Open, and each call, keeps trying while no node answers.
+func Open(ctx context.Context, addrs []string, timeout time.Duration, d *Dialer) (*Conn, error) {
+	c := newConn(addrs, timeout, d)
+	if _, err := c.Current(ctx); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func newConn(addrs []string, timeout time.Duration, d *Dialer) *Conn {
+	ctx, cancel := context.WithCancel(context.Background())
+	c := &Conn{
+		timeout: timeout, dialer: d, ctx: ctx, cancel: cancel, pendingRoom: semaphore.NewWeighted(maxPending),
+		wake: make(chan struct{}, 1), active: make(chan struct{}, 1), pending: map[uint64]*Call{}, changed: make(chan struct{}),
+		downSince: time.Now(), givenAddrs: slices.Clone(addrs), addrs: slices.Clone(addrs),
+	}
+	c.stopped.Go(c.run)
+	c.stopped.Go(c.checkTimeouts)
+	return c
+}
+
+// Close ends all calls with ErrClosed and waits until the goroutines have ended.
+func (c *Conn) Close() {
+	c.mu.Lock()
+	c.closed = true
+	left := c.removeAllPending(func(*Call) bool { return true })
+	c.mu.Unlock()
+	c.cancel()
+	for _, cl := range left {
+		cl.done(nil, ErrClosed)
+	}
+	c.stopped.Wait()
+}
+
+// Node is the node to which a connection has its stream.
+type Node struct {
+	Addr    string
+	Channel grpc.ClientConnInterface // for further calls; it ends with the stream
+}
+
+// Current returns the node that has the stream, and waits for one if necessary. It returns
+// ErrUnavailable if there is none within the client's timeout.
+func (c *Conn) Current(ctx context.Context) (Node, error) {
+	timeout := time.NewTimer(c.timeout)
+	defer timeout.Stop()
+	for {
+		c.mu.Lock()
+		s, changed, closed, denied := c.session, c.changed, c.closed, c.denied
+		c.mu.Unlock()
+		if closed {
+			return Node{}, ErrClosed
+		}
+		if denied != nil {
+			return Node{}, denied
+		}
+		if s != nil {
+			return Node{Addr: s.addr, Channel: s.client}, nil
+		}
+		select {
+		case <-changed:
+		case <-c.ctx.Done():
+		case <-ctx.Done():
+			return Node{}, c.withLastError(ContextError(ctx))
+		case <-timeout.C:
+			return Node{}, c.withLastError(fmt.Errorf("%w: no node answered within %v", ErrUnavailable, c.timeout))
+		}
+	}
+}
+
+// Dial returns a new channel to any node, with the token of the connection. The caller must close it.
+func (c *Conn) Dial(addr string, options ...grpc.DialOption) (*credential.Channel, error) {
+	return c.dialer.Dial(addr, options...)
+}
+
+// Addrs returns the addresses of the nodes that the connection knows.
+func (c *Conn) Addrs() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.addrs)
+}
+
+// Timeout returns how long a call keeps trying while no node answers.
+func (c *Conn) Timeout() time.Duration { return c.timeout }
+
+// Context returns a context that ends when the connection is closed.
+func (c *Conn) Context() context.Context { return c.ctx }

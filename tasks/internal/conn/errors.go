@@ -1,0 +1,105 @@
+package conn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/work/wording"
+)
+
+// Errors of calls. Package tasks exports and describes them.
+var (
+	ErrNotFound    = errors.New("not found")
+	ErrConflict    = errors.New("conflict")
+	ErrLimit       = errors.New("limit reached")
+	ErrInvalid     = errors.New("invalid")
+	ErrUnavailable = errors.New("farm is unavailable")
+	ErrTimeout     = errors.New("timed out")
+	ErrDenied      = errors.New("permission denied")
+	ErrClosed      = errors.New("client is closed")
+)
+
+// ErrStalled means that a node has been silent for too long.
+var ErrStalled = errors.New("the node does not answer")
+
+// Further reasons for leaving a node.
+var (
+	errRefused = errors.New("the node finds no leader")
+	errMove    = errors.New("another node is the leader")
+)
+
+// ReplyError returns the Go error for the error of a reply.
+func ReplyError(e *api.Error) error {
+	sentinel := ErrInvalid
+	switch e.Code {
+	case api.Code_NOT_FOUND:
+		sentinel = ErrNotFound
+	case api.Code_CONFLICT:
+		sentinel = ErrConflict
+	case api.Code_DENIED:
+		sentinel = ErrDenied
+	case api.Code_LIMIT:
+		sentinel = ErrLimit
+	case api.Code_TIMEOUT:
+		sentinel = ErrTimeout
+	case api.Code_UNAVAILABLE, api.Code_NOT_LEADER:
+		sentinel = ErrUnavailable
+	}
+	reason := wording.Reason(e)
+	if e.Message == "" && reason == api.Reason_REASON_UNSPECIFIED {
+		return sentinel
+	}
+	return &refusalError{sentinel: sentinel, reason: reason, message: e.Message}
+}
+
+// refusalError is the error of a reply.
+type refusalError struct {
+	sentinel error // stands for the code
+	reason   api.Reason
+	message  string
+}
+
+func (e *refusalError) Error() string { return e.sentinel.Error() + ": " + e.message }
+
+func (e *refusalError) Unwrap() error { return e.sentinel }
+
+// RefusedFor reports whether err is the refusal of a node with this reason.
+func RefusedFor(err error, reason api.Reason) bool {
+	e, ok := errors.AsType[*refusalError](err)
+	return ok && e.reason == reason
+}
+
+// ContextError returns the error of a call whose context has ended.
+func ContextError(ctx context.Context) error {
+	if err := ctx.Err(); errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%w: %w", ErrTimeout, err)
+	}
+	return context.Cause(ctx)
+}
+
+// Denial returns an error that wraps ErrDenied if err means that the farm refuses the client, and
+// nil otherwise.
+func Denial(err error) error {
+	switch code := status.Code(err); {
+	case errors.Is(err, ErrDenied):
+		return err
+	case code == codes.Unauthenticated, code == codes.PermissionDenied:
+		return fmt.Errorf("%w: %s", ErrDenied, status.Convert(err).Message())
+	}
+	return nil
+}
+
+// CallError is the error of one of several calls.
+type CallError struct {
+	Index, Calls int
+	Err          error
+}
+
+func (e *CallError) Error() string { return fmt.Sprintf("call %d of %d: %v", e.Index, e.Calls, e.Err) }
+
+func (e *CallError) Unwrap() error { return e.Err }

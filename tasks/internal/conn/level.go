@@ -1,0 +1,62 @@
+package conn
+
+import (
+	"context"
+	"fmt"
+
+	"farm/api"
+	"farm/internal/taskopts"
+	"farm/internal/work/kinds"
+)
+
+// AtLevel reports whether the farm has the given feature level or a higher one.
+func (c *Conn) AtLevel(ctx context.Context, level uint64) (bool, error) {
+	if c.level.Load() >= level {
+		return true, nil
+	}
+	r, err := c.Do(ctx, membersQuestion(), false)
+	if err != nil {
+		return false, err
+	}
+	c.level.Store(r.GetStatus().GetLevel())
+	return c.level.Load() >= level, nil
+}
+
+// statedKindsLevel is the feature level from which every node reads the kind of a task or job.
+const statedKindsLevel = 3
+
+// CheckKind returns an error unless the farm accepts requests that state the kind. An older node would
+// take such work for a cell.
+func (c *Conn) CheckKind(ctx context.Context, k *kinds.Kind) error {
+	if !k.Known() {
+		return fmt.Errorf("%w: %w", ErrInvalid, k.CheckLevel(0))
+	}
+	level := max(k.Level, statedKindsLevel)
+	ok, err := c.AtLevel(ctx, level)
+	if err == nil && !ok {
+		err = fmt.Errorf("%w: this work of the kind %s needs feature level %d: upgrade all nodes", ErrInvalid, k.Name, level)
+	}
+	return err
+}
+
+// CheckResources returns an error unless all nodes know the options CPUs, Memory, Resources and Duration.
+func (c *Conn) CheckResources(ctx context.Context) error {
+	ok, err := c.AtLevel(ctx, taskopts.ResourcesLevel)
+	if err == nil && !ok {
+		err = fmt.Errorf("%w: %w", ErrInvalid, taskopts.ErrResourcesLevel)
+	}
+	return err
+}
+
+// CheckLevel returns an error if a node could misread a submission. s can be nil.
+func (c *Conn) CheckLevel(ctx context.Context, s *api.Submit) error {
+	if taskopts.AsksForResources(s) {
+		if err := c.CheckResources(ctx); err != nil {
+			return err
+		}
+	}
+	if name := s.GetKind(); name != "" {
+		return c.CheckKind(ctx, kinds.Of(name, ""))
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package conn
+
+import (
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"farm/api"
+	"farm/internal/dev/faketime"
+	"farm/tasks/internal/fake"
+)
+
+func TestRetriesWithoutLeader(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		var tries atomic.Int32
+		n := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+			if c.GetSubmit() != nil && tries.Add(1) < 4 {
+				return fake.Failure(api.Code_UNAVAILABLE, "there is no leader")
+			}
+			return fake.Default(n, st, c)
+		})
+		c := open(t, n)
+		if err := run(t, c); err != nil {
+			t.Fatal(err)
+		}
+		if got := tries.Load(); got != 4 {
+			t.Errorf("%d tries", got)
+		}
+	})
+}
+
+func TestNoLeaderForTooLong(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		n := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+			if c.GetStatus() == nil {
+				return fake.Failure(api.Code_UNAVAILABLE, "there is no leader")
+			}
+			return fake.Default(n, st, c)
+		})
+		for name, call := range map[string]func(*testing.T, *Conn) error{"short": submit, "long": run} {
+			err := call(t, openWithTimeout(t, 400*time.Millisecond, n)) // one client for both would reach refusedTimeout
+			if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), "there is no leader") {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
+}
+
+func TestTriesAnotherNodeWithoutLeader(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		cut := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+			if c.GetStatus() == nil {
+				return fake.Failure(api.Code_UNAVAILABLE, "there is no leader")
+			}
+			return fake.Default(n, st, c)
+		})
+		well := fake.Start(t, fake.Default)
+		c := open(t, cut, well)
+		if err := run(t, c); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestLongTaskExceedsTimeout(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		n := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+			if s := c.GetSubmit(); s != nil {
+				time.AfterFunc(time.Second, func() {
+					r := fake.Done(s.Id)
+					r.Seq = c.Seq
+					st.Send(r)
+				})
+				return nil
+			}
+			return fake.Default(n, st, c)
+		})
+		c := openWithTimeout(t, 200*time.Millisecond, n)
+		if err := run(t, c); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// TestClientLeavesSilentNode checks that the client leaves a node that answers no calls, although
+// it still answers questions for the members.
+func TestClientLeavesSilentNode(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		other := fake.Start(t, fake.Default)
+		silent := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+			if c.GetStatus() != nil {
+				return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Leader: "x", Nodes: []*api.NodeInfo{{Id: "b", Api: other.Addr}}}}}
+			}
+			return nil
+		})
+		c := open(t, silent, other)
+		begun := time.Now()
+		if err := submit(t, c); err != nil {
+			t.Fatal(err)
+		}
+		if len(silent.Calls()) != 1 || time.Since(begun) < stallTimeout {
+			t.Errorf("the silent node had %d calls, after %v", len(silent.Calls()), time.Since(begun))
+		}
+	})
+}
+
+// TestClientLeavesDeadNode checks that the client leaves a node that answers nothing, although only
+// long calls wait for it.
+func TestClientLeavesDeadNode(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		other := fake.Start(t, fake.Default)
+		mute := fake.Start(t, func(*fake.Node, *fake.Stream, *api.Call) *api.Reply { return nil })
+		c := open(t, mute, other)
+		if err := run(t, c); err != nil {
+			t.Fatal(err)
+		}
+		if len(mute.Calls()) != 1 {
+			t.Errorf("the mute node had %d calls", len(mute.Calls()))
+		}
+	})
+}

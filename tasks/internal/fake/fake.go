@@ -1,0 +1,194 @@
+// Package fake is a node whose answers a test chooses, for the tests of the client. It has no state and no rules;
+// package taskstest has a farm with both.
+package fake
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"farm/api"
+	"farm/internal/dev/faketime"
+	"farm/internal/net/hosts"
+)
+
+// Answer returns the reply to a call, or nil to send none now. A test can also answer later on the stream, in
+// any order.
+type Answer func(n *Node, st *Stream, c *api.Call) *api.Reply
+
+// Node is a node that records its calls. Set its fields before the first call.
+type Node struct {
+	api.UnimplementedFarmServer
+	Addr    string       // set by Listen
+	Server  *grpc.Server // can get further services before Listen
+	OnWatch func(q *api.WatchRequest, g api.Farm_WatchServer) error
+	Forgets bool // the node records no calls, for benchmarks
+
+	answer Answer
+
+	mu       sync.Mutex
+	batches  []int
+	clusters []string
+	calls    []*api.Call
+}
+
+// New returns a node that does not listen yet.
+func New(answer Answer, options ...grpc.ServerOption) *Node {
+	n := &Node{answer: answer, Server: grpc.NewServer(append(options, grpc.MaxRecvMsgSize(api.MaxMessage))...)}
+	api.RegisterFarmServer(n.Server, n)
+	return n
+}
+
+// Listen serves at an address until Stop.
+func (n *Node) Listen(addr string) error {
+	l, err := hosts.Listen(addr)
+	if err != nil {
+		return err
+	}
+	n.Addr = l.Addr().String()
+	go func() { _ = n.Server.Serve(l) }() // Serve returns after Stop
+	return nil
+}
+
+// AnyPort is the address with which Listen chooses a free port.
+const AnyPort = "127.0.0.1:0"
+
+// Start starts a node that stops with the test. The test must run inside faketime.Test.
+func Start(t testing.TB, answer Answer, options ...grpc.ServerOption) *Node {
+	t.Helper()
+	n := New(answer, options...)
+	n.StartAt(t, AnyPort)
+	return n
+}
+
+// StartAt is like Start, for an existing node and a certain address.
+func (n *Node) StartAt(t testing.TB, addr string) {
+	t.Helper()
+	faketime.Require(t)
+	if err := n.Listen(addr); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(n.Stop)
+}
+
+// Stop breaks all connections, like the death of a process.
+func (n *Node) Stop() { n.Server.Stop() }
+
+// Stream is one stream of a client.
+type Stream struct {
+	mu sync.Mutex
+	g  api.Farm_DoServer
+}
+
+// Send sends replies, which must have the numbers of their calls.
+func (s *Stream) Send(replies ...*api.Reply) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_ = s.g.Send(&api.Replies{Replies: replies}) // the client may have left
+}
+
+// Do implements api.FarmServer.
+func (n *Node) Do(g api.Farm_DoServer) error {
+	md, _ := metadata.FromIncomingContext(g.Context())
+	n.mu.Lock()
+	n.clusters = append(n.clusters, strings.Join(md.Get(api.ClusterKey), ","))
+	n.mu.Unlock()
+	st := &Stream{g: g}
+	for {
+		m, err := g.Recv()
+		if err != nil {
+			return err
+		}
+		n.record(m.Calls)
+		var out []*api.Reply
+		for _, c := range m.Calls {
+			if r := n.answer(n, st, c); r != nil {
+				r.Seq = c.Seq
+				out = append(out, r)
+			}
+		}
+		if len(out) > 0 {
+			st.Send(out...)
+		}
+	}
+}
+
+func (n *Node) record(batch []*api.Call) {
+	if n.Forgets {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	before := len(n.calls)
+	for _, c := range batch {
+		if c.GetStatus() == nil || !c.Stale {
+			n.calls = append(n.calls, c)
+		}
+	}
+	if len(n.calls) > before {
+		n.batches = append(n.batches, len(n.calls)-before)
+	}
+}
+
+// Watch implements api.FarmServer.
+func (n *Node) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error { return n.OnWatch(q, g) }
+
+// Calls returns the calls that have arrived, without stale reads of the status, which a client makes by itself.
+func (n *Node) Calls() []*api.Call {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.calls)
+}
+
+// Batches returns how many of these calls each message had.
+func (n *Node) Batches() []int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.batches)
+}
+
+// Clusters returns, for each stream, the cluster that the client has named.
+func (n *Node) Clusters() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.clusters)
+}
+
+// Done returns a reply with a task that has succeeded.
+func Done(id string) *api.Reply {
+	return &api.Reply{Result: &api.Reply_Task{Task: &api.Task{Id: id, State: "succeeded", Value: []byte("1"), Type: "int"}}}
+}
+
+// Failure returns a reply with an error.
+func Failure(code api.Code, message string) *api.Reply {
+	return &api.Reply{Error: &api.Error{Code: code, Message: message}}
+}
+
+// Default is the Answer of a node whose status is empty, and whose tasks all succeed at once.
+func Default(_ *Node, _ *Stream, c *api.Call) *api.Reply {
+	switch op := c.Op.(type) {
+	case *api.Call_Status:
+		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{}}}
+	case *api.Call_Submit:
+		return Done(op.Submit.Id)
+	case *api.Call_Wait:
+		return Done(op.Wait.Id)
+	}
+	return Failure(api.Code_INVALID, "unknown")
+}
+
+// Eventually waits until a condition is true, and fails the test after ten seconds of the fake clock.
+func Eventually(t testing.TB, what string, ok func() bool) {
+	t.Helper()
+	faketime.Require(t)
+	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("not in time: %s", what)
+		}
+	}
+}
