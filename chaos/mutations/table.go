@@ -143,7 +143,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "encoding", what: "text that is not UTF-8 breaks the stream of a client", promise: "goes on", scenario: "nodes",
-		edits: []edit{{"tasks/session.go", ".Do(c.withCluster(s.ctx), grpc.ForceCodecV2(text.NewCodec(c.refuseInvalid)))", ".Do(c.withCluster(s.ctx))"}},
+		edits: []edit{{"tasks/internal/conn/session.go", ".Do(c.WithCluster(s.ctx), grpc.ForceCodecV2(text.NewCodec(c.refuseInvalid)))", ".Do(c.WithCluster(s.ctx))"}},
 	},
 	{
 		name: "calendar", what: "the calendar time stays wrong after a clock was fast", promise: "goes on", scenario: "clock",

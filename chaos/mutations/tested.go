@@ -76,7 +76,7 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "slow-client", what: "a client leaves a node during a slow transfer", test: "TestSlowLinkCarriesVariable", pkg: "./replica",
-		edits: []edit{{"tasks/transfer.go", "if receiving || sending {", "if sending && false {"}},
+		edits: []edit{{"tasks/internal/conn/transfer.go", "if receiving || sending {", "if sending && false {"}},
 	},
 	{
 		name: "slow-worker", what: "a worker counts as lost while its large report arrives", test: "TestSlowLinkCarriesTask", pkg: "./replica",
