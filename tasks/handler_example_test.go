@@ -123,7 +123,7 @@ func ExampleDoNotRetry() {
 	defer farm.Close()
 
 	ctx := context.Background()
-	fmt.Println(tasks.Call[string](ctx, c, "charge", "good", tasks.Task{Retries: 5}))
+	fmt.Println(tasks.Call[string](ctx, c, "charge", "good", tasks.Task{Retries: 5, Backoff: time.Millisecond}))
 	_, err := tasks.Call[string](ctx, c, "charge", "stolen", tasks.Task{Retries: 5})
 	fmt.Println(err)
 	// Output:
@@ -227,7 +227,7 @@ func ExampleStuckAfter() {
 	farm, c := inMemory(mux)
 	defer farm.Close()
 
-	s, err := tasks.Call[string](context.Background(), c, "download", "big.iso", tasks.Task{ID: "big", Retries: 1})
+	s, err := tasks.Call[string](context.Background(), c, "download", "big.iso", tasks.Task{ID: "big", Retries: 1, Backoff: time.Millisecond})
 	fmt.Println(s, err)
 	i, _ := c.Get(context.Background(), "big")
 	fmt.Println(i.Causes[0])
