@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"farm/internal/dev/faketime"
 	"farm/tasks/internal/fake"
 )
 
@@ -14,6 +15,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func dialFake(t *testing.T, o Options, nodes ...*fake.Node) *Client {
 	t.Helper()
+	faketime.Require(t)
 	var addrs []string
 	for _, n := range nodes {
 		addrs = append(addrs, n.Addr)

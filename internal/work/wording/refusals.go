@@ -4,12 +4,11 @@ import (
 	"strings"
 
 	"farm/api"
-	"farm/internal/text"
 )
 
 // Words by which released nodes and clients tell the reason of a refusal.
 const (
-	missingChunksPrefix = text.MissingChunks
+	missingChunksPrefix = "the farm lacks some of the attached data"
 	uploadsFullSuffix   = "try again later"
 	unknownCallWords    = "unknown operation"
 	earlyUnknownCall    = "no operation this farm knows" // of the earliest nodes

@@ -77,7 +77,7 @@ const (
 
 // Conn keeps one stream to one node open and repeats the calls that a broken stream left without an
 // answer. It has four goroutines: run opens one stream after the other, write and read serve the
-// Current stream, and checkTimeouts enforces the timeouts of all calls.
+// current stream, and checkTimeouts enforces the timeouts of all calls.
 type Conn struct {
 	timeout     time.Duration
 	dialer      *Dialer

@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/dev/faketime"
 	"farm/tasks/internal/fake"
 )
 
@@ -22,6 +23,7 @@ func open(t *testing.T, nodes ...*fake.Node) *Conn {
 
 func openWithTimeout(t *testing.T, timeout time.Duration, nodes ...*fake.Node) *Conn {
 	t.Helper()
+	faketime.Require(t)
 	var addrs []string
 	for _, n := range nodes {
 		addrs = append(addrs, n.Addr)

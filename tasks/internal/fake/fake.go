@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"farm/api"
-	"farm/internal/dev/faketime"
 	"farm/internal/net/hosts"
 )
 
@@ -58,7 +57,7 @@ func (n *Node) Listen(addr string) error {
 // AnyPort is the address with which Listen chooses a free port.
 const AnyPort = "127.0.0.1:0"
 
-// Start starts a node that stops with the test. The test must run inside faketime.Test.
+// Start starts a node that stops with the test. Inside faketime.Test it listens in memory.
 func Start(t testing.TB, answer Answer, options ...grpc.ServerOption) *Node {
 	t.Helper()
 	n := New(answer, options...)
@@ -69,7 +68,6 @@ func Start(t testing.TB, answer Answer, options ...grpc.ServerOption) *Node {
 // StartAt is like Start, for an existing node and a certain address.
 func (n *Node) StartAt(t testing.TB, addr string) {
 	t.Helper()
-	faketime.Require(t)
 	if err := n.Listen(addr); err != nil {
 		t.Fatal(err)
 	}
@@ -182,10 +180,10 @@ func Default(_ *Node, _ *Stream, c *api.Call) *api.Reply {
 	return Failure(api.Code_INVALID, "unknown")
 }
 
-// Eventually waits until a condition is true, and fails the test after ten seconds of the fake clock.
+// Eventually waits until a condition is true, and fails the test after ten seconds. Call it inside
+// faketime.Test, where a busy machine cannot use up that time.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	faketime.Require(t)
 	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("not in time: %s", what)
