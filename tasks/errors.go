@@ -1,41 +1,40 @@
 package tasks
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 
-	"farm/api"
+	"farm/tasks/internal/conn"
 )
 
 // Errors of calls. Compare them with errors.Is.
 var (
 	// ErrNotFound is returned if the task, job, namespace or variable does not exist, or farm no
 	// longer keeps it.
-	ErrNotFound = errors.New("not found")
+	ErrNotFound = conn.ErrNotFound
 	// ErrConflict is returned if the request contradicts the present state. For example, a task
 	// with the same ID and other code exists.
-	ErrConflict = errors.New("conflict")
+	ErrConflict = conn.ErrConflict
 	// ErrIncomplete is returned if a job has not received the end of its input, see Job.Incomplete.
 	ErrIncomplete = errors.New("incomplete job")
 	// ErrLimit is returned if the request is larger than a limit, or would exceed one.
-	ErrLimit = errors.New("limit reached")
+	ErrLimit = conn.ErrLimit
 	// ErrInvalid is returned if the request is wrong, so that it would fail at any time.
-	ErrInvalid = errors.New("invalid")
+	ErrInvalid = conn.ErrInvalid
 	// ErrUnavailable is returned if no node answered within Options.Timeout. The farm may have
 	// executed the request or not.
-	ErrUnavailable = errors.New("farm is unavailable")
+	ErrUnavailable = conn.ErrUnavailable
 	// ErrTimeout is returned if the context's deadline passed before the answer arrived. The error
 	// also wraps context.DeadlineExceeded. The farm may have executed the request or not.
-	ErrTimeout = errors.New("timed out")
+	ErrTimeout = conn.ErrTimeout
 	// ErrCancelled matches the error of a cancelled task.
 	ErrCancelled = errors.New("cancelled")
 	// ErrDenied is returned if the token is missing, expired, revoked or for another farm, or if it
 	// lacks a right. If a token becomes invalid during a request, the farm may have executed that one.
-	ErrDenied = errors.New("permission denied")
+	ErrDenied = conn.ErrDenied
 	// ErrClosed is returned if the client was closed.
-	ErrClosed = errors.New("client is closed")
+	ErrClosed = conn.ErrClosed
 )
 
 // TaskError is the reason why a task failed or was cancelled. errors.Is matches it with
@@ -76,39 +75,20 @@ func (e *InputError) Error() string {
 // Unwrap returns the reason as a *TaskError.
 func (e *InputError) Unwrap() error { return e.Err }
 
+// MapError is an error that ends a whole map. MapRun.Results, ResultsWith, Submit and Check return it.
+type MapError struct {
+	Job string // ID of the map's job
+	Err error
+}
+
+// Error returns the ID of the job and the reason.
+func (e *MapError) Error() string { return fmt.Sprintf("map %s: %v", e.Job, e.Err) }
+
+// Unwrap returns the reason.
+func (e *MapError) Unwrap() error { return e.Err }
+
 // kindErrors maps a TaskError.Kind to the corresponding error of this package.
 var kindErrors = map[string]error{"cancelled": ErrCancelled, "conflict": ErrConflict, "limit": ErrLimit, "not-found": ErrNotFound, "invalid": ErrInvalid, "denied": ErrDenied}
 
 // Is reports whether target is the error that corresponds to the kind.
 func (e *TaskError) Is(target error) bool { return target == kindErrors[e.Kind] }
-
-// replyError returns the Go error for the error of a reply.
-func replyError(e *api.Error) error {
-	sentinel := ErrInvalid
-	switch e.Code {
-	case api.Code_NOT_FOUND:
-		sentinel = ErrNotFound
-	case api.Code_CONFLICT:
-		sentinel = ErrConflict
-	case api.Code_DENIED:
-		sentinel = ErrDenied
-	case api.Code_LIMIT:
-		sentinel = ErrLimit
-	case api.Code_TIMEOUT:
-		sentinel = ErrTimeout
-	case api.Code_UNAVAILABLE, api.Code_NOT_LEADER:
-		sentinel = ErrUnavailable
-	}
-	if e.Message == "" {
-		return sentinel
-	}
-	return fmt.Errorf("%w: %s", sentinel, e.Message)
-}
-
-// contextError returns the error of a call whose context has ended.
-func contextError(ctx context.Context) error {
-	if err := ctx.Err(); errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w: %w", ErrTimeout, err)
-	}
-	return context.Cause(ctx)
-}
