@@ -55,6 +55,7 @@ var slow = []string{"versions", "oldest", "snapshots"}
 // short contains the scenarios that "make test" runs.
 var short = []string{"nodes"}
 
+//farm:short
 func TestShortScenarios(t *testing.T) {
 	runScenarios(t, func(name string) bool { return slices.Contains(short, name) })
 }
@@ -65,6 +66,8 @@ func TestLongScenarios(t *testing.T) {
 
 // runScenarios runs the chosen scenarios and injects each of their faults once. Log stores and
 // engines alternate, so that four consecutive seeds cover all combinations.
+//
+//farm:long
 func runScenarios(t *testing.T, chosen func(name string) bool) {
 	s := *seed
 	if s == 0 {

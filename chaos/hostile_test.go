@@ -32,6 +32,7 @@ var hostile = []struct {
 	{name: "parentheses", source: strings.Repeat("(", 100_000) + "1" + strings.Repeat(")", 100_000), message: ""},
 }
 
+//farm:long
 func TestHostileCells(t *testing.T) {
 	for _, engine := range namespace.Engines() {
 		t.Run(engine, func(t *testing.T) { hostileCells(t, engine) })

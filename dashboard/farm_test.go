@@ -79,9 +79,6 @@ var shared *sampleFarm
 
 // sharedFarm returns the farm of all tests, which therefore do not run in parallel.
 func sharedFarm(t testing.TB) *sampleFarm {
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	if shared != nil {
 		return shared
 	}

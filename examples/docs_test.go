@@ -66,6 +66,8 @@ func checkout(t *testing.T) string {
 // runPage runs the commands of a page like a reader: in order, in one shell, in a new
 // folder. bin is a folder with the farm command; then a local farm runs from the start. If
 // bin is empty, the page installs the command and starts a farm itself.
+//
+//farm:long
 func runPage(t *testing.T, page, bin string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -151,6 +153,41 @@ func TestStart(t *testing.T) {
 	runPage(t, "../docs/start.md", "")
 }
 
+// TestReadme runs the commands of the README, which kill a node.
+//
+//farm:short
+func TestReadme(t *testing.T) {
+	bin := t.TempDir()
+	binary, err := localfarm.Build(bin)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Run("first command", func(t *testing.T) { runFirstCommand(t, binary) })
+	t.Run("own function", func(t *testing.T) { runPage(t, "../README.md", bin) })
+}
+
+// runFirstCommand runs the first line of the README's first block, in a copy of the files that it reads.
+// The second block has the beginning of what it prints.
+func runFirstCommand(t *testing.T, binary string) {
+	page := blocks(t, "../README.md")
+	line, _, _ := strings.Cut(page[0].text, "\n")
+	args, ok := strings.CutPrefix(line, "go run ./cmd/farm ")
+	if !ok {
+		t.Fatalf("the first command is %q", line)
+	}
+	dir := t.TempDir()
+	if err := os.CopyFS(filepath.Join(dir, "examples", "wordcount"), os.DirFS("wordcount")); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), binary, strings.Fields(args)...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "FARM_ADDR=", "FARM_CONFIG_DIR="+t.TempDir())
+	got, err := cmd.CombinedOutput()
+	if want := strings.TrimSuffix(page[1].text, "…\n"); err != nil || !strings.HasPrefix(string(got), want) {
+		t.Errorf("%v, it prints\n%snot\n%s", err, got, want)
+	}
+}
+
 // TestPagesOnAFarm runs the commands of each page on a farm of its own.
 func TestPagesOnAFarm(t *testing.T) {
 	bin := t.TempDir()
@@ -161,7 +198,6 @@ func TestPagesOnAFarm(t *testing.T) {
 		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
-	t.Run("README", func(t *testing.T) { runPage(t, "../README.md", bin) })
 	t.Run("http", func(t *testing.T) {
 		for _, tool := range []string{"curl", "jq", "python3"} {
 			if _, err := exec.LookPath(tool); err != nil && os.Getenv("FARM_TEST_TOOLS") != "required" {

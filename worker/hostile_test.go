@@ -61,6 +61,8 @@ func TestHostileSource(t *testing.T) {
 
 // TestBombs checks that a cell which exhausts the resources of its process harms only
 // itself.
+//
+//farm:long
 func TestBombs(t *testing.T) {
 	if raceDetector {
 		t.Skip("the race detector needs more memory than a child can have")

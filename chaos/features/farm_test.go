@@ -54,10 +54,9 @@ type feature struct {
 
 // TestFeaturesSurvive tests all features on one farm with three nodes, and kills the leader while
 // they are under way.
+//
+//farm:short
 func TestFeaturesSurvive(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	f := startFarm(t)
 	features := slices.Concat(queueFeatures(), timeFeatures(), flowFeatures(), handlerFeatures(), dataFeatures(), jobFeatures())
 	for _, r := range features {

@@ -9,6 +9,8 @@ import (
 
 // TestMutationsApply checks that every mutation fits the source, and that farm compiles with
 // all of them together.
+//
+//farm:long
 func TestMutationsApply(t *testing.T) {
 	t.Chdir("../..")
 	all := mutation{name: "all"}

@@ -15,9 +15,6 @@ import (
 
 // singleNode starts an open farm with one node, and returns a user of it.
 func singleNode(t *testing.T, args ...string) (u user, addr string, node *runningNode) {
-	if testing.Short() {
-		t.Skip("starts a real node")
-	}
 	ports := portstest.Reserve(t, 2)
 	u = newUser(t, "FARM_ADDR="+ports[0])
 	node = startNode(t.Context(), t, "", append([]string{"--data", filepath.Join(u.dir, "data"), "--listen", ports[0], "--raft", ports[1], "--slots", "1"}, args...)...)

@@ -60,9 +60,6 @@ func checkLink(t *testing.T, link string) {
 }
 
 func TestDashboardLinks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	t.Parallel()
 	dir := t.TempDir()
 	if r := runProcess(t, dir, "", "dashboard"); r.code != exitUnreachable {

@@ -23,6 +23,8 @@ import (
 // These tests run farm as users do: as processes, with real nodes and disks.
 
 // farmProcess returns a farm command that runs as a process in dir.
+//
+//farm:long
 func farmProcess(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, os.Args[0], args...)
 	cmd.Dir = dir
@@ -47,9 +49,6 @@ func runProcess(t *testing.T, dir, stdin string, args ...string) commandResult {
 // startFarm starts a farm in dir/.farm. Commands that run in dir find it there.
 func startFarm(t *testing.T, dir string, args ...string) *localfarm.Cluster {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	c, err := localfarm.Start(t.Context(), localfarm.ClusterOptions{Dir: filepath.Join(dir, localDir), Env: []string{farmEnv + "=1"}, Args: args})
 	if err != nil {
 		t.Fatal(err)
@@ -220,9 +219,6 @@ func await(t *testing.T, what string, ok func() bool) {
 // end. The next command finds the same data.
 func TestLocalFarmOfOneCommand(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	dir := t.TempDir()
 	r := runProcess(t, dir, "", "exec", "a", "n := 41")
 	if r.code != 0 || !strings.Contains(r.err, "starting a local farm of three nodes") {
@@ -256,9 +252,6 @@ func TestLocalFarmOfOneCommand(t *testing.T) {
 // The local farms of two folders can have the same ports. One of them runs on other ports meanwhile.
 func TestLocalFarmWithTakenPorts(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	dir, other := t.TempDir(), t.TempDir()
 	addrs := portstest.Unclaimed(t, 6)
 	var nodes []localfarm.NodeAddresses
@@ -300,9 +293,6 @@ func TestLocalFarmWithTakenPorts(t *testing.T) {
 // "farm dev" restarts a node that was killed, and ends on SIGTERM without an error.
 func TestDev(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	dir := t.TempDir()
 	cmd := farmProcess(t.Context(), dir, "dev", "-n", "1")
 	var out, errs bytes.Buffer

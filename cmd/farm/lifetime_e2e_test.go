@@ -17,9 +17,6 @@ import (
 
 // startBareFarm starts a node that runs no tasks, and returns its address.
 func startBareFarm(t *testing.T) (f checkpointFarm, addr string) {
-	if testing.Short() {
-		t.Skip("starts a real node")
-	}
 	ports := portstest.Reserve(t, 2)
 	awaitReady(t, startNode(t.Context(), t, "", "--no-work", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1]))
 	f.T = t

@@ -60,9 +60,6 @@ func (n *runningNode) stop() {
 // farm must become ready.
 func TestFounderRestart(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	for _, point := range []string{"log.before-write:1", "log.after-write:1", "vote.before-write:3", "state.before-commit:1"} {
 		t.Run(point, func(t *testing.T) {
 			t.Parallel()

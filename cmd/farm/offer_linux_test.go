@@ -17,9 +17,6 @@ const readsResources = `import ("farm"; "fmt"); fmt.Sprint(farm.CPUs(), farm.Mem
 
 func TestWorkerEnforcesItsOffer(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts a real node")
-	}
 	ports := portstest.Reserve(t, 2)
 	awaitReady(t, startNode(t.Context(), t, "", "--no-resources", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1]))
 	startWorker(t, "FARM_WORKER_RESOURCE=gpu=5,7", "--join", ports[0], "--cpus", "4", "--memory", "4GiB")
@@ -61,9 +58,6 @@ func TestSlotsFollowTheAffinity(t *testing.T) {
 
 func TestDevOffersTheMachineOnce(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	u := newUser(t)
 	cmd := farmProcess(t.Context(), u.dir, "dev", "--open", "--cpus", "3", "--memory", "5GiB", "--resource", "gpu=2,")
 	if err := cmd.Start(); err != nil {

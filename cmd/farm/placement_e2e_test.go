@@ -10,9 +10,6 @@ import (
 // The test follows docs/resources.md.
 func TestPlacementByResources(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts a real node")
-	}
 	ports, secret := portstest.Reserve(t, 2), filepath.Join(t.TempDir(), "secret")
 	newUser(t).want(0, "", "secret", "create", secret)
 	awaitReady(t, startNode(t.Context(), t, "", "--id", "n1", "--no-work", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1], "--secret", secret))

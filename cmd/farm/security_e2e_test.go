@@ -57,9 +57,6 @@ func awaitReady(t *testing.T, nodes ...*runningNode) {
 // The test follows the life of a secured farm of three nodes, as docs/operate.md starts it.
 func TestSecuredFarm(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	admin, ports := newUser(t), portstest.Reserve(t, 10)
@@ -170,9 +167,6 @@ func TestSecuredFarm(t *testing.T) {
 
 func TestOpenFarmAdmitsThatItIsOpen(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts a real node")
-	}
 	ports := portstest.Reserve(t, 3)
 	node := startNode(t.Context(), t, "", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1])
 	awaitReady(t, node)

@@ -46,9 +46,6 @@ const nodeLine = `"$0" node --data data --slots 1 --listen 127.0.0.1:0 --raft 12
 // launchNode runs a line of the shell that ends by becoming a node.
 func launchNode(t *testing.T, dir, line string, prepare func(*exec.Cmd)) *surroundedNode {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	t.Cleanup(cancel)
 	n := &surroundedNode{t: t, cmd: farmProcess(ctx, dir), dir: dir, logFile: filepath.Join(t.TempDir(), "log")}

@@ -12,9 +12,6 @@ import (
 
 func TestRevokingNamesStoppedWork(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts a real node")
-	}
 	ctx, ports, secret := t.Context(), portstest.Reserve(t, 2), filepath.Join(t.TempDir(), "secret")
 	newUser(t).want(0, "", "secret", "create", secret)
 	awaitReady(t, startNode(ctx, t, "", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1], "--secret", secret))

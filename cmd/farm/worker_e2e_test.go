@@ -63,9 +63,6 @@ const endlessCell = `import "time"; for { time.Sleep(time.Second) }`
 // The test follows docs/workers.md.
 func TestWorkerMachine(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts a real node")
-	}
 	ports, secret := portstest.Reserve(t, 2), filepath.Join(t.TempDir(), "secret")
 	newUser(t).want(0, "", "secret", "create", secret)
 	awaitReady(t, startNode(t.Context(), t, "", "--id", "n1", "--no-work", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1], "--secret", secret))
@@ -109,9 +106,6 @@ func TestWorkerMachine(t *testing.T) {
 
 func TestWorkerMachineNeedsTheLevel(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts a real node")
-	}
 	ports := portstest.Reserve(t, 2)
 	awaitReady(t, startNode(t.Context(), t, "", "--hold-level", "2", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1]))
 	newUser(t).want(exitRefused, "need feature level 3", "worker", "--join", ports[0])

@@ -43,6 +43,8 @@ func TestMissingMechanismIsNamed(t *testing.T) {
 }
 
 // TestOldestKernel repeats tests with the rules that stand in for later versions of Landlock.
+//
+//farm:long
 func TestOldestKernel(t *testing.T) {
 	need(t, errors.Join(CheckPrograms(), CheckCommands()))
 	defer func() { maxLandlock = 0 }()

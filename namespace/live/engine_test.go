@@ -104,7 +104,7 @@ func engineCases(t *testing.T, engine string) {
 	}
 	// Only a Loaded can end a run that exits.
 	needContext := map[string]bool{"os": true, "log": true}
-	for _, c := range cases.For(engine) {
+	for _, c := range sampleOfCases(engine) {
 		if needCodec[c.Name] || needContext[c.Name] {
 			continue
 		}

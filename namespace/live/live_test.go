@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/dev/seeds"
 	"farm/internal/dev/testcells"
 	ns "farm/namespace"
 	"farm/namespace/internal/cases"
@@ -71,8 +72,17 @@ func TestWarmEqualsRestored(t *testing.T) {
 	}
 }
 
+// sampleOfCases returns the cases for an engine: each tenth under -short, and otherwise all.
+func sampleOfCases(engine string) []cases.Case {
+	var sample []cases.Case
+	for group := range slices.Chunk(cases.For(engine), seeds.Count(10, 1)) {
+		sample = append(sample, group[0])
+	}
+	return sample
+}
+
 func warmEqualsRestored(t *testing.T, engine string, o *processPool) {
-	for _, cs := range cases.For(engine) {
+	for _, cs := range sampleOfCases(engine) {
 		t.Run(cs.Name, func(t *testing.T) {
 			warm := New(LoadOptions{})
 			items := ns.Items{}

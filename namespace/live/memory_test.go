@@ -62,6 +62,8 @@ func f() int { return 1 }`, func(i int) string {
 //	go test ./namespace/live -run TestMemoryIsFlat/.*/ssa -v -timeout 0 -cells 100000
 //
 // prints the memory of the process during the test, including caches.
+//
+//farm:long
 func TestMemoryIsFlat(t *testing.T) {
 	for _, kind := range cellKinds {
 		t.Run(kind.name, func(t *testing.T) {

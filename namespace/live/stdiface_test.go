@@ -29,6 +29,8 @@ var _ = errors.New`
 // TestTypesInStandardInterfaces checks that variables can hold values of declared types in
 // interfaces of the standard library, with their shared memory, and that these work in
 // another process.
+//
+//farm:long
 func TestTypesInStandardInterfaces(t *testing.T) { onEngines(t, typesInStandardInterfaces) }
 
 func typesInStandardInterfaces(t *testing.T, engine string) {

@@ -10,6 +10,8 @@ import (
 // TestZoo runs cells that use many kinds of variables. It runs them in one live namespace,
 // and in a new one that is restored before every cell. Items, values and errors must always
 // be equal.
+//
+//farm:long
 func TestZoo(t *testing.T) { onEngines(t, generatedCells) }
 
 func generatedCells(t *testing.T, engine string) {
@@ -42,6 +44,8 @@ func generatedCells(t *testing.T, engine string) {
 }
 
 // TestZooCellsSucceed checks that the generated cells never fail. Other tests rely on this.
+//
+//farm:long
 func TestZooCellsSucceed(t *testing.T) { onEngines(t, generatedCellsSucceed) }
 
 func generatedCellsSucceed(t *testing.T, engine string) {

@@ -45,6 +45,7 @@ var textExceptions = map[string]string{
 	// These functions work with any wording.
 	"backup.damaged":                "it shortens a message by the text of an error that it wraps",
 	"cmd/farm.Error":                "it shortens a message by the text of an error that it wraps",
+	"internal/text/advice.Split":    "it shortens a message by the advice that the error holds",
 	"replica/apiconv.ShiftTimes":    "it replaces a date, with the function that has written it",
 	"replica/consensus.refuse":      "it logs a repeated message once",
 	"replica/taskindex.addRetrying": "it groups equal messages",

@@ -156,6 +156,8 @@ func TestLimitsOfParquet(t *testing.T) {
 }
 
 // The writer ends row groups, so that neither it nor a reader holds the whole table.
+//
+//farm:long
 func TestLargeTableHasRowGroups(t *testing.T) {
 	const size = testMaxRecord / 2
 	want := strings.Repeat(`"`+strings.Repeat("x", size)+"\"\n", rowGroupBytes/size+1)

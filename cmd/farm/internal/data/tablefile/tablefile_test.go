@@ -195,6 +195,8 @@ func TestDamagedFiles(t *testing.T) {
 }
 
 // A table can have as many columns as the limit allows.
+//
+//farm:long
 func TestWidestTable(t *testing.T) {
 	want := "[" + strings.Repeat(`1,"a",`, records.MaxColumns/2-1) + "1,2]\nnull\n"
 	for _, f := range formats {
