@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"farm/api"
+	"farm/internal/net/hosts"
 	"farm/internal/net/slowlink"
 	"farm/internal/sys/clock"
 	"farm/internal/sys/openfiles"
@@ -77,7 +77,7 @@ type Node struct {
 
 	stopWorker context.CancelFunc
 	workerDone chan struct{}
-	stopOnce   sync.Once
+	stopping   atomic.Bool
 	done       chan struct{}
 	stopErr    error
 }
@@ -142,7 +142,7 @@ func (n *Node) becomeMember(ctx context.Context) error {
 func (n *Node) listen() error {
 	n.granted = n.grantFiles()
 	var err error
-	if n.listener, err = net.Listen("tcp", n.cfg.Listen); err != nil {
+	if n.listener, err = hosts.Listen(n.cfg.Listen); err != nil {
 		return err
 	}
 	n.listener = netutil.LimitListener(countingListener{slowlink.Listener(n.listener), &n.connections}, n.granted.Connections)
@@ -250,10 +250,10 @@ func (n *Node) Stop(ctx context.Context) error { return n.stopFor(ctx, nil) }
 
 // stopFor stops the node. Err then returns reason.
 func (n *Node) stopFor(ctx context.Context, reason error) error {
-	n.stopOnce.Do(func() {
+	if n.stopping.CompareAndSwap(false, true) {
 		n.stopErr = errors.Join(reason, n.stop(ctx))
 		close(n.done)
-	})
+	}
 	<-n.done
 	return n.stopErr
 }

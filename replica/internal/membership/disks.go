@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"farm/replica/internal/background"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/store"
 	"farm/scheduler"
@@ -21,8 +22,8 @@ type disks struct {
 	mu     sync.Mutex
 	byNode map[string]folder.Disk
 
-	checking sync.Mutex // held during CheckDisks; guards updated
-	updated  time.Time  // when the state last got a reason; only CheckDisks uses it
+	checking background.Mutex // held during CheckDisks; guards updated
+	updated  time.Time        // when the state last got a reason; only CheckDisks uses it
 }
 
 func (d *disks) set(node string, space folder.Disk) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,7 +48,7 @@ type Members struct {
 	life   *background.Group
 	log    *slog.Logger
 
-	joining     sync.Mutex // held while a node is added and while the feature level is raised
+	joining     background.Mutex // held while a node is added and while the feature level is raised
 	clockErrors clockErrors
 	clockWrong  atomic.Bool // true while the wall clock is wrong and the node has logged that
 	disks       disks
