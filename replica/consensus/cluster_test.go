@@ -18,6 +18,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
+
+	"farm/internal/dev/faketime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -247,9 +249,23 @@ type cluster struct {
 	members []*member
 }
 
-// newCluster starts n nodes and founds a cluster of them. change may modify the Config of each
-// node.
+// newCluster founds a cluster on the real clock, with real sockets.
 func newCluster(t testing.TB, n int, change func(i int, c *Config)) *cluster {
+	t.Helper()
+	faketime.Forbid(t)
+	return foundCluster(t, n, change)
+}
+
+// newFakeCluster founds a cluster inside faketime.Test.
+func newFakeCluster(t testing.TB, n int, change func(i int, c *Config)) *cluster {
+	t.Helper()
+	faketime.Require(t)
+	return foundCluster(t, n, change)
+}
+
+// foundCluster starts n nodes and founds a cluster of them. change may modify the Config of each
+// node.
+func foundCluster(t testing.TB, n int, change func(i int, c *Config)) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: &network{cut: map[raft.ServerID]bool{}}}
 	t.Cleanup(c.stop)
@@ -443,4 +459,11 @@ func forEachStore(t *testing.T, test func(t *testing.T, kind string)) {
 	for _, kind := range []string{LogStoreWAL, LogStoreBoltDB} {
 		t.Run(kind, func(t *testing.T) { test(t, kind) })
 	}
+}
+
+// forEachStoreInFakeTime is like forEachStore, but runs the test inside faketime.Test.
+func forEachStoreInFakeTime(t *testing.T, test func(t *testing.T, kind string)) {
+	forEachStore(t, func(t *testing.T, kind string) {
+		faketime.Test(t, func(t *testing.T) { test(t, kind) })
+	})
 }

@@ -137,10 +137,9 @@ type Guard interface {
 
 // hooks let the tests of this package replace the transport, the store and limits.
 type hooks struct {
-	transport  func(transport) transport
-	store      func(store) store
-	stallLimit time.Duration
-	keptBytes  uint64
+	transport func(transport) transport
+	store     func(store) store
+	keptBytes uint64
 }
 
 // Server is one member of the cluster.
@@ -200,7 +199,6 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.MaxWaiting, DefaultMaxWaiting)
 	setDefault(&c.MaxWaitingBytes, DefaultMaxWaitingBytes)
 	setDefault(&c.Logger, slog.Default())
-	setDefault(&c.hooks.stallLimit, StallLimit)
 	setDefault(&c.hooks.keptBytes, keptBytes)
 	if c.Space == nil {
 		c.Space = func() (free, reserve uint64) { return math.MaxInt64, 0 }

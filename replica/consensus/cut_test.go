@@ -11,6 +11,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/chunk"
+	"farm/internal/dev/faketime"
 	"farm/scheduler"
 )
 
@@ -42,7 +43,7 @@ func newMachineCluster(t *testing.T, n int, kind string, space func() (free, res
 	for range n {
 		machines = append(machines, openMachine(t)) // they close after the nodes
 	}
-	return newCluster(t, n, func(i int, c *Config) {
+	return newFakeCluster(t, n, func(i int, c *Config) {
 		useMachine(c, machines[i], kind)
 		c.Space = space
 	})
@@ -103,7 +104,7 @@ func TestLimitsOfTheLog(t *testing.T) {
 }
 
 func TestLogIsCutByBytes(t *testing.T) {
-	forEachStore(t, func(t *testing.T, kind string) {
+	forEachStoreInFakeTime(t, func(t *testing.T, kind string) {
 		const size = 8 << 10
 		var free atomic.Uint64
 		free.Store(1 << 40)
@@ -139,25 +140,27 @@ func TestLogIsCutByBytes(t *testing.T) {
 }
 
 func TestBoltFileShrinks(t *testing.T) {
-	m := newMachineCluster(t, 1, LogStoreBoltDB, nil).leader()
-	s := m.folder.store.(*boltStore)
-	func() {
-		m.log.cutting.Lock() // lets the file grow
-		defer m.log.cutting.Unlock()
-		for cmd := upload(chunk.MaxBytes, 1).AppendTo(nil); s.fileBytes() <= boltFactor*testKept+boltSlack; {
-			if _, err := m.Propose(withTimeout(t), cmd); err != nil {
-				t.Fatal(err)
+	faketime.Test(t, func(t *testing.T) {
+		m := newMachineCluster(t, 1, LogStoreBoltDB, nil).leader()
+		s := m.folder.store.(*boltStore)
+		func() {
+			m.log.cutting.Lock() // lets the file grow
+			defer m.log.cutting.Unlock()
+			for cmd := upload(chunk.MaxBytes, 1).AppendTo(nil); s.fileBytes() <= boltFactor*testKept+boltSlack; {
+				if _, err := m.Propose(withTimeout(t), cmd); err != nil {
+					t.Fatal(err)
+				}
 			}
+		}()
+		term := m.Stats().Term
+		eventually(t, "a small file", func() bool {
+			m.write(t, 1, 10)
+			return s.fileBytes() <= 2*boltCopy
+		})
+		if got, err := m.guard.GetUint64(currentTermKey); err != nil || got != term {
+			t.Errorf("the stored term is %d, %v, want %d", got, err, term)
 		}
-	}()
-	term := m.Stats().Term
-	eventually(t, "a small file", func() bool {
-		m.write(t, 1, 10)
-		return s.fileBytes() <= 2*boltCopy
 	})
-	if got, err := m.guard.GetUint64(currentTermKey); err != nil || got != term {
-		t.Errorf("the stored term is %d, %v, want %d", got, err, term)
-	}
 }
 
 // behindTheLog returns a cluster with a follower that needs a snapshot. The leader's first snapshot
@@ -205,7 +208,7 @@ func spools(m *member) []string {
 // More bytes than the log keeps are written while a snapshot travels. The follower needs only that
 // snapshot, and afterwards the leader's log is short again.
 func TestFollowerCatchesUpDuringLargeWrites(t *testing.T) {
-	forEachStore(t, func(t *testing.T, kind string) {
+	forEachStoreInFakeTime(t, func(t *testing.T, kind string) {
 		leader, follower, snapshots, resume := behindTheLog(t, kind)
 		leader.write(t, 24, testKept/8)
 		eventually(t, "the snapshot to move to a file", func() bool {
@@ -226,19 +229,21 @@ func TestFollowerCatchesUpDuringLargeWrites(t *testing.T) {
 
 // A follower that stands still during a snapshot cannot fill the disk of the leader.
 func TestLeaderGivesUpASnapshot(t *testing.T) {
-	leader, follower, snapshots, resume := behindTheLog(t, LogStoreWAL)
-	for range 4 {
-		leader.write(t, 4, testHeld/8)
-		if got := leader.storedBytes(t); got > testHeld+testKept {
-			t.Fatalf("the log has %d bytes, want at most %d", got, testHeld+testKept)
+	faketime.Test(t, func(t *testing.T) {
+		leader, follower, snapshots, resume := behindTheLog(t, LogStoreWAL)
+		for range 4 {
+			leader.write(t, 4, testHeld/8)
+			if got := leader.storedBytes(t); got > testHeld+testKept {
+				t.Fatalf("the log has %d bytes, want at most %d", got, testHeld+testKept)
+			}
 		}
-	}
-	if files := spools(leader); len(files) > 0 {
-		t.Errorf("the snapshot remains in %v", files)
-	}
-	resume()
-	awaitSameLog(t, leader, follower)
-	if n := snapshots.Load(); n != 2 {
-		t.Errorf("the leader began %d snapshots, want 2", n)
-	}
+		if files := spools(leader); len(files) > 0 {
+			t.Errorf("the snapshot remains in %v", files)
+		}
+		resume()
+		awaitSameLog(t, leader, follower)
+		if n := snapshots.Load(); n != 2 {
+			t.Errorf("the leader began %d snapshots, want 2", n)
+		}
+	})
 }

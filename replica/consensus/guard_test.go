@@ -9,10 +9,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"farm/internal/dev/faketime"
 )
 
 // openGuarded opens a log store in dir with an armed guard.
@@ -341,24 +344,26 @@ func TestGuardWriteErrors(t *testing.T) {
 // The guard reports a stall while the write still hangs. It remains stopped after the write has
 // returned.
 func TestGuardStall(t *testing.T) {
-	m := newMemory()
-	hang := make(chan struct{})
-	m.write = func() error { <-hang; return nil }
-	g := newGuard(m, 10*time.Millisecond)
-	fatal := make(chan error, 10)
-	g.arm(func(err error) { fatal <- err })
-	done := make(chan error, 1)
-	go func() { done <- g.StoreLogs(entries(1, 2)) }()
-	if err := <-fatal; !errors.Is(err, ErrStalled) || !strings.Contains(err.Error(), "storing entries 1 to 2") {
-		t.Errorf("fatal: %v", err)
-	}
-	close(hang)
-	if err := <-done; !errors.Is(err, ErrStalled) {
-		t.Errorf("the write that hung: %v", err)
-	}
-	if len(fatal) > 0 {
-		t.Errorf("fatal again: %v", <-fatal)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory()
+		hang := make(chan struct{})
+		m.write = func() error { <-hang; return nil }
+		g := newGuard(m, StallLimit)
+		fatal := make(chan error, 10)
+		g.arm(func(err error) { fatal <- err })
+		done := make(chan error, 1)
+		go func() { done <- g.StoreLogs(entries(1, 2)) }()
+		if err := <-fatal; !errors.Is(err, ErrStalled) || !strings.Contains(err.Error(), "storing entries 1 to 2") {
+			t.Errorf("fatal: %v", err)
+		}
+		close(hang)
+		if err := <-done; !errors.Is(err, ErrStalled) {
+			t.Errorf("the write that hung: %v", err)
+		}
+		if len(fatal) > 0 {
+			t.Errorf("fatal again: %v", <-fatal)
+		}
+	})
 }
 
 func TestGuardDetectsChangedEntries(t *testing.T) {
@@ -420,7 +425,7 @@ func TestGuardArmedLate(t *testing.T) {
 }
 
 func TestFolder(t *testing.T) {
-	forEachStore(t, func(t *testing.T, kind string) {
+	forEachStoreInFakeTime(t, func(t *testing.T, kind string) {
 		other := map[string]string{LogStoreWAL: LogStoreBoltDB, LogStoreBoltDB: LogStoreWAL}[kind]
 		c := testConfig(t, "n0")
 		c.FSM, c.LogStore = &toy{seen: map[uint64]toyResult{}}, kind
@@ -482,7 +487,6 @@ func (f *faultyStore) StoreLogs(logs []*raft.Log) error {
 
 // A leader whose disk fails or hangs must end, and the other nodes continue.
 func TestLeaderDiskFaults(t *testing.T) {
-	const limit = 300 * time.Millisecond
 	for name, fault := range map[string]struct {
 		set  func(f *faultyStore) (release func())
 		want error
@@ -491,48 +495,49 @@ func TestLeaderDiskFaults(t *testing.T) {
 		"stall": {func(f *faultyStore) func() { f.hang = make(chan struct{}); return func() { close(f.hang) } }, ErrStalled},
 	} {
 		t.Run(name, func(t *testing.T) {
-			disks := make([]*faultyStore, 3)
-			fatal := make([]fatals, 3)
-			c := newCluster(t, 3, func(i int, c *Config) {
-				c.hooks.store = func(s store) store { disks[i] = &faultyStore{store: s}; return disks[i] }
-				c.Fatal = fatal[i].add
+			faketime.Test(t, func(t *testing.T) {
+				disks := make([]*faultyStore, 3)
+				fatal := make([]fatals, 3)
+				c := newFakeCluster(t, 3, func(i int, c *Config) {
+					c.hooks.store = func(s store) store { disks[i] = &faultyStore{store: s}; return disks[i] }
+					c.Fatal = fatal[i].add
+				})
+				l := c.leader()
+				c.propose(1, 1)
+				var i int
+				for i = range c.members {
+					if c.members[i] == l {
+						break
+					}
+				}
+				disks[i].mu.Lock()
+				release := fault.set(disks[i])
+				disks[i].mu.Unlock()
+				defer release()
+				unknown := make(chan error, 1)
+				if err := l.ProposeAsync(toyCommand(2, 1), func(_ Result, err error) { unknown <- err }); err != nil {
+					t.Fatal(err)
+				}
+				eventually(t, "the node to end", func() bool { return len(fatal[i].all()) > 0 })
+				fatal[i].mustBeOnly(t, fault.want, "storing entries")
+				next := c.replace(l) // simulates the end of the process
+				if _, err := next.Propose(withTimeout(t), toyCommand(3, 1)); err != nil {
+					t.Error(err)
+				}
+				if name == "error" {
+					if err := <-unknown; !errors.Is(err, ErrUnknown) {
+						t.Errorf("proposal during the disk failure: %v", err)
+					}
+				}
 			})
-			l := c.leader()
-			c.propose(1, 1)
-			var i int
-			for i = range c.members {
-				if c.members[i] == l {
-					break
-				}
-			}
-			l.guard.limit = limit // only now, because a sound write can take longer on a busy machine
-			disks[i].mu.Lock()
-			release := fault.set(disks[i])
-			disks[i].mu.Unlock()
-			defer release()
-			unknown := make(chan error, 1)
-			if err := l.ProposeAsync(toyCommand(2, 1), func(_ Result, err error) { unknown <- err }); err != nil {
-				t.Fatal(err)
-			}
-			eventually(t, "the node to end", func() bool { return len(fatal[i].all()) > 0 })
-			fatal[i].mustBeOnly(t, fault.want, "storing entries")
-			next := c.replace(l) // simulates the end of the process
-			if _, err := next.Propose(withTimeout(t), toyCommand(3, 1)); err != nil {
-				t.Error(err)
-			}
-			if name == "error" {
-				if err := <-unknown; !errors.Is(err, ErrUnknown) {
-					t.Errorf("proposal during the disk failure: %v", err)
-				}
-			}
 		})
 	}
 }
 
 // If Start finds a corrupt entry, it returns an error and does not call Fatal.
 func TestStartOnCorruptLog(t *testing.T) {
-	forEachStore(t, func(t *testing.T, kind string) {
-		c := newCluster(t, 1, func(_ int, c *Config) { c.LogStore = kind })
+	forEachStoreInFakeTime(t, func(t *testing.T, kind string) {
+		c := newFakeCluster(t, 1, func(_ int, c *Config) { c.LogStore = kind })
 		m := c.leader()
 		for id := range uint64(20) {
 			c.propose(id<<32|0xfeedface, 1)

@@ -10,6 +10,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/chunk"
+	"farm/internal/dev/faketime"
 	"farm/scheduler"
 )
 
@@ -114,23 +115,24 @@ func TestSnapshotMeetsAConflictingLog(t *testing.T) {
 		for _, index := range []uint64{3, 6, 8, 10, 12} {
 			for _, restart := range []bool{false, true} {
 				t.Run(fmt.Sprint(index, restart), func(t *testing.T) {
-					t.Parallel()
-					m := openMachine(t)
-					l, c := newScriptedLeader(t, func(c *Config) { useMachine(c, m, kind) })
-					l.lead(0, 10)
-					l.send(0, 10, 5)
-					l.lead(6, 14)
-					if ok, err := l.sendSnapshot(index); !ok || err != nil {
-						t.Fatalf("the follower refuses the snapshot: %v", err)
-					}
-					if restart {
-						if err := l.to.Shutdown(); err != nil {
-							t.Fatal(err)
+					faketime.Test(t, func(t *testing.T) {
+						m := openMachine(t)
+						l, c := newScriptedLeader(t, func(c *Config) { useMachine(c, m, kind) })
+						l.lead(0, 10)
+						l.send(0, 10, 5)
+						l.lead(6, 14)
+						if ok, err := l.sendSnapshot(index); !ok || err != nil {
+							t.Fatalf("the follower refuses the snapshot: %v", err)
 						}
-						c.start(l.to)
-						l.net = newTestTransport(t)
-					}
-					l.finish(index)
+						if restart {
+							if err := l.to.Shutdown(); err != nil {
+								t.Fatal(err)
+							}
+							c.start(l.to)
+							l.net = newTestTransport(t)
+						}
+						l.finish(index)
+					})
 				})
 			}
 		}
@@ -140,7 +142,7 @@ func TestSnapshotMeetsAConflictingLog(t *testing.T) {
 // The leader has missed the answers to entries 3 to 10, and the follower has cut most of them. It
 // accepts them again, or a snapshot of some of them, and keeps the entries that it has confirmed.
 func TestLeaderIsBehindTheCutOfAFollower(t *testing.T) {
-	forEachStore(t, func(t *testing.T, kind string) {
+	forEachStoreInFakeTime(t, func(t *testing.T, kind string) {
 		m := openMachine(t)
 		l, _ := newScriptedLeader(t, func(c *Config) { useMachine(c, m, kind) })
 		l.lead(0, 14)
@@ -173,41 +175,45 @@ func TestLeaderIsBehindTheCutOfAFollower(t *testing.T) {
 }
 
 func TestSnapshotNeedsRoom(t *testing.T) {
-	m := openMachine(t)
-	l, _ := newScriptedLeader(t, func(c *Config) {
-		useMachine(c, m, LogStoreWAL)
-		c.Space = func() (uint64, uint64) { return 100, 0 }
+	faketime.Test(t, func(t *testing.T) {
+		m := openMachine(t)
+		l, _ := newScriptedLeader(t, func(c *Config) {
+			useMachine(c, m, LogStoreWAL)
+			c.Space = func() (uint64, uint64) { return 100, 0 }
+		})
+		l.lead(0, 10)
+		if ok, err := l.sendSnapshot(10); ok || err == nil || !strings.Contains(err.Error(), "make room") {
+			t.Errorf("a snapshot that does not fit: accepted %v, %v", ok, err)
+		}
 	})
-	l.lead(0, 10)
-	if ok, err := l.sendSnapshot(10); ok || err == nil || !strings.Contains(err.Error(), "make room") {
-		t.Errorf("a snapshot that does not fit: accepted %v, %v", ok, err)
-	}
 }
 
 // A follower whose state machine is behind answers heartbeats, but takes no further entries.
 func TestSlowStateMachineHoldsEntriesBack(t *testing.T) {
-	l, _ := newScriptedLeader(t, func(*Config) {})
-	release := l.to.toy.hold()
-	defer release()
-	const full = maxUnapplied/chunk.MaxBytes + 1
-	l.term = 1
-	for i, data := uint64(1), make([]byte, chunk.MaxBytes); i <= full+1; i++ {
-		l.log = append(l.log, &raft.Log{Index: i, Term: 1, Data: data})
-	}
-	l.send(0, full, full)
-	accepted := make(chan bool, 1)
-	go func() { accepted <- l.send(full, full+1, full) }()
-	select {
-	case rpc := <-l.to.inbound.delayed:
-		if !l.send(0, 0, 0) {
-			t.Error("the follower refuses a heartbeat")
+	faketime.Test(t, func(t *testing.T) {
+		l, _ := newScriptedLeader(t, func(*Config) {})
+		release := l.to.toy.hold()
+		defer release()
+		const full = maxUnapplied/chunk.MaxBytes + 1
+		l.term = 1
+		for i, data := uint64(1), make([]byte, chunk.MaxBytes); i <= full+1; i++ {
+			l.log = append(l.log, &raft.Log{Index: i, Term: 1, Data: data})
 		}
-		release()
-		l.to.inbound.delayed <- rpc
-	case <-accepted:
-		t.Fatal("the follower has answered before its state machine continued")
-	}
-	if !<-accepted {
-		t.Error("the follower refuses the entry")
-	}
+		l.send(0, full, full)
+		accepted := make(chan bool, 1)
+		go func() { accepted <- l.send(full, full+1, full) }()
+		select {
+		case rpc := <-l.to.inbound.delayed:
+			if !l.send(0, 0, 0) {
+				t.Error("the follower refuses a heartbeat")
+			}
+			release()
+			l.to.inbound.delayed <- rpc
+		case <-accepted:
+			t.Fatal("the follower has answered before its state machine continued")
+		}
+		if !<-accepted {
+			t.Error("the follower refuses the entry")
+		}
+	})
 }

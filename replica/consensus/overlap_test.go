@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"farm/internal/dev/faketime"
 )
 
 // hold makes further writes of entries wait until release is called.
@@ -26,49 +28,50 @@ func (f *faultyStore) hold() (release func()) {
 func TestLeaderWritesBesideFollowers(t *testing.T) {
 	for _, pipelines := range []bool{true, false} {
 		t.Run(fmt.Sprint("pipelines=", pipelines), func(t *testing.T) {
-			disk := &faultyStore{}
-			c := &cluster{t: t, net: &network{cut: map[raft.ServerID]bool{}}}
-			t.Cleanup(c.stop)
-			var servers []Server
-			for i := range 2 { // the leader's copy is necessary for a majority
-				m := &member{config: testConfig(t, fmt.Sprint("n", i)), link: &link{noPipeline: !pipelines}}
-				if i == 0 {
-					m.config.hooks.store = func(s store) store { disk.store = s; return disk }
-					m.config.hooks.stallLimit = testTimeout
+			faketime.Test(t, func(t *testing.T) {
+				disk := &faultyStore{}
+				c := &cluster{t: t, net: &network{cut: map[raft.ServerID]bool{}}}
+				t.Cleanup(c.stop)
+				var servers []Server
+				for i := range 2 { // the leader's copy is necessary for a majority
+					m := &member{config: testConfig(t, fmt.Sprint("n", i)), link: &link{noPipeline: !pipelines}}
+					if i == 0 {
+						m.config.hooks.store = func(s store) store { disk.store = s; return disk }
+					}
+					c.start(m)
+					c.members, servers = append(c.members, m), append(servers, Server{ID: m.config.ID, Address: m.Address()})
 				}
-				c.start(m)
-				c.members, servers = append(c.members, m), append(servers, Server{ID: m.config.ID, Address: m.Address()})
-			}
-			leader, follower := c.members[0], c.members[1]
-			if err := errors.Join(leader.Bootstrap(servers), follower.Bootstrap(servers)); err != nil {
-				t.Fatal(err)
-			}
-			c.elect(leader)
-			c.propose(1, 1)
-			c.agree(1)
+				leader, follower := c.members[0], c.members[1]
+				if err := errors.Join(leader.Bootstrap(servers), follower.Bootstrap(servers)); err != nil {
+					t.Fatal(err)
+				}
+				c.elect(leader)
+				c.propose(1, 1)
+				c.agree(1)
 
-			release := disk.hold()
-			defer release()
-			index, answer := leader.raft.LastIndex()+1, make(chan error, 1)
-			if err := leader.ProposeAsync(toyCommand(2, 1), func(_ Result, err error) { answer <- err }); err != nil {
-				t.Fatal(err)
-			}
-			eventually(t, "the follower to confirm the entry", func() bool { return leader.raft.CommitIndex() == index })
-			for range 5 { // most of these messages have a commit index
-				heard := follower.raft.LastContact()
-				eventually(t, "another message", func() bool { return follower.raft.LastContact().After(heard) })
-			}
-			if got := follower.raft.CommitIndex(); got >= index {
-				t.Errorf("the follower has the commit index %d, but entry %d is only on its own disk", got, index)
-			}
-			if total, _ := leader.toy.read(); total != 1 || len(answer) > 0 {
-				t.Errorf("the leader has the total %d and %d answers before its write has ended", total, len(answer))
-			}
-			release()
-			if err := <-answer; err != nil {
-				t.Fatal(err)
-			}
-			c.agree(2)
+				release := disk.hold()
+				defer release()
+				index, answer := leader.raft.LastIndex()+1, make(chan error, 1)
+				if err := leader.ProposeAsync(toyCommand(2, 1), func(_ Result, err error) { answer <- err }); err != nil {
+					t.Fatal(err)
+				}
+				eventually(t, "the follower to confirm the entry", func() bool { return leader.raft.CommitIndex() == index })
+				for range 5 { // most of these messages have a commit index
+					heard := follower.raft.LastContact()
+					eventually(t, "another message", func() bool { return follower.raft.LastContact().After(heard) })
+				}
+				if got := follower.raft.CommitIndex(); got >= index {
+					t.Errorf("the follower has the commit index %d, but entry %d is only on its own disk", got, index)
+				}
+				if total, _ := leader.toy.read(); total != 1 || len(answer) > 0 {
+					t.Errorf("the leader has the total %d and %d answers before its write has ended", total, len(answer))
+				}
+				release()
+				if err := <-answer; err != nil {
+					t.Fatal(err)
+				}
+				c.agree(2)
+			})
 		})
 	}
 }

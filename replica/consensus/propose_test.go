@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"farm/internal/dev/faketime"
 )
 
 // fakeRaft receives entries. The test decides when it answers them.
@@ -270,25 +272,27 @@ func TestProposerClose(t *testing.T) {
 }
 
 func TestProposeContext(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	l := c.leader()
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	if _, err := l.Propose(ended, toyCommand(1, 1)); !errors.Is(err, context.Canceled) || errors.Is(err, ErrUnknown) {
-		t.Errorf("context ended before the proposal: %v", err)
-	}
-	release := l.toy.hold()
-	defer release()
-	ctx, cut := context.WithCancelCause(context.Background())
-	reason := errors.New("enough")
-	done := make(chan error, 1)
-	go func() {
-		_, err := l.Propose(ctx, toyCommand(2, 1))
-		done <- err
-	}()
-	eventually(t, "the proposal", func() bool { return l.Stats().Entries == 1 })
-	cut(reason)
-	if err := <-done; !errors.Is(err, ErrUnknown) || !errors.Is(err, reason) {
-		t.Errorf("context ended during the proposal: %v", err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 1, nil)
+		l := c.leader()
+		ended, cancel := context.WithCancel(context.Background())
+		cancel()
+		if _, err := l.Propose(ended, toyCommand(1, 1)); !errors.Is(err, context.Canceled) || errors.Is(err, ErrUnknown) {
+			t.Errorf("context ended before the proposal: %v", err)
+		}
+		release := l.toy.hold()
+		defer release()
+		ctx, cut := context.WithCancelCause(context.Background())
+		reason := errors.New("enough")
+		done := make(chan error, 1)
+		go func() {
+			_, err := l.Propose(ctx, toyCommand(2, 1))
+			done <- err
+		}()
+		eventually(t, "the proposal", func() bool { return l.Stats().Entries == 1 })
+		cut(reason)
+		if err := <-done; !errors.Is(err, ErrUnknown) || !errors.Is(err, reason) {
+			t.Errorf("context ended during the proposal: %v", err)
+		}
+	})
 }

@@ -152,7 +152,7 @@ func (r *Raft) launch(log hclog.Logger) (err error) {
 	if hook := r.config.hooks.store; hook != nil {
 		disk = hook(disk)
 	}
-	r.guard = newGuard(disk, r.config.hooks.stallLimit)
+	r.guard = newGuard(disk, StallLimit)
 	r.guard.onWrite = r.config.OnWrite
 	if err := errors.Join(removeSpools(r.config.Dir), prepareStart(r.guard, r.config.Snapshots)); err != nil {
 		return err

@@ -16,11 +16,13 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"farm/internal/dev/faketime"
 )
 
 func TestEachCommandGetsItsOwnResult(t *testing.T) {
-	forEachStore(t, func(t *testing.T, kind string) {
-		c := newCluster(t, 3, func(_ int, c *Config) { c.LogStore = kind })
+	forEachStoreInFakeTime(t, func(t *testing.T, kind string) {
+		c := newFakeCluster(t, 3, func(_ int, c *Config) { c.LogStore = kind })
 		l := c.leader()
 		const callers, each = 64, 25
 		var mu sync.Mutex
@@ -94,7 +96,7 @@ func likelyLeader(c *cluster) *member {
 }
 
 // Whatever happens to the leaders, each acknowledged request is applied exactly once and no
-// refused request is applied.
+// refused request is applied. The clients never pause, so the test needs the real clock.
 func TestLeaderChangesLoseAndRepeatNothing(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.leader()
@@ -161,28 +163,30 @@ func leads(m *member) bool { _, ok := m.leads(); return ok }
 // If a client repeats a request with the same ID after an unknown outcome, the request counts
 // once.
 func TestRepeatedRequestCountsOnce(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.leader()
-	c.propose(1, 1)
-	c.net.isolate(l.config.ID, true)
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	if _, err := l.Propose(ctx, toyCommand(2, 1)); !errors.Is(err, ErrUnknown) {
-		t.Fatalf("proposal without a majority: %v, want ErrUnknown", err)
-	}
-	c.replace(l)
-	c.net.isolate(l.config.ID, false)
-	for range 3 {
-		if r := c.propose(2, 1); r.Total != 2 {
-			t.Errorf("total is %d, want 2", r.Total)
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, nil)
+		l := c.leader()
+		c.propose(1, 1)
+		c.net.isolate(l.config.ID, true)
+		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+		defer cancel()
+		if _, err := l.Propose(ctx, toyCommand(2, 1)); !errors.Is(err, ErrUnknown) {
+			t.Fatalf("proposal without a majority: %v, want ErrUnknown", err)
 		}
-	}
-	c.agree(2)
+		c.replace(l)
+		c.net.isolate(l.config.ID, false)
+		for range 3 {
+			if r := c.propose(2, 1); r.Total != 2 {
+				t.Errorf("total is %d, want 2", r.Total)
+			}
+		}
+		c.agree(2)
+	})
 }
 
 func TestRestartFromDisk(t *testing.T) {
-	forEachStore(t, func(t *testing.T, kind string) {
-		c := newCluster(t, 3, func(_ int, c *Config) { c.LogStore = kind })
+	forEachStoreInFakeTime(t, func(t *testing.T, kind string) {
+		c := newFakeCluster(t, 3, func(_ int, c *Config) { c.LogStore = kind })
 		for id := range uint64(30) {
 			c.propose(id, 1)
 		}
@@ -210,72 +214,74 @@ func TestRestartFromDisk(t *testing.T) {
 
 // A new leader reports its leadership and answers reads only when its state machine has caught up.
 func TestLeadershipAfterBarrier(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	old := c.leader()
-	c.propose(1, 1)
-	var releases []func()
-	for _, m := range c.others(old) {
-		drain(m.Leadership())
-		releases = append(releases, m.toy.hold())
-	}
-	defer func() {
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, nil)
+		old := c.leader()
+		c.propose(1, 1)
+		var releases []func()
+		for _, m := range c.others(old) {
+			drain(m.Leadership())
+			releases = append(releases, m.toy.hold())
+		}
+		defer func() {
+			for _, release := range releases {
+				release()
+			}
+		}()
+		if _, err := old.Propose(withTimeout(t), toyCommand(2, 1)); err != nil { // the other nodes do not apply it yet
+			t.Fatal(err)
+		}
+		if err := old.Transfer(withTimeout(t)); err != nil {
+			t.Fatal(err)
+		}
+		var next *member
+		eventually(t, "raft to elect another", func() bool {
+			for _, m := range c.others(old) {
+				if leads(m) {
+					next = m
+				}
+			}
+			return next != nil
+		})
+		term, _ := next.leads()
+		// The first entry of the new leader is committed, but not applied.
+		eventually(t, "the first entry of the term to be committed", func() bool { return next.Stats().CommitIndex >= next.Stats().LastLogIndex })
+		if _, ok := next.IsLeader(); ok {
+			t.Error("IsLeader before the barrier is applied")
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
+		defer cancel()
+		if err := next.ReadBarrier(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("ReadBarrier before the barrier is applied: %v", err)
+		}
+		select {
+		case ch := <-next.Leadership():
+			t.Errorf("%+v before the barrier is applied", ch)
+		default:
+		}
 		for _, release := range releases {
 			release()
 		}
-	}()
-	if _, err := old.Propose(withTimeout(t), toyCommand(2, 1)); err != nil { // the other nodes do not apply it yet
-		t.Fatal(err)
-	}
-	if err := old.Transfer(withTimeout(t)); err != nil {
-		t.Fatal(err)
-	}
-	var next *member
-	eventually(t, "raft to elect another", func() bool {
-		for _, m := range c.others(old) {
-			if leads(m) {
-				next = m
+		select {
+		case ch := <-next.Leadership():
+			if ch != (LeadershipChange{Leader: true, Term: term}) {
+				t.Errorf("%+v, want leader in term %d", ch, term)
 			}
+			if total, _ := next.toy.read(); total != 2 {
+				t.Errorf("total is %d when leadership is reported, want 2", total)
+			}
+		case <-time.After(testTimeout):
+			t.Fatal("leadership was never reported")
 		}
-		return next != nil
+		select {
+		case ch := <-old.Leadership(): // the test has not read the gain of leadership, so the loss has replaced it
+			if ch.Leader {
+				t.Errorf("%+v after a transfer", ch)
+			}
+		case <-time.After(testTimeout):
+			t.Fatal("the loss was never reported")
+		}
 	})
-	term, _ := next.leads()
-	// The first entry of the new leader is committed, but not applied.
-	eventually(t, "the first entry of the term to be committed", func() bool { return next.Stats().CommitIndex >= next.Stats().LastLogIndex })
-	if _, ok := next.IsLeader(); ok {
-		t.Error("IsLeader before the barrier is applied")
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
-	defer cancel()
-	if err := next.ReadBarrier(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("ReadBarrier before the barrier is applied: %v", err)
-	}
-	select {
-	case ch := <-next.Leadership():
-		t.Errorf("%+v before the barrier is applied", ch)
-	default:
-	}
-	for _, release := range releases {
-		release()
-	}
-	select {
-	case ch := <-next.Leadership():
-		if ch != (LeadershipChange{Leader: true, Term: term}) {
-			t.Errorf("%+v, want leader in term %d", ch, term)
-		}
-		if total, _ := next.toy.read(); total != 2 {
-			t.Errorf("total is %d when leadership is reported, want 2", total)
-		}
-	case <-time.After(testTimeout):
-		t.Fatal("leadership was never reported")
-	}
-	select {
-	case ch := <-old.Leadership(): // the test has not read the gain of leadership, so the loss has replaced it
-		if ch.Leader {
-			t.Errorf("%+v after a transfer", ch)
-		}
-	case <-time.After(testTimeout):
-		t.Fatal("the loss was never reported")
-	}
 }
 
 func drain(ch <-chan LeadershipChange) {
@@ -286,171 +292,181 @@ func drain(ch <-chan LeadershipChange) {
 }
 
 func TestMembership(t *testing.T) {
-	c := newCluster(t, 1, func(_ int, c *Config) { c.API = "api.example:1" })
-	l := c.leader()
-	if err := l.Bootstrap([]Server{{ID: "n0", Address: l.Address()}}); !errors.Is(err, ErrAlreadyBootstrapped) {
-		t.Errorf("second Bootstrap: %v", err)
-	}
-	if err := l.Transfer(withTimeout(t)); !errors.Is(err, ErrNoPeer) {
-		t.Errorf("Transfer without a peer: %v", err)
-	}
-	c.propose(1, 1)
-	for i := 1; i < 3; i++ {
-		m := c.add(i, func(_ int, c *Config) { c.API = "api.example:2" })
-		if m.Bootstrapped() {
-			t.Error("a new node claims to be a member")
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 1, func(_ int, c *Config) { c.API = "api.example:1" })
+		l := c.leader()
+		if err := l.Bootstrap([]Server{{ID: "n0", Address: l.Address()}}); !errors.Is(err, ErrAlreadyBootstrapped) {
+			t.Errorf("second Bootstrap: %v", err)
 		}
-		if err := l.Add(withTimeout(t), m.config.ID, m.Address()); err != nil {
-			t.Fatal(err)
+		if err := l.Transfer(withTimeout(t)); !errors.Is(err, ErrNoPeer) {
+			t.Errorf("Transfer without a peer: %v", err)
 		}
-		if s := l.Servers()[i]; s.Voter || s.ID != m.config.ID {
-			t.Errorf("server %d was added as %+v", i, s)
-		}
-		s := l.Servers()[i]
-		gone := s
-		gone.Address = "127.0.0.1:1"
-		if err := l.Promote(withTimeout(t), gone); err != nil || l.Servers()[i].Voter {
-			t.Errorf("promotion at another address: %v, %+v", err, l.Servers()[i])
-		}
-		for range 2 { // the second call has nothing to do
-			if err := l.Promote(withTimeout(t), s); err != nil || !l.Servers()[i].Voter {
-				t.Fatalf("promotion: %v, %+v", err, l.Servers()[i])
+		c.propose(1, 1)
+		for i := 1; i < 3; i++ {
+			m := c.add(i, func(_ int, c *Config) { c.API = "api.example:2" })
+			if m.Bootstrapped() {
+				t.Error("a new node claims to be a member")
+			}
+			if err := l.Add(withTimeout(t), m.config.ID, m.Address()); err != nil {
+				t.Fatal(err)
+			}
+			if s := l.Servers()[i]; s.Voter || s.ID != m.config.ID {
+				t.Errorf("server %d was added as %+v", i, s)
+			}
+			s := l.Servers()[i]
+			gone := s
+			gone.Address = "127.0.0.1:1"
+			if err := l.Promote(withTimeout(t), gone); err != nil || l.Servers()[i].Voter {
+				t.Errorf("promotion at another address: %v, %+v", err, l.Servers()[i])
+			}
+			for range 2 { // the second call has nothing to do
+				if err := l.Promote(withTimeout(t), s); err != nil || !l.Servers()[i].Voter {
+					t.Fatalf("promotion: %v, %+v", err, l.Servers()[i])
+				}
+			}
+			if err := l.Add(withTimeout(t), m.config.ID, m.Address()); err != nil || !l.Servers()[i].Voter {
+				t.Errorf("a voter added again: %v, %+v", err, l.Servers()[i])
 			}
 		}
-		if err := l.Add(withTimeout(t), m.config.ID, m.Address()); err != nil || !l.Servers()[i].Voter {
-			t.Errorf("a voter added again: %v, %+v", err, l.Servers()[i])
+		c.agree(1)
+		for _, m := range c.members {
+			eventually(t, "the configuration", func() bool { return len(m.Servers()) == 3 })
+			if s := m.Servers()[1]; !s.Voter || s.ID != "n1" || s.Address != c.members[1].Address() || !strings.Contains(s.Address, "|api.example:2|") {
+				t.Errorf("server 1 is %+v", s)
+			}
+			if id, address, _ := m.Leader(); id != "n0" || address != l.Address() || !strings.Contains(address, "|api.example:1|") {
+				t.Errorf("leader is %q at %q", id, address)
+			}
 		}
-	}
-	c.agree(1)
-	for _, m := range c.members {
-		eventually(t, "the configuration", func() bool { return len(m.Servers()) == 3 })
-		if s := m.Servers()[1]; !s.Voter || s.ID != "n1" || s.Address != c.members[1].Address() || !strings.Contains(s.Address, "|api.example:2|") {
-			t.Errorf("server 1 is %+v", s)
+		if err := c.members[1].Add(withTimeout(t), "x", "127.0.0.1:1"); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("Add at a follower: %v", err)
 		}
-		if id, address, _ := m.Leader(); id != "n0" || address != l.Address() || !strings.Contains(address, "|api.example:1|") {
-			t.Errorf("leader is %q at %q", id, address)
+		if err := l.Transfer(withTimeout(t)); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if err := c.members[1].Add(withTimeout(t), "x", "127.0.0.1:1"); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("Add at a follower: %v", err)
-	}
-	if err := l.Transfer(withTimeout(t)); err != nil {
-		t.Fatal(err)
-	}
-	if leads(l) {
-		t.Error("still leading after a transfer")
-	}
-	next := c.leader(l)
-	if err := next.Remove(withTimeout(t), next.config.ID); err != nil { // the leader removes itself
-		t.Fatal(err)
-	}
-	last := c.elect(c.others(next)...)
-	if _, err := last.Propose(withTimeout(t), toyCommand(2, 1)); err != nil {
-		t.Fatal(err)
-	}
-	if n := len(last.Servers()); n != 2 {
-		t.Errorf("%d servers are left, want 2", n)
-	}
-	if _, err := next.Propose(withTimeout(t), toyCommand(3, 1)); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("Propose at a removed node: %v", err)
-	}
+		if leads(l) {
+			t.Error("still leading after a transfer")
+		}
+		next := c.leader(l)
+		if err := next.Remove(withTimeout(t), next.config.ID); err != nil { // the leader removes itself
+			t.Fatal(err)
+		}
+		last := c.elect(c.others(next)...)
+		if _, err := last.Propose(withTimeout(t), toyCommand(2, 1)); err != nil {
+			t.Fatal(err)
+		}
+		if n := len(last.Servers()); n != 2 {
+			t.Errorf("%d servers are left, want 2", n)
+		}
+		if _, err := next.Propose(withTimeout(t), toyCommand(3, 1)); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("Propose at a removed node: %v", err)
+		}
+	})
 }
 
 // A node that is removed during its promotion must not become a member again.
 func TestPromotionNoticesRemoval(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	l := c.leader()
-	s := Server{ID: "n9", Address: "127.0.0.1:1"}
-	if err := l.Add(withTimeout(t), s.ID, s.Address); err != nil {
-		t.Fatal(err)
-	}
-	seen := l.tracker.configurationIndex.Load()
-	if err := l.Remove(withTimeout(t), s.ID); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.addVoter(withTimeout(t), s, seen); err == nil || len(l.Servers()) != 1 {
-		t.Errorf("promotion of a removed node: %v, members %v", err, l.Servers())
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 1, nil)
+		l := c.leader()
+		s := Server{ID: "n9", Address: "127.0.0.1:1"}
+		if err := l.Add(withTimeout(t), s.ID, s.Address); err != nil {
+			t.Fatal(err)
+		}
+		seen := l.tracker.configurationIndex.Load()
+		if err := l.Remove(withTimeout(t), s.ID); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.addVoter(withTimeout(t), s, seen); err == nil || len(l.Servers()) != 1 {
+			t.Errorf("promotion of a removed node: %v, members %v", err, l.Servers())
+		}
+	})
 }
 
 // The leader reaches a member at the address passed to RecordAddress, even if the configuration contains
 // another one.
 func TestMovedMember(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	l := c.leader()
-	const instance = "instance"
-	m := c.add(1, func(_ int, c *Config) { c.Instance = instance })
-	if err := l.Add(withTimeout(t), m.config.ID, JoinAddress("127.0.0.1:1", "", instance)); err != nil {
-		t.Fatal(err)
-	}
-	l.RecordAddress(JoinAddress("127.0.0.1:2", "", "no member"))
-	l.RecordAddress(m.Address())
-	c.propose(1, 1)
-	c.agree(1)
-	later := JoinAddress("127.0.0.1:3", "", instance) // the address in the configuration after another move
-	if to, _ := l.moved.resolve(raft.ServerAddress(later)); to != "127.0.0.1:3" {
-		t.Errorf("after a change of the configuration, the member is dialled at %s", to)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 1, nil)
+		l := c.leader()
+		const instance = "instance"
+		m := c.add(1, func(_ int, c *Config) { c.Instance = instance })
+		if err := l.Add(withTimeout(t), m.config.ID, JoinAddress("127.0.0.1:1", "", instance)); err != nil {
+			t.Fatal(err)
+		}
+		l.RecordAddress(JoinAddress("127.0.0.1:2", "", "no member"))
+		l.RecordAddress(m.Address())
+		c.propose(1, 1)
+		c.agree(1)
+		later := JoinAddress("127.0.0.1:3", "", instance) // the address in the configuration after another move
+		if to, _ := l.moved.resolve(raft.ServerAddress(later)); to != "127.0.0.1:3" {
+			t.Errorf("after a change of the configuration, the member is dialled at %s", to)
+		}
+	})
 }
 
 // A follower that was isolated does not depose the leader when it returns.
 func TestReturningFollowerLeavesTheLeader(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.leader()
-	term, _ := l.IsLeader()
-	f := c.others(l)[0]
-	c.net.isolate(f.config.ID, true)
-	eventually(t, "the follower to miss the leader", func() bool { return f.Role() == "candidate" })
-	c.propose(1, 1)
-	c.net.isolate(f.config.ID, false)
-	c.agree(1)
-	if now, ok := l.IsLeader(); !ok || now != term {
-		t.Errorf("leader of term %d is leader %v of %d", term, ok, now)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, nil)
+		l := c.leader()
+		term, _ := l.IsLeader()
+		f := c.others(l)[0]
+		c.net.isolate(f.config.ID, true)
+		eventually(t, "the follower to miss the leader", func() bool { return f.Role() == "candidate" })
+		c.propose(1, 1)
+		c.net.isolate(f.config.ID, false)
+		c.agree(1)
+		if now, ok := l.IsLeader(); !ok || now != term {
+			t.Errorf("leader of term %d is leader %v of %d", term, ok, now)
+		}
+	})
 }
 
 // Shutdown calls each callback exactly once. TestMain checks that no goroutine remains.
 func TestShutdownWithProposalsInFlight(t *testing.T) {
 	for name, isolated := range map[string]bool{"healthy": false, "without a majority": true} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 3, nil)
-			l := c.leader()
-			c.propose(1, 1)
-			if isolated {
-				c.net.isolate(l.config.ID, true)
-			}
-			const n = 500
-			var calls, wrong atomic.Int64
-			accepted := 0
-			for id := range uint64(n) {
-				err := l.ProposeAsync(toyCommand(100+id, 1), func(r Result, err error) {
-					calls.Add(1)
-					if err != nil && !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNotLeader) || isolated && err == nil {
-						wrong.Add(1)
-					}
-				})
-				if err == nil {
-					accepted++
+			faketime.Test(t, func(t *testing.T) {
+				c := newFakeCluster(t, 3, nil)
+				l := c.leader()
+				c.propose(1, 1)
+				if isolated {
+					c.net.isolate(l.config.ID, true)
 				}
-			}
-			if err := l.Shutdown(); err != nil {
-				t.Fatal(err)
-			}
-			if calls.Load() != int64(accepted) || accepted < n/2 || wrong.Load() > 0 {
-				t.Errorf("%d proposals, %d accepted, %d callbacks, %d of them wrong", n, accepted, calls.Load(), wrong.Load())
-			}
-			if _, err := l.Propose(withTimeout(t), toyCommand(1, 1)); !errors.Is(err, ErrStopped) || !errors.Is(err, ErrNotLeader) {
-				t.Errorf("Propose after Shutdown: %v", err)
-			}
-			if err := l.ReadBarrier(withTimeout(t)); !errors.Is(err, ErrNotLeader) {
-				t.Errorf("ReadBarrier after Shutdown: %v", err)
-			}
-			if err := l.Add(withTimeout(t), "x", "127.0.0.1:1"); !errors.Is(err, ErrNotLeader) {
-				t.Errorf("Add after Shutdown: %v", err)
-			}
-			if err := l.Shutdown(); err != nil {
-				t.Errorf("second Shutdown: %v", err)
-			}
+				const n = 500
+				var calls, wrong atomic.Int64
+				accepted := 0
+				for id := range uint64(n) {
+					err := l.ProposeAsync(toyCommand(100+id, 1), func(r Result, err error) {
+						calls.Add(1)
+						if err != nil && !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNotLeader) || isolated && err == nil {
+							wrong.Add(1)
+						}
+					})
+					if err == nil {
+						accepted++
+					}
+				}
+				if err := l.Shutdown(); err != nil {
+					t.Fatal(err)
+				}
+				if calls.Load() != int64(accepted) || accepted < n/2 || wrong.Load() > 0 {
+					t.Errorf("%d proposals, %d accepted, %d callbacks, %d of them wrong", n, accepted, calls.Load(), wrong.Load())
+				}
+				if _, err := l.Propose(withTimeout(t), toyCommand(1, 1)); !errors.Is(err, ErrStopped) || !errors.Is(err, ErrNotLeader) {
+					t.Errorf("Propose after Shutdown: %v", err)
+				}
+				if err := l.ReadBarrier(withTimeout(t)); !errors.Is(err, ErrNotLeader) {
+					t.Errorf("ReadBarrier after Shutdown: %v", err)
+				}
+				if err := l.Add(withTimeout(t), "x", "127.0.0.1:1"); !errors.Is(err, ErrNotLeader) {
+					t.Errorf("Add after Shutdown: %v", err)
+				}
+				if err := l.Shutdown(); err != nil {
+					t.Errorf("second Shutdown: %v", err)
+				}
+			})
 		})
 	}
 }
@@ -458,57 +474,61 @@ func TestShutdownWithProposalsInFlight(t *testing.T) {
 // Shutdown waits until entries that are committed but not applied have been answered. After raft
 // has stopped, their futures would never answer.
 func TestShutdownWaitsForTheStateMachine(t *testing.T) {
-	const n = 16
-	c := newCluster(t, 3, func(_ int, c *Config) { c.MaxInFlight, c.MaxEntryBytes = n, toyCommandSize })
-	l := c.leader()
-	release := l.toy.hold()
-	defer release()
-	answers := make(chan error, n)
-	before := l.Stats().CommitIndex
-	for id := range uint64(n) {
-		if err := l.ProposeAsync(toyCommand(id, 1), func(_ Result, err error) { answers <- err }); err != nil {
-			t.Fatal(err)
+	faketime.Test(t, func(t *testing.T) {
+		const n = 16
+		c := newFakeCluster(t, 3, func(_ int, c *Config) { c.MaxInFlight, c.MaxEntryBytes = n, toyCommandSize })
+		l := c.leader()
+		release := l.toy.hold()
+		defer release()
+		answers := make(chan error, n)
+		before := l.Stats().CommitIndex
+		for id := range uint64(n) {
+			if err := l.ProposeAsync(toyCommand(id, 1), func(_ Result, err error) { answers <- err }); err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, "the entry to be committed", func() bool { return l.Stats().CommitIndex > before+id })
 		}
-		eventually(t, "the entry to be committed", func() bool { return l.Stats().CommitIndex > before+id })
-	}
-	stopped := make(chan error, 1)
-	go func() { stopped <- l.Shutdown() }()
-	eventually(t, "Shutdown to drain", func() bool {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.draining
+		stopped := make(chan error, 1)
+		go func() { stopped <- l.Shutdown() }()
+		eventually(t, "Shutdown to drain", func() bool {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			return l.draining
+		})
+		select {
+		case <-l.stopping:
+			t.Error("raft is stopped while entries are not applied")
+		case <-time.After(ShutdownLimit / 2):
+		}
+		release()
+		if err := <-stopped; err != nil {
+			t.Error(err)
+		}
+		for range n {
+			if err := <-answers; err != nil {
+				t.Errorf("the answer to a committed entry is %v", err)
+			}
+		}
 	})
-	select {
-	case <-l.stopping:
-		t.Error("raft is stopped while entries are not applied")
-	case <-time.After(50 * time.Millisecond): // long enough to notice a wrong order
-	}
-	release()
-	if err := <-stopped; err != nil {
-		t.Error(err)
-	}
-	for range n {
-		if err := <-answers; err != nil {
-			t.Errorf("the answer to a committed entry is %v", err)
-		}
-	}
 }
 
 // Shutdown transfers the leadership, so that the next leader need not wait for an election timeout.
 func TestShutdownHandsOver(t *testing.T) {
-	c := newCluster(t, 3, func(_ int, c *Config) {
-		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = 15*time.Second, 15*time.Second, 5*time.Second
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, func(_ int, c *Config) {
+			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = 15*time.Second, 15*time.Second, 5*time.Second
+		})
+		l := c.leader()
+		c.propose(1, 1)
+		if err := l.Shutdown(); err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		c.leader(l)
+		if took := time.Since(began); took > time.Second { // far less than the timeouts
+			t.Errorf("the election took %v: the leadership was not transferred", took)
+		}
 	})
-	l := c.leader()
-	c.propose(1, 1)
-	if err := l.Shutdown(); err != nil {
-		t.Fatal(err)
-	}
-	began := time.Now()
-	c.leader(l)
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("the election took %v: the leadership was not transferred", took)
-	}
 }
 
 func TestValidate(t *testing.T) {
@@ -561,32 +581,34 @@ func TestAddressMustBeSpecific(t *testing.T) {
 // Another cluster can use the port of a dead member when the leader dials it again. The leader
 // must not write its log to that cluster.
 func TestAnotherClusterAtTheAddressOfAMember(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.leader()
-	c.propose(1, 1)
-	dead := c.others(l)[0]
-	if err := dead.Shutdown(); err != nil {
-		t.Fatal(err)
-	}
-	bind, _, _ := SplitAddress(dead.Address())
-	refused := make(chan struct{}, 1)
-	stranger := newCluster(t, 1, func(_ int, c *Config) {
-		c.ID, c.Bind = dead.config.ID, bind
-		c.Logger = slog.New(messageHandler{slog.DiscardHandler, "raft: refused a connection", refused})
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, nil)
+		l := c.leader()
+		c.propose(1, 1)
+		dead := c.others(l)[0]
+		if err := dead.Shutdown(); err != nil {
+			t.Fatal(err)
+		}
+		bind, _, _ := SplitAddress(dead.Address())
+		refused := make(chan struct{}, 1)
+		stranger := newFakeCluster(t, 1, func(_ int, c *Config) {
+			c.ID, c.Bind = dead.config.ID, bind
+			c.Logger = slog.New(messageHandler{slog.DiscardHandler, "raft: refused a connection", refused})
+		})
+		select {
+		case <-refused:
+		case <-time.After(testTimeout):
+			t.Fatal("no member dialled the other cluster")
+		}
+		c.propose(2, 1)
+		stranger.propose(3, 1)
+		if total, history := stranger.members[0].toy.read(); total != 1 || !slices.Equal(history, []uint64{3}) {
+			t.Errorf("the other cluster has applied %v, total %d", history, total)
+		}
+		if id, _, _ := stranger.members[0].Leader(); id != dead.config.ID {
+			t.Errorf("the other cluster is led by %q", id)
+		}
 	})
-	select {
-	case <-refused:
-	case <-time.After(testTimeout):
-		t.Fatal("no member dialled the other cluster")
-	}
-	c.propose(2, 1)
-	stranger.propose(3, 1)
-	if total, history := stranger.members[0].toy.read(); total != 1 || !slices.Equal(history, []uint64{3}) {
-		t.Errorf("the other cluster has applied %v, total %d", history, total)
-	}
-	if id, _, _ := stranger.members[0].Leader(); id != dead.config.ID {
-		t.Errorf("the other cluster is led by %q", id)
-	}
 }
 
 // messageHandler is a log handler that reports when a certain message is logged.

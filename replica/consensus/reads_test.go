@@ -6,9 +6,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"farm/internal/dev/faketime"
 )
 
 // scripted is a reads whose environment the test controls.
@@ -106,19 +109,21 @@ func TestReadRoundWaitsForEachCondition(t *testing.T) {
 // A read reads the commit index before its round begins, so that it does not wait for later
 // entries.
 func TestRoundNotesTheCommitIndexFirst(t *testing.T) {
-	s := newScripted(t)
-	begin := s.reads.beginRound
-	s.reads.beginRound = func() uint64 { s.set(func() { s.commit = 99 }); return begin() }
-	done := make(chan error, 1)
-	go func() { done <- s.runRound() }()
-	select {
-	case err := <-done:
-		if err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted(t)
+		begin := s.reads.beginRound
+		s.reads.beginRound = func() uint64 { s.set(func() { s.commit = 99 }); return begin() }
+		done := make(chan error, 1)
+		go func() { done <- s.runRound() }()
+		select {
+		case err := <-done:
+			if err != nil {
+				t.Error(err)
+			}
+		case <-time.After(testTimeout / 4):
+			t.Error("the round waits for what was committed after it began")
 		}
-	case <-time.After(testTimeout / 4):
-		t.Error("the round waits for what was committed after it began")
-	}
+	})
 }
 
 // The tracker increases the applied index after the state machine has applied the entries, and
@@ -231,127 +236,135 @@ func (w *fakeTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req
 // isolates the leader. The other nodes elect a new leader, which acknowledges a write. Then a read
 // begins at the old leader, and the delayed answers arrive. They must not complete the read.
 func TestReadIgnoresAnswersToOldMessages(t *testing.T) {
-	c := newCluster(t, 3, func(i int, c *Config) {
-		if i == 0 {
-			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = time.Minute, time.Minute, time.Minute
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, func(i int, c *Config) {
+			if i == 0 {
+				c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = time.Minute, time.Minute, time.Minute
+			}
+		})
+		old := c.leader()
+		c.propose(1, 1)
+		if err := old.ReadBarrier(withTimeout(t)); err != nil { // reads work before the fault
+			t.Fatal(err)
+		}
+
+		hold := make(chan struct{})
+		release := sync.OnceFunc(func() { close(hold) })
+		defer release()
+		old.link.mu.Lock()
+		old.link.hold = hold
+		old.link.mu.Unlock()
+		old.raft.VerifyLeader() // sends heartbeats
+		eventually(t, "both answers to be held", func() bool {
+			old.link.mu.Lock()
+			defer old.link.mu.Unlock()
+			return old.link.heldAnswers >= 2
+		})
+		next := c.replace(old)
+		if _, err := next.Propose(withTimeout(t), toyCommand(2, 1)); err != nil {
+			t.Fatal(err)
+		}
+
+		// The write is acknowledged. Now a read begins at the old leader.
+		verified := old.raft.VerifyLeader()
+		barrier := make(chan error, 1)
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		begun := old.Stats().ReadRounds
+		go func() { barrier <- old.ReadBarrier(ctx) }()
+		eventually(t, "the read to begin", func() bool { return old.Stats().ReadRounds > begun })
+		release() // the delayed answers arrive
+		if err := verified.Error(); err != nil {
+			t.Fatalf("VerifyLeader: %v: the test did not create the intended situation", err)
+		}
+		defer time.AfterFunc(200*time.Millisecond, cancel).Stop()
+		if err := <-barrier; err == nil {
+			total, _ := old.toy.read()
+			t.Errorf("ReadBarrier succeeded at a deposed leader, which would read %d after 2 was acknowledged", total)
+		}
+		if err := next.ReadBarrier(withTimeout(t)); err != nil {
+			t.Errorf("ReadBarrier at the new leader: %v", err)
 		}
 	})
-	old := c.leader()
-	c.propose(1, 1)
-	if err := old.ReadBarrier(withTimeout(t)); err != nil { // reads work before the fault
-		t.Fatal(err)
-	}
-
-	hold := make(chan struct{})
-	release := sync.OnceFunc(func() { close(hold) })
-	defer release()
-	old.link.mu.Lock()
-	old.link.hold = hold
-	old.link.mu.Unlock()
-	old.raft.VerifyLeader() // sends heartbeats
-	eventually(t, "both answers to be held", func() bool {
-		old.link.mu.Lock()
-		defer old.link.mu.Unlock()
-		return old.link.heldAnswers >= 2
-	})
-	next := c.replace(old)
-	if _, err := next.Propose(withTimeout(t), toyCommand(2, 1)); err != nil {
-		t.Fatal(err)
-	}
-
-	// The write is acknowledged. Now a read begins at the old leader.
-	verified := old.raft.VerifyLeader()
-	barrier := make(chan error, 1)
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	begun := old.Stats().ReadRounds
-	go func() { barrier <- old.ReadBarrier(ctx) }()
-	eventually(t, "the read to begin", func() bool { return old.Stats().ReadRounds > begun })
-	release() // the delayed answers arrive
-	if err := verified.Error(); err != nil {
-		t.Fatalf("VerifyLeader: %v: the test did not create the intended situation", err)
-	}
-	defer time.AfterFunc(200*time.Millisecond, cancel).Stop()
-	if err := <-barrier; err == nil {
-		total, _ := old.toy.read()
-		t.Errorf("ReadBarrier succeeded at a deposed leader, which would read %d after 2 was acknowledged", total)
-	}
-	if err := next.ReadBarrier(withTimeout(t)); err != nil {
-		t.Errorf("ReadBarrier at the new leader: %v", err)
-	}
 }
 
 func TestReadBarrier(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.leader()
-	if err := c.others(l)[0].ReadBarrier(withTimeout(t)); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("at a follower: %v", err)
-	}
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	if err := l.ReadBarrier(ended); !errors.Is(err, context.Canceled) {
-		t.Errorf("with a context that has ended: %v", err)
-	}
-	// A read must see everything that was acknowledged before it began.
-	var acked atomic.Uint64
-	stop := make(chan struct{})
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for id := uint64(0); ; id++ {
-			select {
-			case <-stop:
-				return
-			default:
-			}
-			if _, err := l.Propose(withTimeout(t), toyCommand(id, 1)); err != nil {
-				t.Error(err)
-				return
-			}
-			acked.Add(1)
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, nil)
+		l := c.leader()
+		if err := c.others(l)[0].ReadBarrier(withTimeout(t)); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("at a follower: %v", err)
 		}
-	})
-	const readers, each = 64, 20
-	before := l.Stats().ReadRounds
-	var reading sync.WaitGroup
-	for range readers {
-		reading.Go(func() {
-			for range each {
-				least := acked.Load()
-				if err := l.ReadBarrier(withTimeout(t)); err != nil {
+		ended, cancel := context.WithCancel(context.Background())
+		cancel()
+		if err := l.ReadBarrier(ended); !errors.Is(err, context.Canceled) {
+			t.Errorf("with a context that has ended: %v", err)
+		}
+		// A read must see everything that was acknowledged before it began.
+		var acked atomic.Uint64
+		stop := make(chan struct{})
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			for id := range uint64(10_000) { // endless work would stop the clock for ever
+				select {
+				case <-stop:
+					return
+				default:
+				}
+				if _, err := l.Propose(withTimeout(t), toyCommand(id, 1)); err != nil {
 					t.Error(err)
 					return
 				}
-				if total, _ := l.toy.read(); total < least {
-					t.Errorf("read %d, %d were acknowledged", total, least)
-				}
+				acked.Add(1)
 			}
 		})
-	}
-	reading.Wait()
-	close(stop)
-	wg.Wait()
-	if rounds := l.Stats().ReadRounds - before; rounds > readers*each/4 {
-		t.Errorf("%d rounds for %d reads: readers do not share them", rounds, readers*each)
-	}
+		const readers, each = 64, 20
+		before := l.Stats().ReadRounds
+		var reading sync.WaitGroup
+		for range readers {
+			reading.Go(func() {
+				for range each {
+					least := acked.Load()
+					if err := l.ReadBarrier(withTimeout(t)); err != nil {
+						t.Error(err)
+						return
+					}
+					if total, _ := l.toy.read(); total < least {
+						t.Errorf("read %d, %d were acknowledged", total, least)
+					}
+				}
+			})
+		}
+		reading.Wait()
+		close(stop)
+		wg.Wait()
+		if rounds := l.Stats().ReadRounds - before; rounds > readers*each/4 {
+			t.Errorf("%d rounds for %d reads: readers do not share them", rounds, readers*each)
+		}
+	})
 }
 
 // ReadBarrier also works if the log contains only entries that raft does not pass to the state
 // machine.
 func TestReadBarrierWithoutCommands(t *testing.T) {
-	for _, n := range []int{1, 3} {
-		c := newCluster(t, n, nil)
-		if err := c.leader().ReadBarrier(withTimeout(t)); err != nil {
-			t.Errorf("%d nodes: %v", n, err)
+	faketime.Test(t, func(t *testing.T) {
+		for _, n := range []int{1, 3} {
+			c := newFakeCluster(t, n, nil)
+			if err := c.leader().ReadBarrier(withTimeout(t)); err != nil {
+				t.Errorf("%d nodes: %v", n, err)
+			}
 		}
-	}
+	})
 }
 
 // On a leader without a majority, a read fails at the latest when the lease ends.
 func TestReadBarrierWithoutMajority(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.leader()
-	c.net.isolate(l.config.ID, true)
-	if err := l.ReadBarrier(withTimeout(t)); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("ReadBarrier: %v, want ErrNotLeader", err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, nil)
+		l := c.leader()
+		c.net.isolate(l.config.ID, true)
+		if err := l.ReadBarrier(withTimeout(t)); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("ReadBarrier: %v, want ErrNotLeader", err)
+		}
+	})
 }
