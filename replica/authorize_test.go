@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -14,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/dev/faketime"
 	"farm/tasks"
 )
 
@@ -22,10 +24,18 @@ type securedCluster struct {
 	*testCluster
 	secret credential.Token
 	admin  *tasks.Client
+
+	incarnations atomic.Uint64 // number of workers that attach has connected
 }
 
-func startSecured(t *testing.T) *securedCluster {
-	c := &securedCluster{testCluster: newTestCluster(t), secret: credential.NewFounder()}
+// startSecured starts a secured cluster on the real clock.
+func startSecured(t *testing.T) *securedCluster { return startWithSecret(newTestCluster(t)) }
+
+// startFakeSecured starts a secured cluster inside faketime.Test.
+func startFakeSecured(t *testing.T) *securedCluster { return startWithSecret(newFakeCluster(t)) }
+
+func startWithSecret(plain *testCluster) *securedCluster {
+	c := &securedCluster{testCluster: plain, secret: credential.NewFounder()}
 	for i := range c.cfg {
 		c.cfg[i].Token = &c.secret
 	}
@@ -115,38 +125,40 @@ func isPermitted(t *testing.T, role, request string) bool {
 
 // Each role makes each call of the API, at a follower. Each call claims to come from a node.
 func TestEachRoleWithEachCall(t *testing.T) {
-	c := startSecured(t)
-	follower := (c.leader() + 1) % 3
-	for _, role := range []string{"none", "read", "run", "work", "worker", "node", "admin"} {
-		var token *credential.Token
-		if role != "none" {
-			token = c.token(tasks.TokenOptions{Role: tasks.Role(role)})
-		}
-		ch := c.channel(follower, token)
-		operations := (&api.Call{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
-		for i := range operations.Len() {
-			call, name := &api.Call{By: "node:n1"}, string(operations.Get(i).Name())
-			call.ProtoReflect().Mutable(operations.Get(i))
-			var r *api.Reply
-			var err error
-			eventually(t, "an answer", func() bool {
-				r, err = api.NewFarmClient(ch).One(testContext(t), call)
-				return status.Code(err) != codes.Unavailable && r.GetError().GetCode() != api.Code_UNAVAILABLE
-			})
-			if denied := status.Code(err) == codes.Unauthenticated || r.GetError().GetCode() == api.Code_DENIED; denied == isPermitted(t, role, name) {
-				t.Errorf("%s with the role %s: %v, %v", name, role, r, err)
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeSecured(t)
+		follower := (c.leader() + 1) % 3
+		for _, role := range []string{"none", "read", "run", "work", "worker", "node", "admin"} {
+			var token *credential.Token
+			if role != "none" {
+				token = c.token(tasks.TokenOptions{Role: tasks.Role(role)})
 			}
-		}
-		for service, info := range c.nodes[follower].server.GetServiceInfo() {
-			for _, m := range info.Methods {
-				method := "/" + service + "/" + m.Name
-				code := invoke(t, ch, method)
-				if denied := code == codes.Unauthenticated || code == codes.PermissionDenied; denied == isPermitted(t, role, method[strings.LastIndex(method, ".")+1:]) {
-					t.Errorf("%s with the role %s: %v", method, role, code)
+			ch := c.channel(follower, token)
+			operations := (&api.Call{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
+			for i := range operations.Len() {
+				call, name := &api.Call{By: "node:n1"}, string(operations.Get(i).Name())
+				call.ProtoReflect().Mutable(operations.Get(i))
+				var r *api.Reply
+				var err error
+				eventually(t, "an answer", func() bool {
+					r, err = api.NewFarmClient(ch).One(testContext(t), call)
+					return status.Code(err) != codes.Unavailable && r.GetError().GetCode() != api.Code_UNAVAILABLE
+				})
+				if denied := status.Code(err) == codes.Unauthenticated || r.GetError().GetCode() == api.Code_DENIED; denied == isPermitted(t, role, name) {
+					t.Errorf("%s with the role %s: %v, %v", name, role, r, err)
+				}
+			}
+			for service, info := range c.nodes[follower].server.GetServiceInfo() {
+				for _, m := range info.Methods {
+					method := "/" + service + "/" + m.Name
+					code := invoke(t, ch, method)
+					if denied := code == codes.Unauthenticated || code == codes.PermissionDenied; denied == isPermitted(t, role, method[strings.LastIndex(method, ".")+1:]) {
+						t.Errorf("%s with the role %s: %v", method, role, code)
+					}
 				}
 			}
 		}
-	}
+	})
 }
 
 func TestPatternsHideObjects(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/fsm"
+	"farm/internal/dev/faketime"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/security"
 	"farm/scheduler"
@@ -46,66 +47,67 @@ func fetchBackup(t *testing.T, n *Node) (*fsm.BackupHeader, []byte, error) {
 
 // An open farm of level 1 is restored with the same IDs and addresses.
 func TestRestoreInPlace(t *testing.T) {
-	t.Parallel()
-	c, ctx := newTestCluster(t), t.Context()
-	c.cfg[2].HoldLevel(scheduler.FirstLevel)
-	c.startAll()
-	old, err := tasks.Options{NoToken: true}.Dial(ctx, c.cfg[0].Listen)
-	noError(t, err)
-	defer old.Close()
-	var h *fsm.BackupHeader
-	var snapshot []byte
-	for i, n := range c.nodes {
-		noError(t, old.Namespace("a").Set(ctx, "x", i))
-		acknowledged := c.nodes[c.leader()].store.FSM.Applied()
-		eventually(t, "a backup", func() bool { h, snapshot, err = fetchBackup(t, n); return err == nil })
-		if h.Index < acknowledged || h.Level != scheduler.FirstLevel {
-			t.Errorf("%s sent %+v after entry %d", n.store.ID, h, acknowledged)
-		}
-	}
-	noError(t, old.Namespace("a").Set(ctx, "x", 99))
-	c.stop(0)
-	c.stop(1)
-	if _, _, err := fetchBackup(t, c.nodes[2]); err == nil {
-		t.Error("a node without a majority sent a backup")
-	}
-	c.stop(2)
-	survivor := c.cfg[2]
-	for i := range c.cfg {
-		c.cfg[i].Data = t.TempDir()
-	}
-	noError(t, Restore(ctx, h, bytes.NewReader(snapshot), RestoreConfig{Data: c.cfg[0].Data, ID: "n1"}))
-	_, err = Verify(ctx, c.cfg[0].Data)
-	noError(t, err)
-	c.startAll() // n3 still holds level 1, which must not keep it out
-	fresh := dial(t, c.cfg[1].Listen)
-	eventually(t, "three voters with one state", func() bool {
-		v := fresh.call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
-		for _, n := range v.GetNodes() {
-			if !n.Voter || n.Hash == "" || n.Hash != v.Nodes[0].Hash {
-				return false
+	faketime.Test(t, func(t *testing.T) {
+		c, ctx := newFakeCluster(t), t.Context()
+		c.cfg[2].HoldLevel(scheduler.FirstLevel)
+		c.startAll()
+		old, err := tasks.Options{NoToken: true}.Dial(ctx, c.cfg[0].Listen)
+		noError(t, err)
+		defer old.Close()
+		var h *fsm.BackupHeader
+		var snapshot []byte
+		for i, n := range c.nodes {
+			noError(t, old.Namespace("a").Set(ctx, "x", i))
+			acknowledged := c.nodes[c.leader()].store.FSM.Applied()
+			eventually(t, "a backup", func() bool { h, snapshot, err = fetchBackup(t, n); return err == nil })
+			if h.Index < acknowledged || h.Level != scheduler.FirstLevel {
+				t.Errorf("%s sent %+v after entry %d", n.store.ID, h, acknowledged)
 			}
 		}
-		return len(v.GetNodes()) == 3 && v.RestoredFrom == h.Taken && v.Cluster != h.Cluster
-	})
-
-	eventually(t, "the refusal of a client of the original", func() bool {
-		try, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
-		defer cancel()
-		err := old.Namespace("a").Set(try, "x", 100)
-		if err == nil {
-			t.Fatal("a client of the original has changed the new farm")
+		noError(t, old.Namespace("a").Set(ctx, "x", 99))
+		c.stop(0)
+		c.stop(1)
+		if _, _, err := fetchBackup(t, c.nodes[2]); err == nil {
+			t.Error("a node without a majority sent a backup")
 		}
-		return strings.Contains(err.Error(), "belongs to cluster")
+		c.stop(2)
+		survivor := c.cfg[2]
+		for i := range c.cfg {
+			c.cfg[i].Data = t.TempDir()
+		}
+		noError(t, Restore(ctx, h, bytes.NewReader(snapshot), RestoreConfig{Data: c.cfg[0].Data, ID: "n1"}))
+		_, err = Verify(ctx, c.cfg[0].Data)
+		noError(t, err)
+		c.startAll() // n3 still holds level 1, which must not keep it out
+		fresh := dial(t, c.cfg[1].Listen)
+		eventually(t, "three voters with one state", func() bool {
+			v := fresh.call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
+			for _, n := range v.GetNodes() {
+				if !n.Voter || n.Hash == "" || n.Hash != v.Nodes[0].Hash {
+					return false
+				}
+			}
+			return len(v.GetNodes()) == 3 && v.RestoredFrom == h.Taken && v.Cluster != h.Cluster
+		})
+
+		eventually(t, "the refusal of a client of the original", func() bool {
+			try, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+			defer cancel()
+			err := old.Namespace("a").Set(try, "x", 100)
+			if err == nil {
+				t.Fatal("a client of the original has changed the new farm")
+			}
+			return strings.Contains(err.Error(), "belongs to cluster")
+		})
+		noError(t, old.Close())
+		c.stop(2)
+		c.cfg[2] = survivor
+		c.start(2)
+		if _, err := c.nodes[2].members.CheckContact(ctx); err == nil || c.nodes[2].store.Cluster() != h.Cluster {
+			t.Error("a node of the original has contact with the new farm")
+		}
+		eventually(t, "the value of the backup", func() bool { return fresh.get("a", "x") == "2" })
 	})
-	noError(t, old.Close())
-	c.stop(2)
-	c.cfg[2] = survivor
-	c.start(2)
-	if _, err := c.nodes[2].members.CheckContact(ctx); err == nil || c.nodes[2].store.Cluster() != h.Cluster {
-		t.Error("a node of the original has contact with the new farm")
-	}
-	eventually(t, "the value of the backup", func() bool { return fresh.get("a", "x") == "2" })
 }
 
 func TestBackupsOfOneNode(t *testing.T) {

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/dev/faketime"
 	"farm/scheduler"
 )
 
@@ -30,12 +30,7 @@ len(%[1]s)`, name, n)
 
 func partsClient(t testing.TB, addr string) api.PartsClient {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
+	conn := connectTo(t, addr, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)))
 	return api.NewPartsClient(conn)
 }
 
@@ -191,34 +186,36 @@ func readManifest(ctx context.Context, pc api.PartsClient, m *api.Manifest) ([]b
 
 // The node refuses invalid requests for chunks, and accepts repeated ones.
 func TestInvalidChunkRequests(t *testing.T) {
-	n := startNode(t, t.TempDir())
-	pc := partsClient(t, n.API())
-	ctx := testContext(t)
-	if r, err := pc.Offer(ctx, &api.OfferParts{Hashes: []byte("short")}); err != nil || r.Error.GetCode() != api.Code_INVALID {
-		t.Errorf("%v %v", r, err)
-	}
-	if r, err := pc.Offer(ctx, &api.OfferParts{Hashes: make([]byte, (transfer.MaxHashes+1)*chunk.HashBytes)}); err != nil || r.Error.GetCode() != api.Code_LIMIT {
-		t.Errorf("%v %v", r, err)
-	}
-	if r, err := pc.Put(ctx, &api.PutParts{Parts: [][]byte{make([]byte, chunk.MaxBytes+1)}}); err != nil || r.Error.GetCode() != api.Code_LIMIT {
-		t.Errorf("%v %v", r, err)
-	}
-	if r, err := pc.Put(ctx, &api.PutParts{Parts: [][]byte{{}}}); err != nil || r.Error.GetCode() != api.Code_INVALID {
-		t.Errorf("%v %v", r, err)
-	}
-	if r, err := pc.Put(ctx, &api.PutParts{Parts: make([][]byte, transfer.MaxChunks+1)}); err != nil || r.Error.GetCode() != api.Code_LIMIT {
-		t.Errorf("%v %v", r, err)
-	}
-	b := []byte("a part")
-	for range 2 { // the second request changes nothing
-		if r, err := pc.Put(ctx, &api.PutParts{Parts: [][]byte{b}}); err != nil || r.Error != nil {
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		pc := partsClient(t, n.API())
+		ctx := testContext(t)
+		if r, err := pc.Offer(ctx, &api.OfferParts{Hashes: []byte("short")}); err != nil || r.Error.GetCode() != api.Code_INVALID {
 			t.Errorf("%v %v", r, err)
 		}
-	}
-	h := chunk.HashOf(b)
-	if r, err := pc.Get(ctx, &api.GetParts{Hashes: chunk.Hashes([]chunk.Hash{h, {}})}); err != nil || len(r.Parts) != 2 || string(r.Parts[0]) != "a part" || len(r.Parts[1]) != 0 {
-		t.Errorf("%v %v", r, err)
-	}
+		if r, err := pc.Offer(ctx, &api.OfferParts{Hashes: make([]byte, (transfer.MaxHashes+1)*chunk.HashBytes)}); err != nil || r.Error.GetCode() != api.Code_LIMIT {
+			t.Errorf("%v %v", r, err)
+		}
+		if r, err := pc.Put(ctx, &api.PutParts{Parts: [][]byte{make([]byte, chunk.MaxBytes+1)}}); err != nil || r.Error.GetCode() != api.Code_LIMIT {
+			t.Errorf("%v %v", r, err)
+		}
+		if r, err := pc.Put(ctx, &api.PutParts{Parts: [][]byte{{}}}); err != nil || r.Error.GetCode() != api.Code_INVALID {
+			t.Errorf("%v %v", r, err)
+		}
+		if r, err := pc.Put(ctx, &api.PutParts{Parts: make([][]byte, transfer.MaxChunks+1)}); err != nil || r.Error.GetCode() != api.Code_LIMIT {
+			t.Errorf("%v %v", r, err)
+		}
+		b := []byte("a part")
+		for range 2 { // the second request changes nothing
+			if r, err := pc.Put(ctx, &api.PutParts{Parts: [][]byte{b}}); err != nil || r.Error != nil {
+				t.Errorf("%v %v", r, err)
+			}
+		}
+		h := chunk.HashOf(b)
+		if r, err := pc.Get(ctx, &api.GetParts{Hashes: chunk.Hashes([]chunk.Hash{h, {}})}); err != nil || len(r.Parts) != 2 || string(r.Parts[0]) != "a part" || len(r.Parts[1]) != 0 {
+			t.Errorf("%v %v", r, err)
+		}
+	})
 }
 
 // A type is in use if a large variable holds its values in interfaces.

@@ -15,12 +15,13 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/dev/faketime"
 	"farm/internal/net/ports/portstest"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
-// testCluster is a cluster of three nodes in this process, with real sockets and disks.
+// testCluster is a cluster of three nodes in this process, with real disks.
 type testCluster struct {
 	t     testing.TB
 	cfg   []Config
@@ -30,9 +31,13 @@ type testCluster struct {
 // freeAddr returns an address on which nothing listens, and reserves it until the test ends.
 func freeAddr(t testing.TB) string {
 	t.Helper()
+	if network := faketime.Network(); network != nil {
+		return network.FreeAddr()
+	}
 	return portstest.Reserve(t, 1)[0]
 }
 
+// startCluster starts a cluster on the real clock.
 func startCluster(t testing.TB) *testCluster {
 	t.Helper()
 	c := newTestCluster(t)
@@ -40,8 +45,34 @@ func startCluster(t testing.TB) *testCluster {
 	return c
 }
 
-// newTestCluster configures a cluster but does not start its nodes.
+// startFakeCluster starts a cluster inside faketime.Test.
+func startFakeCluster(t testing.TB) *testCluster {
+	t.Helper()
+	c := newFakeCluster(t)
+	c.startAll()
+	return c
+}
+
+// newTestCluster configures a cluster for the real clock, with real sockets and with workers.
 func newTestCluster(t testing.TB) *testCluster {
+	t.Helper()
+	faketime.Forbid(t)
+	return configureCluster(t)
+}
+
+// newFakeCluster configures a cluster inside faketime.Test. Its nodes have no workers, because their
+// child processes would stop the clock.
+func newFakeCluster(t testing.TB) *testCluster {
+	t.Helper()
+	faketime.Require(t)
+	c := configureCluster(t)
+	for i := range c.cfg {
+		c.cfg[i].NoWork = true
+	}
+	return c
+}
+
+func configureCluster(t testing.TB) *testCluster {
 	t.Helper()
 	c := &testCluster{t: t, nodes: make([]*Node, 3)}
 	dir := t.TempDir()
@@ -116,6 +147,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
+// This test uses real sockets, unlike most others without cells.
 func TestAnyNodeTakesAnyCall(t *testing.T) {
 	c := startCluster(t)
 	for i, n := range c.nodes {
@@ -135,164 +167,194 @@ func TestAnyNodeTakesAnyCall(t *testing.T) {
 }
 
 func TestReplicasHaveOneHash(t *testing.T) {
-	c := startCluster(t)
-	cl := dial(t, c.nodes[0].API())
-	for i := range 50 {
-		cl.set(fmt.Sprint("s", i), fmt.Sprint("c", i%7), "x", fmt.Sprint(i))
-	}
-	var v *api.Status
-	eventually(t, "equal hashes", func() bool {
-		v = cl.call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
-		return len(v.Nodes) == 3 && v.Nodes[0].Hash != "" && v.Nodes[0].Hash == v.Nodes[1].Hash && v.Nodes[1].Hash == v.Nodes[2].Hash &&
-			v.Nodes[0].Applied == v.Nodes[2].Applied && v.Nodes[0].LogHash == v.Nodes[2].LogHash
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		cl := dial(t, c.nodes[0].API())
+		for i := range 50 {
+			cl.set(fmt.Sprint("s", i), fmt.Sprint("c", i%7), "x", fmt.Sprint(i))
+		}
+		var v *api.Status
+		eventually(t, "equal hashes", func() bool {
+			v = cl.call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
+			return len(v.Nodes) == 3 && v.Nodes[0].Hash != "" && v.Nodes[0].Hash == v.Nodes[1].Hash && v.Nodes[1].Hash == v.Nodes[2].Hash &&
+				v.Nodes[0].Applied == v.Nodes[2].Applied && v.Nodes[0].LogHash == v.Nodes[2].LogHash
+		})
+		if v.Leader == "" || v.Term == 0 {
+			t.Fatalf("no leader in %v", v)
+		}
 	})
-	if v.Leader == "" || v.Term == 0 {
-		t.Fatalf("no leader in %v", v)
-	}
 }
 
 // The leader stops while calls are in progress. The follower that received the calls keeps
 // them, and the next leader answers them.
 func TestCallsOutliveTheLeader(t *testing.T) {
-	c := startCluster(t)
-	l := c.leader()
-	other := (l + 1) % 3
-	cl := dial(t, c.nodes[other].API())
-	const calls = 100
-	failed := make(chan string, calls)
-	var stopped sync.WaitGroup
-	defer stopped.Wait()
-	for i := range calls {
-		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-			defer cancel()
-			r, err := cl.One(ctx, &api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: fmt.Sprint("s", i), Namespace: fmt.Sprint("c", i), Key: "x", Json: []byte("1")}}})
-			if err == nil && r.Error == nil {
-				failed <- ""
-				return
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		l := c.leader()
+		other := (l + 1) % 3
+		cl := dial(t, c.nodes[other].API())
+		const calls = 100
+		failed := make(chan string, calls)
+		var stopped sync.WaitGroup
+		defer stopped.Wait()
+		for i := range calls {
+			go func() {
+				ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+				defer cancel()
+				r, err := cl.One(ctx, &api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: fmt.Sprint("s", i), Namespace: fmt.Sprint("c", i), Key: "x", Json: []byte("1")}}})
+				if err == nil && r.Error == nil {
+					failed <- ""
+					return
+				}
+				failed <- fmt.Sprint(i, err, r)
+			}()
+			if i == calls/2 {
+				stopped.Go(func() { c.stop(l) })
 			}
-			failed <- fmt.Sprint(i, err, r)
-		}()
-		if i == calls/2 {
-			stopped.Go(func() { c.stop(l) })
 		}
-	}
-	for range calls {
-		if f := <-failed; f != "" {
-			t.Error(f)
+		for range calls {
+			if f := <-failed; f != "" {
+				t.Error(f)
+			}
 		}
-	}
-	eventually(t, "a new leader", func() bool { return c.nodes[other].store.Leads() || c.nodes[(l+2)%3].store.Leads() })
-	// A follower may need the next leader to learn about the last committed entries.
-	eventually(t, "every call is in the state", func() (all bool) {
-		c.nodes[other].store.FSM.View(func(s *scheduler.State) { all = len(s.Namespaces("", 1000)) == calls })
-		return all
+		eventually(t, "a new leader", func() bool { return c.nodes[other].store.Leads() || c.nodes[(l+2)%3].store.Leads() })
+		// A follower may need the next leader to learn about the last committed entries.
+		eventually(t, "every call is in the state", func() (all bool) {
+			c.nodes[other].store.FSM.View(func(s *scheduler.State) { all = len(s.Namespaces("", 1000)) == calls })
+			return all
+		})
 	})
 }
 
 func TestRestartedNodeCatchesUp(t *testing.T) {
-	c := startCluster(t)
-	follower := (c.leader() + 1) % 3
-	c.stop(follower)
-	cl := dial(t, c.nodes[c.leader()].API())
-	for i := range 20 {
-		cl.set(fmt.Sprint("s", i), "c0", "x", fmt.Sprint(i))
-	}
-	c.start(follower)
-	eventually(t, "equal hashes", func() bool {
-		v := cl.call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
-		return v.Nodes[0].Hash != "" && v.Nodes[0].Hash == v.Nodes[1].Hash && v.Nodes[1].Hash == v.Nodes[2].Hash
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		follower := (c.leader() + 1) % 3
+		c.stop(follower)
+		leader := c.nodes[c.leader()]
+		cl := dial(t, leader.API())
+		const writes = 20
+		for i := range writes {
+			if r := cl.set(fmt.Sprint("s", i), "c0", fmt.Sprint("x", i), fmt.Sprint(i)); r.Error != nil || r.GetTask().GetState() != "succeeded" {
+				t.Fatalf("write %d while a node is down: %v", i, r)
+			}
+		}
+		written := leader.store.FSM.Applied()
+		c.start(follower)
+		if t.Failed() {
+			t.FailNow()
+		}
+		noError(t, c.nodes[follower].store.FSM.WaitApplied(testContext(t), written))
+		restarted := dial(t, c.nodes[follower].API())
+		for i := range writes { // a stale read comes from the node's own state
+			r := restarted.call(&api.Call{Stale: true, Op: &api.Call_Get{Get: &api.GetKey{Namespace: "c0", Key: fmt.Sprint("x", i)}}})
+			if string(r.GetVariable().GetJson()) != fmt.Sprint(i) {
+				t.Errorf("x%d at the restarted node: %v", i, r)
+			}
+		}
+		eventually(t, "equal hashes", func() bool {
+			v := cl.call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
+			return v.Nodes[0].Hash != "" && v.Nodes[0].Hash == v.Nodes[1].Hash && v.Nodes[1].Hash == v.Nodes[2].Hash
+		})
 	})
 }
 
 func TestNewNodeJoins(t *testing.T) {
-	c := startCluster(t)
-	cl := dial(t, c.nodes[0].API())
-	cl.set("s", "c0", "x", "7")
-	n, err := Start(testContext(t), Config{ID: "n4", Data: t.TempDir(), Join: []string{c.cfg[1].Listen}, Slots: 1, Logger: testLogger(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stopNode(t, n)
-	if got := dial(t, n.API()).get("c0", "x"); got != "7" {
-		t.Fatalf("through the new node x is %s", got)
-	}
-	v := cl.call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
-	if len(v.Nodes) != 4 {
-		t.Fatalf("%d nodes after one joined three", len(v.Nodes))
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		cl := dial(t, c.nodes[0].API())
+		cl.set("s", "c0", "x", "7")
+		n, err := Start(testContext(t), Config{ID: "n4", Data: t.TempDir(), Join: []string{c.cfg[1].Listen}, NoWork: true, Logger: testLogger(t)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stopNode(t, n)
+		if got := dial(t, n.API()).get("c0", "x"); got != "7" {
+			t.Fatalf("through the new node x is %s", got)
+		}
+		v := cl.call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
+		if len(v.Nodes) != 4 {
+			t.Fatalf("%d nodes after one joined three", len(v.Nodes))
+		}
+	})
 }
 
 // Nodes with the same state find no difference between their marks.
 func TestEqualNodesAgree(t *testing.T) {
-	c := startCluster(t)
-	cl := dial(t, c.nodes[0].API())
-	for i := range 200 { // enough log entries for a mark
-		cl.set(fmt.Sprint("s", i), "c0", "x", fmt.Sprint(i))
-	}
-	eventually(t, "marks on all nodes", func() bool {
-		return len(c.nodes[0].store.FSM.Marks()) > 0 && len(c.nodes[1].store.FSM.Marks()) > 0 && len(c.nodes[2].store.FSM.Marks()) > 0
-	})
-	for _, n := range c.nodes {
-		if err := n.members.CompareMarks(t.Context()); err != nil {
-			t.Fatalf("%s: %v", n.ID(), err)
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		cl := dial(t, c.nodes[0].API())
+		for i := range 200 { // enough log entries for a mark
+			cl.set(fmt.Sprint("s", i), "c0", "x", fmt.Sprint(i))
 		}
-	}
+		eventually(t, "marks on all nodes", func() bool {
+			return len(c.nodes[0].store.FSM.Marks()) > 0 && len(c.nodes[1].store.FSM.Marks()) > 0 && len(c.nodes[2].store.FSM.Marks()) > 0
+		})
+		for _, n := range c.nodes {
+			if err := n.members.CompareMarks(t.Context()); err != nil {
+				t.Fatalf("%s: %v", n.ID(), err)
+			}
+		}
+	})
 }
 
 // A node refuses calls for another cluster. Such calls arrive when a farm reuses a port of
 // another farm.
 func TestCallForAnotherCluster(t *testing.T) {
-	n := startNode(t, t.TempDir())
-	c := dial(t, n.API())
-	ctx := metadata.AppendToOutgoingContext(testContext(t), api.ClusterKey, "c-of-others")
-	if _, err := c.One(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}); status.Code(err) != codes.FailedPrecondition {
-		t.Errorf("a call for another cluster: %v", err)
-	}
-	g, err := c.Do(ctx)
-	if err == nil {
-		_, err = g.Recv()
-	}
-	if status.Code(err) != codes.FailedPrecondition {
-		t.Errorf("a stream for another cluster: %v", err)
-	}
-	other := peers.NewPool(func() string { return "c-of-others" }, (*credential.Token)(nil).Handshake)
-	defer other.Close()
-	if _, err := other.Info(testContext(t), n.API(), false); status.Code(err) != codes.FailedPrecondition {
-		t.Errorf("a peer of another cluster: %v", err)
-	}
-	fresh := peers.NewPool(func() string { return "" }, (*credential.Token)(nil).Handshake)
-	defer fresh.Close()
-	if i, err := fresh.Info(testContext(t), n.API(), false); err != nil || i.Cluster != n.store.Cluster() || i.Instance != n.store.Instance {
-		t.Errorf("a node without a cluster asks: %v, %v", i, err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		c := dial(t, n.API())
+		ctx := metadata.AppendToOutgoingContext(testContext(t), api.ClusterKey, "c-of-others")
+		if _, err := c.One(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}); status.Code(err) != codes.FailedPrecondition {
+			t.Errorf("a call for another cluster: %v", err)
+		}
+		g, err := c.Do(ctx)
+		if err == nil {
+			_, err = g.Recv()
+		}
+		if status.Code(err) != codes.FailedPrecondition {
+			t.Errorf("a stream for another cluster: %v", err)
+		}
+		other := peers.NewPool(func() string { return "c-of-others" }, (*credential.Token)(nil).Handshake)
+		defer other.Close()
+		if _, err := other.Info(testContext(t), n.API(), false); status.Code(err) != codes.FailedPrecondition {
+			t.Errorf("a peer of another cluster: %v", err)
+		}
+		fresh := peers.NewPool(func() string { return "" }, (*credential.Token)(nil).Handshake)
+		defer fresh.Close()
+		if i, err := fresh.Info(testContext(t), n.API(), false); err != nil || i.Cluster != n.store.Cluster() || i.Instance != n.store.Instance {
+			t.Errorf("a node without a cluster asks: %v, %v", i, err)
+		}
+	})
 }
 
 // The data folders of early versions contain no instance. The node then creates one, and
 // announces its new address to the cluster.
 func TestFolderWithoutInstance(t *testing.T) {
-	c := startCluster(t)
-	at := (c.leader() + 1) % 3
-	c.stop(at)
-	path := filepath.Join(c.cfg[at].Data, "node.json")
-	if err := os.WriteFile(path, []byte(`{"format":1,"id":"`+c.cfg[at].ID+`"}`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c.start(at)
-	n := c.nodes[at]
-	if n == nil || n.store.Instance == "" {
-		t.Fatal("no instance")
-	}
-	leader := c.nodes[c.leader()]
-	eventually(t, "the new address in the configuration", func() bool {
-		for _, s := range leader.store.Raft.Servers() {
-			if s.ID == n.store.ID && s.Address == n.store.Raft.Address() {
-				return true
-			}
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		at := (c.leader() + 1) % 3
+		c.stop(at)
+		path := filepath.Join(c.cfg[at].Data, "node.json")
+		if err := os.WriteFile(path, []byte(`{"format":1,"id":"`+c.cfg[at].ID+`"}`), 0o600); err != nil {
+			t.Fatal(err)
 		}
-		return false
+		c.start(at)
+		n := c.nodes[at]
+		if n == nil || n.store.Instance == "" {
+			t.Fatal("no instance")
+		}
+		leader := c.nodes[c.leader()]
+		eventually(t, "the new address in the configuration", func() bool {
+			for _, s := range leader.store.Raft.Servers() {
+				if s.ID == n.store.ID && s.Address == n.store.Raft.Address() {
+					return true
+				}
+			}
+			return false
+		})
+		if r := dial(t, n.API()).set("s", "c0", "x", "1"); r.Error != nil {
+			t.Errorf("a set through it: %v", r.Error)
+		}
 	})
-	if r := dial(t, n.API()).set("s", "c0", "x", "1"); r.Error != nil {
-		t.Errorf("a set through it: %v", r.Error)
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
 	"farm/internal/work/kinds"
 	"farm/replica/internal/store"
 )
@@ -163,46 +164,47 @@ func TestEveryFieldOfCalls(t *testing.T) {
 
 // A report with an extreme value in any field leaves the worker's stream open and its task readable.
 func TestEveryFieldOfReports(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, t.TempDir())
-	c := dial(t, n.API())
-	stream, err := n.router.DialLeader(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	last := "the hello"
-	check := func(err error) {
-		t.Helper()
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		c := dial(t, n.API())
+		stream, err := n.router.DialLeader(t.Context())
 		if err != nil {
-			t.Fatalf("%s broke the stream: %.300v", last, err)
+			t.Fatal(err)
 		}
-	}
-	check(stream.Send(&api.FromWorker{Hello: &api.Hello{Worker: "w", Incarnation: 1, Slots: 1000, Has: []string{kinds.HandlerPrefix + "h"}}}))
-	assign := func(id string) {
-		c.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: id, Work: &api.Work{Handler: "h", Input: []byte("1")}}}})
-		for assigned := false; !assigned; {
-			m, err := stream.Recv()
-			check(err)
-			assigned = slices.ContainsFunc(m.Instructions, func(i *api.Instruction) bool { return i.GetAssign().GetTask() == id })
+		last := "the hello"
+		check := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatalf("%s broke the stream: %.300v", last, err)
+			}
 		}
-	}
-	valid := &api.Complete{Task: "NEW", Attempt: 1, Ending: api.Ending_SUCCESS, Outcome: &api.Outcome{Value: []byte("1")},
-		Submits: []*api.Submit{{Work: &api.Work{Handler: "other", Input: []byte("1")}}}}
-	count := 0
-	assign("t0")
-	for name, m := range variants(valid.ProtoReflect()) {
-		id, report := fmt.Sprint("t", count), m.Interface().(*api.Complete)
-		if report.Task == "NEW" {
-			report.Task = id
+		check(stream.Send(&api.FromWorker{Hello: &api.Hello{Worker: "w", Incarnation: 1, Slots: 1000, Has: []string{kinds.HandlerPrefix + "h"}}}))
+		assign := func(id string) {
+			c.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: id, Work: &api.Work{Handler: "h", Input: []byte("1")}}}})
+			for assigned := false; !assigned; {
+				m, err := stream.Recv()
+				check(err)
+				assigned = slices.ContainsFunc(m.Instructions, func(i *api.Instruction) bool { return i.GetAssign().GetTask() == id })
+			}
 		}
-		count, last = count+1, name
-		check(stream.Send(&api.FromWorker{Completes: []*api.Complete{report}}))
-		assign(fmt.Sprint("t", count))
-		if report.Task == id && report.Attempt == 1 {
-			eventually(t, "the end of the attempt after "+name, func() bool {
-				task := c.call(&api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id}}}).GetTask()
-				return task != nil && (task.State != "running" || task.Attempt > 1)
-			})
+		valid := &api.Complete{Task: "NEW", Attempt: 1, Ending: api.Ending_SUCCESS, Outcome: &api.Outcome{Value: []byte("1")},
+			Submits: []*api.Submit{{Work: &api.Work{Handler: "other", Input: []byte("1")}}}}
+		count := 0
+		assign("t0")
+		for name, m := range variants(valid.ProtoReflect()) {
+			id, report := fmt.Sprint("t", count), m.Interface().(*api.Complete)
+			if report.Task == "NEW" {
+				report.Task = id
+			}
+			count, last = count+1, name
+			check(stream.Send(&api.FromWorker{Completes: []*api.Complete{report}}))
+			assign(fmt.Sprint("t", count))
+			if report.Task == id && report.Attempt == 1 {
+				eventually(t, "the end of the attempt after "+name, func() bool {
+					task := c.call(&api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id}}}).GetTask()
+					return task != nil && (task.State != "running" || task.Attempt > 1)
+				})
+			}
 		}
-	}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
 	"farm/replica/consensus"
 	"farm/scheduler"
 )
@@ -13,57 +14,61 @@ import (
 // down, because it may return with the same build. After it restarts with a newer build, the
 // level rises.
 func TestLevelWaitsForEveryMember(t *testing.T) {
-	c := newTestCluster(t)
-	const old = 2
-	c.cfg[old].level = scheduler.FirstLevel
-	c.startAll()
-	leader := c.nodes[c.leader()]
-	ctx := testContext(t)
-	check := func(when string) {
-		t.Helper()
-		leader.members.RaiseLevel(ctx)
-		if leader.store.Level() != scheduler.FirstLevel {
-			t.Fatalf("the level is %d %s", leader.store.Level(), when)
-		}
-	}
-	if c.leader() == old {
-		if err := leader.store.Raft.Transfer(ctx); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, "another leader", func() bool { return c.leader() != old })
-		leader = c.nodes[c.leader()]
-	}
-	check("with a node that supports no more")
-	v := dial(t, leader.API()).call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
-	for _, n := range v.Nodes {
-		if want := map[bool]uint64{true: scheduler.FirstLevel, false: scheduler.NewestLevel}[n.Id == c.cfg[old].ID]; n.Level != want {
-			t.Errorf("the status shows level %d for %s, not %d", n.Level, n.Id, want)
-		}
-	}
-	c.stop(old)
-	check("while that node is down")
-	c.cfg[old].level = 0
-	c.start(old)
-	eventually(t, "a higher level on all nodes", func() bool {
-		for _, n := range c.nodes {
-			if n.store.Level() != scheduler.NewestLevel {
-				return false
+	faketime.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t)
+		const old = 2
+		c.cfg[old].level = scheduler.FirstLevel
+		c.startAll()
+		leader := c.nodes[c.leader()]
+		ctx := testContext(t)
+		check := func(when string) {
+			t.Helper()
+			leader.members.RaiseLevel(ctx)
+			if leader.store.Level() != scheduler.FirstLevel {
+				t.Fatalf("the level is %d %s", leader.store.Level(), when)
 			}
 		}
-		return true
+		if c.leader() == old {
+			if err := leader.store.Raft.Transfer(ctx); err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, "another leader", func() bool { return c.leader() != old })
+			leader = c.nodes[c.leader()]
+		}
+		check("with a node that supports no more")
+		v := dial(t, leader.API()).call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
+		for _, n := range v.Nodes {
+			if want := map[bool]uint64{true: scheduler.FirstLevel, false: scheduler.NewestLevel}[n.Id == c.cfg[old].ID]; n.Level != want {
+				t.Errorf("the status shows level %d for %s, not %d", n.Level, n.Id, want)
+			}
+		}
+		c.stop(old)
+		check("while that node is down")
+		c.cfg[old].level = 0
+		c.start(old)
+		eventually(t, "a higher level on all nodes", func() bool {
+			for _, n := range c.nodes {
+				if n.store.Level() != scheduler.NewestLevel {
+					return false
+				}
+			}
+			return true
+		})
 	})
 }
 
 func TestOlderNodeCannotJoin(t *testing.T) {
-	c := startCluster(t)
-	leader := c.nodes[c.leader()]
-	eventually(t, "a higher level", func() bool { return leader.store.Level() == scheduler.NewestLevel })
-	address := consensus.JoinAddress(freeAddr(t), freeAddr(t), "older")
-	r, err := leader.members.Join(testContext(t), &api.JoinRequest{Id: "n9", Address: address})
-	if err != nil || r.GetError().GetCode() != api.Code_CONFLICT || !strings.Contains(r.Error.Message, "older version of farm") {
-		t.Errorf("joining: %v, %v", r, err)
-	}
-	if c.member("n9") != nil {
-		t.Error("the older node is a member")
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		leader := c.nodes[c.leader()]
+		eventually(t, "a higher level", func() bool { return leader.store.Level() == scheduler.NewestLevel })
+		address := consensus.JoinAddress(freeAddr(t), freeAddr(t), "older")
+		r, err := leader.members.Join(testContext(t), &api.JoinRequest{Id: "n9", Address: address})
+		if err != nil || r.GetError().GetCode() != api.Code_CONFLICT || !strings.Contains(r.Error.Message, "older version of farm") {
+			t.Errorf("joining: %v, %v", r, err)
+		}
+		if c.member("n9") != nil {
+			t.Error("the older node is a member")
+		}
+	})
 }

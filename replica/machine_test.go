@@ -3,9 +3,9 @@ package replica
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -14,6 +14,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/credential"
+	"farm/internal/dev/faketime"
 	"farm/internal/leaderstream/uplink"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
@@ -21,9 +22,10 @@ import (
 	"farm/worker"
 )
 
-// startWithoutWork starts a secured farm of one node, which runs no tasks.
-func startWithoutWork(t *testing.T) *securedCluster {
-	c := &securedCluster{testCluster: newTestCluster(t), secret: credential.NewFounder()}
+// startWithoutWork starts the first node of a cluster as a secured farm of one node, which runs no tasks.
+func startWithoutWork(plain *testCluster) *securedCluster {
+	t := plain.t
+	c := &securedCluster{testCluster: plain, secret: credential.NewFounder()}
 	cfg := &c.cfg[0]
 	cfg.Token, cfg.NoWork, cfg.Join, cfg.BootstrapExpect = &c.secret, true, cfg.Join[:1], 1
 	c.start(0)
@@ -43,7 +45,7 @@ func (c *securedCluster) link(name string, token *credential.Token, level uint64
 // The tests of transactions and large values also pass if the only worker has a token with patterns.
 func TestMachineRunsEveryCell(t *testing.T) {
 	t.Parallel()
-	c := startWithoutWork(t)
+	c := startWithoutWork(newTestCluster(t))
 	link := c.link("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker, Queues: []string{"default"}}), scheduler.NewestLevel)
 	always := func() bool { return true }
 	w, err := worker.New(worker.Setup{ID: "m", Slots: 2, Dial: link.Dial, Parts: link, LargeResults: always, Messages: always, Logger: testLogger(t),
@@ -88,14 +90,18 @@ func testLargePast(x teller) {
 	}
 }
 
+// echoPause is the pause of a worker that answers each echo of the leader. Without one, the fake clock would stop.
+const echoPause = 10 * time.Millisecond
+
 // attach opens the stream of a worker that runs nothing, and sends heartbeats until the test ends.
 func (c *securedCluster) attach(name string, token *credential.Token, level uint64) error {
 	s, err := c.link(name, token, level).Dial(c.t.Context())
 	c.must(err)
-	c.must(s.Send(&api.FromWorker{Hello: &api.Hello{Worker: name, Incarnation: rand.Uint64(), Slots: 1, Echo: true}}))
+	c.must(s.Send(&api.FromWorker{Hello: &api.Hello{Worker: name, Incarnation: c.incarnations.Add(1), Slots: 1, Echo: true}}))
 	_, err = s.Recv()
 	go func(err error) {
 		for err == nil && s.Send(&api.FromWorker{}) == nil {
+			time.Sleep(echoPause)
 			_, err = s.Recv()
 		}
 	}(err)
@@ -103,60 +109,62 @@ func (c *securedCluster) attach(name string, token *credential.Token, level uint
 }
 
 func TestMachineGetsOnlyWhatItsTasksNeed(t *testing.T) {
-	t.Parallel()
-	c, ctx := startWithoutWork(t), testContext(t)
-	leader, hashes := c.nodes[0], map[string][]byte{}
-	for _, name := range []string{"own", "foreign"} {
-		c.must(c.admin.Namespace(name).Set(ctx, "text", strings.Repeat(name, 1e6)))
-		leader.store.FSM.View(func(s *scheduler.State) {
-			s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {
-				if it.Manifest != nil {
-					hashes[name] = chunk.Hashes(it.Manifest.Chunks[:1])
-				}
+	faketime.Test(t, func(t *testing.T) {
+		c, ctx := startWithoutWork(newFakeCluster(t)), testContext(t)
+		leader, hashes := c.nodes[0], map[string][]byte{}
+		for _, name := range []string{"own", "foreign"} {
+			c.must(c.admin.Namespace(name).Set(ctx, "text", strings.Repeat(name, 1e6)))
+			leader.store.FSM.View(func(s *scheduler.State) {
+				s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {
+					if it.Manifest != nil {
+						hashes[name] = chunk.Hashes(it.Manifest.Chunks[:1])
+					}
+				})
 			})
-		})
-	}
-	token, other := c.token(tasks.TokenOptions{Name: "mine", Role: tasks.RoleWorker}), c.token(tasks.TokenOptions{Role: tasks.RoleWorker})
-	c.must(c.attach("m", token, scheduler.NewestLevel))
-	// transfer reports whether a token gets the chunk of a namespace in the name of worker m.
-	transfer := func(token *credential.Token, namespace string, want codes.Code) bool {
-		t.Helper()
-		parts, ctx := api.NewPartsClient(c.channel(0, token)), metadata.AppendToOutgoingContext(ctx, api.WorkerKey, "m")
-		found, getErr := parts.Get(ctx, &api.GetParts{Hashes: hashes[namespace]})
-		_, offerErr := parts.Offer(ctx, &api.OfferParts{Hashes: hashes[namespace]})
-		_, putErr := parts.Put(ctx, &api.PutParts{Parts: [][]byte{{1}}})
-		if status.Code(getErr) != want || status.Code(offerErr) != want || status.Code(putErr) != want {
-			t.Errorf("want %v: %v", want, errors.Join(getErr, offerErr, putErr))
 		}
-		return len(found.GetParts()) == 1 && len(found.Parts[0]) > 0
-	}
-	transfer(token, "own", codes.PermissionDenied)
-	_, err := c.admin.Submit(ctx, tasks.Task{ID: "t", Namespace: "own", Source: "len(text)"})
-	c.must(err)
-	if !transfer(token, "own", codes.OK) || transfer(token, "foreign", codes.OK) {
-		t.Error("the worker does not get exactly the chunks of its task")
-	}
-	transfer(other, "own", codes.PermissionDenied)
+		token, other := c.token(tasks.TokenOptions{Name: "mine", Role: tasks.RoleWorker}), c.token(tasks.TokenOptions{Role: tasks.RoleWorker})
+		c.must(c.attach("m", token, scheduler.NewestLevel))
+		// transfer reports whether a token gets the chunk of a namespace in the name of worker m.
+		transfer := func(token *credential.Token, namespace string, want codes.Code) bool {
+			t.Helper()
+			parts, ctx := api.NewPartsClient(c.channel(0, token)), metadata.AppendToOutgoingContext(ctx, api.WorkerKey, "m")
+			found, getErr := parts.Get(ctx, &api.GetParts{Hashes: hashes[namespace]})
+			_, offerErr := parts.Offer(ctx, &api.OfferParts{Hashes: hashes[namespace]})
+			_, putErr := parts.Put(ctx, &api.PutParts{Parts: [][]byte{{1}}})
+			if status.Code(getErr) != want || status.Code(offerErr) != want || status.Code(putErr) != want {
+				t.Errorf("want %v: %v", want, errors.Join(getErr, offerErr, putErr))
+			}
+			return len(found.GetParts()) == 1 && len(found.Parts[0]) > 0
+		}
+		transfer(token, "own", codes.PermissionDenied)
+		_, err := c.admin.Submit(ctx, tasks.Task{ID: "t", Namespace: "own", Source: "len(text)"})
+		c.must(err)
+		if !transfer(token, "own", codes.OK) || transfer(token, "foreign", codes.OK) {
+			t.Error("the worker does not get exactly the chunks of its task")
+		}
+		transfer(other, "own", codes.PermissionDenied)
 
-	for name, level := range map[string]uint64{"m": scheduler.NewestLevel, "n1": scheduler.NewestLevel, "old": scheduler.WorkerMachines - 1, "absurd": 1 << 40} {
-		if err := c.attach(name, other, level); status.Code(err) != codes.PermissionDenied {
-			t.Errorf("worker %s of another token: %v", name, err)
+		for name, level := range map[string]uint64{"m": scheduler.NewestLevel, "n1": scheduler.NewestLevel, "old": scheduler.WorkerMachines - 1, "absurd": 1 << 40} {
+			if err := c.attach(name, other, level); status.Code(err) != codes.PermissionDenied {
+				t.Errorf("worker %s of another token: %v", name, err)
+			}
 		}
-	}
-	_, err = c.admin.RemoveToken(ctx, "mine")
-	c.must(err)
-	eventually(t, "the leader forgets the session", func() bool { return len(leader.dispatch.Attached()) == 0 })
+		_, err = c.admin.RemoveToken(ctx, "mine")
+		c.must(err)
+		eventually(t, "the leader forgets the session", func() bool { return len(leader.dispatch.Attached()) == 0 })
+	})
 }
 
 func TestOlderMachineGetsNoNewerWork(t *testing.T) {
-	t.Parallel()
-	c := startWithoutWork(t)
-	token, admin := c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), client{t, api.NewFarmClient(c.channel(0, &c.secret))}
-	const next = scheduler.NewestLevel + 1
-	admin.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "t", Needs: []string{kinds.LevelCapability(next)}, Work: &api.Work{Source: "1"}}}})
-	c.must(c.attach("older", token, next-1))
-	c.must(c.attach("newer", token, next+1))
-	if info, err := c.admin.Get(testContext(t), "t"); err != nil || info.Worker != "newer" {
-		t.Errorf("%+v, %v", info, err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := startWithoutWork(newFakeCluster(t))
+		token, admin := c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), client{t, api.NewFarmClient(c.channel(0, &c.secret))}
+		const next = scheduler.NewestLevel + 1
+		admin.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "t", Needs: []string{kinds.LevelCapability(next)}, Work: &api.Work{Source: "1"}}}})
+		c.must(c.attach("older", token, next-1))
+		c.must(c.attach("newer", token, next+1))
+		if info, err := c.admin.Get(testContext(t), "t"); err != nil || info.Worker != "newer" {
+			t.Errorf("%+v, %v", info, err)
+		}
+	})
 }

@@ -6,20 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	"farm/api"
+	"farm/internal/dev/faketime"
 	"farm/internal/net/pace"
 )
 
 // attachMany opens the streams of workers that send nothing after their Hello.
 func attachMany(ctx context.Context, t *testing.T, n *Node, count int, prefix string) (list []api.Workers_AttachClient) {
-	c, err := grpc.NewClient(n.API(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
+	c := connectTo(t, n.API())
 	for i := range count {
 		s, err := api.NewWorkersClient(c).Attach(ctx)
 		if err == nil {
@@ -34,27 +28,28 @@ func attachMany(ctx context.Context, t *testing.T, n *Node, count int, prefix st
 }
 
 func TestManyWorkersSlowTheSignsOfLife(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, t.TempDir())
-	members := func() *api.Status {
-		return dial(t, n.API()).call(&api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{Members: true}}}).GetStatus()
-	}
-	next := func(s api.Workers_AttachClient) *api.Instruction {
-		m, err := s.Recv()
-		if err != nil {
-			t.Fatal(err)
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		members := func() *api.Status {
+			return dial(t, n.API()).call(&api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{Members: true}}}).GetStatus()
 		}
-		return m.Instructions[0]
-	}
-	first := attachMany(testContext(t), t, n, 1, "first")[0]
-	if w, s := next(first).GetWelcome(), members(); w.GetBeat() != int64(BeatTime) || s.AskAfter != int64(time.Second) {
-		t.Errorf("with few workers: %v, %v", w, s)
-	}
-	attachMany(testContext(t), t, n, pace.Few+50, "further")
-	if p := next(first).GetPace(); p.GetBeat() != int64(2*BeatTime) || p.GetLease() != int64(2*LeaseTime) {
-		t.Errorf("with many workers: %v", p)
-	}
-	if s := members(); s.AskAfter != int64(2*time.Second) || len(s.Workers) > 0 || len(s.Nodes) != 1 || s.Leader != n.ID() || s.Cluster == "" {
-		t.Errorf("the members: %v", s)
-	}
+		next := func(s api.Workers_AttachClient) *api.Instruction {
+			m, err := s.Recv()
+			if err != nil {
+				t.Fatal(err)
+			}
+			return m.Instructions[0]
+		}
+		first := attachMany(testContext(t), t, n, 1, "first")[0]
+		if w, s := next(first).GetWelcome(), members(); w.GetBeat() != int64(BeatTime) || s.AskAfter != int64(time.Second) {
+			t.Errorf("with few workers: %v, %v", w, s)
+		}
+		attachMany(testContext(t), t, n, pace.Few+50, "further")
+		if p := next(first).GetPace(); p.GetBeat() != int64(2*BeatTime) || p.GetLease() != int64(2*LeaseTime) {
+			t.Errorf("with many workers: %v", p)
+		}
+		if s := members(); s.AskAfter != int64(2*time.Second) || len(s.Workers) > 0 || len(s.Nodes) != 1 || s.Leader != n.ID() || s.Cluster == "" {
+			t.Errorf("the members: %v", s)
+		}
+	})
 }

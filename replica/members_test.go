@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
 	"farm/replica/consensus"
 	"farm/scheduler"
 )
@@ -24,84 +25,91 @@ func (c *testCluster) member(id string) *consensus.Server {
 // A new member that has not caught up must not count for the majority. So one of the three
 // other nodes can still fail.
 func TestJoinedNodeIsNotNeededYet(t *testing.T) {
-	c := startCluster(t)
-	leader := c.nodes[c.leader()]
-	nobody := consensus.JoinAddress(freeAddr(t), freeAddr(t), "nobody")
-	ctx := testContext(t)
-	if r, err := leader.members.Join(ctx, &api.JoinRequest{Id: "n9", Address: nobody, Level: scheduler.NewestLevel}); err != nil || r.Error != nil {
-		t.Fatal(r, err)
-	}
-	dead := (c.leader() + 1) % 3
-	c.stop(dead)
-	if r := dial(t, leader.API()).set("s", "c0", "x", "1"); r.Error != nil {
-		t.Fatalf("a set while one of three is down and one has not caught up: %v", r.Error)
-	}
-	if s := c.member("n9"); s == nil || s.Voter {
-		t.Errorf("a node that never answered is %+v", s)
-	}
-	other := c.cfg[3-dead-c.leader()].ID
-	r, err := leader.members.Remove(ctx, &api.RemoveRequest{Id: other})
-	if err != nil || r.GetError().GetCode() != api.Code_CONFLICT {
-		t.Errorf("removing %s, without which there is no majority: %v, %v", other, r, err)
-	}
-	for _, id := range []string{"n9", c.cfg[dead].ID} {
-		if r, err := leader.members.Remove(ctx, &api.RemoveRequest{Id: id}); err != nil || r.Error != nil {
-			t.Errorf("removing %s: %v, %v", id, r, err)
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		leader := c.nodes[c.leader()]
+		nobody := consensus.JoinAddress(freeAddr(t), freeAddr(t), "nobody")
+		ctx := testContext(t)
+		if r, err := leader.members.Join(ctx, &api.JoinRequest{Id: "n9", Address: nobody, Level: scheduler.NewestLevel}); err != nil || r.Error != nil {
+			t.Fatal(r, err)
 		}
-	}
-	if r := dial(t, leader.API()).set("s2", "c0", "x", "2"); r.Error != nil {
-		t.Errorf("a set of the two that are left: %v", r.Error)
-	}
+		dead := (c.leader() + 1) % 3
+		c.stop(dead)
+		if r := dial(t, leader.API()).set("s", "c0", "x", "1"); r.Error != nil {
+			t.Fatalf("a set while one of three is down and one has not caught up: %v", r.Error)
+		}
+		if s := c.member("n9"); s == nil || s.Voter {
+			t.Errorf("a node that never answered is %+v", s)
+		}
+		other := c.cfg[3-dead-c.leader()].ID
+		r, err := leader.members.Remove(ctx, &api.RemoveRequest{Id: other})
+		if err != nil || r.GetError().GetCode() != api.Code_CONFLICT {
+			t.Errorf("removing %s, without which there is no majority: %v, %v", other, r, err)
+		}
+		for _, id := range []string{"n9", c.cfg[dead].ID} {
+			if r, err := leader.members.Remove(ctx, &api.RemoveRequest{Id: id}); err != nil || r.Error != nil {
+				t.Errorf("removing %s: %v, %v", id, r, err)
+			}
+		}
+		if r := dial(t, leader.API()).set("s2", "c0", "x", "2"); r.Error != nil {
+			t.Errorf("a set of the two that are left: %v", r.Error)
+		}
+	})
 }
 
 // A node asks for the record of its start until it gets one, even if it has been removed meanwhile.
 func TestRecordOfAStartAddsNoMember(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, t.TempDir())
-	q := &api.JoinRequest{Id: "n9", Address: consensus.JoinAddress(freeAddr(t), freeAddr(t), "removed"), Cluster: n.store.Cluster(),
-		Level: scheduler.NewestLevel, Start: &api.NodeStart{Number: 2}}
-	r, err := n.members.Join(testContext(t), q)
-	if servers := n.store.Raft.Servers(); err != nil || r.GetError().GetCode() != api.Code_NOT_FOUND || len(servers) != 1 {
-		t.Errorf("%v, %v; the members are %v", r, err, servers)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		q := &api.JoinRequest{Id: "n9", Address: consensus.JoinAddress(freeAddr(t), freeAddr(t), "removed"), Cluster: n.store.Cluster(),
+			Level: scheduler.NewestLevel, Start: &api.NodeStart{Number: 2}}
+		r, err := n.members.Join(testContext(t), q)
+		if servers := n.store.Raft.Servers(); err != nil || r.GetError().GetCode() != api.Code_NOT_FOUND || len(servers) != 1 {
+			t.Errorf("%v, %v; the members are %v", r, err, servers)
+		}
+	})
 }
 
 func TestJoinedNodeVotesWhenCaughtUp(t *testing.T) {
-	c := startCluster(t)
-	cl := dial(t, c.nodes[0].API())
-	if r := cl.set("s", "c0", "x", "1"); r.Error != nil {
-		t.Fatal(r.Error)
-	}
-	dir := filepath.Join(t.TempDir(), "n4")
-	c.cfg = append(c.cfg, Config{ID: "n4", Data: dir, Listen: freeAddr(t), Raft: freeAddr(t), Join: []string{c.cfg[0].Listen}, Slots: 2, Logger: testLogger(t)})
-	c.nodes = append(c.nodes, nil)
-	c.start(3)
-	eventually(t, "n4 votes", func() bool { s := c.member("n4"); return s != nil && s.Voter })
-	if got := dial(t, c.nodes[3].API()).get("c0", "x"); got != "1" {
-		t.Errorf("x read through it is %s", got)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		cl := dial(t, c.nodes[0].API())
+		if r := cl.set("s", "c0", "x", "1"); r.Error != nil {
+			t.Fatal(r.Error)
+		}
+		dir := filepath.Join(t.TempDir(), "n4")
+		c.cfg = append(c.cfg, Config{ID: "n4", Data: dir, Listen: freeAddr(t), Raft: freeAddr(t), Join: []string{c.cfg[0].Listen}, NoWork: true, Logger: testLogger(t)})
+		c.nodes = append(c.nodes, nil)
+		c.start(3)
+		eventually(t, "n4 votes", func() bool { s := c.member("n4"); return s != nil && s.Voter })
+		if got := dial(t, c.nodes[3].API()).get("c0", "x"); got != "1" {
+			t.Errorf("x read through it is %s", got)
+		}
+	})
 }
 
 // A node that lost its data folder has also lost its votes and acknowledged entries. It returns
 // as a new member, which votes only after it has caught up.
 func TestEmptyFolderDoesNotVote(t *testing.T) {
-	c := startCluster(t)
-	at := (c.leader() + 1) % 3
-	id := c.cfg[at].ID
-	c.stop(at)
-	before := c.member(id)
-	if err := os.RemoveAll(c.cfg[at].Data); err != nil {
-		t.Fatal(err)
-	}
-	leader := c.nodes[c.leader()]
-	raft, addr, _ := consensus.SplitAddress(before.Address)
-	fresh := consensus.JoinAddress(raft, addr, "fresh")
-	if r, err := leader.members.Join(testContext(t), &api.JoinRequest{Id: id, Address: fresh, Level: scheduler.NewestLevel}); err != nil || r.Error != nil {
-		t.Fatal(r, err)
-	}
-	if s := c.member(id); s == nil || s.Voter || s.Address != fresh {
-		t.Errorf("a node with an empty folder is %+v", s)
-	}
-	c.start(at)
-	eventually(t, id+" votes again", func() bool { s := c.member(id); return s != nil && s.Voter })
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		at := (c.leader() + 1) % 3
+		id := c.cfg[at].ID
+		c.stop(at)
+		before := c.member(id)
+		if err := os.RemoveAll(c.cfg[at].Data); err != nil {
+			t.Fatal(err)
+		}
+		leader := c.nodes[c.leader()]
+		raft, addr, _ := consensus.SplitAddress(before.Address)
+		fresh := consensus.JoinAddress(raft, addr, "fresh")
+		if r, err := leader.members.Join(testContext(t), &api.JoinRequest{Id: id, Address: fresh, Level: scheduler.NewestLevel}); err != nil || r.Error != nil {
+			t.Fatal(r, err)
+		}
+		if s := c.member(id); s == nil || s.Voter || s.Address != fresh {
+			t.Errorf("a node with an empty folder is %+v", s)
+		}
+		c.start(at)
+		eventually(t, id+" votes again", func() bool { s := c.member(id); return s != nil && s.Voter })
+	})
 }

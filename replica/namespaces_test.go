@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
 	"farm/scheduler"
 )
 
@@ -154,18 +155,20 @@ func TestForkAndImport(t *testing.T) {
 // The node refuses to export a namespace beyond the size limit of one answer, but can still
 // describe it.
 func TestTooLargeToExport(t *testing.T) {
-	n := startNode(t, t.TempDir())
-	c := dial(t, n.API())
-	big := `"` + string(bytes.Repeat([]byte("x"), 200_000)) + `"`
-	for i := range MaxStoredBytes/200_000 + 1 {
-		if r := c.set(fmt.Sprint("s", i), "a", fmt.Sprint("v", i), big); r.Error != nil {
-			t.Fatal(r.Error)
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		c := dial(t, n.API())
+		big := `"` + string(bytes.Repeat([]byte("x"), 200_000)) + `"`
+		for i := range MaxStoredBytes/200_000 + 1 {
+			if r := c.set(fmt.Sprint("s", i), "a", fmt.Sprint("v", i), big); r.Error != nil {
+				t.Fatal(r.Error)
+			}
 		}
-	}
-	if r := c.call(&api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: "a", Items: true}}}); r.GetError().GetCode() != api.Code_LIMIT {
-		t.Errorf("items: %v", r.GetError())
-	}
-	if r := c.call(&api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: "a"}}}); len(r.GetNamespace().GetVariables()) == 0 {
-		t.Errorf("description: %v", r.GetError())
-	}
+		if r := c.call(&api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: "a", Items: true}}}); r.GetError().GetCode() != api.Code_LIMIT {
+			t.Errorf("items: %v", r.GetError())
+		}
+		if r := c.call(&api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: "a"}}}); len(r.GetNamespace().GetVariables()) == 0 {
+			t.Errorf("description: %v", r.GetError())
+		}
+	})
 }

@@ -16,6 +16,8 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/dev/faketime"
+	"farm/internal/net/hosts"
 	"farm/worker"
 )
 
@@ -34,10 +36,24 @@ func testContext(t testing.TB) context.Context {
 	return ctx
 }
 
-// startNode starts a cluster of one node.
+// startNode starts a cluster of one node on the real clock.
 func startNode(t testing.TB, dir string) *Node {
 	t.Helper()
-	n, err := Start(testContext(t), Config{Data: dir, Logger: testLogger(t), Slots: 2})
+	faketime.Forbid(t)
+	return startConfigured(t, Config{Data: dir, Logger: testLogger(t), Slots: 2})
+}
+
+// startFakeNode starts a cluster of one node inside faketime.Test. The node has no worker.
+func startFakeNode(t testing.TB, dir string) *Node {
+	t.Helper()
+	faketime.Require(t)
+	return startConfigured(t, Config{Data: dir, Logger: testLogger(t), NoWork: true})
+}
+
+// startConfigured starts a node that stops when the test ends.
+func startConfigured(t testing.TB, cfg Config) *Node {
+	t.Helper()
+	n, err := Start(testContext(t), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,12 +77,19 @@ type client struct {
 
 func dial(t testing.TB, addr string) client {
 	t.Helper()
-	c, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	return client{t, api.NewFarmClient(connectTo(t, addr))}
+}
+
+// connectTo returns a plain connection that closes when the test ends. It works on both clocks.
+func connectTo(t testing.TB, addr string, options ...grpc.DialOption) *grpc.ClientConn {
+	t.Helper()
+	options = append(options, grpc.WithContextDialer(hosts.Dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	c, err := grpc.NewClient("passthrough:///"+addr, options...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	return client{t, api.NewFarmClient(c)}
+	return c
 }
 
 func (c client) call(x *api.Call) *api.Reply {
@@ -130,17 +153,19 @@ func TestVariablesSurviveRestart(t *testing.T) {
 }
 
 func TestRepeatedSetIsOneChange(t *testing.T) {
-	n := startNode(t, t.TempDir())
-	c := dial(t, n.API())
-	for range 3 {
-		if r := c.set("s1", "c0", "a", "1"); r.Error != nil {
-			t.Fatal(r.Error)
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		c := dial(t, n.API())
+		for range 3 {
+			if r := c.set("s1", "c0", "a", "1"); r.Error != nil {
+				t.Fatal(r.Error)
+			}
 		}
-	}
-	r := c.call(&api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: "c0"}}})
-	if v := r.GetNamespace().GetVersion(); v != 1 {
-		t.Fatalf("version %d after one set repeated three times, want 1", v)
-	}
+		r := c.call(&api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: "c0"}}})
+		if v := r.GetNamespace().GetVersion(); v != 1 {
+			t.Fatalf("version %d after one set repeated three times, want 1", v)
+		}
+	})
 }
 
 func TestConcurrentIncrements(t *testing.T) {
@@ -169,73 +194,85 @@ func TestConcurrentIncrements(t *testing.T) {
 }
 
 func TestDataFolderInUse(t *testing.T) {
-	dir := t.TempDir()
-	startNode(t, dir)
-	if _, err := Start(testContext(t), Config{Data: dir}); !errors.Is(err, ErrDataInUse) {
-		t.Fatalf("a second node on the folder: %v", err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		startFakeNode(t, dir)
+		if _, err := Start(testContext(t), Config{Data: dir}); !errors.Is(err, ErrDataInUse) {
+			t.Fatalf("a second node on the folder: %v", err)
+		}
+	})
 }
 
 func TestContradictingID(t *testing.T) {
-	dir := t.TempDir()
-	n := startNode(t, dir)
-	stopNode(t, n)
-	if _, err := Start(testContext(t), Config{Data: dir, ID: "other"}); !errors.Is(err, ErrNodeID) {
-		t.Fatalf("another id: %v", err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startFakeNode(t, dir)
+		stopNode(t, n)
+		if _, err := Start(testContext(t), Config{Data: dir, ID: "other"}); !errors.Is(err, ErrNodeID) {
+			t.Fatalf("another id: %v", err)
+		}
+	})
 }
 
 func TestNewerFolder(t *testing.T) {
-	dir := t.TempDir()
-	n := startNode(t, dir)
-	stopNode(t, n)
-	if err := os.WriteFile(filepath.Join(dir, "node.json"), []byte(`{"format":2,"id":"`+n.ID()+`"}`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Start(testContext(t), Config{Data: dir}); !errors.Is(err, ErrNewerFormat) {
-		t.Fatalf("a folder of a newer farm: %v", err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startFakeNode(t, dir)
+		stopNode(t, n)
+		if err := os.WriteFile(filepath.Join(dir, "node.json"), []byte(`{"format":2,"id":"`+n.ID()+`"}`), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Start(testContext(t), Config{Data: dir}); !errors.Is(err, ErrNewerFormat) {
+			t.Fatalf("a folder of a newer farm: %v", err)
+		}
+	})
 }
 
 func TestOtherLogStore(t *testing.T) {
-	dir := t.TempDir()
-	n := startNode(t, dir)
-	stopNode(t, n)
-	if _, err := Start(testContext(t), Config{Data: dir, LogStore: "boltdb"}); !errors.Is(err, ErrConfig) {
-		t.Fatalf("another log store: %v", err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startFakeNode(t, dir)
+		stopNode(t, n)
+		if _, err := Start(testContext(t), Config{Data: dir, LogStore: "boltdb"}); !errors.Is(err, ErrConfig) {
+			t.Fatalf("another log store: %v", err)
+		}
+	})
 }
 
 // The node refuses requests beyond a limit with the code LIMIT, and stores nothing of them.
 func TestRequestsBeyondLimits(t *testing.T) {
-	n := startNode(t, t.TempDir())
-	c := dial(t, n.API())
-	big := strings.Repeat("x", 2<<20)
-	for name, x := range map[string]*api.Call{
-		"value":  {Op: &api.Call_Set{Set: &api.SetKey{Id: "a", Namespace: "c0", Key: "x", Parts: &api.Manifest{Size: MaxSetBytes + 1, Hashes: make([]byte, chunk.HashBytes)}}}},
-		"source": {Op: &api.Call_Submit{Submit: &api.Submit{Id: "b", Work: &api.Work{Source: big}}}},
-		"list":   {Op: &api.Call_ListTasks{ListTasks: &api.ListTasks{Limit: MaxListed + 1}}},
-	} {
-		if r := c.call(x); r.Error.GetCode() != api.Code_LIMIT {
-			t.Errorf("%s: %.300v", name, r)
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		c := dial(t, n.API())
+		big := strings.Repeat("x", 2<<20)
+		for name, x := range map[string]*api.Call{
+			"value":  {Op: &api.Call_Set{Set: &api.SetKey{Id: "a", Namespace: "c0", Key: "x", Parts: &api.Manifest{Size: MaxSetBytes + 1, Hashes: make([]byte, chunk.HashBytes)}}}},
+			"source": {Op: &api.Call_Submit{Submit: &api.Submit{Id: "b", Work: &api.Work{Source: big}}}},
+			"list":   {Op: &api.Call_ListTasks{ListTasks: &api.ListTasks{Limit: MaxListed + 1}}},
+		} {
+			if r := c.call(x); r.Error.GetCode() != api.Code_LIMIT {
+				t.Errorf("%s: %.300v", name, r)
+			}
 		}
-	}
-	if r := c.call(&api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{}}}); len(r.GetNamespaces().GetNamespaces()) != 0 {
-		t.Errorf("something was kept: %v", r)
-	}
+		if r := c.call(&api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{}}}); len(r.GetNamespaces().GetNamespaces()) != 0 {
+			t.Errorf("something was kept: %v", r)
+		}
+	})
 }
 
 func TestBadNames(t *testing.T) {
-	n := startNode(t, t.TempDir())
-	c := dial(t, n.API())
-	for _, ns := range []string{"a/b", "a\nb", ".", "-x", strings.Repeat("n", 129), "ü"} {
-		if r := c.set("id", ns, "x", "1"); r.Error.GetCode() != api.Code_INVALID {
-			t.Errorf("namespace %q: %v", ns, r)
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		c := dial(t, n.API())
+		for _, ns := range []string{"a/b", "a\nb", ".", "-x", strings.Repeat("n", 129), "ü"} {
+			if r := c.set("id", ns, "x", "1"); r.Error.GetCode() != api.Code_INVALID {
+				t.Errorf("namespace %q: %v", ns, r)
+			}
 		}
-	}
-	for _, key := range []string{"", "a b", "1a", "func", "a.b"} {
-		if r := c.set("id", "c0", key, "1"); r.Error.GetCode() != api.Code_INVALID {
-			t.Errorf("key %q: %v", key, r)
+		for _, key := range []string{"", "a b", "1a", "func", "a.b"} {
+			if r := c.set("id", "c0", key, "1"); r.Error.GetCode() != api.Code_INVALID {
+				t.Errorf("key %q: %v", key, r)
+			}
 		}
-	}
+	})
 }

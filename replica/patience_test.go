@@ -10,16 +10,16 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
 	"farm/internal/net/slowlink/slowlinktest"
 	"farm/scheduler"
 	"farm/tasks"
 	"farm/worker"
 )
 
-// patientFarm is one node with a client. Workers reach it through a cable.
+// patientFarm is one node without a worker, and a client. Workers reach it through a cable.
 type patientFarm struct {
 	*tasks.Client
 	t     *testing.T
@@ -31,8 +31,7 @@ type patientFarm struct {
 
 // startPatientFarm starts a farm. With advertise, clients move to the cable too.
 func startPatientFarm(t *testing.T, advertise bool) *patientFarm {
-	t.Parallel()
-	f := &patientFarm{t: t, ctx: testContext(t), cfg: Config{Data: t.TempDir(), Listen: freeAddr(t), Raft: freeAddr(t), Slots: 1, Logger: testLogger(t)}}
+	f := &patientFarm{t: t, ctx: testContext(t), cfg: Config{Data: t.TempDir(), Listen: freeAddr(t), Raft: freeAddr(t), NoWork: true, Logger: testLogger(t)}}
 	f.cable = slowlinktest.NewCable(t, f.cfg.Listen)
 	if advertise {
 		f.cfg.Advertise = f.cable.Addr
@@ -71,9 +70,8 @@ var remote = map[string]string{"remote": "1"}
 
 // startCellWorker starts a worker for cells that is no node. Closing the result ends its connection for good.
 func (f *patientFarm) startCellWorker() *grpc.ClientConn {
-	conn, err := grpc.NewClient(f.cable.Addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	f.must(err)
-	f.t.Cleanup(func() { conn.Close() })
+	faketime.Forbid(f.t)
+	conn := connectTo(f.t, f.cable.Addr)
 	w, err := worker.New(worker.Setup{ID: "far", Incarnation: 1, Slots: 2, Has: []string{"label:remote=1"}, Logger: testLogger(f.t), Limits: worker.Limits{DrainTimeout: time.Millisecond},
 		Dial: func(ctx context.Context) (worker.Stream, error) {
 			conn.ResetConnectBackoff()
@@ -109,6 +107,7 @@ func awaited(i *tasks.Info) bool {
 }
 
 func TestLongCellOutlastsNetworkAndNodes(t *testing.T) {
+	t.Parallel()
 	f := startPatientFarm(t, false)
 	f.startCellWorker()
 	f.submit(tasks.Task{ID: "long", Namespace: "n", Labels: remote, Source: `import "time"; time.Sleep(16 * time.Second); n := 1`})
@@ -139,6 +138,7 @@ func TestLongCellOutlastsNetworkAndNodes(t *testing.T) {
 }
 
 func TestClosedConnectionEndsLongCell(t *testing.T) {
+	t.Parallel()
 	f := startPatientFarm(t, false)
 	conn := f.startCellWorker()
 	f.submit(tasks.Task{ID: "long", Labels: remote, Source: `import "time"; time.Sleep(time.Hour)`})
@@ -151,28 +151,30 @@ func TestClosedConnectionEndsLongCell(t *testing.T) {
 }
 
 func TestPatientHandlerEndsBeforeNextAttempt(t *testing.T) {
-	f := startPatientFarm(t, true)
-	ended := make(chan error, 1)
-	mux := tasks.NewMux()
-	tasks.HandleFunc(mux, "h", func(ctx context.Context, _ int) error {
-		<-ctx.Done()
-		select {
-		case ended <- context.Cause(ctx):
-		default:
+	faketime.Test(t, func(t *testing.T) {
+		f := startPatientFarm(t, true)
+		ended := make(chan error, 1)
+		mux := tasks.NewMux()
+		tasks.HandleFunc(mux, "h", func(ctx context.Context, _ int) error {
+			<-ctx.Done()
+			select {
+			case ended <- context.Cause(ctx):
+			default:
+			}
+			return ctx.Err()
+		})
+		f.background(func(ctx context.Context) error {
+			return f.Serve(ctx, mux, tasks.WorkerOptions{Patience: time.Hour, DrainTimeout: time.Millisecond, Logger: testLogger(t)})
+		})
+		f.submit(tasks.Task{ID: "long", Handler: "h", Input: []byte("0")})
+		f.awaitAge("long", 2*LeaseTime)
+		f.cable.Cut()
+		eventually(t, "the task is queued again", func() (queued bool) {
+			f.node.store.FSM.View(func(s *scheduler.State) { queued = s.Task("long").State == scheduler.Queued })
+			return queued
+		})
+		if len(ended) == 0 || !errors.Is(<-ended, tasks.ErrLost) {
+			t.Error("the context of the handler has not ended with ErrLost")
 		}
-		return ctx.Err()
 	})
-	f.background(func(ctx context.Context) error {
-		return f.Serve(ctx, mux, tasks.WorkerOptions{Patience: time.Hour, DrainTimeout: time.Millisecond, Logger: testLogger(t)})
-	})
-	f.submit(tasks.Task{ID: "long", Handler: "h", Input: []byte("0")})
-	f.awaitAge("long", 2*LeaseTime)
-	f.cable.Cut()
-	eventually(t, "the task is queued again", func() (queued bool) {
-		f.node.store.FSM.View(func(s *scheduler.State) { queued = s.Task("long").State == scheduler.Queued })
-		return queued
-	})
-	if len(ended) == 0 || !errors.Is(<-ended, tasks.ErrLost) {
-		t.Error("the context of the handler has not ended with ErrLost")
-	}
 }

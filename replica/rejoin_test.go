@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
 	"farm/replica/consensus"
 )
 
@@ -65,74 +66,77 @@ func wantRefused(t *testing.T, cfg Config, want error, parts ...string) {
 
 // All nodes move to other machines. They keep their data folders and get new addresses.
 func TestAllNodesMove(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t)
-	if r := dial(t, c.nodes[0].API()).set("s", "c0", "x", "42"); r.Error != nil {
-		t.Fatal(r.Error)
-	}
-	var join []string
-	for i := range c.nodes {
-		c.stop(i)
-		join = append(join, freeAddr(t))
-	}
-	var wg sync.WaitGroup
-	for i := range c.nodes {
-		c.cfg[i].Listen, c.cfg[i].Raft, c.cfg[i].Join = join[i], freeAddr(t), join
-		wg.Go(func() { c.start(i) })
-	}
-	wg.Wait()
-	if t.Failed() {
-		t.FailNow()
-	}
-	if got := dial(t, join[0]).get("c0", "x"); got != "42" {
-		t.Errorf("x is %s", got)
-	}
-	eventually(t, "the new addresses in the configuration", func() bool {
-		for _, n := range c.nodes {
-			if !c.nodes[c.leader()].members.IsConfigured(consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}) {
-				return false
-			}
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		if r := dial(t, c.nodes[0].API()).set("s", "c0", "x", "42"); r.Error != nil {
+			t.Fatal(r.Error)
 		}
-		return true
+		var join []string
+		for i := range c.nodes {
+			c.stop(i)
+			join = append(join, freeAddr(t))
+		}
+		var wg sync.WaitGroup
+		for i := range c.nodes {
+			c.cfg[i].Listen, c.cfg[i].Raft, c.cfg[i].Join = join[i], freeAddr(t), join
+			wg.Go(func() { c.start(i) })
+		}
+		wg.Wait()
+		if t.Failed() {
+			t.FailNow()
+		}
+		if got := dial(t, join[0]).get("c0", "x"); got != "42" {
+			t.Errorf("x is %s", got)
+		}
+		eventually(t, "the new addresses in the configuration", func() bool {
+			for _, n := range c.nodes {
+				if !c.nodes[c.leader()].members.IsConfigured(consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}) {
+					return false
+				}
+			}
+			return true
+		})
 	})
 }
 
 func TestRemovedNodesStop(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t)
-	at := c.leader()
-	down, up := (at+1)%3, (at+2)%3
-	c.stop(down)
-	leader := c.nodes[at]
-	remove := func(id string) {
-		t.Helper()
-		if r, err := leader.members.Remove(testContext(t), &api.RemoveRequest{Id: id}); err != nil || r.Error != nil {
-			t.Fatal(r, err)
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		at := c.leader()
+		down, up := (at+1)%3, (at+2)%3
+		c.stop(down)
+		leader := c.nodes[at]
+		remove := func(id string) {
+			t.Helper()
+			if r, err := leader.members.Remove(testContext(t), &api.RemoveRequest{Id: id}); err != nil || r.Error != nil {
+				t.Fatal(r, err)
+			}
 		}
-	}
-	remove(c.cfg[down].ID)
-	wantRefused(t, c.cfg[down], ErrRemoved, c.cfg[down].ID, leader.ID(), leader.API())
-	remove(c.cfg[up].ID)
-	select {
-	case <-c.nodes[up].Done():
-		if err := c.nodes[up].Err(); !errors.Is(err, ErrRemoved) {
-			t.Errorf("a node that is removed while it runs ends with %v", err)
+		remove(c.cfg[down].ID)
+		wantRefused(t, c.cfg[down], ErrRemoved, c.cfg[down].ID, leader.ID(), leader.API())
+		remove(c.cfg[up].ID)
+		select {
+		case <-c.nodes[up].Done():
+			if err := c.nodes[up].Err(); !errors.Is(err, ErrRemoved) {
+				t.Errorf("a node that is removed while it runs ends with %v", err)
+			}
+			c.nodes[up] = nil
+		case <-time.After(30 * time.Second):
+			t.Error("a node that was removed goes on")
 		}
-		c.nodes[up] = nil
-	case <-time.After(30 * time.Second):
-		t.Error("a node that was removed goes on")
-	}
+	})
 }
 
 // A node has the data folder of one farm, but --join leads to another.
 func TestJoinLeadsToAnotherFarm(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, t.TempDir())
-	dir := t.TempDir()
-	lone := startNode(t, dir)
-	id, cluster := lone.ID(), lone.store.Cluster()
-	stopNode(t, lone)
-	wantRefused(t, Config{Data: dir, Join: []string{n.API()}, Slots: 1}, ErrJoin, dir, id, cluster, n.API(), n.store.Cluster())
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		dir := t.TempDir()
+		lone := startFakeNode(t, dir)
+		id, cluster := lone.ID(), lone.store.Cluster()
+		stopNode(t, lone)
+		wantRefused(t, Config{Data: dir, Join: []string{n.API()}, NoWork: true}, ErrJoin, dir, id, cluster, n.API(), n.store.Cluster())
+	})
 }
 
 func copyFolder(t *testing.T, from string) string {
@@ -145,27 +149,26 @@ func copyFolder(t *testing.T, from string) string {
 }
 
 func TestCopiedFolder(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t)
-	at := (c.leader() + 1) % 3
-	c.awaitRecordedStart(at)
-	c.stop(at)
-	cfg := c.cfg[at]
-	cfg.Data, cfg.Listen, cfg.Raft = copyFolder(t, cfg.Data), freeAddr(t), freeAddr(t)
-	c.start(at)
-	eventually(t, "the node takes part again", func() bool { done, _ := c.nodes[at].members.CheckContact(testContext(t)); return done })
-	c.awaitRecordedStart(at)
-	wantRefused(t, cfg, ErrOutdated, cfg.ID, cfg.Data, c.cfg[at].Listen)
-	if r := dial(t, c.nodes[at].API()).set("s", "c0", "x", "1"); r.Error != nil {
-		t.Errorf("a set through the original: %v", r.Error)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		at := (c.leader() + 1) % 3
+		c.awaitRecordedStart(at)
+		c.stop(at)
+		cfg := c.cfg[at]
+		cfg.Data, cfg.Listen, cfg.Raft = copyFolder(t, cfg.Data), freeAddr(t), freeAddr(t)
+		c.start(at)
+		eventually(t, "the node takes part again", func() bool { done, _ := c.nodes[at].members.CheckContact(testContext(t)); return done })
+		c.awaitRecordedStart(at)
+		wantRefused(t, cfg, ErrOutdated, cfg.ID, cfg.Data, c.cfg[at].Listen)
+		if r := dial(t, c.nodes[at].API()).set("s", "c0", "x", "1"); r.Error != nil {
+			t.Errorf("a set through the original: %v", r.Error)
+		}
+	})
 }
 
 // A node that waits logs the reason.
 func TestWaitingNodesSayWhy(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, t.TempDir())
-	nobody := freeAddr(t)
+	const member, memberRaft, nobody = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3" // on the network in memory
 	for name, c := range map[string]struct {
 		change func(*Config)
 		want   []string
@@ -176,39 +179,42 @@ func TestWaitingNodesSayWhy(t *testing.T) {
 			[]string{"not a member of a farm", "1 of the 3 nodes", nobody, "refused"},
 		},
 		"raft is not reached": {
-			func(c *Config) { c.Join, c.AdvertiseRaft = []string{n.API()}, nobody },
-			[]string{"does not reach this node", nobody, n.RaftAddr(), "--advertise-raft"},
+			func(c *Config) { c.Join, c.AdvertiseRaft = []string{member}, nobody },
+			[]string{"does not reach this node", nobody, memberRaft, "--advertise-raft"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			var log messages
-			cfg := Config{Data: t.TempDir(), Slots: 1, Logger: log.logger()}
-			c.change(&cfg)
-			ctx, cancel := context.WithCancel(testContext(t))
-			ended := make(chan error, 1)
-			go func() {
-				_, err := Start(ctx, cfg)
-				ended <- err
-			}()
-			eventually(t, strings.Join(c.want, ", "), func() bool { return log.has(c.want...) })
-			cancel()
-			if err := <-ended; !errors.Is(err, ErrJoin) {
-				t.Errorf("it ended with %v", err)
-			}
+			faketime.Test(t, func(t *testing.T) {
+				startConfigured(t, Config{Data: t.TempDir(), Listen: member, Raft: memberRaft, NoWork: true, Logger: testLogger(t)})
+				var log messages
+				cfg := Config{Data: t.TempDir(), NoWork: true, Logger: log.logger()}
+				c.change(&cfg)
+				ctx, cancel := context.WithCancel(testContext(t))
+				ended := make(chan error, 1)
+				go func() {
+					_, err := Start(ctx, cfg)
+					ended <- err
+				}()
+				eventually(t, strings.Join(c.want, ", "), func() bool { return log.has(c.want...) })
+				cancel()
+				if err := <-ended; !errors.Is(err, ErrJoin) {
+					t.Errorf("it ended with %v", err)
+				}
+			})
 		})
 	}
 }
 
 // The advertised API address does not lead to the node.
 func TestWrongAdvertisedAddress(t *testing.T) {
-	t.Parallel()
-	var log messages
-	nobody := freeAddr(t)
-	n, err := Start(testContext(t), Config{Data: t.TempDir(), Slots: 1, Advertise: nobody, Logger: log.logger()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stopNode(t, n)
-	eventually(t, "a warning", func() bool { return log.has("--advertise", nobody, "refused") })
+	faketime.Test(t, func(t *testing.T) {
+		var log messages
+		nobody := freeAddr(t)
+		n, err := Start(testContext(t), Config{Data: t.TempDir(), NoWork: true, Advertise: nobody, Logger: log.logger()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stopNode(t, n)
+		eventually(t, "a warning", func() bool { return log.has("--advertise", nobody, "refused") })
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/faketime"
 	"farm/internal/net/slowlink/slowlinktest"
 	"farm/tasks"
 )
@@ -17,11 +18,7 @@ import (
 func dialSlowly(t *testing.T, rate int) *tasks.Client {
 	t.Helper()
 	address := freeAddr(t)
-	n, err := Start(testContext(t), Config{Data: t.TempDir(), Listen: address, Advertise: slowlinktest.Proxy(t, address, rate), Slots: 1, Logger: testLogger(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stopNode(t, n) })
+	n := startConfigured(t, Config{Data: t.TempDir(), Listen: address, Advertise: slowlinktest.Proxy(t, address, rate), NoWork: true, Logger: testLogger(t)})
 	c, err := tasks.Options{Timeout: 10 * time.Second}.Dial(testContext(t), n.API())
 	if err != nil {
 		t.Fatal(err)
@@ -32,38 +29,40 @@ func dialSlowly(t *testing.T, rate int) *tasks.Client {
 
 // The value travels in chunks, and needs longer than a node may be silent.
 func TestSlowLinkCarriesVariable(t *testing.T) {
-	t.Parallel()
-	ns := dialSlowly(t, 400<<10).Namespace("slow")
-	value := make([]byte, 1600<<10)
-	for i := range value {
-		value[i] = 'a' + rand.N[byte](26)
-	}
-	if err := ns.Set(testContext(t), "x", string(value)); err != nil {
-		t.Fatal(err)
-	}
-	var got string
-	if err := ns.Get(testContext(t), "x", &got); err != nil || !slices.Equal([]byte(got), value) {
-		t.Errorf("%d bytes, %v", len(got), err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		ns := dialSlowly(t, 400<<10).Namespace("slow")
+		value, rnd := make([]byte, 1600<<10), rand.New(rand.NewPCG(1, 2))
+		for i := range value {
+			value[i] = 'a' + byte(rnd.IntN(26))
+		}
+		if err := ns.Set(testContext(t), "x", string(value)); err != nil {
+			t.Fatal(err)
+		}
+		var got string
+		if err := ns.Get(testContext(t), "x", &got); err != nil || !slices.Equal([]byte(got), value) {
+			t.Errorf("%d bytes, %v", len(got), err)
+		}
+	})
 }
 
 // Submission, assignment, report and answer each need longer than a lease.
 func TestSlowLinkCarriesTask(t *testing.T) {
-	t.Parallel()
-	c := dialSlowly(t, 128<<10)
-	mux := tasks.NewMux()
-	tasks.Handle(mux, "echo", func(_ context.Context, s string) (string, error) { return s, nil })
-	ctx, cancel := context.WithCancel(testContext(t))
-	var serving sync.WaitGroup
-	defer serving.Wait()
-	defer cancel()
-	serving.Go(func() { _ = c.Serve(ctx, mux, tasks.WorkerOptions{Logger: testLogger(t)}) })
-	input := `"` + strings.Repeat("x", 430<<10) + `"`
-	i, err := c.Run(ctx, tasks.Task{Handler: "echo", Input: []byte(input)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if i.Attempt != 1 || string(i.Value) != input {
-		t.Errorf("attempt %d returned %d bytes", i.Attempt, len(i.Value))
-	}
+	faketime.Test(t, func(t *testing.T) {
+		c := dialSlowly(t, 128<<10)
+		mux := tasks.NewMux()
+		tasks.Handle(mux, "echo", func(_ context.Context, s string) (string, error) { return s, nil })
+		ctx, cancel := context.WithCancel(testContext(t))
+		var serving sync.WaitGroup
+		defer serving.Wait()
+		defer cancel()
+		serving.Go(func() { _ = c.Serve(ctx, mux, tasks.WorkerOptions{Logger: testLogger(t)}) })
+		input := `"` + strings.Repeat("x", 430<<10) + `"`
+		i, err := c.Run(ctx, tasks.Task{Handler: "echo", Input: []byte(input)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i.Attempt != 1 || string(i.Value) != input {
+			t.Errorf("attempt %d returned %d bytes", i.Attempt, len(i.Value))
+		}
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -333,14 +334,16 @@ func testImportRights(x teller) {
 }
 
 func TestCommitIsRepeatable(t *testing.T) {
-	c := dial(t, startNode(t, t.TempDir()).API())
-	commit := &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: "c", Access: &api.Access{
-		Reads: []*api.Stamp{{Namespace: "a"}}, Sets: []*api.SetKey{{Namespace: "a", Key: "n", Json: []byte("1")}}}}}}
-	for range 2 {
-		if r := c.call(commit); r.GetTask().GetState() != "succeeded" {
-			t.Fatal(r)
+	faketime.Test(t, func(t *testing.T) {
+		c := dial(t, startFakeNode(t, t.TempDir()).API())
+		commit := &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: "c", Access: &api.Access{
+			Reads: []*api.Stamp{{Namespace: "a"}}, Sets: []*api.SetKey{{Namespace: "a", Key: "n", Json: []byte("1")}}}}}}
+		for range 2 {
+			if r := c.call(commit); r.GetTask().GetState() != "succeeded" {
+				t.Fatal(r)
+			}
 		}
-	}
+	})
 }
 
 func TestTransactionsNeedTheLevel(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/fsm"
+	"farm/internal/dev/faketime"
 	"farm/replica/consensus"
 )
 
@@ -77,33 +78,37 @@ func TestVerifyFindsDamage(t *testing.T) {
 }
 
 func TestVerifyLeavesARunningNodeAlone(t *testing.T) {
-	dir := t.TempDir()
-	startNode(t, dir)
-	if _, err := Verify(testContext(t), dir); !errors.Is(err, ErrDataInUse) {
-		t.Errorf("a folder in use: %v", err)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		startFakeNode(t, dir)
+		if _, err := Verify(testContext(t), dir); !errors.Is(err, ErrDataInUse) {
+			t.Errorf("a folder in use: %v", err)
+		}
+	})
 }
 
 func TestLateReportsAreCounted(t *testing.T) {
-	n := startNode(t, t.TempDir())
-	info := func() uint64 { return n.members.Nodes(testContext(t), false, false)[0].Refused }
-	if info() != 0 {
-		t.Fatal("refused before anything ran")
-	}
-	conn, err := n.peers.Conn(n.API())
-	if err != nil {
-		t.Fatal(err)
-	}
-	g, err := api.NewWorkersClient(conn).Attach(testContext(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range []*api.FromWorker{{Hello: &api.Hello{Worker: "late", Incarnation: 7, Slots: 1}}, {Completes: []*api.Complete{lateReport()}}} {
-		if err := g.Send(m); err != nil {
+	faketime.Test(t, func(t *testing.T) {
+		n := startFakeNode(t, t.TempDir())
+		info := func() uint64 { return n.members.Nodes(testContext(t), false, false)[0].Refused }
+		if info() != 0 {
+			t.Fatal("refused before anything ran")
+		}
+		conn, err := n.peers.Conn(n.API())
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	eventually(t, "the report is counted as refused", func() bool { return info() == 1 })
+		g, err := api.NewWorkersClient(conn).Attach(testContext(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range []*api.FromWorker{{Hello: &api.Hello{Worker: "late", Incarnation: 7, Slots: 1}}, {Completes: []*api.Complete{lateReport()}}} {
+			if err := g.Send(m); err != nil {
+				t.Fatal(err)
+			}
+		}
+		eventually(t, "the report is counted as refused", func() bool { return info() == 1 })
+	})
 }
 
 func lateReport() *api.Complete {
