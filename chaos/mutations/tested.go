@@ -135,11 +135,11 @@ var testedMutations = []mutation{
 		edits: []edit{{"replica/consensus/logging.go", "return slog.LevelWarn", "return slog.LevelError"}},
 	},
 	{
-		name: "old-worker", what: "an unreadable input fails its task for good", test: "TestConformance/wrong_input", pkg: "./tasks/taskstest",
+		name: "old-worker", what: "an unreadable input fails its task for good", test: "TestConformance/wrong_input", pkg: "./tasks/taskstest/conform",
 		edits: []edit{{"tasks/handler.go", "fmt.Errorf(\"%w: the input does not fit type %s: %w\", ErrInvalid, typeName[In](), err)", "DoNotRetry(fmt.Errorf(\"%w: the input does not fit type %s: %w\", ErrInvalid, typeName[In](), err))"}},
 	},
 	{
-		name: "unique-gone", what: "a submission fails if the holder of its unique key is gone", test: "TestConformance/unique_key_without", pkg: "./tasks/taskstest",
+		name: "unique-gone", what: "a submission fails if the holder of its unique key is gone", test: "TestConformance/unique_key_without", pkg: "./tasks/taskstest/conform",
 		edits: []edit{{"replica/apiconv/operation.go", "func ShowKeyHolder(id string) View {", "func ShowKeyHolder(id string) View {\n\tif id != \"\" {\n\t\treturn ShowTask(id)\n\t}"}},
 	},
 	{
@@ -147,11 +147,11 @@ var testedMutations = []mutation{
 		edits: []edit{{"internal/taskopts/taskopts.go", "first<<defaultDoublings", "first"}},
 	},
 	{
-		name: "no-deadline", what: "the context of a handler has no deadline", test: "TestConformance/context", pkg: "./tasks/taskstest",
+		name: "no-deadline", what: "the context of a handler has no deadline", test: "TestConformance/context", pkg: "./tasks/taskstest/conform",
 		edits: []edit{{"tasks/attempt.go", "return c.deadline, true", "return time.Time{}, false"}},
 	},
 	{
-		name: "last-attempt", what: "a handler does not learn that its attempt is the last one", test: "TestConformance/(context|last_failure)", pkg: "./tasks/taskstest",
+		name: "last-attempt", what: "a handler does not learn that its attempt is the last one", test: "TestConformance/(context|last_failure)", pkg: "./tasks/taskstest/conform",
 		edits: []edit{{"tasks/attempt.go", "Last: a.Assign.Last, ", ""}},
 	},
 	{

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/dev/faketime"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )
@@ -33,80 +34,84 @@ func startWorker(t *testing.T, o tasks.WorkerOptions, h func(context.Context, in
 
 // No input has a result before all slots are busy, and the worker joins after the start of the map.
 func TestMapFillsAllSlots(t *testing.T) {
-	const slots = 250
-	var running atomic.Int32
-	all := make(chan struct{})
-	ctx, c, serve := startWorker(t, tasks.WorkerOptions{Slots: slots}, func(ctx context.Context, n int) (int, error) {
-		if running.Add(1) == slots {
-			close(all)
+	faketime.Test(t, func(t *testing.T) {
+		const slots = 250
+		var running atomic.Int32
+		all := make(chan struct{})
+		ctx, c, serve := startWorker(t, tasks.WorkerOptions{Slots: slots}, func(ctx context.Context, n int) (int, error) {
+			if running.Add(1) == slots {
+				close(all)
+			}
+			select {
+			case <-all:
+				return n, nil
+			case <-ctx.Done():
+				return 0, ctx.Err()
+			}
+		})
+		inputs := func(yield func(json.RawMessage, error) bool) {
+			serve()
+			tasks.Values(make([]int, 2*slots))(yield)
 		}
-		select {
-		case <-all:
-			return n, nil
-		case <-ctx.Done():
-			return 0, ctx.Err()
+		results := 0
+		for _, err := range c.Map(tasks.Map{Handler: "h"}, inputs).Results(ctx) {
+			if err != nil {
+				t.Fatalf("%d slots were busy: %v", running.Load(), err)
+			}
+			results++
+		}
+		if results != 2*slots {
+			t.Errorf("%d results", results)
 		}
 	})
-	inputs := func(yield func(json.RawMessage, error) bool) {
-		serve()
-		tasks.Values(make([]int, 2*slots))(yield)
-	}
-	results := 0
-	for _, err := range c.Map(tasks.Map{Handler: "h"}, inputs).Results(ctx) {
-		if err != nil {
-			t.Fatalf("%d slots were busy: %v", running.Load(), err)
-		}
-		results++
-	}
-	if results != 2*slots {
-		t.Errorf("%d results", results)
-	}
 }
 
 func TestRetryWithMoreMemory(t *testing.T) {
-	const little, much = 1 << 20, 1 << 30
-	for _, how := range []string{"retry", "repeat"} {
-		var firstRuns atomic.Int32
-		ctx, c, serve := startWorker(t, tasks.WorkerOptions{Slots: 1, CPUs: 2, Memory: much}, func(ctx context.Context, n int) (int, error) {
-			switch a := tasks.FromContext(ctx); {
-			case n == 0:
-				firstRuns.Add(1)
-			case a.Memory == much && a.CPUs == 2:
-			case n == 2 && how == "repeat": // so that the job is cancelled before its end
-				<-ctx.Done()
-				return 0, ctx.Err()
-			default:
-				return 0, errors.New("out of memory")
-			}
-			return n, nil
-		})
-		serve()
-		m := tasks.Map{ID: "m", Handler: "h", CPUs: 2, Memory: little}
-		run := func() (results []string) {
-			for r, err := range c.Map(m, tasks.Values([]int{0, 1, 2})).Results(ctx) {
-				if err == nil {
-					results = append(results, string(r))
-				} else if how == "repeat" {
-					break
+	faketime.Test(t, func(t *testing.T) {
+		const little, much = 1 << 20, 1 << 30
+		for _, how := range []string{"retry", "repeat"} {
+			var firstRuns atomic.Int32
+			ctx, c, serve := startWorker(t, tasks.WorkerOptions{Slots: 1, CPUs: 2, Memory: much}, func(ctx context.Context, n int) (int, error) {
+				switch a := tasks.FromContext(ctx); {
+				case n == 0:
+					firstRuns.Add(1)
+				case a.Memory == much && a.CPUs == 2:
+				case n == 2 && how == "repeat": // so that the job is cancelled before its end
+					<-ctx.Done()
+					return 0, ctx.Err()
+				default:
+					return 0, errors.New("out of memory")
 				}
+				return n, nil
+			})
+			serve()
+			m := tasks.Map{ID: "m", Handler: "h", CPUs: 2, Memory: little}
+			run := func() (results []string) {
+				for r, err := range c.Map(m, tasks.Values([]int{0, 1, 2})).Results(ctx) {
+					if err == nil {
+						results = append(results, string(r))
+					} else if how == "repeat" {
+						break
+					}
+				}
+				return results
 			}
-			return results
-		}
-		if got := run(); slices.Contains(got, "1") {
-			t.Fatalf("%s: the first results are %v", how, got)
-		}
-		if how == "retry" {
-			if _, err := c.RetryJobWith(ctx, "m", tasks.RetryOptions{Memory: -1}); !errors.Is(err, tasks.ErrInvalid) {
-				t.Errorf("with negative memory: %v", err)
+			if got := run(); slices.Contains(got, "1") {
+				t.Fatalf("%s: the first results are %v", how, got)
 			}
-			if _, err := c.RetryJobWith(ctx, "m", tasks.RetryOptions{Memory: much}); err != nil {
-				t.Fatal(err)
+			if how == "retry" {
+				if _, err := c.RetryJobWith(ctx, "m", tasks.RetryOptions{Memory: -1}); !errors.Is(err, tasks.ErrInvalid) {
+					t.Errorf("with negative memory: %v", err)
+				}
+				if _, err := c.RetryJobWith(ctx, "m", tasks.RetryOptions{Memory: much}); err != nil {
+					t.Fatal(err)
+				}
+			} else {
+				m.Memory = much
 			}
-		} else {
-			m.Memory = much
+			if got := run(); !slices.Equal(got, []string{"0", "1", "2"}) || firstRuns.Load() != 1 {
+				t.Errorf("%s: the results are %v, and the first input has run %d times", how, got, firstRuns.Load())
+			}
 		}
-		if got := run(); !slices.Equal(got, []string{"0", "1", "2"}) || firstRuns.Load() != 1 {
-			t.Errorf("%s: the results are %v, and the first input has run %d times", how, got, firstRuns.Load())
-		}
-	}
+	})
 }

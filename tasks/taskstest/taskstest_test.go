@@ -7,14 +7,12 @@ import (
 
 	"go.uber.org/goleak"
 
+	"farm/internal/dev/faketime"
 	"farm/tasks"
 	"farm/tasks/taskstest"
-	"farm/tasks/taskstest/conform"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-func TestConformance(t *testing.T) { conform.Run(t, taskstest.New(t).Addr()) }
 
 // TestAdvance moves the clock forward by a week.
 func TestAdvance(t *testing.T) {
@@ -38,24 +36,25 @@ func TestAdvance(t *testing.T) {
 	}
 }
 
-// TestStartsAtOnce checks that a farm starts fast enough for each test to have its own.
+// A farm waits for no timer when it starts or closes, so that each test can have its own.
 func TestStartsAtOnce(t *testing.T) {
-	began := time.Now()
-	const farms = 20
-	for range farms {
+	faketime.Test(t, func(t *testing.T) {
+		began := time.Now()
 		f, err := taskstest.Start()
 		if err != nil {
 			t.Fatal(err)
 		}
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("Start has waited for %v", waited)
+		}
+		began = time.Now()
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if took := time.Since(began) / farms; took > time.Second {
-		t.Errorf("a farm takes %v", took)
-	} else {
-		t.Logf("a farm takes %v", took)
-	}
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("Close has waited for %v", waited)
+		}
+	})
 }
 
 func TestServePanicsOnInvalidOptions(t *testing.T) {

@@ -30,10 +30,21 @@ func Run(t *testing.T, addrs ...string) { RunExcept(t, nil, addrs...) }
 func RunExcept(t *testing.T, except []string, addrs ...string) {
 	s := &suite{addrs: addrs}
 	s.Client = s.dial(t)
-	for _, c := range []struct {
-		name string
-		test func(*testing.T, *suite)
-	}{
+	for _, c := range cases() {
+		if !slices.Contains(except, c.name) {
+			t.Run(c.name, func(t *testing.T) { c.test(t, s) })
+		}
+	}
+}
+
+// testCase is one test of the suite.
+type testCase struct {
+	name string
+	test func(*testing.T, *suite)
+}
+
+func cases() []testCase {
+	return []testCase{
 		{"result", testResult}, {"retries", testRetries}, {"do not retry", testDoNotRetry}, {"panic", testPanic}, {"wrong input", testWrongInput},
 		{"snooze", testSnooze}, {"cancel", testCancel}, {"cancel queued", testCancelQueued}, {"timeout", testTimeout}, {"watch", testWatch},
 		{"stuck", testStuck}, {"many", testMany}, {"repeated", testRepeated}, {"content", testContent}, {"drain", testDrain}, {"drain is over", testDrainOver},
@@ -47,10 +58,6 @@ func RunExcept(t *testing.T, except []string, addrs ...string) {
 		{"time of a schedule", testScheduledTime}, {"thousand watches", testManyWatches}, {"earlier attempts", testEarlier},
 		{"concurrency", testConcurrency}, {"keys", testKeys}, {"rate", testRate}, {"pause", testPause}, {"unique", testUnique},
 		{"checkpoint", testCheckpoint}, {"checkpoint limits", testCheckpointLimits},
-	} {
-		if !slices.Contains(except, c.name) {
-			t.Run(c.name, func(t *testing.T) { c.test(t, s) })
-		}
 	}
 }
 
