@@ -13,6 +13,7 @@ import (
 	"farm/api"
 	"farm/cmd/farm/internal/completion"
 	"farm/cmd/farm/internal/connect"
+	"farm/internal/dev/faketime"
 	"farm/localfarm"
 )
 
@@ -65,16 +66,18 @@ func TestCommandLineCompletions(t *testing.T) {
 
 // A completion does not wait longer than its time limit for a farm, and never starts one.
 func TestCompletionWithoutAFarm(t *testing.T) {
-	f := newFakeFarm(t)
-	f.hold = make(chan struct{})
-	defer close(f.hold)
-	begun := time.Now()
-	if r := farmCommand(t.Context(), t, f, "", "__complete", "--", "exec", ""); r.code != 0 || r.out != "" || r.err != "" {
-		t.Errorf("%+v", r)
-	}
-	if passed := time.Since(begun); passed > 10*completion.CompleteTimeout {
-		t.Errorf("it took %v", passed)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		f := newFakeFarm(t)
+		f.hold = make(chan struct{})
+		defer close(f.hold)
+		begun := time.Now()
+		if r := farmCommand(t.Context(), t, f, "", "__complete", "--", "exec", ""); r.code != 0 || r.out != "" || r.err != "" {
+			t.Errorf("%+v", r)
+		}
+		if passed := time.Since(begun); passed > completion.CompleteTimeout {
+			t.Errorf("it took %v", passed)
+		}
+	})
 	t.Chdir(t.TempDir())
 	if _, err := connect.New(nil).ConnectRunning(t.Context(), ""); !errors.Is(err, localfarm.ErrNotRunning) {
 		t.Errorf("%v", err)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"path"
 	"slices"
 	"strings"
@@ -22,6 +21,7 @@ import (
 	"farm/api"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/internal/net/hosts"
 	"farm/tasks"
 )
 
@@ -52,7 +52,7 @@ type fakeFarm struct {
 
 func newFakeFarm(t *testing.T) *fakeFarm {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := hosts.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

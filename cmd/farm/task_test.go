@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
 )
 
 // TestParkedTasks checks "farm task retry" and "farm task remove", for single tasks and for
@@ -67,38 +68,40 @@ func TestChangeSelectedTasks(t *testing.T) {
 }
 
 func TestTaskVerbs(t *testing.T) {
-	f := newFakeFarm(t)
-	run := func(args ...string) commandResult { t.Helper(); return farmCommand(t.Context(), t, f, "", args...) }
-	run("submit", "--detach", "--id", "a", "-c", "1 // value 5\n// print out")
-	run("submit", "--detach", "--id", "b", "-c", "1 // fail panic no")
-	run("submit", "--detach", "--id", "c", "-c", "1 // never")
-	run("task", "wait", "a").check(t, 0, "5\n", "")
-	run("task", "wait", "b").check(t, 1, "", "panic: no\n\tat cell:2:3\n")
-	run("task", "wait", "d").check(t, 1, "", "farm: wait for d: not found: there is no task d\n")
-	if r := run("task", "wait", "--timeout", "20ms", "c"); r.code != exitUnreachable || !strings.Contains(r.err, "timed out") {
-		t.Errorf("wait with a timeout: %+v", r)
-	}
-	run("task", "list").check(t, 0, "a\tsucceeded\t\t\t1\tn1\t1970-01-01T00:00:01.000000001Z\t500ms\t5\n"+
-		"b\tfailed\t\t\t1\tn1\t1970-01-01T00:00:01.000000001Z\t500ms\tpanic: no\n"+
-		"c\trunning\t\t\t1\tn1\t1970-01-01T00:00:01.000000001Z\t\t\n", "")
-	run("logs", "a").check(t, 0, "out\n", "")
-	run("task", "cancel", "a", "b").check(t, 0, "", "")
-	run("task", "cancel", "d").check(t, 1, "", "farm: cancel d: not found: there is no task d\n")
-	if r := run("task", "show", "a"); r.code != 0 || !strings.Contains(r.out, "value      5\n") {
-		t.Errorf("show: %+v", r)
-	}
-	run("submit", "--detach", "--id", "a/1", "-c", "1 // value 5")
-	if r := run("task", "show", "a/1"); !strings.Contains(r.out, "parent     a\n") {
-		t.Errorf("show of a child: %+v", r)
-	}
-	var v struct {
-		State, Parent string
-		Error         *struct{ Kind string }
-	}
-	if r := run("task", "show", "--json", "a/1"); json.Unmarshal([]byte(r.out), &v) != nil || v.Parent != "a" {
-		t.Errorf("show --json of a child: %+v", r)
-	}
-	if r := run("task", "show", "--json", "b"); json.Unmarshal([]byte(r.out), &v) != nil || v.State != "failed" || v.Error.Kind != "panic" {
-		t.Errorf("show --json: %+v", r)
-	}
+	faketime.Test(t, func(t *testing.T) {
+		f := newFakeFarm(t)
+		run := func(args ...string) commandResult { t.Helper(); return farmCommand(t.Context(), t, f, "", args...) }
+		run("submit", "--detach", "--id", "a", "-c", "1 // value 5\n// print out")
+		run("submit", "--detach", "--id", "b", "-c", "1 // fail panic no")
+		run("submit", "--detach", "--id", "c", "-c", "1 // never")
+		run("task", "wait", "a").check(t, 0, "5\n", "")
+		run("task", "wait", "b").check(t, 1, "", "panic: no\n\tat cell:2:3\n")
+		run("task", "wait", "d").check(t, 1, "", "farm: wait for d: not found: there is no task d\n")
+		if r := run("task", "wait", "--timeout", "20ms", "c"); r.code != exitUnreachable || !strings.Contains(r.err, "timed out") {
+			t.Errorf("wait with a timeout: %+v", r)
+		}
+		run("task", "list").check(t, 0, "a\tsucceeded\t\t\t1\tn1\t1970-01-01T00:00:01.000000001Z\t500ms\t5\n"+
+			"b\tfailed\t\t\t1\tn1\t1970-01-01T00:00:01.000000001Z\t500ms\tpanic: no\n"+
+			"c\trunning\t\t\t1\tn1\t1970-01-01T00:00:01.000000001Z\t\t\n", "")
+		run("logs", "a").check(t, 0, "out\n", "")
+		run("task", "cancel", "a", "b").check(t, 0, "", "")
+		run("task", "cancel", "d").check(t, 1, "", "farm: cancel d: not found: there is no task d\n")
+		if r := run("task", "show", "a"); r.code != 0 || !strings.Contains(r.out, "value      5\n") {
+			t.Errorf("show: %+v", r)
+		}
+		run("submit", "--detach", "--id", "a/1", "-c", "1 // value 5")
+		if r := run("task", "show", "a/1"); !strings.Contains(r.out, "parent     a\n") {
+			t.Errorf("show of a child: %+v", r)
+		}
+		var v struct {
+			State, Parent string
+			Error         *struct{ Kind string }
+		}
+		if r := run("task", "show", "--json", "a/1"); json.Unmarshal([]byte(r.out), &v) != nil || v.Parent != "a" {
+			t.Errorf("show --json of a child: %+v", r)
+		}
+		if r := run("task", "show", "--json", "b"); json.Unmarshal([]byte(r.out), &v) != nil || v.State != "failed" || v.Error.Kind != "panic" {
+			t.Errorf("show --json: %+v", r)
+		}
+	})
 }

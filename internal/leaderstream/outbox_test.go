@@ -2,6 +2,7 @@ package leaderstream
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"farm/api"
@@ -25,51 +26,56 @@ func (o *Outbox) due() bool { return len(o.wake) > 0 }
 // TestOutboxLingers checks that messages without urgency are sent later, or together with
 // an urgent one, and that the start of a finished attempt is omitted.
 func TestOutboxLingers(t *testing.T) {
-	o := opened()
-	put := time.Now()
-	o.Started(ref("a"))
-	o.ReportSoon(report("b"))
-	o.ReportSoon(report("c"))
-	if o.due() && time.Since(put) < sendDelay {
-		t.Error("what is not urgent is sent at once")
-	}
-	o.Report(report("a"))
-	if !o.due() {
-		t.Error("a report is not sent at once")
-	}
-	<-o.wake
-	if m, more := o.take(); len(m.Completes) != 3 || len(m.Began) != 0 || more {
-		t.Errorf("%v, more %v", m, more)
-	}
-	for range 3 { // uses the timer again
-		o.Started(ref("d"))
-		select {
-		case <-o.wake:
-		case <-time.After(10 * time.Second):
-			t.Fatal("what is not urgent is never sent")
+	synctest.Test(t, func(t *testing.T) {
+		o := opened()
+		o.Started(ref("a"))
+		o.ReportSoon(report("b"))
+		o.ReportSoon(report("c"))
+		synctest.Wait()
+		if o.due() {
+			t.Error("what is not urgent is sent at once")
 		}
-		if m, _ := o.take(); len(m.Began) != 1 {
-			t.Errorf("%v", m)
+		o.Report(report("a"))
+		if !o.due() {
+			t.Error("a report is not sent at once")
 		}
-	}
+		<-o.wake
+		if m, more := o.take(); len(m.Completes) != 3 || len(m.Began) != 0 || more {
+			t.Errorf("%v, more %v", m, more)
+		}
+		for range 3 { // uses the timer again
+			o.Started(ref("d"))
+			time.Sleep(sendDelay)
+			synctest.Wait()
+			if !o.due() {
+				t.Fatal("what is not urgent is not sent after the delay")
+			}
+			<-o.wake
+			if m, _ := o.take(); len(m.Began) != 1 {
+				t.Errorf("%v", m)
+			}
+		}
+	})
 }
 
 // TestOutboxWakesOnce checks that the timer sends nothing if everything has already been
 // sent.
 func TestOutboxWakesOnce(t *testing.T) {
-	o := opened()
-	o.ReportSoon(report("a"))
-	o.Report(report("b"))
-	<-o.wake
-	o.take()
-	time.Sleep(20 * sendDelay)
-	if o.due() {
-		t.Error("there is nothing to send")
-	}
-	o.ReportSoon(report("c"))
-	o.Close()
-	time.Sleep(20 * sendDelay)
-	if o.due() {
-		t.Error("there is no stream")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		o := opened()
+		o.ReportSoon(report("a"))
+		o.Report(report("b"))
+		<-o.wake
+		o.take()
+		time.Sleep(20 * sendDelay)
+		if o.due() {
+			t.Error("there is nothing to send")
+		}
+		o.ReportSoon(report("c"))
+		o.Close()
+		time.Sleep(20 * sendDelay)
+		if o.due() {
+			t.Error("there is no stream")
+		}
+	})
 }

@@ -3,7 +3,6 @@ package uplink
 import (
 	"context"
 	"log/slog"
-	"net"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -12,6 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
+	"farm/internal/dev/faketime"
+	"farm/internal/net/hosts"
 )
 
 // leader is a node that leads, and names any members.
@@ -27,7 +28,7 @@ func (n *leader) Locate(context.Context, *api.LocateRequest) (*api.Location, err
 }
 
 func startLeader(t *testing.T) *leader {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := hosts.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,23 +41,25 @@ func startLeader(t *testing.T) *leader {
 }
 
 func TestWorkerFindsNodesThatJoinedAfterIt(t *testing.T) {
-	first, later := startLeader(t), startLeader(t)
-	l := New(Config{Worker: "w", Join: []string{first.addr}, Log: slog.New(slog.DiscardHandler)})
-	l.refresh = time.Millisecond
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if _, err := l.Dial(ctx); err != nil {
-		t.Fatal(err)
-	}
-	first.members.Store(&[]string{first.addr, later.addr})
-	for _, known := l.known(); !slices.Contains(known, later.addr); _, known = l.known() {
-		time.Sleep(time.Millisecond)
-		if ctx.Err() != nil {
-			t.Fatalf("the worker knows only %v", known)
+	faketime.Test(t, func(t *testing.T) {
+		first, later := startLeader(t), startLeader(t)
+		l := New(Config{Worker: "w", Join: []string{first.addr}, Log: slog.New(slog.DiscardHandler)})
+		l.refresh = time.Millisecond
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := l.Dial(ctx); err != nil {
+			t.Fatal(err)
 		}
-	}
-	first.server.Stop()
-	if _, err := l.Dial(ctx); err != nil || l.leader.Load().addr != later.addr {
-		t.Errorf("the worker has found %s: %v", l.leader.Load().addr, err)
-	}
+		first.members.Store(&[]string{first.addr, later.addr})
+		for _, known := l.known(); !slices.Contains(known, later.addr); _, known = l.known() {
+			time.Sleep(time.Millisecond)
+			if ctx.Err() != nil {
+				t.Fatalf("the worker knows only %v", known)
+			}
+		}
+		first.server.Stop()
+		if _, err := l.Dial(ctx); err != nil || l.leader.Load().addr != later.addr {
+			t.Errorf("the worker has found %s: %v", l.leader.Load().addr, err)
+		}
+	})
 }

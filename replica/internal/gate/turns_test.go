@@ -12,29 +12,19 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 // startCrowdGate returns a gate with TLS and room for limit strangers, which admits the host friend.
-func startCrowdGate(t *testing.T, limit int) *Gate {
+func startCrowdGate(t *testing.T, limit int) *testGate {
 	public, private, _ := ed25519.GenerateKey(nil)
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	g := New(l, Settings{Admitted: &Set{}, Explain: true, Crowds: true, strangerTime: time.Hour, Valid: func(*Peer) bool { return true },
-		TLS: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}},
-		Admit: func(_ context.Context, p *Peer) error {
-			if p.Addr.(*net.TCPAddr).IP.Equal(friend) {
-				return nil
-			}
-			return errors.New("unknown")
-		}})
-	t.Cleanup(func() { g.Close() })
+	g := openGate(t, Settings{Admitted: &Set{}, Explain: true, Crowds: true, strangerTime: time.Hour, Admit: admitFriend, Valid: func(*Peer) bool { return true },
+		TLS: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}}})
 	if g.strangers.limit < limit {
 		t.Skipf("the limit of open files permits only %d handshakes", g.strangers.limit)
 	}
@@ -48,58 +38,64 @@ func shakeHands(t *testing.T, c net.Conn) {
 }
 
 func TestHandshakesQueue(t *testing.T) {
-	const callers = MaxStrangers + 20
-	g := startCrowdGate(t, callers+1)
-	var conns []net.Conn
-	for range callers + 1 {
-		conns = append(conns, connect(t, g, friend))
-	}
-	conns[callers].Write([]byte("a"))
-	last, _ := g.Accept() // so the gate has all others
-	last.Close()
-	var shaking sync.WaitGroup
-	for _, c := range conns[:callers] {
-		shaking.Go(func() { shakeHands(t, c) })
-	}
-	shaking.Wait()
+	synctest.Test(t, func(t *testing.T) {
+		const callers = MaxStrangers + 20
+		g := startCrowdGate(t, callers+1)
+		var conns []net.Conn
+		for range callers + 1 {
+			conns = append(conns, connect(t, g, friend))
+		}
+		conns[callers].Write([]byte("a"))
+		last, _ := g.Accept() // so the gate has all others
+		last.Close()
+		var shaking sync.WaitGroup
+		for _, c := range conns[:callers] {
+			shaking.Go(func() { shakeHands(t, c) })
+		}
+		shaking.Wait()
+	})
 }
 
 // Strangers that stop within their handshakes have no turn, also if they share the host of a caller.
 func TestStalledHandshakesDelayNobody(t *testing.T) {
-	const stalled = MaxStrangers + 20
-	g := startCrowdGate(t, stalled+1)
-	for range stalled {
-		connect(t, g, friend).Write([]byte{tlsHandshake, 3, 1, 1, 0, 1})
-	}
-	shakeHands(t, connect(t, g, friend))
-	admitted, _ := g.Accept()
-	defer admitted.Close()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.strangers.size != stalled {
-		t.Errorf("the caller was admitted when %d of %d strangers were left", g.strangers.size, stalled)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const stalled = MaxStrangers + 20
+		g := startCrowdGate(t, stalled+1)
+		for range stalled {
+			connect(t, g, friend).Write([]byte{tlsHandshake, 3, 1, 1, 0, 1})
+		}
+		shakeHands(t, connect(t, g, friend))
+		admitted, _ := g.Accept()
+		defer admitted.Close()
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.strangers.size != stalled {
+			t.Errorf("the caller was admitted when %d of %d strangers were left", g.strangers.size, stalled)
+		}
+	})
 }
 
 func TestCostlyStrangersAreFew(t *testing.T) {
-	largeRecord := append([]byte{tlsHandshake, 3, 1, 0x40, 0}, make([]byte, handshakeBytes)...)
-	for _, sent := range [][]byte{[]byte("refused"), largeRecord} {
-		g := startCrowdGate(t, 2*MaxStrangers)
-		ended := make(chan error, 2*MaxStrangers)
-		for range 2 * MaxStrangers {
-			c := connect(t, g, stranger)
-			c.Write(sent)
-			go func() {
-				_, err := c.Read(make([]byte, 1))
-				ended <- err
-			}()
-		}
-		for range MaxStrangers {
-			if errors.Is(<-ended, os.ErrDeadlineExceeded) {
-				t.Fatalf("too many strangers stay that have sent %d bytes", len(sent))
+	synctest.Test(t, func(t *testing.T) {
+		largeRecord := append([]byte{tlsHandshake, 3, 1, 0x40, 0}, make([]byte, handshakeBytes)...)
+		for _, sent := range [][]byte{[]byte("refused"), largeRecord} {
+			g := startCrowdGate(t, 2*MaxStrangers)
+			ended := make(chan error, 2*MaxStrangers)
+			for range 2 * MaxStrangers {
+				c := connect(t, g, stranger)
+				c.Write(sent)
+				go func() {
+					_, err := c.Read(make([]byte, 1))
+					ended <- err
+				}()
+			}
+			for range MaxStrangers {
+				if errors.Is(<-ended, os.ErrDeadlineExceeded) {
+					t.Fatalf("too many strangers stay that have sent %d bytes", len(sent))
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestHostsTakeTurns(t *testing.T) {
