@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/internal/dev/faketime"
 )
 
 // Many clients create variables in one namespace, while cells change it. All requests succeed,
@@ -45,36 +44,34 @@ func TestConcurrentSetsOfNewVariables(t *testing.T) {
 // The work for concurrent sets does not grow with the number of variables. Allocations measure that
 // work: to read an item needs at least one.
 func TestSetsShareTheirReads(t *testing.T) {
-	faketime.Test(t, func(t *testing.T) {
-		cl := dial(t, startFakeNode(t, t.TempDir()).API())
-		stream, err := cl.Do(testContext(t))
-		if err != nil {
+	cl := dial(t, startNode(t, t.TempDir()).API())
+	stream, err := cl.Do(testContext(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const variables = 2000
+	round := 0
+	allocations := testing.AllocsPerRun(1, func() { // an additional first run creates the variables
+		round++
+		var m api.Calls
+		for i := range variables {
+			set := &api.SetKey{Id: fmt.Sprint("s", round, "-", i), Namespace: "c0", Key: fmt.Sprint("v", i), Json: fmt.Append(nil, round)}
+			m.Calls = append(m.Calls, &api.Call{Op: &api.Call_Set{Set: set}})
+		}
+		if err := stream.Send(&m); err != nil {
 			t.Fatal(err)
 		}
-		const variables = 2000
-		round := 0
-		allocations := testing.AllocsPerRun(1, func() { // an additional first run creates the variables
-			round++
-			var m api.Calls
-			for i := range variables {
-				set := &api.SetKey{Id: fmt.Sprint("s", round, "-", i), Namespace: "c0", Key: fmt.Sprint("v", i), Json: fmt.Append(nil, round)}
-				m.Calls = append(m.Calls, &api.Call{Op: &api.Call_Set{Set: set}})
-			}
-			if err := stream.Send(&m); err != nil {
+		for left := variables; left > 0; {
+			r, err := stream.Recv()
+			if err != nil {
 				t.Fatal(err)
 			}
-			for left := variables; left > 0; {
-				r, err := stream.Recv()
-				if err != nil {
-					t.Fatal(err)
-				}
-				left -= len(r.Replies)
-			}
-		})
-		if each, got := allocations/variables, cl.get("c0", "v7"); each > variables/2 || got != "2" {
-			t.Errorf("each set made %.0f allocations, and v7 is %s", each, got)
+			left -= len(r.Replies)
 		}
 	})
+	if each, got := allocations/variables, cl.get("c0", "v7"); each > variables/2 || got != "2" {
+		t.Errorf("each set made %.0f allocations, and v7 is %s", each, got)
+	}
 }
 
 // Functions in variables need declarations. Setting another variable must not remove them.
