@@ -3,10 +3,10 @@ package backup
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -231,7 +231,7 @@ func testFiles(t *testing.T, admin, user *tasks.Client) {
 
 func testNamespace(t *testing.T, c *tasks.Client) {
 	ctx, large := t.Context(), make([]byte, 3<<20)
-	rand.Read(large)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(large)
 	ns := c.Namespace("large")
 	must(t, ns.Set(ctx, "x", large))
 	for cell := range 2 { // more small values than fit into one change
