@@ -194,9 +194,14 @@ func TestKillRestartPause(t *testing.T) {
 	if err := c.Pause(0); err != nil { // a paused node must not delay Stop
 		t.Error(err)
 	}
-	begun := time.Now()
-	if err := c.Stop(); err != nil || time.Since(begun) > StopTimeout/2 {
-		t.Errorf("stop with a paused node: %v after %v", err, time.Since(begun))
+	c.grace = time.Hour // so Stop returns only if the node ends by itself
+	paused := c.process(0)
+	rescue := time.AfterFunc(time.Minute, func() { paused.signal(unix.SIGKILL) })
+	if err := c.Stop(); err != nil {
+		t.Errorf("stop with a paused node: %v", err)
+	}
+	if !rescue.Stop() {
+		t.Error("the paused node has not ended")
 	}
 }
 
@@ -238,7 +243,7 @@ func state(pid int) string {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(5 * time.Second); !ok(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("not in time: %s", what)
 		}

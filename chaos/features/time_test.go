@@ -2,6 +2,7 @@ package features
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -158,12 +159,11 @@ func scheduleAt() feature {
 	return feature{
 		name: "time zone of a schedule",
 		before: func(f *farm) {
-			s, err := f.Schedule(f.ctx, tasks.Schedule{Name: "zoned", Spec: "30 4 1 1 *", Zone: "Asia/Kolkata", Task: tasks.Task{Source: "1"}})
+			now := time.Now() // the time of the schedule is months away
+			want = time.Date(now.Year(), now.Month()+6, 1, 4, 30, 0, 0, time.FixedZone("IST", (5*60+30)*60))
+			spec := fmt.Sprintf("30 4 1 %d *", want.Month())
+			_, err := f.Schedule(f.ctx, tasks.Schedule{Name: "zoned", Spec: spec, Zone: "Asia/Kolkata", Task: tasks.Task{Source: "1"}})
 			f.must(err)
-			year := time.Now().Add(5*time.Hour + 30*time.Minute).UTC().Year()
-			for want = time.Date(year-1, 12, 31, 23, 0, 0, 0, time.UTC); !want.After(s.Created); year++ {
-				want = time.Date(year, 12, 31, 23, 0, 0, 0, time.UTC)
-			}
 			_, err = f.PauseSchedule(f.ctx, "zoned")
 			f.must(err)
 		},
@@ -219,16 +219,17 @@ func pausedSchedule() feature {
 // leader at the same time.
 func checkMissedTimes(f *farm) {
 	const every = 30 * time.Minute
+	// The clocks first move to the middle between two times of the schedules, so that none comes by itself.
+	middle := time.Now().Truncate(every).Add(every + every/2)
+	f.setClocks(time.Until(middle))
 	first := map[tasks.CatchUp]time.Time{}
 	for _, policy := range []tasks.CatchUp{tasks.CatchUpNone, tasks.CatchUpOne, tasks.CatchUpAll} {
 		s, err := f.Schedule(f.ctx, tasks.Schedule{Name: "missed-" + string(policy), Spec: "@every 30m", CatchUp: policy, Task: handlerTask("nothing", tasks.Task{})})
 		f.must(err)
 		first[policy] = s.Next
 	}
-	// The new time is in the middle between two times of the schedules.
-	now := time.Now()
-	to := now.Truncate(every).Add(2*time.Hour + every/2)
-	f.must(os.WriteFile(f.clock, []byte(to.Sub(now).String()), 0o600))
+	to := middle.Add(2 * time.Hour)
+	f.must(os.WriteFile(f.clock, []byte(time.Until(to).String()), 0o600))
 	killed := f.killLeader()
 	f.must(f.nodes.Restart(f.ctx, killed))
 	last := to.Truncate(every)
@@ -261,9 +262,11 @@ func retention() feature {
 	return feature{
 		name: "retention",
 		before: func(f *farm) {
-			short = f.submit(1, handlerTask("nothing", tasks.Task{Keep: 6 * time.Second}))[0]
+			const keep = 6 * time.Second
+			i, err := f.Run(f.ctx, handlerTask("nothing", tasks.Task{Keep: keep})) // a later call could come too late
+			f.must(err)
+			short, gone = i.ID, i.Finished.Add(keep)
 			long = f.submit(1, handlerTask("nothing", tasks.Task{Keep: time.Hour}))[0]
-			gone = f.succeed(short)[0].Finished.Add(6 * time.Second)
 			f.succeed(long)
 		},
 		after: func(f *farm) {
@@ -274,7 +277,7 @@ func retention() feature {
 				}
 				return err != nil
 			})
-			if now := time.Now(); now.Before(gone) {
+			if now := f.logTime(); now.Before(gone) {
 				f.t.Errorf("the task was deleted %v too early", gone.Sub(now))
 			}
 			f.succeed(long)

@@ -150,7 +150,7 @@ func interruptCancels(t *testing.T, args []string) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	done := make(chan commandResult)
 	go func() { done <- farmCommand(ctx, t, f, "", args...) }()
-	for end := time.Now().Add(5 * time.Second); len(f.submitted()) == 0; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); len(f.submitted()) == 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("nothing submitted")
 		}

@@ -40,13 +40,14 @@ func TestTimesOnARealFarm(t *testing.T) {
 	if r := run("cron", "add", "--catch-up", "all", "--ns", "ticks", "-c", "n++", "tick", "@every 1s"); r.code != 0 {
 		t.Fatalf("%+v", r)
 	}
+	run("queue", "pause", "held").check(t, 0, "", "") // so that its tasks cannot end before the test has seen who waits for them
 	begun := time.Now()
-	delayed := submit(tasks.Task{Source: "1", Delay: 4 * time.Second})
+	delayed := submit(tasks.Task{Queue: "held", Source: "1", Delay: 4 * time.Second})
 	at := submit(tasks.Task{Source: "2", At: begun.Add(5 * time.Second)})
 	// This task fails twice. Its value is the number of the successful attempt.
 	backoff := submit(tasks.Task{Source: "import \"farm\"\nif farm.Attempt() < 3 { panic(\"not yet\") }\nfarm.Attempt()", Retries: 4, Backoff: time.Second, BackoffMax: 2 * time.Second})
 	overdue := submit(tasks.Task{Source: "for {}", Within: 4 * time.Second})
-	first := submit(tasks.Task{Source: "import \"time\"\ntime.Sleep(3 * time.Second)\n3"})
+	first := submit(tasks.Task{Queue: "held", Source: "import \"time\"\ntime.Sleep(3 * time.Second)\n3"})
 	after := submit(tasks.Task{Namespace: "order", Source: "hits := 1\nhits", After: []string{first, delayed}})
 	never := submit(tasks.Task{Source: "4", After: []string{overdue}})
 	anyway := submit(tasks.Task{Source: "5", After: []string{overdue, never}, AfterWhen: tasks.AllFinished})
@@ -55,6 +56,9 @@ func TestTimesOnARealFarm(t *testing.T) {
 	}
 	if _, err := c.Submit(ctx, tasks.Task{Source: "1", After: []string{"nobody"}}); err == nil || !strings.Contains(err.Error(), "no task nobody") {
 		t.Errorf("after an unknown task: %v", err)
+	}
+	if err := c.ResumeQueue(ctx, "held"); err != nil {
+		t.Fatal(err)
 	}
 
 	killLeader(t, c, farm)

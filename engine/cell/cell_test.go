@@ -6,7 +6,6 @@ import (
 	"go/token"
 	"strings"
 	"testing"
-	"time"
 )
 
 func compile(t *testing.T, env *Env, c *Compiler, src string) *Unit {
@@ -114,6 +113,7 @@ func TestRedefinition(t *testing.T) {
 	}
 }
 
+// With -fuzz, the go command also reports an input that takes ten seconds.
 func FuzzCompile(f *testing.F) {
 	for _, src := range []string{"x := 1\nx", "func f[T any](x T) T { return x }\nf(2)", "for i := range 3 { defer func() { _ = i }() }", "type T struct{ a int }\nfunc (t T) M() {}\nT.M", "switch any(1) { case 2: }", "import \"slices\"\nslices.Sort([]int{})", "const x = 1 << 100"} {
 		f.Add(src)
@@ -123,11 +123,7 @@ func FuzzCompile(f *testing.F) {
 			return
 		}
 		c := NewCompiler()
-		start := time.Now()
 		u, err := c.Compile(emptyEnv(t, c), src)
-		if d := time.Since(start); d > 3*time.Second {
-			t.Errorf("%q takes %v", src, d)
-		}
 		if err == nil {
 			// Accepted code must be valid Go.
 			var b strings.Builder

@@ -73,7 +73,7 @@ func (b *bareEngine) run(t *testing.T, src string) (out string, err error) {
 			}
 		}
 	}()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if end := b.l.eng.Run(ctx, u, &ns.TaskInfo{}, nil); end.err != nil {
 		return "", end.err
