@@ -1,5 +1,5 @@
-// Package released builds the farm command of a release from the Git history, for tests with
-// nodes of two versions.
+// Package released lists the releases of farm, and builds them from the Git history, for tests with
+// two versions.
 package released
 
 import (
@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
+	"time"
 
 	"farm/internal/dev/untar"
 )
@@ -21,67 +23,165 @@ type Release struct {
 	Version string
 	Level   int // its feature level
 
-	sourceCommit  string
-	modulesCommit string // has the go.mod and go.sum for the build, if sourceCommit does not
+	commit string
 }
 
 // The releases, by their feature levels.
 var (
-	// Level1 is built with other versions of hashicorp/raft (v1.7.3), raft-boltdb (v2.3.1) and
-	// go-metrics (v0.5.4) than its source names.
-	Level1 = Release{Version: "bd744d1", Level: 1, sourceCommit: "bd744d18485f734dc3422f9d63f7d9900b36dd97", modulesCommit: "80c374f54bc47684bed42b304f3bc2f6ef188d68"}
-	Level2 = Release{Version: "6eb0433", Level: 2, sourceCommit: "6eb0433345be81e1756877a9dbf2abab9c1d4ac2"}
+	Level1 = Release{Version: "bd744d1", Level: 1, commit: "bd744d18485f734dc3422f9d63f7d9900b36dd97"}
+	Level2 = Release{Version: "6eb0433", Level: 2, commit: "6eb0433345be81e1756877a9dbf2abab9c1d4ac2"}
+	Level3 = Release{Version: "0959399", Level: 3, commit: "0959399de3553cbe077c7ed2dc69dbd4dd5c54c6"}
 
 	// All lists the releases, the oldest first.
-	All = []Release{Level1, Level2}
-	// Last is the newest release.
+	All = []Release{Level1, Level2, Level3}
+	// Last is the newest release. A test of rules that wait for an upgrade names the release that lacks
+	// them instead, because Last can have the level of this version.
 	Last = All[len(All)-1]
 )
 
-// toolchain builds the releases, because they compute wrong values if Go 1.27 builds them.
+// modulesOf is the release whose go.mod and go.sum all releases are built with, so that the go command
+// compiles each third-party package once. The earlier releases name other versions of golang.org/x/net and
+// golang.org/x/exp, and Level1 also of hashicorp/raft, raft-boltdb and go-metrics. A later release can take
+// this place only if its modules store the same bytes.
+var modulesOf = Level3
+
+// toolchain builds the releases, because the first two compute wrong values if Go 1.27 builds them.
 const toolchain = "go1.26.8"
+
+// lockInterval is the time between two attempts to lock the cache.
+const lockInterval = 100 * time.Millisecond
 
 // ErrNoHistory means that the source of a release is not available.
 var ErrNoHistory = errors.New("a release can only be built with git, in a clone of farm with its whole history (git fetch --unshallow)")
 
 // Binary returns the path of the farm command of the release. The first call builds it from the
-// repository of the current folder, and stores it in the user's cache.
+// repository of the current folder, and stores it in the user's cache. Other processes wait for that build.
 func (r Release) Binary(ctx context.Context) (string, error) {
-	cache, err := os.UserCacheDir()
+	cache, err := cacheFolder()
 	if err != nil {
 		return "", err
 	}
-	name := fmt.Sprintf("farm-%s-%s-%s-%s", r.Version, toolchain, runtime.GOOS, runtime.GOARCH)
-	binary := filepath.Join(cache, "farm", "releases", name)
-	if _, err := os.Stat(binary); err == nil {
+	binary := filepath.Join(cache, fmt.Sprintf("farm-%s-%s-%s-%s", r.Version, toolchain, runtime.GOOS, runtime.GOARCH))
+	if exists(binary) {
 		return binary, nil
 	}
-	if err := os.MkdirAll(filepath.Dir(binary), 0o700); err != nil {
-		return "", err
-	}
-	// Another process may build the same file, so the result is moved there in one step.
-	source, err := os.MkdirTemp(filepath.Dir(binary), "building-")
+	err = r.withSource(ctx, cache, func(source string) error {
+		if exists(binary) {
+			return nil
+		}
+		// The result is moved in one step, because readers take no lock.
+		built := filepath.Join(source, "farm")
+		if err := r.build(ctx, source, "./cmd/farm", built); err != nil {
+			return err
+		}
+		return os.Rename(built, binary)
+	})
+	return binary, err
+}
+
+// BuildProgram compiles the package in dir with the library of the release. out is the absolute path of
+// the executable.
+func (r Release) BuildProgram(ctx context.Context, dir, out string) error {
+	cache, err := cacheFolder()
 	if err != nil {
-		return "", err
+		return err
+	}
+	return r.withSource(ctx, cache, func(source string) error {
+		if err := os.CopyFS(filepath.Join(source, "guest"), os.DirFS(dir)); err != nil {
+			return err
+		}
+		return r.build(ctx, source, "./guest", out)
+	})
+}
+
+// build compiles a package of the release's source. It leaves out the data for debuggers, but only in the
+// packages of farm: the others must keep the flags of an ordinary build to be found in Go's cache.
+func (r Release) build(ctx context.Context, source, pkg, out string) error {
+	cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-gcflags=./...=-dwarf=false",
+		"-ldflags=-s -w -X main.version="+r.Version, "-o", out, pkg)
+	cmd.Dir = source
+	cmd.Env = append(cmd.Environ(), "GOTOOLCHAIN="+toolchain, "GOROOT=")
+	if messages, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build %s of release %s: %w\n%s", pkg, r.Version, err, messages)
+	}
+	return nil
+}
+
+// withSource calls use with a folder that contains the source of the release. The folder is always the
+// same, because Go's cache finds a package only under the same path. So one process uses it at a time.
+func (r Release) withSource(ctx context.Context, cache string, use func(source string) error) error {
+	held, err := lock(ctx, filepath.Join(cache, "lock"))
+	if err != nil {
+		return err
+	}
+	defer held.Close()
+	source := filepath.Join(cache, "source")
+	if err := os.RemoveAll(source); err != nil { // a killed process leaves it behind
+		return err
 	}
 	defer os.RemoveAll(source)
 	if err := r.Export(ctx, source); err != nil {
-		return "", err
-	}
-	build := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-ldflags", "-X main.version="+r.Version, "-o", name, "./cmd/farm")
-	build.Dir, build.Env = source, append(os.Environ(), "GOTOOLCHAIN="+toolchain, "GOROOT=")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build release %s: %w\n%s", r.Version, err, out)
-	}
-	return binary, os.Rename(filepath.Join(source, name), binary)
-}
-
-// Export writes the source of the release to dir.
-func (r Release) Export(ctx context.Context, dir string) error {
-	if err := export(ctx, r.sourceCommit, dir); err != nil || r.modulesCommit == "" {
 		return err
 	}
-	return export(ctx, r.modulesCommit, dir, "go.mod", "go.sum")
+	return use(source)
+}
+
+// lock waits until it has locked a file. Closing the file releases the lock.
+func lock(ctx context.Context, path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		if err == nil {
+			return f, nil
+		}
+		if !errors.Is(err, syscall.EWOULDBLOCK) {
+			return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), f.Close())
+		}
+		select {
+		case <-ctx.Done():
+			return nil, errors.Join(fmt.Errorf("wait for the build of a release: %w", context.Cause(ctx)), f.Close())
+		case <-time.After(lockInterval):
+		}
+	}
+}
+
+// cacheFolder creates the folder for the farm commands of the releases, and returns its path.
+func cacheFolder() (string, error) {
+	base, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(base, "farm", "releases")
+	return dir, os.MkdirAll(dir, 0o700)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// Export writes the source of the release to dir, ready for the go command.
+func (r Release) Export(ctx context.Context, dir string) error {
+	if err := export(ctx, r.commit, dir); err != nil {
+		return err
+	}
+	return export(ctx, modulesOf.commit, dir, "go.mod", "go.sum")
+}
+
+// ReadFile returns a file of the release's source. Its path begins at the top of the repository.
+func (r Release) ReadFile(ctx context.Context, path string) ([]byte, error) {
+	// The first command tells a missing history from a missing file.
+	if _, err := git(ctx, "cat-file", "-e", r.commit); err != nil {
+		return nil, err
+	}
+	content, err := exec.CommandContext(ctx, "git", "cat-file", "blob", r.commit+":"+path).Output()
+	if err != nil {
+		return nil, fmt.Errorf("read %s of release %s: %w", path, r.Version, err)
+	}
+	return content, nil
 }
 
 // export writes the files of a commit to dir: either all files or the named ones.
