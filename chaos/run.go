@@ -163,7 +163,6 @@ func (x *run) setUp(ctx context.Context) error {
 	}
 	x.load = &load{Traffic: x.scenario.Traffic, history: x.history, violate: x.violate, seed: x.options.Seed, engine: x.options.Engine,
 		requests: requests{tasks: map[string]tasks.Task{}, firstTimes: map[string]time.Time{}}}
-	x.load.plainPanics = x.scenario.fromRelease
 	for range 4 {
 		cl, err := x.cluster.dial(ctx, patience)
 		if err != nil {

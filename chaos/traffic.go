@@ -60,8 +60,6 @@ type Traffic struct {
 	Mix map[string]int
 	// Pause is the average time between two calls of a client.
 	Pause time.Duration
-
-	plainPanics bool // cells panic only with UTF-8, because other text disconnects the workers of release bd744d1
 }
 
 // everyday is a mix of nearly all kinds of calls that need no queues.
@@ -296,10 +294,6 @@ func (l *load) runTask(ctx context.Context, c *tasks.Client, o *Op) {
 	o.Task = tasks.NewID()
 	t := l.withEngine(tasks.Task{ID: o.Task, Namespace: o.Namespace, Source: cellSource(o)})
 	switch o.Kind {
-	case opFail:
-		if l.plainPanics {
-			t.Source = "n++\npanic(\"boom\")"
-		}
 	case opTimeout:
 		t.Timeout = 300 * time.Millisecond
 	case opKill:
