@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -18,12 +17,8 @@ import (
 )
 
 // harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no
-// caller can break.
-var harmless = map[string]string{
-	"farm/scheduler: MaxWorkers: value changed from 1000 to 6000":     "the limit has risen, and its callers ask for the present value",
-	"farm/replica: MaxConnections: value changed from 10000 to 15000": "likewise",
-	"farm/scheduler: NewestLevel: value changed from 2 to 3":          "the constant is documented as the level of the build, so its callers ask for the present value",
-}
+// caller can break. A new release empties the list.
+var harmless = map[string]string{}
 
 // Programs that compile with the last release also compile with this version.
 func TestReleasedAPI(t *testing.T) {
@@ -31,11 +26,7 @@ func TestReleasedAPI(t *testing.T) {
 		t.Skip("reads the source of two versions")
 	}
 	dir := t.TempDir()
-	if err := released.Last.Export(t.Context(), dir); errors.Is(err, released.ErrNoHistory) {
-		t.Skip(err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
+	needHistory(t, released.Last.Export(t.Context(), dir))
 	found := breaks(loadAPI(t, dir), loadAPI(t, ".."))
 	for _, change := range found {
 		if harmless[change] == "" {
@@ -47,11 +38,6 @@ func TestReleasedAPI(t *testing.T) {
 			t.Errorf("remove this exception, which matches no change: %s", change)
 		}
 	}
-}
-
-// The last release lacks some names of the first, so TestReleasedAPI does not protect them.
-func TestDeprecatedNames(t *testing.T) {
-	buildProgram(t, "farm/compat/testdata/names")
 }
 
 // breaks returns the incompatible changes between two versions, as "PACKAGE: CHANGE".

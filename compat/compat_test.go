@@ -4,15 +4,19 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"farm/internal/credential"
+	"farm/internal/sandbox"
 	"farm/localfarm"
 )
 
@@ -30,7 +34,11 @@ func buildAndRun(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	if current, err = localfarm.Build(dir); err != nil {
+	current, err = localfarm.Build(dir)
+	if err == nil {
+		err = os.Setenv(credential.ConfigVariable, filepath.Join(dir, "config")) // instead of the user's logins
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
@@ -57,21 +65,27 @@ var nodeReadyLine = regexp.MustCompile(`^ready .*\bapi=(\S+)`)
 // startDev runs "farm dev" in dir until the test ends. env is added to its environment.
 func startDev(t *testing.T, dir string, env []string, args ...string) *dev {
 	t.Helper()
-	return start(t, dir, env, readyLine, append([]string{"dev"}, args...))
+	return startDevOf(t, current, dir, env, args...)
+}
+
+// startDevOf is like startDev for the farm command of any version from level 3 on.
+func startDevOf(t *testing.T, binary, dir string, env []string, args ...string) *dev {
+	t.Helper()
+	return start(t, binary, dir, env, readyLine, append([]string{"dev", "--work-dir", t.TempDir()}, args...))
 }
 
 // startNode is like startDev, but runs one "farm node" on free ports.
 func startNode(t *testing.T, dir string, env []string, args ...string) *dev {
 	t.Helper()
-	return start(t, dir, env, nodeReadyLine, append([]string{"node", "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off"}, args...))
+	return start(t, current, dir, env, nodeReadyLine, append([]string{"node", "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off"}, args...))
 }
 
-func start(t *testing.T, dir string, env []string, ready *regexp.Regexp, args []string) *dev {
+func start(t *testing.T, binary, dir string, env []string, ready *regexp.Regexp, args []string) *dev {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("starts real nodes")
 	}
-	cmd := exec.Command(current, args...)
+	cmd := exec.Command(binary, args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
@@ -114,6 +128,21 @@ func (d *dev) command(t *testing.T, args ...string) *exec.Cmd {
 func (d *dev) run(t *testing.T, args ...string) (string, error) {
 	out, err := d.command(t, args...).CombinedOutput()
 	return strings.TrimSuffix(string(out), "\n"), err
+}
+
+// allowAll returns the flags with which a node or worker runs programs and commands.
+func allowAll(t *testing.T) []string {
+	return []string{"--allow", "programs", "--allow", "commands", "--work-dir", t.TempDir()}
+}
+
+// needConfinement skips the test if this machine cannot confine programs and commands, unless all tools
+// are required.
+func needConfinement(t *testing.T) {
+	t.Helper()
+	err := errors.Join(sandbox.CheckPrograms(), sandbox.CheckCommands())
+	if err != nil && os.Getenv("FARM_TEST_TOOLS") != "required" {
+		t.Skip(err)
+	}
 }
 
 // mustRun is like run, but fails the test after an error.

@@ -3,12 +3,15 @@ package compat
 import (
 	"compress/gzip"
 	"encoding/json"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/klauspost/compress/zstd"
 
 	"farm/internal/dev/untar"
 	"farm/internal/sys/clock"
@@ -90,10 +93,11 @@ func unpack(t *testing.T, archive, dir string) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	z, err := gzip.NewReader(f)
+	z, err := decompress(f)
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer z.Close()
 	if err := untar.Extract(z, dir); err != nil {
 		t.Fatal(err)
 	}
@@ -101,6 +105,18 @@ func unpack(t *testing.T, archive, dir string) {
 	if err := os.Remove(filepath.Join(dir, ".farm", "nodes.json")); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// decompress returns the content of a .gz or .zst file.
+func decompress(f *os.File) (io.ReadCloser, error) {
+	if filepath.Ext(f.Name()) == ".gz" {
+		return gzip.NewReader(f)
+	}
+	z, err := zstd.NewReader(f)
+	if err != nil {
+		return nil, err
+	}
+	return z.IOReadCloser(), nil
 }
 
 // job is an object in the output of "farm job ls --json" of the release.

@@ -1,16 +1,23 @@
 // Package compat tests that this version of farm works with the releases: with their data folders
-// and backups, with programs that use their library, and with their nodes in the same farm.
-// The package contains only tests.
+// and backups, with the programs that they have compiled, with programs that use their library, and with
+// their nodes and workers in the same farm. It also compares the exported API, the HTTP routes and the JSON
+// fields with those of the last release. The package contains only tests.
 //
 // The folder testdata contains:
 //
-//	bd744d1-*.tar.gz  the folder of an open local farm, for each log store
-//	shop/             a program that uses farm/tasks and farm/tasks/taskstest of bd744d1
-//	names/            a package that uses the deprecated names of bd744d1
-//	6eb0433-*.tar.gz  the folder of a secured local farm with its tokens, for each log store
-//	6eb0433-*.backup  a plain and an encrypted backup of the farm with the log store wal
-//	ledger/           a program that uses the additions of 6eb0433
+//	bd744d1-*.tar.gz      the folder of an open local farm, for each log store
+//	shop/                 a program that uses farm/tasks and farm/tasks/taskstest of bd744d1
+//	6eb0433-*.tar.gz      the folder of a secured local farm with its tokens, for each log store
+//	6eb0433-*.backup      a plain and an encrypted backup of the farm with the log store wal
+//	ledger/               a program that uses the additions of 6eb0433
+//	0959399-wal.tar.zst   the folder of a secured local farm with commands, files and a program for amd64
+//	0959399-plain.backup  a backup of that farm
+//	mill/                 a program that uses the additions of 0959399
+//	probe/                a program for workers that uses package "farm" of 0959399
 //
-// The keys and tokens in these files exist only for the tests. Add new files for a new release. Never
-// change files that a release has written.
+// The keys and tokens in these files exist only for the tests. Never change files that a release has
+// written, or the programs.
+//
+// A new release needs a line in farm/internal/dev/released, its data and backup, a program that uses its
+// additions, and an empty list harmless in api_test.go.
 package compat

@@ -67,8 +67,7 @@ func TestMixedGoVersions(t *testing.T) {
 	m := startMixed(t, released.Last)
 	const currentNode = 1
 	m.upgrade(currentNode)
-	m.must(m.nodes.Upgrade(m.ctx, newNode, next))
-	m.builds[newNode] = currentBuild + " with " + toolchain
+	m.change(newNode, next, currentBuild+" with "+toolchain)
 	m.on(newNode, func() { m.expect("", `import "runtime"; runtime.Version()`, `"`+toolchain+`"`) })
 
 	route := []int{newNode, oldNode, newNode, currentNode, newNode, oldNode}

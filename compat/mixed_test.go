@@ -36,6 +36,7 @@ type mixed struct {
 	clock  string   // path of the file with the offset of the nodes' clocks
 	builds []string // version of each node
 	begun  time.Time
+	dir    string // current folder of commands
 
 	release released.Release
 	old     string // path of the farm command of the release
@@ -59,7 +60,7 @@ func startMixed(t *testing.T, r released.Release) *mixed {
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)
 	t.Cleanup(cancel)
 	ctx, fail := context.WithCancelCause(ctx)
-	m := &mixed{t: t, ctx: ctx, fail: fail, clock: filepath.Join(t.TempDir(), "clock"), builds: []string{r.Version, r.Version, currentBuild}, begun: time.Now(), release: r, old: old}
+	m := &mixed{t: t, ctx: ctx, fail: fail, clock: filepath.Join(t.TempDir(), "clock"), builds: []string{r.Version, r.Version, currentBuild}, begun: time.Now(), dir: t.TempDir(), release: r, old: old}
 	var err error
 	m.nodes, err = localfarm.Start(ctx, localfarm.ClusterOptions{
 		Open: true,
@@ -185,8 +186,19 @@ func (m *mixed) lead(i int) {
 // upgrade replaces the release on node i by this version.
 func (m *mixed) upgrade(i int) {
 	m.t.Helper()
-	m.must(m.nodes.Upgrade(m.ctx, i, current))
-	m.builds[i] = currentBuild
+	m.change(i, current, currentBuild)
+}
+
+// change restarts node i with another farm command. build is the name of its version.
+func (m *mixed) change(i int, binary, build string) {
+	m.t.Helper()
+	m.must(m.nodes.Upgrade(m.ctx, i, binary))
+	m.builds[i] = build
+}
+
+// folder returns the data folder of node i.
+func (m *mixed) folder(i int) string {
+	return strings.TrimSuffix(m.nodes.LogPath(i), ".log")
 }
 
 // upgradeAll upgrades the remaining nodes and waits for the newest feature level. It compares the
@@ -244,19 +256,25 @@ func (m *mixed) expect(namespace, source, want string) {
 
 // command runs a farm command of any version with the farm, and returns its output.
 func (m *mixed) command(binary string, args ...string) (string, error) {
-	cmd := exec.CommandContext(m.ctx, binary, args...)
-	cmd.Env = append(os.Environ(), "FARM_ADDR="+strings.Join(m.nodes.Addrs(), ","))
-	out, err := cmd.CombinedOutput()
+	out, err := m.prepare(binary, args...).CombinedOutput()
 	return string(out), err
 }
 
+// prepare returns such a command.
+func (m *mixed) prepare(binary string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(m.ctx, binary, args...)
+	cmd.Dir = m.dir
+	cmd.Env = append(cmd.Environ(), "FARM_ADDR="+strings.Join(m.nodes.Addrs(), ","))
+	return cmd
+}
+
 // checkLevelHeld checks that the farm still has the feature level of the release. It waits
-// until the status names the nodes of the release as the reason.
+// until the status names the nodes of the release as the reason, if this version has a higher level.
 func (m *mixed) checkLevelHeld() {
 	m.t.Helper()
 	var old []string
 	for i, n := range m.nodes.Nodes() {
-		if m.builds[i] != currentBuild {
+		if m.builds[i] != currentBuild && m.release.Level < scheduler.NewestLevel {
 			old = append(old, n.ID)
 		}
 	}
@@ -333,8 +351,7 @@ func (m *mixed) replay() {
 	m.t.Helper()
 	m.must(m.nodes.Stop())
 	for i := range m.builds {
-		folder := strings.TrimSuffix(m.nodes.LogPath(i), ".log")
-		out, err := exec.CommandContext(m.ctx, current, "verify", folder).CombinedOutput()
+		out, err := exec.CommandContext(m.ctx, current, "verify", m.folder(i)).CombinedOutput()
 		if err != nil {
 			m.t.Errorf("farm verify of node n%d: %v\n%s", i+1, err, out)
 		}

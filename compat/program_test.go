@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"farm/internal/credential"
+	"farm/internal/dev/released"
 )
 
 // shopPackage is a program that uses the library of release bd744d1. It is in testdata, so that
@@ -75,11 +76,36 @@ func TestLedgerProgram(t *testing.T) {
 	}
 }
 
+// A program that uses the additions of release 0959399 prints the same text as with that release, whichever
+// version its library and its farm have. It is a client and a worker.
+func TestMillProgram(t *testing.T) {
+	needConfinement(t)
+	today := buildProgram(t, "farm/compat/testdata/mill")
+	t.Run("this version", func(t *testing.T) { runMill(t, today, current) })
+	t.Run("farm of the release", func(t *testing.T) { runMill(t, today, releaseBinary(t, released.Level3)) })
+	t.Run("library of the release", func(t *testing.T) {
+		mill := filepath.Join(t.TempDir(), "mill")
+		needHistory(t, released.Level3.BuildProgram(t.Context(), "testdata/mill", mill))
+		runMill(t, mill, current)
+	})
+}
+
+func runMill(t *testing.T, program, binary string) {
+	dir := t.TempDir()
+	farm := startDevOf(t, binary, dir, nil, "-n", "1", "--cpus", "2", "--memory", "4GiB", "--resource", "gpu=1", "--grant", "read:shelf="+t.TempDir())
+	mill := exec.CommandContext(t.Context(), program)
+	mill.Dir, mill.Env = dir, append(os.Environ(), "FARM_ADDR="+farm.addrs)
+	got, err := mill.CombinedOutput()
+	if want := readText(t, "testdata/mill", "expected.txt"); err != nil || strings.TrimSpace(string(got)) != want {
+		t.Errorf("the program ended with %v and printed:\n%s\nIt must print:\n%s", err, got, want)
+	}
+}
+
 // buildProgram compiles a package with the current library, and returns the path of the program.
 func buildProgram(t *testing.T, pkg string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), filepath.Base(pkg))
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, pkg).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", program, pkg).CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	return program

@@ -12,11 +12,25 @@ import (
 func releaseBinary(t *testing.T, r released.Release) string {
 	t.Helper()
 	binary, err := r.Binary(t.Context())
+	needHistory(t, err)
+	return binary
+}
+
+// releaseFile returns a file of the source of the last release, or skips the test like releaseBinary.
+func releaseFile(t *testing.T, path string) []byte {
+	t.Helper()
+	content, err := released.Last.ReadFile(t.Context(), path)
+	needHistory(t, err)
+	return content
+}
+
+// needHistory ends the test after an error of package released.
+func needHistory(t *testing.T, err error) {
+	t.Helper()
 	if errors.Is(err, released.ErrNoHistory) {
 		t.Skip(err)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	return binary
 }

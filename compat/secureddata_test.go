@@ -3,7 +3,6 @@ package compat
 import (
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -17,14 +16,17 @@ import (
 // denied is the expected output of a command that the farm refuses with exit code 4.
 const denied = "(refused)"
 
-// securedData lists the content of the data folders and backups of release 6eb0433. Each entry has
-// the name of a token (none for the administrator), a farm command and its expected standard output.
-// The commands run in this order.
-var securedData = []struct {
+// step is a farm command with its expected standard output. token is the name of the file with its token,
+// or empty for the administrator.
+type step struct {
 	what, token string
 	command     args
 	want        string
-}{
+}
+
+// securedData lists the content of the data folders and backups of release 6eb0433. The commands run in
+// this order.
+var securedData = []step{
 	{"token from before a rotation", "teller", args{"exec", "acct-a", "Money"}, `20`},
 	{"token outside its namespaces", "teller", args{"get", "ticks", "N"}, denied},
 	{"token that reads", "reader", args{"get", "acct-b", "Money"}, `85`},
@@ -72,7 +74,7 @@ const anything = "(anything)"
 func TestSecuredData(t *testing.T) {
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
-			farm := unpackSecured(t, store)
+			farm := unpackSecured(t, "testdata/6eb0433-"+store+".tar.gz", time.Minute)
 			farm.mustRun(t, "verify", ".farm/n1")
 			checkSecuredData(t, startDev(t, farm.dir, farm.env, "-n", "1"))
 		})
@@ -87,7 +89,7 @@ func TestReleasedBackups(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			farm := unpackSecured(t, "wal") // it has the tokens and the key
+			farm := unpackSecured(t, "testdata/6eb0433-wal.tar.gz", time.Minute) // it has the tokens and the key
 			withFile := func(command ...string) string { return farm.mustRun(t, append(append(command, key...), file)...) }
 			if got := withFile("backup", "verify", "-o", "{{.content.namespaces}}"); got != "8" {
 				t.Errorf("the backup has %s namespaces, want 8", got)
@@ -103,18 +105,18 @@ func TestReleasedBackups(t *testing.T) {
 	}
 }
 
-// unpackSecured returns a farm of release 6eb0433 that is not running yet. Its clock continues a minute
-// after its data was made.
-func unpackSecured(t *testing.T, store string) *dev {
+// unpackSecured returns the secured farm of an archive, which is not running yet. Its clock continues some
+// time after its data was made.
+func unpackSecured(t *testing.T, archive string, later time.Duration) *dev {
 	t.Helper()
 	dir := t.TempDir()
-	unpack(t, "testdata/6eb0433-"+store+".tar.gz", dir)
+	unpack(t, archive, dir)
 	made, err := time.Parse(time.RFC3339Nano, readText(t, dir, "made.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return &dev{dir: dir, env: []string{
-		clock.Variable + "=" + clockAt(t, made.Add(time.Minute)),
+		clock.Variable + "=" + clockAt(t, made.Add(later)),
 		credential.ConfigVariable + "=" + t.TempDir(),
 		"FARM_TOKEN_FILE=.farm/secret",
 	}}
@@ -125,8 +127,14 @@ func checkSecuredData(t *testing.T, farm *dev) {
 	if want := readText(t, farm.dir, "audit.txt"); !strings.HasPrefix(audit, want) {
 		t.Errorf("the audit log is\n%s\nIt must begin with\n%s", audit, want)
 	}
-	for _, c := range securedData {
-		command := farm.command(t, c.command...)
+	farm.follow(t, securedData)
+}
+
+// follow runs the commands of the steps in their order, and compares their output.
+func (d *dev) follow(t *testing.T, steps []step) {
+	t.Helper()
+	for _, c := range steps {
+		command := d.command(t, c.command...)
 		if c.token != "" {
 			command.Env = append(command.Env, "FARM_TOKEN_FILE="+c.token+".token")
 		}
@@ -141,13 +149,4 @@ func checkSecuredData(t *testing.T, farm *dev) {
 			t.Errorf("%s: farm %s printed %.200q, not %.200q (%v)", c.what, strings.Join(c.command, " "), got, c.want, err)
 		}
 	}
-}
-
-func readText(t *testing.T, dir, name string) string {
-	t.Helper()
-	b, err := os.ReadFile(filepath.Join(dir, name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.TrimSpace(string(b))
 }

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"farm/internal/dev/released"
@@ -46,8 +47,8 @@ func TestUpgradeKeepsWork(t *testing.T) {
 }
 
 // Nodes of a release and of this version compute the same state from the same log,
-// whichever node is the leader. A farm can be upgraded node by node while it works. It can be secured
-// as soon as all its nodes support that.
+// whichever node is the leader. A farm can be upgraded node by node while it works, and a node can go back
+// until the level rises. The farm can be secured as soon as all its nodes support that.
 //
 // This test fails if this version schedules differently from the release. Such a change
 // must take effect only when all nodes support it.
@@ -73,7 +74,9 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 		m.note("%s leads", m.describe(phase.leader))
 		m.checkBackup(phase.leader + 1)
 		t.Run("handlers/led by "+m.builds[phase.leader], func(t *testing.T) { conform.RunExcept(t, phase.except, m.nodes.Addrs()...) })
-		m.checkNoMachines()
+		if r.Level < scheduler.WorkerMachines {
+			m.checkNoMachines()
+		}
 		if r.Level < scheduler.Transactions {
 			m.checkNoTransactions(phase.leader == oldNode)
 		} else {
@@ -84,6 +87,8 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 	m.passDays(load)
 	load.nextWave()
 	load.compare()
+
+	m.checkReturn(load)
 
 	for i := range newNode {
 		m.checkLevelHeld()
@@ -96,6 +101,10 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 		load.compare()
 	}
 	m.awaitNewestLevel()
+	if r.Level < scheduler.NewestLevel {
+		load.compare() // so each node has applied the new level
+		m.checkNoReturn()
+	}
 	m.checkTransactions()
 	load.nextWave()
 	m.secure()
@@ -105,4 +114,28 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 	load.finish()
 	load.compare()
 	m.replay()
+}
+
+// checkReturn checks that a node can go back to the release while the level has not risen. The release must
+// recover the files of a killed node of this version.
+func (m *mixed) checkReturn(load *load) {
+	m.t.Helper()
+	m.must(m.nodes.Kill(newNode))
+	m.change(newNode, m.old, m.release.Version)
+	m.note("%s has gone back", m.describe(newNode))
+	load.nextWave()
+	load.compare()
+	m.upgrade(newNode)
+}
+
+// checkNoReturn checks that the release refuses the data of a node after the level has risen above its own, and
+// leaves that data usable.
+func (m *mixed) checkNoReturn() {
+	m.t.Helper()
+	m.must(m.nodes.Terminate(oldNode))
+	out, err := m.command(m.old, "node", "--id", m.nodes.Nodes()[oldNode].ID, "--data", m.folder(oldNode), "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0")
+	if err == nil || !strings.Contains(out, "written by a newer farm") {
+		m.t.Fatalf("the release with the data of level %d: %v\n%s", scheduler.NewestLevel, err, out)
+	}
+	m.must(m.nodes.Restart(m.ctx, oldNode))
 }
