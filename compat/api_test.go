@@ -61,14 +61,21 @@ func breaks(old, current map[string]*types.Package) (list []string) {
 // source, which is faster than compiling them.
 func loadAPI(t *testing.T, dir string) map[string]*types.Package {
 	t.Helper()
-	loaded, err := packages.Load(&packages.Config{
-		Context: t.Context(), Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"),
-		Mode:      packages.NeedName | packages.NeedTypes | packages.NeedSyntax | packages.NeedImports | packages.NeedDeps,
-		ParseFile: parseDeclarations,
-	}, "./...")
-	if err != nil {
-		t.Fatal(err)
+	load := func(mode packages.LoadMode, patterns ...string) []*packages.Package {
+		config := &packages.Config{Context: t.Context(), Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"), Mode: mode, ParseFile: parseDeclarations}
+		loaded, err := packages.Load(config, patterns...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return loaded
 	}
+	var public []string // the others have many further dependencies
+	for _, p := range load(packages.NeedName, "./...") {
+		if p.Name != "main" && !slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
+			public = append(public, p.PkgPath)
+		}
+	}
+	loaded := load(packages.NeedName|packages.NeedTypes|packages.NeedSyntax|packages.NeedImports|packages.NeedDeps, public...)
 	api := map[string]*types.Package{}
 	for _, p := range loaded {
 		for _, err := range p.Errors {
@@ -77,9 +84,7 @@ func loadAPI(t *testing.T, dir string) map[string]*types.Package {
 				t.Fatalf("%s: %v", p.PkgPath, err)
 			}
 		}
-		if p.Name != "main" && !slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
-			api[p.PkgPath] = p.Types
-		}
+		api[p.PkgPath] = p.Types
 	}
 	return api
 }

@@ -29,6 +29,7 @@ func Add(n int) int { total += n; return total }`
 // Tasks are divided and jobs are resumed only when all nodes know these rules. A job that the release
 // has cancelled cannot succeed without the end of its input.
 func TestJobRulesWaitForTheUpgrade(t *testing.T) {
+	t.Parallel()
 	m := startMixed(t, released.Level2)
 	failures := func() (n int) {
 		for _, err := range m.Map(tasks.Map{Source: hungryProgram, Call: "F", Chunk: 3}, tasks.Values([]int{1, -1, 1})).Results(m.ctx) {
@@ -82,6 +83,7 @@ func TestJobRulesWaitForTheUpgrade(t *testing.T) {
 
 // A map of handlers waits for the upgrade, because a leader of the release would fold none of its results.
 func TestHandlerMapWaitsForTheUpgrade(t *testing.T) {
+	t.Parallel()
 	m, mux := startMixed(t, released.Level2), tasks.NewMux()
 	tasks.Handle(mux, "twice", func(_ context.Context, n int) (int, error) { return 2 * n, nil })
 	ctx, stop := context.WithCancel(m.ctx)

@@ -111,6 +111,13 @@ func (l *load) nextWave() {
 	l.until("no wave of tasks was submitted", func() bool { return l.waves.Load() > before })
 }
 
+// wholeWave waits until a wave that begins after the call has been submitted.
+func (l *load) wholeWave() {
+	l.t.Helper()
+	l.nextWave()
+	l.nextWave()
+}
+
 // ok stops the goroutine of the load if a call failed, and fails the test with that error.
 func (l *load) ok(err error) {
 	if err != nil {

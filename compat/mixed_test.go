@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/credential"
 	"farm/internal/dev/released"
 	"farm/internal/sys/clock"
 	"farm/localfarm"
@@ -21,7 +20,7 @@ import (
 )
 
 // mixedLimit limits the duration of a test on slow machines. The longest usually takes a minute.
-const mixedLimit = 4 * time.Minute
+const mixedLimit = 8 * time.Minute
 
 // currentBuild is the name of this version in messages.
 const currentBuild = "the current build"
@@ -55,7 +54,6 @@ func startMixed(t *testing.T, r released.Release) *mixed {
 	if testing.Short() {
 		t.Skip("starts real nodes")
 	}
-	t.Setenv(credential.ConfigVariable, t.TempDir())
 	old := releaseBinary(t, r)
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)
 	t.Cleanup(cancel)
@@ -296,7 +294,7 @@ func (m *mixed) awaitNewestLevel() {
 		m.must(err)
 		return s.Level == scheduler.NewestLevel
 	})
-	m.note("the feature level has risen")
+	m.note("the farm has the feature level %d", scheduler.NewestLevel)
 }
 
 // passDays moves the clocks of all nodes forward by more than a week. After that time, the

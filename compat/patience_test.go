@@ -23,6 +23,7 @@ func (m *mixed) awaitTask(id, failure string, ok func(*tasks.Info) bool) (i *tas
 // A new leader waits for the long task of a frozen node only after the last upgrade, and never for one
 // of a killed node.
 func TestPatienceWaitsForTheUpgrade(t *testing.T) {
+	t.Parallel()
 	m := startMixed(t, released.Level2)
 	m.lead(newNode)
 	for node, id := range []string{oldNode: "early", newNode: "late"} {

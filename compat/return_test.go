@@ -10,6 +10,7 @@ import (
 
 // A leader of a release takes back the running cell of a new node that stops, and all nodes store the same about it.
 func TestOldLeaderTakesBackARunningCell(t *testing.T) {
+	t.Parallel()
 	m := startMixed(t, released.Level2)
 	m.lead(oldNode)
 	m.on(newNode, func() {

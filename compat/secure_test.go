@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/credential"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -20,9 +21,11 @@ func (m *mixed) checkStaysOpen() {
 }
 
 // secure secures the farm under load. The client of the load finds the new login by itself, and a
-// client of the release does so too, or learns what to do.
+// client of the release does so too, or learns what to do. The login is only for this test, which
+// therefore cannot be parallel.
 func (m *mixed) secure() {
 	m.t.Helper()
+	m.t.Setenv(credential.ConfigVariable, m.t.TempDir())
 	m.until("the leader does not reach all nodes", func() bool { // one may have restarted a moment ago
 		s, err := m.Status(m.ctx)
 		m.must(err)

@@ -21,6 +21,7 @@ var (
 
 // Both versions use the same namespace, and a task that waits during the upgrade continues afterwards.
 func TestUpgradeKeepsWork(t *testing.T) {
+	t.Parallel()
 	m := startMixed(t, released.Level2)
 	m.lead(oldNode)
 	m.on(newNode, func() { m.expect("shop", "stock := 1; stock", "1") })
@@ -73,7 +74,10 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 		m.lead(phase.leader)
 		m.note("%s leads", m.describe(phase.leader))
 		m.checkBackup(phase.leader + 1)
+		load.wholeWave()
+		load.hold() // further waves would only repeat that one
 		t.Run("handlers/led by "+m.builds[phase.leader], func(t *testing.T) { conform.RunExcept(t, phase.except, m.nodes.Addrs()...) })
+		load.resume()
 		if r.Level < scheduler.WorkerMachines {
 			m.checkNoMachines()
 		}

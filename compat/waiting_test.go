@@ -63,6 +63,7 @@ func (m *mixed) followsInSeries() bool {
 // The rules for guards, reservations, series and transactions without a worker begin when the last node is
 // upgraded, although a new leader and a new worker could use them earlier.
 func TestWaitingRulesNeedAllNodes(t *testing.T) {
+	t.Parallel()
 	m := startMixed(t, released.Level2)
 	m.lead(newNode)
 	var receivers []*tasks.Submitted
@@ -112,6 +113,7 @@ func TestWaitingRulesNeedAllNodes(t *testing.T) {
 
 // A leader of level 1 does not know which code its nodes lack, so the new worker must refuse it.
 func TestNewWorkerKeepsNamespacesReadable(t *testing.T) {
+	t.Parallel()
 	m := startMixed(t, released.Level1)
 	m.lead(oldNode)
 	m.on(newNode, func() {
