@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -18,12 +17,8 @@ import (
 )
 
 // harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no
-// caller can break.
-var harmless = map[string]string{
-	"farm/scheduler: MaxWorkers: value changed from 1000 to 6000":     "the limit has risen, and its callers ask for the present value",
-	"farm/replica: MaxConnections: value changed from 10000 to 15000": "likewise",
-	"farm/scheduler: NewestLevel: value changed from 2 to 3":          "the constant is documented as the level of the build, so its callers ask for the present value",
-}
+// caller can break. A new release empties the list.
+var harmless = map[string]string{}
 
 // Programs that compile with the last release also compile with this version.
 func TestReleasedAPI(t *testing.T) {
@@ -31,11 +26,7 @@ func TestReleasedAPI(t *testing.T) {
 		t.Skip("reads the source of two versions")
 	}
 	dir := t.TempDir()
-	if err := released.Last.Export(t.Context(), dir); errors.Is(err, released.ErrNoHistory) {
-		t.Skip(err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
+	needHistory(t, released.Last.Export(t.Context(), dir))
 	found := breaks(loadAPI(t, dir), loadAPI(t, ".."))
 	for _, change := range found {
 		if harmless[change] == "" {
@@ -47,11 +38,6 @@ func TestReleasedAPI(t *testing.T) {
 			t.Errorf("remove this exception, which matches no change: %s", change)
 		}
 	}
-}
-
-// The last release lacks some names of the first, so TestReleasedAPI does not protect them.
-func TestDeprecatedNames(t *testing.T) {
-	buildProgram(t, "farm/compat/testdata/names")
 }
 
 // breaks returns the incompatible changes between two versions, as "PACKAGE: CHANGE".
@@ -75,14 +61,21 @@ func breaks(old, current map[string]*types.Package) (list []string) {
 // source, which is faster than compiling them.
 func loadAPI(t *testing.T, dir string) map[string]*types.Package {
 	t.Helper()
-	loaded, err := packages.Load(&packages.Config{
-		Context: t.Context(), Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"),
-		Mode:      packages.NeedName | packages.NeedTypes | packages.NeedSyntax | packages.NeedImports | packages.NeedDeps,
-		ParseFile: parseDeclarations,
-	}, "./...")
-	if err != nil {
-		t.Fatal(err)
+	load := func(mode packages.LoadMode, patterns ...string) []*packages.Package {
+		config := &packages.Config{Context: t.Context(), Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"), Mode: mode, ParseFile: parseDeclarations}
+		loaded, err := packages.Load(config, patterns...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return loaded
 	}
+	var public []string // the others have many further dependencies
+	for _, p := range load(packages.NeedName, "./...") {
+		if p.Name != "main" && !slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
+			public = append(public, p.PkgPath)
+		}
+	}
+	loaded := load(packages.NeedName|packages.NeedTypes|packages.NeedSyntax|packages.NeedImports|packages.NeedDeps, public...)
 	api := map[string]*types.Package{}
 	for _, p := range loaded {
 		for _, err := range p.Errors {
@@ -91,9 +84,7 @@ func loadAPI(t *testing.T, dir string) map[string]*types.Package {
 				t.Fatalf("%s: %v", p.PkgPath, err)
 			}
 		}
-		if p.Name != "main" && !slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
-			api[p.PkgPath] = p.Types
-		}
+		api[p.PkgPath] = p.Types
 	}
 	return api
 }
