@@ -22,9 +22,6 @@ var harmless = map[string]string{}
 
 // Programs that compile with the last release also compile with this version.
 func TestReleasedAPI(t *testing.T) {
-	if testing.Short() {
-		t.Skip("reads the source of two versions")
-	}
 	dir := t.TempDir()
 	needHistory(t, released.Last.Export(t.Context(), dir))
 	found := breaks(loadAPI(t, dir), loadAPI(t, ".."))

@@ -82,9 +82,6 @@ func startNode(t *testing.T, dir string, env []string, args ...string) *dev {
 
 func start(t *testing.T, binary, dir string, env []string, ready *regexp.Regexp, args []string) *dev {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	cmd := exec.Command(binary, args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
 	var stderr bytes.Buffer

@@ -114,9 +114,6 @@ func TestMixedGoVersions(t *testing.T) {
 // TestUnknownGoVersion runs a build in which a standard type differs from the stored one, as it can
 // in a later Go version.
 func TestUnknownGoVersion(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a real node")
-	}
 	const codec = "farm/namespace/value"
 	binary := buildVariant(t, nil, "-ldflags", fmt.Sprintf("-s -w -X '%s.privateLayouts=bytes.Buffer {}'", codec))
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)

@@ -51,9 +51,6 @@ const (
 // can be the leader. TestUpgradeKeepsWork shows how a test uses it.
 func startMixed(t *testing.T, r released.Release) *mixed {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	old := releaseBinary(t, r)
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)
 	t.Cleanup(cancel)

@@ -13,7 +13,6 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
-	"farm/internal/text"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -67,13 +66,13 @@ func TestAttachmentsAndOutputFiles(t *testing.T) {
 				t.Errorf("want a conflict with %q: %v", part, r)
 			}
 		}
-		wantConflict(open(program), text.MissingChunks)
+		wantConflict(open(program), "the farm lacks some of the attached data")
 		_, err := api.NewPartsClient(c.channel(0, user)).Put(ctx, &api.PutParts{Parts: [][]byte{[]byte("exe"), []byte("shared"), []byte("input"), []byte("foreign")}})
 		c.must(err)
 		if spec := open(program).GetJob().GetSpec(); spec.GetAttached().GetShared().GetSize() != 6 || spec.Call != "F" {
 			t.Fatalf("the job has %v", spec)
 		}
-		wantConflict(submit("never sent"), text.MissingChunks)
+		wantConflict(submit("never sent"), "the farm lacks some of the attached data")
 		submit("input")
 
 		assigned, reports := c.manualWorker("m", machine, "arch:arm64", "grant:network", "kind:program")

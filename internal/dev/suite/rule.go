@@ -22,6 +22,8 @@ var starters = []string{
 	"farm/replica.Start",
 	"farm/embedded.Open",
 	"farm/internal/program/gobuild.Load",
+	"farm/replica/consensus.Start",
+	"golang.org/x/tools/go/packages.Load",
 	"github.com/chromedp/chromedp.NewContext",
 }
 
