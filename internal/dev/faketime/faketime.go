@@ -8,6 +8,9 @@
 //     connections must come from package hosts.
 //   - It waits for a sync.Mutex or sync.Once whose holder waits for a timer.
 //   - It works without a pause. A loop that creates load must sleep in each round.
+//
+// Steps that wait for no timer all happen at the same instant. A worker's incarnation is the time of
+// its start, so a test must sleep before it starts a second worker with the same name.
 package faketime
 
 import (

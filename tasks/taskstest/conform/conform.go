@@ -591,6 +591,7 @@ func testNameTaken(t *testing.T, s *suite) {
 	receive(t, "the handler begins", began)
 	mux2 := tasks.NewMux()
 	tasks.Handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
+	time.Sleep(time.Millisecond) // the time of its start tells a worker from the previous one, and a fake clock may not have moved
 	second := s.serve(t, mux2, o)
 	if i, err := h.Wait(t.Context()); err != nil || string(i.Value) != `"second"` {
 		t.Fatalf("%+v, %v", i, err)
