@@ -80,16 +80,21 @@ module-path: ## rename the Go module: MODULE=example.com/team/farm
 deps: # download the modules of go.mod
 	$(GO) mod download
 
+# Several tests build the command. Without this target, they would all compile it at the same time.
+.PHONY: command
+command: deps # put the linked farm command into the build cache
+	$(GO) run -exec true ./cmd/farm
+
 .PHONY: test
-test: deps ## run the short tests, in about three minutes
+test: command ## run the short tests, in about three minutes
 	$(GO) run ./internal/dev/suite short $(TEST)
 
 .PHONY: test-long
-test-long: deps ## run the tests that start nodes, the go command or a browser, and all generated cases
+test-long: command ## run the tests that start nodes, the go command or a browser, and all generated cases
 	$(GO) run ./internal/dev/suite long $(TEST)
 
 .PHONY: test-search
-test-search: deps ## run the generated cases with a new seed; SEED=N repeats a search
+test-search: command ## run the generated cases with a new seed; SEED=N repeats a search
 	@seed=$(SEED); [ "$$seed" != 0 ] || seed=$$(od -An -N4 -tu4 /dev/urandom | tr -d ' '); \
 	  echo "To repeat this search: make test-search SEED=$$seed"; \
 	  RAPID_SEED=$$seed $(GO) run ./internal/dev/suite search $(TEST)
@@ -98,7 +103,7 @@ test-search: deps ## run the generated cases with a new seed; SEED=N repeats a s
 # writes the member's unchanged ID again, which its function updateLastAppended reads without the lock.
 # TestConformanceOfLimits exhausts the memory, where the race detector ends a process by itself.
 # The others in this list mostly wait, or repeat one path with many values. "make test" and "make test-long" run them.
-NO_RACE := TestAllNodesMove|TestConformanceOfLimits|TestOldestKernel|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestSlowLinkCarries(Task|Variable)
+NO_RACE := TestAllNodesMove|TestConformanceOfLimits|TestOldestKernel|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
 	$(GO) test -race -short -vet=off -timeout 30m -skip '^($(NO_RACE))$$' $(RACE)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"farm/internal/dev/released"
+	"farm/internal/dev/seeds"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -24,7 +25,7 @@ var (
 	// farmBinary is the path of the farm command, which TestMain builds.
 	farmBinary string
 
-	seed    = flag.Uint64("chaos.seed", 1, "seed of the scenarios; 0: another each time")
+	seed    = flag.Uint64("chaos.seed", seeds.Chosen(), "seed of the scenarios; 0: another each time")
 	engine  = flag.String("chaos.engine", "", "yaegi or ssa; empty: by turns")
 	store   = flag.String("chaos.log-store", "", "wal or boltdb; empty: by turns")
 	rewrite = flag.Bool("chaos.write-fixture", false, "write testdata anew: only for a new format")

@@ -80,6 +80,9 @@ func startNode(t *testing.T, dir string, env []string, args ...string) *dev {
 	return start(t, current, dir, env, nodeReadyLine, append([]string{"node", "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off"}, args...))
 }
 
+// start runs a farm command that serves, and waits until it is ready.
+//
+//farm:long
 func start(t *testing.T, binary, dir string, env []string, ready *regexp.Regexp, args []string) *dev {
 	t.Helper()
 	cmd := exec.Command(binary, args...)

@@ -234,6 +234,7 @@ func pages(t *testing.T) []string {
 // All links of the pages have a target, including links to headings.
 func TestLinksOfPages(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#:]*)(#[^)]*)?\)`)
+	headings := map[string][]string{} // by page
 	for _, page := range pages(t) {
 		b, err := os.ReadFile(page)
 		if err != nil {
@@ -246,7 +247,12 @@ func TestLinksOfPages(t *testing.T) {
 			}
 			if _, err := os.Stat(to); errors.Is(err, os.ErrNotExist) {
 				t.Errorf("%s: there is no %s", page, m[1])
-			} else if m[2] != "" && !slices.Contains(anchors(t, to), m[2]) {
+				continue
+			}
+			if m[2] != "" && headings[to] == nil {
+				headings[to] = anchors(t, to)
+			}
+			if m[2] != "" && !slices.Contains(headings[to], m[2]) {
 				t.Errorf("%s: %s has no heading %s", page, to, m[2])
 			}
 		}

@@ -15,9 +15,10 @@ import (
 
 	"farm/api"
 	"farm/internal/agent/attempts"
+	"farm/internal/dev/seeds"
 )
 
-var seed = flag.Uint64("seed", 1, "of TestChaos; 0: the time")
+var seed = flag.Uint64("seed", seeds.Chosen(), "of TestChaos; 0: the time")
 
 // model is a leader that follows farm's rules. It accepts a report only if it matches the
 // state of its namespace, assigns only one epoch of a namespace at a time, and randomly

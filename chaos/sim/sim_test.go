@@ -11,26 +11,19 @@ import (
 	"time"
 
 	"farm/chaos/sim"
+	"farm/internal/dev/seeds"
 )
 
 var (
-	seed      = flag.Uint64("seed", 1, "seed of the first history of TestSearch")
+	seed      = flag.Uint64("seed", seeds.Chosen(), "seed of the first history of TestSearch")
 	histories = flag.Int("histories", 0, "number of histories of TestSearch; 0 means the usual number")
 )
-
-// sample returns the number of histories that a test runs: few under -short, and otherwise all.
-func sample(few, all int) int {
-	if testing.Short() {
-		return few
-	}
-	return all
-}
 
 // TestSearch checks that no promise is broken. It runs a fixed number of histories, so that a slow
 // machine also sees each kind of event.
 func TestSearch(t *testing.T) {
 	t.Logf("seed %d", *seed)
-	f := sim.Search{Seed: *seed, Limit: cmp.Or(*histories, sample(10, 80)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
+	f := sim.Search{Seed: *seed, Limit: cmp.Or(*histories, seeds.Count(10, 80)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
 	var b strings.Builder
 	f.Report(&b)
 	t.Log(b.String())
@@ -70,9 +63,9 @@ func TestTranscripts(t *testing.T) {
 // TestSameSeedSameHistory checks that a seed, or the transcript of its plan, always produces
 // the same history.
 func TestSameSeedSameHistory(t *testing.T) {
-	seeds := sample(2, 12)
+	count := seeds.Count(2, 12)
 	hashes := map[uint64]bool{}
-	for s := uint64(1); s <= uint64(seeds); s++ {
+	for s := uint64(1); s <= uint64(count); s++ {
 		p := sim.Draw(s)
 		first := sim.Run(p, false)
 		again, err := sim.Parse(p.String())
@@ -88,8 +81,8 @@ func TestSameSeedSameHistory(t *testing.T) {
 		}
 		hashes[first.Hash] = true
 	}
-	if len(hashes) != seeds {
-		t.Errorf("%d seeds produced only %d different histories", seeds, len(hashes))
+	if len(hashes) != count {
+		t.Errorf("%d seeds produced only %d different histories", count, len(hashes))
 	}
 }
 

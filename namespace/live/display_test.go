@@ -8,7 +8,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	_ "farm/internal/dev/seeds"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )

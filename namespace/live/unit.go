@@ -18,7 +18,7 @@ import (
 // for one item at a time. It is valid only in this process.
 type fingerprint [2]uint64
 
-var seeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
+var hashSeeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
 
 func fingerprintOf(items ns.Items) (s fingerprint) {
 	for k, v := range items {
@@ -32,7 +32,7 @@ func (s *fingerprint) hash(i int, key string, val []byte) uint64 {
 		val = item.VarType(val) // only its type
 	}
 	var h maphash.Hash
-	h.SetSeed(seeds[i])
+	h.SetSeed(hashSeeds[i])
 	h.WriteString(key)
 	h.WriteByte(0)
 	h.Write(val)

@@ -152,6 +152,8 @@ func TestStoreConformance(t *testing.T) {
 }
 
 // The log and a deletion at its end can span several segments of the WAL.
+//
+//farm:long
 func TestLargeLog(t *testing.T) {
 	const size, last = 512 << 10, 80 // 40 MiB, at least two segments
 	forEachStore(t, func(t *testing.T, kind string) {

@@ -22,13 +22,15 @@ var starters = []string{
 	"farm/replica.Start",
 	"farm/embedded.Open",
 	"farm/internal/program/gobuild.Load",
-	"farm/replica/consensus.Start",
 	"golang.org/x/tools/go/packages.Load",
 	"github.com/chromedp/chromedp.NewContext",
 }
 
 // scaled do less work under the flag -short.
 var scaled = []string{"testing.Short", "pgregory.net/rapid.Check", "farm/internal/dev/seeds.Count", "farm/internal/dev/seeds.Range"}
+
+// chosenSeed returns another seed in the part search.
+const chosenSeed = "farm/internal/dev/seeds.Chosen"
 
 // fakeTime run a test in which waiting takes no time.
 var fakeTime = []string{"testing/synctest.Test", "farm/internal/dev/faketime.Test"}
@@ -68,11 +70,13 @@ func (s *source) partsOf(test string) ([]part, error) {
 	default:
 		parts = []part{short}
 	}
-	if !reachesAny(scaled) {
-		return parts, nil
+	if reachesAny(scaled) {
+		parts = append(parts, long, search) // it must run at its full size somewhere
 	}
-	// A scaled test must run at its full size somewhere.
-	return append(parts, long, search), nil
+	if reached[chosenSeed] {
+		parts = append(parts, search)
+	}
+	return parts, nil
 }
 
 // hasLongHelper reports whether one of the names has the directive //farm:long.
