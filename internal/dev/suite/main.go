@@ -23,6 +23,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"sync"
 )
@@ -91,7 +92,8 @@ func run(out io.Writer, p part, flags []string) error {
 	// tests start. Vet is a part of "make lint".
 	args := []string{"-count=1", "-vet=off", "-timeout=30m", fmt.Sprintf("-exec='%s' %s '%s'", self, execVerb, planFile)}
 	if p == short {
-		args = append(args, "-short")
+		// One more package than processors fills the time in which a test waits.
+		args = append(args, "-short", fmt.Sprint("-p=", runtime.GOMAXPROCS(0)+1))
 	}
 	if err := goTest(newReport(out), slices.Concat(args, flags, inOrder(tests))); err != nil {
 		return fmt.Errorf("go test: %w", err)
