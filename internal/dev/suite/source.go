@@ -131,8 +131,7 @@ func usesOf(decl ast.Node, file *ast.File, imports map[string]string) []string {
 }
 
 // isLocal reports whether a function or a struct declares the name.
-//
-//nolint:staticcheck // The parser's resolution is exact for local names, and needs no compiled packages.
+// The parser's resolution is exact for local names, and needs no compiled packages.
 func isLocal(name *ast.Ident, file *ast.File) bool {
 	return name.Obj != nil && name.Obj != file.Scope.Lookup(name.Name)
 }
