@@ -23,6 +23,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
@@ -79,11 +80,15 @@ func run(out io.Writer, p part, flags []string) error {
 	if err != nil {
 		return err
 	}
-	planFile, err := tests.save()
+	dir, err := os.MkdirTemp("", "farm-suite-")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(planFile)
+	defer os.RemoveAll(dir)
+	planFile := filepath.Join(dir, "plan.json")
+	if err := tests.save(planFile); err != nil {
+		return err
+	}
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -95,7 +100,9 @@ func run(out io.Writer, p part, flags []string) error {
 		// One more package than processors fills the time in which a test waits.
 		args = append(args, "-short", fmt.Sprint("-p=", runtime.GOMAXPROCS(0)+1))
 	}
-	if err := goTest(newReport(out), slices.Concat(args, flags, inOrder(tests))); err != nil {
+	// The farms of tests announce their tokens in this folder, and must not find the logins of the user.
+	config := "FARM_CONFIG_DIR=" + filepath.Join(dir, "config")
+	if err := goTest(newReport(out), config, slices.Concat(args, flags, inOrder(tests))); err != nil {
 		return fmt.Errorf("go test: %w", err)
 	}
 	return nil
@@ -113,10 +120,11 @@ func inOrder(tests plan) []string {
 	return packages
 }
 
-// goTest runs "go test" and passes its events to r. With -json the go command prints them at once.
-// Otherwise it holds back the line of a package until all earlier packages have ended.
-func goTest(r *report, args []string) error {
+// goTest runs "go test" with one more variable, and passes its events to r. With -json the go command prints
+// them at once. Otherwise it holds back the line of a package until all earlier packages have ended.
+func goTest(r *report, variable string, args []string) error {
 	cmd := exec.Command("go", append([]string{"test", "-json"}, args...)...)
+	cmd.Env = append(os.Environ(), variable)
 	cmd.Stderr = os.Stderr
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {

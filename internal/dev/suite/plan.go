@@ -56,14 +56,13 @@ func newPlan(p part) (plan, error) {
 	return all, nil
 }
 
-// save writes the plan to a temporary file, and returns its name.
-func (p plan) save() (string, error) {
-	file, err := os.CreateTemp("", "farm-suite-")
+// save writes the plan to a file, for execTests.
+func (p plan) save(file string) error {
+	data, err := json.Marshal(p)
 	if err != nil {
-		return "", err
+		return err
 	}
-	defer file.Close()
-	return file.Name(), json.NewEncoder(file).Encode(p)
+	return os.WriteFile(file, data, 0o600)
 }
 
 // execTests replaces this process by a test binary, and lets it run the tests that a saved plan has
