@@ -40,7 +40,7 @@ MODULE ?=
 LINT   := $(GO) tool -modfile=tools/go.mod golangci-lint
 CHECKPTR := -gcflags=./engine/vm/...=-d=checkptr
 # Packages whose results depend on the Go version.
-VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker/... ./tasks \
+VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker ./tasks \
   ./internal/sandbox/confine ./cmd/farm/internal/data/records ./internal/taskopts ./internal/text/unicode15
 
 .DEFAULT_GOAL := help
