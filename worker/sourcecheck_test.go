@@ -20,7 +20,10 @@ func (l *leader) check(ctx context.Context, source string) error {
 func TestCheckOfSourceCostsAtMostAChild(t *testing.T) {
 	l := start(t, func(c *Setup) {
 		c.Slots, c.MaxChildren = 1, 1
-		c.Limits.MemoryBytes, c.Limits.StackBytes = 128<<20, 1<<20
+		c.Limits.StackBytes = 1 << 20
+		if !raceDetector { // the race detector needs more memory than that
+			c.Limits.MemoryBytes = 128 << 20
+		}
 	})
 	l.onReport = settleReport
 	for _, c := range []struct{ source, kind, message string }{
