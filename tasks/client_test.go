@@ -301,6 +301,39 @@ func TestWatchContinuesAtAnotherNode(t *testing.T) {
 	})
 }
 
+// The client's timeout limits the time without a stream, not the time for which a task is quiet.
+func TestWatchOfAQuietTaskSurvivesABreak(t *testing.T) {
+	const timeout = time.Minute
+	for name, c := range map[string]struct {
+		outage time.Duration
+		want   error
+	}{"short outage": {timeout / 2, nil}, "long outage": {2 * timeout, ErrUnavailable}} {
+		t.Run(name, func(t *testing.T) {
+			faketime.Test(t, func(t *testing.T) {
+				breaks := time.Now().Add(10 * timeout)
+				n := fake.Start(t, fake.Default)
+				n.OnWatch = func(q *api.WatchRequest, g api.Farm_WatchServer) error {
+					if time.Since(breaks) >= c.outage {
+						return g.Send(&api.Event{Event: &api.Event_Task{Task: &api.Task{Id: q.Id, State: "succeeded"}}})
+					}
+					if time.Now().Before(breaks) {
+						g.Send(&api.Event{Event: &api.Event_State{State: "running"}})
+						time.Sleep(time.Until(breaks))
+					}
+					return status.Error(codes.Unavailable, "there is no leader")
+				}
+				var last error
+				for _, err := range dialFake(t, Options{Timeout: timeout}, n).Watch(t.Context(), "t") {
+					last = err
+				}
+				if !errors.Is(last, c.want) {
+					t.Errorf("the watch ended with %v, want %v", last, c.want)
+				}
+			})
+		})
+	}
+}
+
 func TestWatchUnknownTask(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		n := fake.Start(t, fake.Default)

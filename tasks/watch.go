@@ -55,15 +55,14 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[Event, error] {
 			yield(Event{}, fmt.Errorf("watch: %w", err))
 			return
 		}
-		w := watch{client: c, id: id, lastMessage: time.Now(), seen: map[outputKey][]byte{}, nextPosition: map[outputKey]uint64{}}
+		w := watch{client: c, id: id, seen: map[outputKey][]byte{}, nextPosition: map[outputKey]uint64{}}
 		for try := 0; ; try++ {
-			before := w.lastMessage
 			err := w.stream(ctx, func(e Event) bool { return yield(e, nil) })
 			if err == nil {
 				return
 			}
-			if w.lastMessage != before {
-				try = 0
+			if w.brokenSince.IsZero() {
+				w.brokenSince, try = time.Now(), 0
 			}
 			if final := w.finalError(ctx, err); final != nil {
 				yield(Event{}, fmt.Errorf("watch %s: %w", id, final))
@@ -90,8 +89,8 @@ func checkID(id string) error {
 type watch struct {
 	client       *Client
 	id           string
-	state        State // last state that was yielded
-	lastMessage  time.Time
+	state        State                // last state that was yielded
+	brokenSince  time.Time            // end of the first stream after the last message; zero until then
 	seen         map[outputKey][]byte // beginning of the yielded output, up to maxSeen; only for nodes that do not send positions
 	nextPosition map[outputKey]uint64 // position after the yielded output; for nodes that send positions
 	repeated     map[outputKey]int    // how much of seen the current stream has repeated; -1 if its output began elsewhere
@@ -133,7 +132,7 @@ func (w *watch) stream(ctx context.Context, tell func(Event) bool) error {
 		if err != nil {
 			return err
 		}
-		w.lastMessage = time.Now()
+		w.brokenSince = time.Time{}
 		e, ok := w.event(ctx, m)
 		if !ok {
 			continue
@@ -232,7 +231,7 @@ func (w *watch) finalError(ctx context.Context, err error) error {
 		return fmt.Errorf("%w: %s", ErrLimit, status.Convert(err).Message())
 	case status.Code(err) == codes.InvalidArgument:
 		return fmt.Errorf("%w: %s", ErrInvalid, status.Convert(err).Message())
-	case time.Since(w.lastMessage) > w.client.conn.Timeout():
+	case time.Since(w.brokenSince) > w.client.conn.Timeout():
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return nil
