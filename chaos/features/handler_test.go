@@ -183,7 +183,10 @@ func progressSeen() feature {
 		},
 		during: func(*farm) { at.Store(progress.Load()) },
 		after: func(f *farm) {
-			f.waitUntil("the watcher receives newer progress", func() bool { return seen.Load() > at.Load() })
+			f.waitUntil("the watcher receives newer progress", func() bool { return seen.Load() > at.Load() || len(over) > 0 })
+			if len(over) > 0 {
+				f.t.Fatalf("the watch ended before its task: %v", <-over)
+			}
 			f.waitUntil("the task has newer progress", func() bool { p := f.get(id).Progress; return p != nil && p.Done > at.Load() })
 			close(stopProgress)
 			f.succeed(id)

@@ -12,8 +12,10 @@ import (
 	"farm/scheduler"
 )
 
-// Watch sends the events of a task until it has finished. This node leads, or led a moment ago.
+// Watch sends the events of a task until it has finished, or until this node no longer leads: workers
+// send their output and progress only to the leader.
 func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
+	deposed := n.store.Deposed()
 	var w *watch.Watcher
 	var err error
 	n.store.FSM.View(func(s *scheduler.State) {
@@ -43,12 +45,18 @@ func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 		final <- r.GetTask()
 	}
 	n.router.Handle([]*route.Call{wait})
+	var state *api.Event // the last state that was sent
 	for {
 		select {
 		case e := <-w.Events:
+			if e.GetState() != "" {
+				state = e
+			}
 			if err := g.Send(e); err != nil {
 				return err
 			}
+		case <-deposed:
+			return endWatchOfOldLeader(state, g)
 		case t := <-final:
 			return n.lastEvents(w, t, g)
 		case e := <-failed:
@@ -62,6 +70,17 @@ func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 			return errs.ErrStopping
 		}
 	}
+}
+
+// endWatchOfOldLeader returns the error that makes a client watch again. It first repeats the state, which
+// clients ignore, because released clients give up if a stream breaks long after its last event.
+func endWatchOfOldLeader(state *api.Event, g api.Farm_WatchServer) error {
+	if state != nil {
+		if err := g.Send(state); err != nil {
+			return err
+		}
+	}
+	return status.Error(codes.Unavailable, "the leader has changed")
 }
 
 // lastEvents sends the remaining events and then the finished task.

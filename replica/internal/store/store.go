@@ -23,7 +23,8 @@ type Store struct {
 	Raft     *consensus.Raft
 	RaftAddr string
 
-	leading atomic.Bool
+	// reign is nil unless this node leads. Its channel is closed when the node ceases to lead.
+	reign atomic.Pointer[chan struct{}]
 }
 
 // MaxEntry is the largest size of a log entry in bytes. The largest command must fit: the end
@@ -57,10 +58,28 @@ func entryResults(response any) []consensus.Result {
 }
 
 // Leads reports whether this node leads.
-func (n *Store) Leads() bool { return n.leading.Load() }
+func (n *Store) Leads() bool { return n.reign.Load() != nil }
+
+// Deposed returns a channel that is closed as soon as this node does not lead.
+func (n *Store) Deposed() <-chan struct{} {
+	if reign := n.reign.Load(); reign != nil {
+		return *reign
+	}
+	closed := make(chan struct{})
+	close(closed)
+	return closed
+}
 
 // SetLeading records whether this node leads. Only the dispatcher calls it, when it is ready.
-func (n *Store) SetLeading(leads bool) { n.leading.Store(leads) }
+func (n *Store) SetLeading(leads bool) {
+	if leads {
+		n.reign.CompareAndSwap(nil, new(make(chan struct{})))
+		return
+	}
+	if reign := n.reign.Swap(nil); reign != nil {
+		close(*reign)
+	}
+}
 
 // LeaderAPI returns the API address of the leader, or "" if the leader is unknown.
 func (n *Store) LeaderAPI() string {
