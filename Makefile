@@ -5,9 +5,10 @@
 GO     ?= go
 # Flags of "go test" for "make test", "make test-long" and "make test-search", such as "-p 4".
 TEST   ?=
-# Packages for "make test-race". The race detector is slow, so it checks only concurrent code.
-RACE   ?= ./fsm/... ./replica/... ./worker/... ./tasks/... ./cmd/farm/internal/lineedit \
-  $(filter-out %/unicode15 %/validate %/cron %/gobuild %/argv %/suite %/layout %/lint %/samecode,$(shell $(GO) list ./internal/...))
+# Packages for "make test-race". The race detector is slow, so it checks those of the core that start goroutines.
+CORE   := fsm replica worker tasks internal cmd/farm/internal/lineedit
+STARTS := '^[[:space:]]*go [a-z]|[.]Go[(]|AfterFunc[(]'
+RACE   ?= $(filter-out %/gobuild %/suite,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(CORE))))))
 # Flags for "make bench", such as --json.
 BENCH  ?=
 # Number of measurements in "make bench-engines".
@@ -37,8 +38,12 @@ FULL   ?=
 NEXT_GO ?= go1.27.3
 # New module path for "make module-path".
 MODULE ?=
-LINT   := $(GO) tool -modfile=tools/go.mod golangci-lint
+# Path of golangci-lint for "make lint". Without it, the go command builds the version in tools/go.mod.
+LINT   ?= $(shell $(GO) tool -modfile=tools/go.mod -n golangci-lint)
 CHECKPTR := -gcflags=./engine/vm/...=-d=checkptr
+# The race detector and the next Go compile everything again. Without inlining, that takes a third less time.
+# The standard library and the vm keep it, because tests spend their time there.
+QUICK  := -gcflags='all=-l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=./engine/vm/...=-dwarf=false
 # Packages whose results depend on the Go version.
 VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker ./tasks \
   ./internal/sandbox/confine ./cmd/farm/internal/data/records ./internal/taskopts ./internal/text/unicode15
@@ -103,17 +108,18 @@ test-search: command ## run the generated cases with a new seed; SEED=N repeats 
 # writes the member's unchanged ID again, which its function updateLastAppended reads without the lock.
 # TestConformanceOfLimits exhausts the memory, where the race detector ends a process by itself.
 # The others in this list mostly wait, or repeat one path with many values. "make test" and "make test-long" run them.
-NO_RACE := TestAllNodesMove|TestConformanceOfLimits|TestOldestKernel|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches
+NO_RACE := TestAllNodesMove|TestConformanceOfLimits|TestOldestKernel|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
-	$(GO) test -race -short -vet=off -timeout 30m -skip '^($(NO_RACE))$$' $(RACE)
+	$(GO) test -race $(QUICK) -short -vet=off -timeout 30m -skip '^($(NO_RACE))$$' $(RACE)
 
 # The tests of namespace/live that measure memory or run yaegi on large samples run only with the installed Go.
 .PHONY: test-next-go
 test-next-go: ## test what depends on the Go version with NEXT_GO, and a farm with nodes of both versions
-	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -vet=off -timeout 30m -skip '^(TestMemoryIsFlat|TestZoo.*)$$' $(VERSIONED)
-	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -vet=off -run GoVersion ./scheduler
-	FARM_TEST_NEXT_GO=$(NEXT_GO) $(GO) test -count=1 -vet=off -run '^TestMixedGoVersions$$' ./compat
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) test $(QUICK) -vet=off -timeout 30m -skip '^(TestMemoryIsFlat|TestZoo.*)$$' $(VERSIONED)
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) test $(QUICK) -vet=off -run GoVersion ./scheduler
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) build $(QUICK) -o bin/farm-$(NEXT_GO) ./cmd/farm
+	FARM_TEST_NEXT_GO="$(CURDIR)/bin/farm-$(NEXT_GO)" $(GO) test -count=1 -vet=off -run '^TestMixedGoVersions$$' ./compat
 
 .PHONY: gotest
 gotest: ## run Go's own test programs: SAMPLE=10 for every tenth, ENGINE=yaegi; the list is in bin/gotest.json
@@ -129,9 +135,9 @@ test-unsafe: ## run the tests of the vm with checked pointers, and with freed me
 # .ci/run calls this target while the fault tests wait. It only fills the build cache.
 .PHONY: precompile
 precompile: # compile the packages that test-race, test-next-go, test-unsafe and test-packages need
-	$(GO) list -export -test -race $(RACE)
-	GOTOOLCHAIN=$(NEXT_GO) $(GO) list -export -test $(VERSIONED)
-	GOTOOLCHAIN=$(NEXT_GO) $(GO) list -export ./cmd/farm
+	$(GO) list $(QUICK) -export -test -race $(RACE)
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) list $(QUICK) -export -test $(VERSIONED)
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) list $(QUICK) -export ./cmd/farm
 	$(GO) list -export -test $(CHECKPTR) ./engine/vm/...
 	$(GO) -C tools/dist list -export -test ./packages ./modulepath
 	$(GO) -C tools/dist list -export tool
@@ -140,8 +146,7 @@ precompile: # compile the packages that test-race, test-next-go, test-unsafe and
 lint: ## check farm's own rules, and run golangci-lint with vet and gofmt; the first run builds the linter
 	$(GO) run ./internal/dev/lint
 	$(GO) vet ./api
-	$(LINT) run
-	lint=$$($(GO) tool -modfile=tools/go.mod -n golangci-lint) && cd tools/dist && "$$lint" run
+	lint="$(LINT)" && "$$lint" run && cd tools/dist && "$$lint" run
 
 # The generated type data must be that of Go 1.26, whichever version is installed.
 .PHONY: generate

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"context"
+	"debug/buildinfo"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,15 +16,14 @@ import (
 	"farm/tasks"
 )
 
-// nextGoVariable is the environment variable with the other toolchain, such as go1.27.3.
+// nextGoVariable is the environment variable with the path of a farm command that the other Go version has built.
 const nextGoVariable = "FARM_TEST_NEXT_GO"
 
-// buildVariant builds the farm command of this checkout with more variables and flags.
-func buildVariant(t *testing.T, env []string, flags ...string) string {
+// buildVariant builds the farm command of this checkout with more flags.
+func buildVariant(t *testing.T, flags ...string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "farm")
 	cmd := exec.CommandContext(t.Context(), "go", append(append([]string{"build", "-o", binary}, flags...), "farm/cmd/farm")...)
-	cmd.Env = append(os.Environ(), env...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -59,11 +59,15 @@ func step() string {
 // TestMixedGoVersions moves namespaces between a node of the other Go version, and nodes of the last
 // release and of this build. They must give the same results as namespaces that stay on the release.
 func TestMixedGoVersions(t *testing.T) {
-	toolchain := os.Getenv(nextGoVariable)
-	if toolchain == "" {
-		t.Skipf("needs a second Go toolchain: run make test-next-go, or set %s", nextGoVariable)
+	next := os.Getenv(nextGoVariable)
+	if next == "" {
+		t.Skip("needs a second Go toolchain: run make test-next-go")
 	}
-	next := buildVariant(t, []string{"GOTOOLCHAIN=" + toolchain, "GOROOT="})
+	built, err := buildinfo.ReadFile(next)
+	if err != nil {
+		t.Fatal(err)
+	}
+	toolchain := built.GoVersion
 	m := startMixed(t, released.Last)
 	const currentNode = 1
 	m.upgrade(currentNode)
@@ -115,7 +119,7 @@ func TestMixedGoVersions(t *testing.T) {
 // in a later Go version.
 func TestUnknownGoVersion(t *testing.T) {
 	const codec = "farm/namespace/value"
-	binary := buildVariant(t, nil, "-ldflags", fmt.Sprintf("-s -w -X '%s.privateLayouts=bytes.Buffer {}'", codec))
+	binary := buildVariant(t, "-ldflags", fmt.Sprintf("-s -w -X '%s.privateLayouts=bytes.Buffer {}'", codec))
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)
 	defer cancel()
 	nodes, err := localfarm.Start(ctx, localfarm.ClusterOptions{Open: true, Nodes: 1, Dir: t.TempDir(), Binary: binary})

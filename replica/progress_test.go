@@ -71,7 +71,10 @@ func testOneMoment(x teller, rnd *rand.Rand) {
 		{"many", 24, 200_000, ""},
 		{"large", 4, 300_000, ""},
 	} {
-		x.ctx = testContext(x.t) // with the race detector, all kinds together can need more than one deadline
+		if kind.size > 0 && testing.Short() {
+			continue // large values take minutes with the race detector
+		}
+		x.ctx = testContext(x.t) // on a busy machine, all kinds together can need more than one deadline
 		view, err := x.Select(x.ctx, fmt.Sprintf("%s{0..%d}", kind.name, kind.accounts-1))
 		x.must(err)
 		_, err = view.Exec(x.ctx, fmt.Sprintf("import (\"fmt\"; \"strings\"); type B struct{ N int; Text string }; var reads int; b := &B{Text: strings.Repeat(fmt.Sprint(1), %d)}\n%s", kind.size, kind.declarations))

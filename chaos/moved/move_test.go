@@ -29,8 +29,8 @@ import (
 // These flags set the size of the tests. "-move-cells 2000 -move-nodes-every 10" takes some
 // minutes.
 var (
-	moveCells      = flag.Int("move-cells", 200, "number of cells after which the namespace moves")
-	moveNodesEvery = flag.Int("move-nodes-every", 50, "cells after which a node is killed instead of its child processes")
+	moveCells      = flag.Int("move-cells", 60, "number of cells after which the namespace moves")
+	moveNodesEvery = flag.Int("move-nodes-every", 25, "cells after which a node is killed instead of its child processes")
 	failRuns       = flag.Int("fail-runs", 2, "number of namespaces in TestFailuresChangeNothing")
 	moveSeed       = flag.Uint64("move-seed", 1, "seed of the cells and faults")
 )

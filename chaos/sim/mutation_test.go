@@ -484,7 +484,8 @@ func (m *mutation) simulate(t *testing.T) string {
 	t.Helper()
 	dir, overlayFile := m.apply(t)
 	program := filepath.Join(dir, "simulate")
-	build := exec.Command("go", "build", "-overlay", overlayFile, "-ldflags=-s -w", "-o", program, "./simulate")
+	// Compiling takes longer than the search, and much less time without inlining.
+	build := exec.Command("go", "build", "-overlay", overlayFile, "-gcflags=farm/...=-l -dwarf=false", "-ldflags=-s -w", "-o", program, "./simulate")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}

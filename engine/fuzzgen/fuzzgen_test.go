@@ -98,7 +98,7 @@ func runCompiled(t *testing.T, src string) string {
 	}
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", "programs", ".")
 	build.Dir = dir
-	build.Env = append(os.Environ(), "GOFLAGS=-mod=mod", "GOWORK=off")
+	build.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod", "GOWORK=off")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("the programs are not valid: %v\n%.3000s", err, out)
 	}

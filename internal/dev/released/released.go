@@ -94,10 +94,11 @@ func (r Release) BuildProgram(ctx context.Context, dir, out string) error {
 	})
 }
 
-// build compiles a package of the release's source. It leaves out the data for debuggers, but only in the
-// packages of farm: the others must keep the flags of an ordinary build to be found in Go's cache.
+// build compiles a package of the release's source. It saves time by leaving out inlining and the data for
+// debuggers, so the result does not suit benchmarks. Third-party packages keep the flags of an ordinary
+// build, with which Go's cache has them.
 func (r Release) build(ctx context.Context, source, pkg, out string) error {
-	cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-gcflags=./...=-dwarf=false",
+	cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-gcflags=./...=-l -dwarf=false",
 		"-ldflags=-s -w -X main.version="+r.Version, "-o", out, pkg)
 	cmd.Dir = source
 	cmd.Env = append(cmd.Environ(), "GOTOOLCHAIN="+toolchain, "GOROOT=")

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	os.Setenv("GOPROXY", "off")
-	os.Setenv("GOFLAGS", "-buildvcs=auto")
+	os.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -buildvcs=auto")
 	os.Unsetenv("GOWORK")
 	m.Run()
 	os.RemoveAll(testCache)
@@ -266,7 +266,7 @@ func TestFlagsOfTheUser(t *testing.T) {
 		"b.txt":        "package main\n\nconst word = \"overlay\"\n",
 		"overlay.json": `{"Replace": {"b.go": "b.txt"}}`,
 	}.write(t, t.TempDir())
-	t.Setenv("GOFLAGS", `-tags=on -mod=mod -race -buildmode=pie -overlay=overlay.json "-ldflags=-X main.version=v7"`)
+	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+` -tags=on -mod=mod -race -buildmode=pie -overlay=overlay.json "-ldflags=-X main.version=v7"`)
 	t.Setenv("GOOS", "windows")
 	wantParts(t, output(t, build(t, dir)), "v7 overlay")
 

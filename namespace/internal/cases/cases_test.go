@@ -69,7 +69,7 @@ func (s suite) compareWithGo(t *testing.T) {
 	write("main.go", "package main\n\nimport \"fmt\"\n"+imports.String()+"\nfunc main() {\n"+calls.String()+"}\n")
 	cmd := exec.Command("go", "run", ".")
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOFLAGS=-mod=mod", "GOWORK=off", "TZ=UTC")
+	cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod", "GOWORK=off", "TZ=UTC")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
