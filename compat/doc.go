@@ -1,7 +1,7 @@
 // Package compat tests that this version of farm works with the releases: with their data folders
 // and backups, with the programs that they have compiled, with programs that use their library, and with
 // their nodes and workers in the same farm. It also compares the exported API, the HTTP routes and the JSON
-// fields with those of the last release. The package contains only tests.
+// fields with the last release. The package contains only tests.
 //
 // The folder testdata contains:
 //

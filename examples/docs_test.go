@@ -167,7 +167,7 @@ func TestReadme(t *testing.T) {
 }
 
 // runFirstCommand runs the first line of the README's first block, in a copy of the files that it reads.
-// The second block has the beginning of what it prints.
+// The second block has the beginning of its output.
 func runFirstCommand(t *testing.T, binary string) {
 	page := blocks(t, "../README.md")
 	line, _, _ := strings.Cut(page[0].text, "\n")

@@ -159,7 +159,7 @@ func (s *scope) mark(name string) {
 	}
 }
 
-// markByName marks a variable that a call gives to package strings, if its name says that it has a message.
+// markByName marks a variable that a call gives to package strings, if its name suggests a message.
 func (s *scope) markByName(call *ast.CallExpr) {
 	if pkg, _ := calleeOf(call); pkg != "strings" || len(call.Args) == 0 {
 		return

@@ -106,7 +106,7 @@ func (c *conn) update(op string, change func()) error {
 	return nil
 }
 
-// Close closes this end. The peer can still read what was written before.
+// Close closes this end. The peer can still read the bytes that are on their way.
 func (c *conn) Close() error {
 	return c.update("close", func() { c.closed, c.unread = true, bytes.Buffer{} })
 }

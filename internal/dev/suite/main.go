@@ -3,7 +3,7 @@
 //	go run ./internal/dev/suite short|long|search [flags of go test]
 //	go run ./internal/dev/suite list short|long|search
 //
-// One rule divides the tests, from what they and their helpers in test files call:
+// One rule divides the tests, by the calls that they and their helpers in test files make:
 //
 //   - A test is long if it starts real nodes, the go command or a browser, unless it runs under
 //     testing/synctest. All other tests are short.

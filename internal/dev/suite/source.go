@@ -101,7 +101,7 @@ func importNames(file *ast.File) map[string]string {
 	return imports
 }
 
-// usesOf returns the names that a declaration uses, without those of its local variables.
+// usesOf returns the names that a declaration uses, except its local variables.
 func usesOf(decl ast.Node, file *ast.File, imports map[string]string) []string {
 	var uses []string
 	var visit func(ast.Node) bool

@@ -39,7 +39,7 @@ func LostWorker(cause string) (worker string, lost bool) {
 	return worker, true
 }
 
-// Circling reports whether a cause says that workers keep stopping before the task ends.
+// Circling reports whether a cause belongs to a task whose workers keep stopping before it ends.
 func Circling(cause string) bool { return strings.HasPrefix(cause, "returned: workers keep") }
 
 // UniqueKeyHeld reports whether the problem of a schedule is that another task holds its unique key.

@@ -9,7 +9,7 @@ import (
 	"farm/api"
 )
 
-// The messages in these tests are those of releases. Never change them.
+// Releases have written the messages in these tests. Never change them.
 
 func TestReasonsOfReleasedNodes(t *testing.T) {
 	const none = api.Reason_REASON_UNSPECIFIED

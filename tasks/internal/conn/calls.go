@@ -35,7 +35,7 @@ type Call struct {
 }
 
 // Do makes a call and waits for its answer. If the reply contains an error, Do returns that error.
-// long says that the answer can take as long as a task runs. Only the time without a usable node then
+// If long is true, the answer can take as long as a task runs, and only the time without a usable node
 // counts for the timeout.
 func (c *Conn) Do(ctx context.Context, msg *api.Call, long bool) (*api.Reply, error) {
 	type answer struct {

@@ -10,7 +10,7 @@
 //	Attempt.ReportError      no    an error replaces that report: with a failure, or with none after a fault of the worker
 //	Attempt.End              yes   the agent gets the report; without one, the task goes back to the farm at no cost
 //
-// The lock is that of the agent. An attempt whose code has not begun can leave through Attempt.Unstart instead of End.
+// The lock belongs to the agent. An attempt whose code has not begun can leave through Attempt.Unstart instead of End.
 //
 // The package starts no process, and reads no result.
 package runner
