@@ -87,7 +87,7 @@ func start(c Config, f *folder, log hclog.Logger) (*Raft, error) {
 	if err := r.connect(net); err != nil {
 		return nil, errors.Join(err, net.Close())
 	}
-	r.tracker = &tracker{BatchingFSM: c.FSM, snapshots: c.Snapshots, recheck: func() { r.reads.recheck() }, restored: r.cutAtSnapshot}
+	r.tracker = &tracker{BatchingFSM: c.FSM, node: c.ID, snapshots: c.Snapshots, recheck: func() { r.reads.recheck() }, restored: r.cutAtSnapshot}
 	r.tracker.readConfigurationIndex()
 	r.reads = r.newReads()
 	if err := r.launch(log); err != nil {

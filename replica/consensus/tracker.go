@@ -5,12 +5,15 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"farm/internal/sys/failpoint"
 )
 
 // tracker is the state machine that raft calls. It counts entries after Config.FSM has applied
 // them. raft's own AppliedIndex counts them before.
 type tracker struct {
 	raft.BatchingFSM
+	node               string             // ID of this node
 	snapshots          raft.SnapshotStore // snapshots of the same state machine
 	applied            atomic.Uint64      // index of the last applied command or configuration
 	configurationIndex atomic.Uint64      // index of the last applied configuration
@@ -19,6 +22,7 @@ type tracker struct {
 }
 
 func (t *tracker) ApplyBatch(logs []*raft.Log) []any {
+	failpoint.At("log.before-apply", t.node)
 	responses := t.BatchingFSM.ApplyBatch(logs)
 	for _, l := range logs {
 		if l.Type == raft.LogConfiguration {

@@ -1,6 +1,6 @@
 // Package failpoint provides named points at which a test can kill, fail or stop a process.
-// It does nothing unless the environment variable FARM_CRASH is set when the process
-// starts. Otherwise a failpoint costs one comparison of a pointer.
+// The environment variable FARM_CRASH activates one of them when the process starts. An
+// inactive failpoint costs one or two comparisons.
 //
 // FARM_CRASH has the form NAME:N[:ACTION[:FILE]]. When the process passes the failpoint
 // NAME for the Nth time, counted from 1, the action happens. If FILE is given, only passes
@@ -13,6 +13,8 @@
 //	slow    block the goroutine for 150 ms
 //
 // The actions error, full and slow also apply to every later pass, as if a disk had failed.
+//
+// A test whose nodes run in its own process uses Hold instead of the variable.
 package failpoint
 
 import (
